@@ -40,10 +40,10 @@ type agentPin struct {
 
 	fetchMu sync.Mutex // held while revocations are fetched; lock before mu
 
-	mu           sync.Mutex
-	expected     files.Agent
-	isOverridden bool      // the address names a different node than the home has stored
-	pausedUntil  time.Time // no revocations are fetched before this time
+	mu            sync.Mutex
+	expectedAgent files.Agent
+	isOverridden  bool      // the address names a different node than the home has stored
+	pausedUntil   time.Time // no revocations are fetched before this time
 }
 
 func newAgentPin(operator *home.Client, addr string) *agentPin {
@@ -53,9 +53,9 @@ func newAgentPin(operator *home.Client, addr string) *agentPin {
 	}
 	known := files.AgentAt(operator, agent.Addr)
 	if agent.Node == "" || agent.Node == known.Node {
-		return &agentPin{operator: operator, expected: known}
+		return &agentPin{operator: operator, expectedAgent: known}
 	}
-	return &agentPin{operator: operator, expected: agent, isOverridden: true}
+	return &agentPin{operator: operator, expectedAgent: agent, isOverridden: true}
 }
 
 // check returns ErrOtherNode if the verified certificate does not belong to the expected node.
@@ -63,13 +63,13 @@ func (c *agentPin) check(cert *x509.Certificate) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	got := cert.Subject.CommonName
-	if c.expected.MatchesNode(got) {
+	if c.expectedAgent.MatchesNode(got) {
 		return nil
 	}
 	return &home.Problem{
-		Err: fmt.Errorf("%w: the node at %s is %q, but this client expects %q", ErrOtherNode, c.expected.Addr, got, c.expected.Node),
+		Err: fmt.Errorf("%w: the node at %s is %q, but this client expects %q", ErrOtherNode, c.expectedAgent.Addr, got, c.expectedAgent.Node),
 		Next: fmt.Sprintf("to accept %s, run the command once with `--rpc-addr %s@%s`. If the address leads to several nodes: `--rpc-addr '*@%s'`",
-			got, got, c.expected.Addr, c.expected.Addr),
+			got, got, c.expectedAgent.Addr, c.expectedAgent.Addr),
 	}
 }
 
@@ -101,14 +101,14 @@ func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response)
 	if _, err := c.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode); errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
 		return err
 	}
-	known := files.Agent{Addr: c.expected.Addr, Node: c.expected.Node, Revocations: shown} // safe without mu, because writers also hold fetchMu
+	known := files.Agent{Addr: c.expectedAgent.Addr, Node: c.expectedAgent.Node, Revocations: shown} // safe without mu, because writers also hold fetchMu
 	if known.Node == "" {
 		known.Node = c.patternFor(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
 	}
 	_ = files.StoreAgent(c.operator, known) // the home may be read-only
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.expected, c.isOverridden = known, false
+	c.expectedAgent, c.isOverridden = known, false
 	return nil
 }
 
@@ -117,8 +117,8 @@ func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response)
 func (c *agentPin) needsFetch(shown string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	isKnown := shown == rpc.NoRevocations || shown == c.expected.Revocations
-	return (c.expected.Node == "" || c.isOverridden || !isKnown) && time.Now().After(c.pausedUntil)
+	isKnown := shown == rpc.NoRevocations || shown == c.expectedAgent.Revocations
+	return (c.expectedAgent.Node == "" || c.isOverridden || !isKnown) && time.Now().After(c.pausedUntil)
 }
 
 // anyNode is the pattern that accepts every node at an address.
@@ -128,7 +128,7 @@ const anyNode = "*"
 // the pattern is its name. Otherwise it is anyNode, because a load balancer or tunnel may lead to another
 // node next time.
 func (c *agentPin) patternFor(ctx context.Context, node string, addresses []string) string {
-	host, _, err := net.SplitHostPort(c.expected.Addr)
+	host, _, err := net.SplitHostPort(c.expectedAgent.Addr)
 	if err != nil {
 		return anyNode
 	}

@@ -99,7 +99,7 @@ func New(operator *home.Client, addr string) *Client {
 	c.renewals.openedAt, c.renewals.nextAttempt = time.Now(), files.ClientRenewAt(operator, rand.Float64())
 	own := func() (*tls.Certificate, error) { return c.current.Load().Certificate, nil }
 	pin := newAgentPin(operator, addr)
-	c.connection = rpc.NewClient(pin.tlsConfig(own), pin.expected.Addr, c.token)
+	c.connection = rpc.NewClient(pin.tlsConfig(own), pin.expectedAgent.Addr, c.token)
 	c.connection.Renew, c.connection.CheckResponse, pin.fetch = c.renewAtOnce, pin.checkAnsweringNode, c.connection.FetchTrust
 	c.AgentServiceClient = c.connection.AgentServiceClient
 	c.renewByTimer()

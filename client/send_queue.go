@@ -24,9 +24,9 @@ const maxCallSize = 60 << 10
 
 // sendQueue holds the events that wait for the current request to finish.
 type sendQueue struct {
-	mu        sync.Mutex
-	pending   []*pendingEvent
-	isSending bool // a request is in progress; its sender calls sendPending afterwards
+	mu            sync.Mutex
+	pendingEvents []*pendingEvent
+	isSending     bool // a request is in progress; its sender calls sendPending afterwards
 }
 
 // pendingEvent is an event in the send queue.
@@ -56,7 +56,7 @@ func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []
 		events[i] = &pendingEvent{ctx: ctx, req: req, done: make(chan struct{})}
 	}
 	c.queue.mu.Lock()
-	c.queue.pending = append(c.queue.pending, events...)
+	c.queue.pendingEvents = append(c.queue.pendingEvents, events...)
 	idle := !c.queue.isSending
 	c.queue.mu.Unlock()
 	if idle && c.queue.claimSender() {
@@ -108,8 +108,8 @@ func finishLocked(events []*pendingEvent, err error) {
 func (c *Client) sendPending() {
 	c.queue.mu.Lock()
 	defer c.queue.mu.Unlock()
-	events := c.queue.pending
-	c.queue.pending = nil
+	events := c.queue.pendingEvents
+	c.queue.pendingEvents = nil
 	c.queue.isSending = len(events) > 0 && c.sendTasks.runTask(func() {
 		defer c.sendPending()
 		c.signAndSend(events)

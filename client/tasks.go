@@ -6,7 +6,7 @@ import "sync"
 type taskGroup struct {
 	mu       sync.Mutex
 	isClosed bool
-	running  sync.WaitGroup
+	tasks    sync.WaitGroup
 }
 
 // runTask runs task in a new goroutine. After stopTasks, it runs nothing and returns false.
@@ -14,7 +14,7 @@ func (t *taskGroup) runTask(task func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.isClosed {
-		t.running.Go(task)
+		t.tasks.Go(task)
 	}
 	return !t.isClosed
 }
@@ -24,5 +24,5 @@ func (t *taskGroup) stopTasks() {
 	t.mu.Lock()
 	t.isClosed = true
 	t.mu.Unlock()
-	t.running.Wait()
+	t.tasks.Wait()
 }

@@ -19,7 +19,7 @@ type Failure struct {
 // failures holds the failures of one handler by event. The zero value is ready for use.
 type failures struct {
 	mu      sync.Mutex
-	all     map[string]Failure // by event
+	byEvent map[string]Failure // by event
 	savedAt time.Time          // time of the latest change that had to be saved
 }
 
@@ -49,19 +49,19 @@ func (f *failures) noteResult(r Result) (changed bool) {
 		}
 		// The value has replaced an event of the same name that failed.
 		event := Event{Kind: KindUser, Name: r.Event.Name}.filterText()
-		if _, failed := f.all[event]; failed {
-			delete(f.all, event)
+		if _, failed := f.byEvent[event]; failed {
+			delete(f.byEvent, event)
 			defer func() { changed = true }()
 		}
 	}
 	event := r.Event.filterText()
-	before, failed := f.all[event]
+	before, failed := f.byEvent[event]
 	if r.Done() && !r.isIncomplete && r.failedAction == "" {
-		delete(f.all, event)
+		delete(f.byEvent, event)
 		return failed
 	}
-	if f.all == nil {
-		f.all = make(map[string]Failure)
+	if f.byEvent == nil {
+		f.byEvent = make(map[string]Failure)
 	}
 	why := fmt.Sprintf("exit code %d", r.ExitCode)
 	switch {
@@ -72,9 +72,9 @@ func (f *failures) noteResult(r Result) (changed bool) {
 	case r.Done():
 		why = ""
 	}
-	f.all[event] = Failure{Event: event, At: r.Begin, Why: why}
-	if len(f.all) > maxFailures {
-		delete(f.all, f.listLocked()[0].Event)
+	f.byEvent[event] = Failure{Event: event, At: r.Begin, Why: why}
+	if len(f.byEvent) > maxFailures {
+		delete(f.byEvent, f.listLocked()[0].Event)
 	}
 	if failed && before.Why == why && r.Begin.Sub(f.savedAt) < failureSaveInterval {
 		return false
@@ -95,13 +95,13 @@ func (r *Runner) noteUnfinished(w *worker, e Event, at time.Time) {
 func (f *failures) addIfAbsent(one Failure) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, exists := f.all[one.Event]; exists || len(f.all) >= maxFailures {
+	if _, exists := f.byEvent[one.Event]; exists || len(f.byEvent) >= maxFailures {
 		return false
 	}
-	if f.all == nil {
-		f.all = make(map[string]Failure)
+	if f.byEvent == nil {
+		f.byEvent = make(map[string]Failure)
 	}
-	f.all[one.Event] = one
+	f.byEvent[one.Event] = one
 	return true
 }
 
@@ -110,13 +110,13 @@ func (f *failures) addIfAbsent(one Failure) bool {
 func (f *failures) restoreFailures(all []Failure) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.all = make(map[string]Failure)
+	f.byEvent = make(map[string]Failure)
 	now := time.Now()
 	for _, one := range all[:min(len(all), maxFailures)] {
 		if one.At.After(now) {
 			one.At = now
 		}
-		f.all[one.Event] = one
+		f.byEvent[one.Event] = one
 	}
 }
 
@@ -124,10 +124,10 @@ func (f *failures) restoreFailures(all []Failure) {
 func (f *failures) listFailures() []Failure {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.all, func(_ string, one Failure) bool { return time.Since(one.At) >= failureLifetime })
+	maps.DeleteFunc(f.byEvent, func(_ string, one Failure) bool { return time.Since(one.At) >= failureLifetime })
 	return f.listLocked()
 }
 
 func (f *failures) listLocked() []Failure {
-	return slices.SortedFunc(maps.Values(f.all), func(a, b Failure) int { return a.At.Compare(b.At) })
+	return slices.SortedFunc(maps.Values(f.byEvent), func(a, b Failure) int { return a.At.Compare(b.At) })
 }

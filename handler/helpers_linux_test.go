@@ -15,7 +15,7 @@ import (
 const patience = fixture.Patience
 
 var (
-	folder, writableFolder, giveToHandlerUser = fixture.Folder, fixture.Granted, fixture.Give
+	folder, writableFolder, giveToHandlerUser = fixture.Folder, fixture.WritableDir, fixture.Give
 	script, install                           = fixture.Script, fixture.Install
 	write, read                               = fixture.Write, fixture.Read
 	fileExists, isEmpty                       = fixture.Present, fixture.IsEmpty

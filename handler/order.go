@@ -12,15 +12,15 @@ import (
 // script that removes a host from a file must not overtake the script that adds the host. Other handlers, and
 // all runs for queries, run concurrently.
 type runOrder struct {
-	mu        sync.Mutex
-	changed   *sync.Cond            // signaled when a waiting handler may be able to run
-	conflicts map[*worker][]*worker // for each handler, the handlers that share a writable path
-	running   map[*worker]int       // number of active runs per handler, excluding queries
-	waiting   map[*worker]int       // number of blocked awaitOrder calls per handler
+	mu           sync.Mutex
+	changed      *sync.Cond            // signaled when a waiting handler may be able to run
+	conflicts    map[*worker][]*worker // for each handler, the handlers that share a writable path
+	activeRuns   map[*worker]int       // number of active runs per handler, excluding queries
+	waiterCounts map[*worker]int       // number of blocked awaitOrder calls per handler
 }
 
 func newRunOrder() *runOrder {
-	o := &runOrder{running: make(map[*worker]int), waiting: make(map[*worker]int)}
+	o := &runOrder{activeRuns: make(map[*worker]int), waiterCounts: make(map[*worker]int)}
 	o.changed = sync.NewCond(&o.mu)
 	return o
 }
@@ -52,17 +52,17 @@ func (o *runOrder) awaitOrder(ctx context.Context, w *worker, e Event) bool {
 	defer context.AfterFunc(ctx, o.wakeWaiting)()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	addCount(o.waiting, w, 1)
-	defer addCount(o.waiting, w, -1)
+	addCount(o.waiterCounts, w, 1)
+	defer addCount(o.waiterCounts, w, -1)
 	for ctx.Err() == nil && slices.ContainsFunc(o.conflicts[w], func(rival *worker) bool {
-		return o.running[rival] > 0 || o.isBeforeLocked(rival, w, e.sequence)
+		return o.activeRuns[rival] > 0 || o.isBeforeLocked(rival, w, e.sequence)
 	}) {
 		o.changed.Wait()
 	}
 	if ctx.Err() != nil {
 		return false
 	}
-	addCount(o.running, w, 1)
+	addCount(o.activeRuns, w, 1)
 	return true
 }
 
@@ -73,7 +73,7 @@ func (o *runOrder) leaveOrder(w *worker, e Event) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	addCount(o.running, w, -1)
+	addCount(o.activeRuns, w, -1)
 	o.changed.Broadcast()
 }
 
@@ -95,7 +95,7 @@ func addCount(counts map[*worker]int, w *worker, n int) {
 // true if w has an earlier event pending, or the same event and a lower handler number. A handler that cannot
 // run blocks no other handler, unless it is about to retry.
 func (o *runOrder) isBeforeLocked(w, other *worker, turn uint64) bool {
-	if w.currentProblem() != "" && o.waiting[w] == 0 {
+	if w.currentProblem() != "" && o.waiterCounts[w] == 0 {
 		return false
 	}
 	earliest, ok := w.queue.earliestSequence()
@@ -111,7 +111,7 @@ func (o *runOrder) waitsFor(w *worker) (numbers []int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, rival := range o.conflicts[w] {
-		if o.running[rival] > 0 || o.isBeforeLocked(rival, w, turn) {
+		if o.activeRuns[rival] > 0 || o.isBeforeLocked(rival, w, turn) {
 			numbers = append(numbers, int(rival.number.Load()))
 		}
 	}

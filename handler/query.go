@@ -30,20 +30,20 @@ type queryRuns struct {
 	onDelay  func(queryID string, busy bool) // Config.OnDelay; may be nil
 	logger   *slog.Logger
 
-	mu      sync.Mutex
-	pending map[string]*queryRun // unanswered queries by id
+	mu   sync.Mutex
+	byID map[string]*queryRun // unanswered queries by id
 }
 
 type queryRun struct {
-	handlers int // number of handlers that have not ended
-	waiting  int // number of handlers that have not begun
-	deadline time.Time
-	failure  string      // description of the first failure
-	halfTime *time.Timer // calls OnDelay; nil without a deadline or OnDelay
+	handlers        int // number of handlers that have not ended
+	waitingHandlers int // number of handlers that have not begun
+	deadline        time.Time
+	failure         string      // description of the first failure
+	halfTime        *time.Timer // calls OnDelay; nil without a deadline or OnDelay
 }
 
 func newQueryRuns(config Config) *queryRuns {
-	q := &queryRuns{onAnswer: config.OnAnswer, onDelay: config.OnDelay, logger: config.Logger, pending: make(map[string]*queryRun)}
+	q := &queryRuns{onAnswer: config.OnAnswer, onDelay: config.OnDelay, logger: config.Logger, byID: make(map[string]*queryRun)}
 	if q.logger == nil {
 		q.logger = slog.New(slog.DiscardHandler)
 	}
@@ -57,25 +57,25 @@ func (q *queryRuns) expectRuns(e Event, handlers int) {
 		return
 	}
 	q.mu.Lock()
-	if len(q.pending) >= maxQueryRuns {
-		for id, run := range q.pending {
+	if len(q.byID) >= maxQueryRuns {
+		for id, run := range q.byID {
 			if time.Now().After(run.deadline) {
 				q.forgetLocked(id)
 			}
 		}
 	}
 	answer := Answer{QueryID: e.EventID}
-	if full := len(q.pending) >= maxQueryRuns; full && handlers > 0 {
+	if full := len(q.byID) >= maxQueryRuns; full && handlers > 0 {
 		answer.Failure, handlers = "too many queries at once", 0
 	}
 	if handlers > 0 {
-		run := &queryRun{handlers: handlers, waiting: handlers, deadline: e.Deadline}
+		run := &queryRun{handlers: handlers, waitingHandlers: handlers, deadline: e.Deadline}
 		if q.onDelay != nil && !e.Deadline.IsZero() {
 			// Report at half time, because the client's deadline is earlier than the local deadline by the
 			// travel time of the query.
 			run.halfTime = time.AfterFunc(time.Until(e.Deadline)/2, func() { q.reportDelay(e.EventID, run) })
 		}
-		q.pending[e.EventID] = run
+		q.byID[e.EventID] = run
 	}
 	q.mu.Unlock()
 	if handlers == 0 {
@@ -84,16 +84,16 @@ func (q *queryRuns) expectRuns(e Event, handlers int) {
 }
 
 func (q *queryRuns) forgetLocked(id string) {
-	if run := q.pending[id]; run != nil && run.halfTime != nil {
+	if run := q.byID[id]; run != nil && run.halfTime != nil {
 		run.halfTime.Stop()
 	}
-	delete(q.pending, id)
+	delete(q.byID, id)
 }
 
 // reportDelay calls Config.OnDelay if the query is still unanswered.
 func (q *queryRuns) reportDelay(id string, run *queryRun) {
 	q.mu.Lock()
-	late, busy := q.pending[id] == run, run.waiting == run.handlers
+	late, busy := q.byID[id] == run, run.waitingHandlers == run.handlers
 	q.mu.Unlock()
 	if late {
 		q.onDelay(id, busy)
@@ -104,8 +104,8 @@ func (q *queryRuns) reportDelay(id string, run *queryRun) {
 func (q *queryRuns) noteBegunRun(e Event) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if run := q.pending[e.EventID]; run != nil && e.Kind == KindQuery {
-		run.waiting--
+	if run := q.byID[e.EventID]; run != nil && e.Kind == KindQuery {
+		run.waitingHandlers--
 	}
 }
 
@@ -128,7 +128,7 @@ func (q *queryRuns) noteResult(r Result) {
 		return
 	}
 	q.mu.Lock()
-	first := q.pending[r.Event.EventID] != nil
+	first := q.byID[r.Event.EventID] != nil
 	q.forgetLocked(r.Event.EventID)
 	q.mu.Unlock()
 	if first {
@@ -165,7 +165,7 @@ func (q *queryRuns) noteEndedRun(e Event, failure string) {
 	}
 	q.mu.Lock()
 	last := false
-	if run := q.pending[e.EventID]; run != nil {
+	if run := q.byID[e.EventID]; run != nil {
 		if run.failure == "" {
 			run.failure = failure
 		}

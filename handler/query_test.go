@@ -102,14 +102,14 @@ func TestPendingQueriesAreLimited(t *testing.T) {
 	for i := range maxQueryRuns + 10 {
 		q.expectRuns(Event{Kind: KindQuery, EventID: fmt.Sprint(i), Deadline: time.Now().Add(time.Hour)}, 1)
 	}
-	if len(q.pending) != maxQueryRuns || none != 10 {
-		t.Errorf("%d are remembered and %d were given up, want %d and 10", len(q.pending), none, maxQueryRuns)
+	if len(q.byID) != maxQueryRuns || none != 10 {
+		t.Errorf("%d are remembered and %d were given up, want %d and 10", len(q.byID), none, maxQueryRuns)
 	}
-	for _, run := range q.pending {
+	for _, run := range q.byID {
 		run.deadline = time.Now().Add(-time.Second)
 	}
 	q.expectRuns(Event{Kind: KindQuery, EventID: "next"}, 1)
-	if len(q.pending) != 1 || none != 10 {
-		t.Errorf("%d are remembered when all but one are over", len(q.pending))
+	if len(q.byID) != 1 || none != 10 {
+		t.Errorf("%d are remembered when all but one are over", len(q.byID))
 	}
 }

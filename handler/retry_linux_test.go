@@ -250,7 +250,7 @@ func TestRecoveredHandlerWaitsForAConflictingRun(t *testing.T) {
 	waitUntil(t, "it is about to try again", func() bool {
 		r.order.mu.Lock()
 		defer r.order.mu.Unlock()
-		return r.order.waiting[w] > 0 || w.runs.Load() > 0
+		return r.order.waiterCounts[w] > 0 || w.runs.Load() > 0
 	})
 	write(t, dir+"/go", "", 0o644)
 	waitUntil(t, "it has run", func() bool { return r.Stats()[0].Runs == 1 })

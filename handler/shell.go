@@ -209,7 +209,7 @@ func (l *shellLine) expandWord(word *syntax.Word) ([]string, bool) {
 		return nil, false
 	}
 	if w.isPattern {
-		if matches, err := l.expandGlob(w.escaped.String()); err != nil || len(matches) > 0 {
+		if matches, err := l.expandGlob(w.globText.String()); err != nil || len(matches) > 0 {
 			return matches, err == nil
 		}
 	}
@@ -243,7 +243,7 @@ const maxWord = 4096
 type wordText struct {
 	variables map[string]string
 	text      strings.Builder
-	escaped   strings.Builder // text as a glob pattern, with quoted characters escaped
+	globText  strings.Builder // text as a glob pattern, with quoted characters escaped
 	isPattern bool            // the word has an unquoted *, ? or [
 	isSplit   bool            // the word has an unquoted variable, so the shell splits it
 }
@@ -294,7 +294,7 @@ func (w *wordText) addLiteral(text string, quoted bool) {
 		case !quoted && strings.Contains("*?[", c):
 			w.isPattern = true
 			w.text.WriteString(c)
-			w.escaped.WriteString(c)
+			w.globText.WriteString(c)
 		default:
 			w.addQuoted(c)
 		}
@@ -306,8 +306,8 @@ func (w *wordText) addQuoted(text string) {
 	w.text.WriteString(text)
 	for i := range len(text) {
 		if strings.Contains(`*?[\`, text[i:i+1]) {
-			w.escaped.WriteByte('\\')
+			w.globText.WriteByte('\\')
 		}
-		w.escaped.WriteByte(text[i])
+		w.globText.WriteByte(text[i])
 	}
 }

@@ -112,9 +112,9 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 	var inUse atomic.Pointer[[]byte]
 	inUse.Store(&n.Identity.Credential)
 	renewer := renewal.Renewer{
-		Trust: n.Trust, Signing: n.Identity.Signing, Current: func() []byte { return *inUse.Load() }, Ask: node.AskKeeper, Logger: logger,
+		Trust: n.Trust, SigningKey: n.Identity.Signing, Current: func() []byte { return *inUse.Load() }, Ask: node.AskKeeper, Logger: logger,
 		Use: func(ctx context.Context, certificate, credential []byte) error {
-			renewed, err := n.loaded.Renewed(certificate, credential, time.Now())
+			renewed, err := n.loaded.VerifyRenewal(certificate, credential, time.Now())
 			if err != nil {
 				return err
 			}
@@ -149,10 +149,10 @@ func (n *Node) store(ctx context.Context, renewals <-chan home.Files, logger *sl
 			logger.Error("the renewed certificate is in use, but not on disk: it is written again", "error", err)
 		}
 		if err != nil {
-			again.Failed()
+			again.RecordFailure()
 			continue
 		}
-		again.Succeeded()
+		again.RecordSuccess()
 	}
 }
 

@@ -33,10 +33,10 @@ type File struct {
 	isRecovered  bool
 	isMemoryOnly atomic.Bool // epochs are not written to disk; set while ring.change is locked
 
-	// sealed and saved are the ciphertext and the content of the latest good version on disk. ring.change
+	// ciphertext and saved are the ciphertext and the content of the latest good version on disk. ring.change
 	// guards them.
-	sealed []byte
-	saved  state
+	ciphertext []byte
+	savedState state
 }
 
 // CreateFile encrypts k into a new file at path. The File keeps using l, so do not destroy l while the File
@@ -56,7 +56,7 @@ func CreateFile(path string, l *Locker, k *Keyring) (*File, error) {
 	if err := writeNew(path, sealed); err != nil {
 		return nil, err
 	}
-	f.sealed, f.saved = sealed, k.state
+	f.ciphertext, f.savedState = sealed, k.state
 	return f, nil
 }
 
@@ -118,7 +118,7 @@ func loadFrom(path, from string, l *Locker) (*File, error) {
 		return nil, withPath(from, err)
 	}
 	f := newFile(path, l, ring)
-	f.sealed, f.saved = sealed, ring.state
+	f.ciphertext, f.savedState = sealed, ring.state
 	return f, nil
 }
 
@@ -154,7 +154,7 @@ func (f *File) InMemory() bool { return f.isMemoryOnly.Load() }
 // holdsNoEpoch reports whether neither version on disk holds an epoch. It reads the previous version from
 // disk, because a power failure may have lost the last rename of that file.
 func (f *File) holdsNoEpoch() bool {
-	if f.isRecovered || len(f.saved.epochs) > 0 {
+	if f.isRecovered || len(f.savedState.epochs) > 0 {
 		return false
 	}
 	previous, err := loadFrom(f.path, f.path+previousSuffix, f.locker)
@@ -162,7 +162,7 @@ func (f *File) holdsNoEpoch() bool {
 		return errors.Is(err, fs.ErrNotExist)
 	}
 	defer previous.ring.Destroy()
-	return len(previous.saved.epochs) == 0
+	return len(previous.savedState.epochs) == 0
 }
 
 // forgetEpochs rewrites both versions on disk with the knock secret and no epoch.
@@ -175,7 +175,7 @@ func (f *File) forgetEpochs() error {
 	if err := replaceBoth(f.path, sealed, sealed); err != nil {
 		return fmt.Errorf("removing epochs from keyring %w", err)
 	}
-	f.sealed, f.saved = sealed, empty
+	f.ciphertext, f.savedState = sealed, empty
 	return nil
 }
 
@@ -197,7 +197,7 @@ func (f *File) Update(change func(draft *Keyring) error) error {
 	k := f.ring
 	k.change.Lock()
 	defer k.change.Unlock()
-	draft := &Keyring{redactor: k.redactor, knock: k.knock, state: k.state}
+	draft := &Keyring{redactor: k.redactor, knockSecret: k.knockSecret, state: k.state}
 	draft.isDraft = true
 	defer draft.close()
 	if err := change(draft); err != nil {
@@ -239,8 +239,8 @@ func (f *File) saveState(s state) error {
 	if err != nil {
 		return fmt.Errorf("saving keyring %q: %w", f.path, err)
 	}
-	previous := f.sealed
-	for _, e := range f.saved.epochs {
+	previous := f.ciphertext
+	for _, e := range f.savedState.epochs {
 		if !s.holdsEpoch(e) {
 			previous = sealed
 		}
@@ -248,7 +248,7 @@ func (f *File) saveState(s state) error {
 	if err := replaceBoth(f.path, sealed, previous); err != nil {
 		return fmt.Errorf("saving keyring %w", err)
 	}
-	f.sealed, f.saved = sealed, s
+	f.ciphertext, f.savedState = sealed, s
 	return nil
 }
 
@@ -279,7 +279,7 @@ func replaceBoth(path string, content, previous []byte) error {
 
 // seal encodes and encrypts s. The plaintext exists only in locked memory.
 func (f *File) seal(s state) ([]byte, error) {
-	i := s.image(f.ring.knock)
+	i := s.image(f.ring.knockSecret)
 	plaintext, err := newLocked(i.maxEncodedSize())
 	if err != nil {
 		return nil, err

@@ -107,7 +107,7 @@ func TestDamagedFileFallsBackToItsPreviousVersion(t *testing.T) {
 		"not a keyring":         mustSeal(t, l, []byte("not a keyring")),
 		"a truncated keyring":   mustSeal(t, l, mustEncode(t, testImage())[:100]),
 		"a plaintext keyring":   mustEncode(t, testImage()),
-		"a keyring of nonsense": mustSeal(t, l, mustEncode(t, image{knock: plainOf(1), primary: 9})),
+		"a keyring of nonsense": mustSeal(t, l, mustEncode(t, image{knockSecret: plainOf(1), primary: 9})),
 	}
 	for n := 0; n < len(good); n += 64 {
 		damages["truncated to "+string(rune('0'+n/64))] = good[:n]
@@ -246,7 +246,7 @@ func TestFileReadsAfterAKillAtAnyStep(t *testing.T) {
 		{"use", func(draft *Keyring) error { return draft.Use(2) }, "1* 2", "1 2*"},
 		{"remove", func(draft *Keyring) error { return draft.Remove(1) }, "1 2*", "2*"},
 	} {
-		contentBefore, previousBefore := must(os.ReadFile(path))(t), f.sealed
+		contentBefore, previousBefore := must(os.ReadFile(path))(t), f.ciphertext
 		if err := f.Update(change.do); err != nil {
 			t.Fatal(err)
 		}

@@ -54,9 +54,9 @@ func (p plainSecret) appendTo(dst []byte) ([]byte, error) { return append(dst, p
 
 // image is the content of a keyring file.
 type image struct {
-	knock   secretSource
-	primary uint64
-	epochs  []imageEpoch
+	knockSecret secretSource
+	primary     uint64
+	epochs      []imageEpoch
 }
 
 type imageEpoch struct {
@@ -79,7 +79,7 @@ func (i image) appendImage(dst []byte) ([]byte, error) {
 	dst = appendHead(dst, cborArray, 5)
 	dst = append(appendHead(dst, cborText, uint64(len(imageKind))), imageKind...)
 	dst = appendHead(dst, cborUint, imageVersion)
-	dst, err := i.knock.appendTo(appendHead(dst, cborBytes, SecretSize))
+	dst, err := i.knockSecret.appendTo(appendHead(dst, cborBytes, SecretSize))
 	if err != nil {
 		return nil, fmt.Errorf("knock secret: %w", err)
 	}
@@ -114,7 +114,7 @@ func parseImage(raw []byte) (image, error) {
 	case parts != 5:
 		return image{}, malformedError("shape")
 	}
-	i := image{knock: r.secret(), primary: r.readHead(cborUint)}
+	i := image{knockSecret: r.secret(), primary: r.readHead(cborUint)}
 	count := r.readHead(cborArray)
 	if r.hasFailed || count > MaxEpochs {
 		return image{}, malformedError("list of epochs")

@@ -15,7 +15,7 @@ import (
 func plainOf(fill byte) plainSecret { return bytes.Repeat([]byte{fill}, SecretSize) }
 
 func testImage() image {
-	return image{knock: plainOf(0xf0), primary: 7, epochs: []imageEpoch{
+	return image{knockSecret: plainOf(0xf0), primary: 7, epochs: []imageEpoch{
 		{number: 6, created: 1_790_000_000, statement: []byte("signed"), secret: plainOf(6)},
 		{number: 7, created: 0, statement: nil, secret: plainOf(7)},
 	}}
@@ -45,7 +45,7 @@ func TestImageHasOneEncoding(t *testing.T) {
 // A general CBOR library must decode the image, and encode it to the same bytes.
 func TestImageIsDeterministicCBOR(t *testing.T) {
 	encoder := must(cbor.CoreDetEncOptions().EncMode())(t)
-	for name, i := range map[string]image{"two epochs": testImage(), "none": {knock: plainOf(1)}, "full": fullImage()} {
+	for name, i := range map[string]image{"two epochs": testImage(), "none": {knockSecret: plainOf(1)}, "full": fullImage()} {
 		raw := mustEncode(t, i)
 		var value any
 		if err := cbor.Unmarshal(raw, &value); err != nil {
@@ -59,7 +59,7 @@ func TestImageIsDeterministicCBOR(t *testing.T) {
 
 // fullImage returns an image with the maximum size in every field.
 func fullImage() image {
-	i := image{knock: plainOf(1), primary: math.MaxUint64}
+	i := image{knockSecret: plainOf(1), primary: math.MaxUint64}
 	for n := range uint64(MaxEpochs) {
 		i.epochs = append(i.epochs, imageEpoch{
 			math.MaxUint64 - MaxEpochs + 1 + n, maxCreated, make([]byte, MaxStatement), plainOf(byte(n)),
@@ -70,7 +70,7 @@ func fullImage() image {
 
 // If the bound were too low, append would move the secrets out of locked memory.
 func TestImageFitsItsBound(t *testing.T) {
-	for name, i := range map[string]image{"two epochs": testImage(), "none": {knock: plainOf(1)}, "full": fullImage()} {
+	for name, i := range map[string]image{"two epochs": testImage(), "none": {knockSecret: plainOf(1)}, "full": fullImage()} {
 		if got, bound := len(mustEncode(t, i)), i.maxEncodedSize(); got > bound {
 			t.Errorf("%s: %d bytes, bound %d", name, got, bound)
 		}
@@ -193,7 +193,7 @@ func FuzzImageReadsAsWritten(f *testing.F) {
 	raw := mustEncode(f, testImage())
 	f.Add(raw)
 	f.Add(raw[:len(raw)-1])
-	f.Add(mustEncode(f, image{knock: plainOf(1)}))
+	f.Add(mustEncode(f, image{knockSecret: plainOf(1)}))
 	f.Add(mustEncode(f, fullImage()))
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		i, err := parseImage(raw)

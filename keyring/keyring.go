@@ -37,7 +37,7 @@ type EpochInfo struct {
 // use. It exists only in memory; use a File to store it.
 type Keyring struct {
 	redactor
-	knock *Secret
+	knockSecret *Secret
 
 	// change serializes modifications, which may include writing a file. mu guards state and is held only
 	// briefly. Lock change before mu.
@@ -57,7 +57,7 @@ type state struct {
 
 // New returns a keyring without epochs. The keyring takes ownership of knock, the cluster's knock secret.
 func New(knock *Secret) *Keyring {
-	return &Keyring{redactor: redactor{"keyring"}, knock: knock}
+	return &Keyring{redactor: redactor{"keyring"}, knockSecret: knock}
 }
 
 // Install adds an epoch and takes ownership of its secret. On an error the caller still owns the secret. The
@@ -207,7 +207,7 @@ func (k *Keyring) List() []EpochInfo {
 }
 
 // Knock returns the cluster's knock secret, which authenticates connection preambles.
-func (k *Keyring) Knock() *Secret { return k.knock }
+func (k *Keyring) Knock() *Secret { return k.knockSecret }
 
 // Destroy wipes every secret of the keyring. It is safe to call twice.
 func (k *Keyring) Destroy() {
@@ -221,7 +221,7 @@ func (k *Keyring) Destroy() {
 	for _, e := range epochs {
 		e.Secret.Destroy()
 	}
-	k.knock.Destroy()
+	k.knockSecret.Destroy()
 }
 
 func (k *Keyring) snapshotState() state {
@@ -250,7 +250,7 @@ func (s state) copyEpoch(n uint64) (Epoch, bool) {
 
 // image returns the file content for this state.
 func (s state) image(knock *Secret) image {
-	i := image{knock: knock, primary: s.primary}
+	i := image{knockSecret: knock, primary: s.primary}
 	for _, e := range s.epochs {
 		i.epochs = append(i.epochs, imageEpoch{e.Number, unixOf(e.Created), e.Statement, e.Secret})
 	}
@@ -265,7 +265,7 @@ func fromImage(i image) (_ *Keyring, err error) {
 			k.Destroy()
 		}
 	}()
-	if k.knock, err = secretOf(i.knock); err != nil {
+	if k.knockSecret, err = secretOf(i.knockSecret); err != nil {
 		return nil, err
 	}
 	for _, e := range i.epochs {

@@ -141,12 +141,12 @@ func (r roots) verifyPath(certs []*x509.Certificate) ([]*x509.Certificate, error
 // of the replacement.
 func (r roots) verifyFormer(certs []*x509.Certificate) ([]*x509.Certificate, error) {
 	i := r.findRoot(certs[len(certs)-1].AuthorityKeyId)
-	if i < 0 || r.all[i].retirement == nil || len(certs) > maxPresented {
+	if i < 0 || r.list[i].retirement == nil || len(certs) > maxPresented {
 		return nil, ErrForeign
 	}
 	pool := x509.NewCertPool()
-	pool.AddCert(r.all[i].retirement)
-	return verifyUnder(pool, certs, r.all[i].retirement.NotAfter)
+	pool.AddCert(r.list[i].retirement)
+	return verifyUnder(pool, certs, r.list[i].retirement.NotAfter)
 }
 
 func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, at time.Time) ([]*x509.Certificate, error) {

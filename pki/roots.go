@@ -51,13 +51,13 @@ func (r root) id() cose.KeyID { return cose.KeyID(r.cert().SubjectKeyId) }
 // roots holds all root keys in the history of a cluster, oldest first. The first key defines the cluster id.
 // A roots value is immutable.
 type roots struct {
-	all   []root
+	list  []root
 	certs []*x509.Certificate // trusted roots: one, or two during a replacement
 	pool  *x509.CertPool      // pool of the trusted roots
 }
 
 func newRoots(all []root) roots {
-	r := roots{all: all, pool: x509.NewCertPool()}
+	r := roots{list: all, pool: x509.NewCertPool()}
 	for _, one := range all {
 		if one.retirement == nil {
 			r.certs = append(r.certs, one.cert())
@@ -69,13 +69,13 @@ func newRoots(all []root) roots {
 
 // findRoot returns the index of the root with this key id, or -1.
 func (r roots) findRoot(id []byte) int {
-	return slices.IndexFunc(r.all, func(one root) bool { return bytes.Equal(one.cert().SubjectKeyId, id) })
+	return slices.IndexFunc(r.list, func(one root) bool { return bytes.Equal(one.cert().SubjectKeyId, id) })
 }
 
 // isRootKeyReplaced reports whether the root with this key id was replaced.
 func (r roots) isRootKeyReplaced(id []byte) bool {
 	i := r.findRoot(id)
-	return i >= 0 && r.all[i].retirement != nil
+	return i >= 0 && r.list[i].retirement != nil
 }
 
 // has reports whether cert is a known root certificate, or the self-signed certificate of a replaced root.
@@ -83,20 +83,20 @@ func (r roots) has(cert *x509.Certificate) bool {
 	if len(cert.AuthorityKeyId) == 0 && r.isRootKeyReplaced(cert.SubjectKeyId) {
 		return true
 	}
-	return slices.ContainsFunc(r.all, func(one root) bool {
+	return slices.ContainsFunc(r.list, func(one root) bool {
 		return one.selfSigned != nil && cert.Equal(one.selfSigned) || one.link != nil && cert.Equal(one.link) || one.retirement != nil && cert.Equal(one.retirement)
 	})
 }
 
 // newest returns the most recent root.
-func (r roots) newest() root { return r.all[len(r.all)-1] }
+func (r roots) newest() root { return r.list[len(r.list)-1] }
 
 // isReplacing reports whether a replacement is in progress, so that the old and the new root key are both
 // trusted.
 func (r roots) isReplacing() bool { return len(r.certs) > 1 && r.newest().link != nil }
 
 // hasReplaced reports whether the first root key was replaced.
-func (r roots) hasReplaced() bool { return r.all[0].retirement != nil }
+func (r roots) hasReplaced() bool { return r.list[0].retirement != nil }
 
 // withCertificate returns the roots after adding cert, which must have the profile of a root. The boolean is
 // false if cert adds nothing. Hosts that have added the same certificates have the same roots, regardless of
@@ -106,7 +106,7 @@ func (r roots) withCertificate(cert *x509.Certificate) (roots, bool, error) {
 	if by < 0 {
 		return r, false, fmt.Errorf("certificate of a root is %w: no root that is known here has signed it", ErrForeign)
 	}
-	of, all, overtaken := r.findRoot(cert.SubjectKeyId), slices.Clone(r.all), false
+	of, all, overtaken := r.findRoot(cert.SubjectKeyId), slices.Clone(r.list), false
 	switch {
 	case of == by:
 		if all[of].selfSigned != nil || all[of].retirement != nil {
@@ -136,7 +136,7 @@ func (r roots) withCertificate(cert *x509.Certificate) (roots, bool, error) {
 	default:
 		all = append(all[:by+1], root{link: cert})
 	}
-	if err := cert.CheckSignatureFrom(r.all[by].cert()); err != nil {
+	if err := cert.CheckSignatureFrom(r.list[by].cert()); err != nil {
 		return r, false, fmt.Errorf("certificate of a root is %w: %w", ErrForeign, err)
 	}
 	if overtaken { // the stored successor was signed later
@@ -169,8 +169,8 @@ func signedLater(one, other *x509.Certificate) bool {
 // chainOfRoots returns the certificates from the first root to the last, ordered so that each can be verified
 // with the previous ones.
 func (r roots) chainOfRoots() (all []*x509.Certificate) {
-	for i := 1; i < len(r.all); i++ {
-		former, one := r.all[i-1], r.all[i]
+	for i := 1; i < len(r.list); i++ {
+		former, one := r.list[i-1], r.list[i]
 		if one.link == nil {
 			break // the operator added this root to the bundle by hand
 		}
@@ -189,7 +189,7 @@ func (r roots) chainOfRoots() (all []*x509.Certificate) {
 // between them. Other programs find the trusted roots there as self-signed certificates, and a replaced root
 // as an expired certificate.
 func (r roots) encodeBundle() [][]byte {
-	first := r.all[0].cert()
+	first := r.list[0].cert()
 	all := [][]byte{first.Raw}
 	for _, cert := range append(r.certs[:len(r.certs):len(r.certs)], r.chainOfRoots()...) {
 		if !slices.ContainsFunc(all, func(known []byte) bool { return bytes.Equal(known, cert.Raw) }) {
@@ -230,12 +230,12 @@ func parseRoots(certs []*x509.Certificate) (roots, error) {
 		})
 	}
 	switch {
-	case len(left) == 0 && (r.all[0].retirement != nil || len(certs[0].AuthorityKeyId) == 0):
+	case len(left) == 0 && (r.list[0].retirement != nil || len(certs[0].AuthorityKeyId) == 0):
 		return r, nil
-	case len(left) == 1 && len(r.all) == 1 && r.findRoot(left[0].SubjectKeyId) >= 0:
+	case len(left) == 1 && len(r.list) == 1 && r.findRoot(left[0].SubjectKeyId) >= 0:
 		return roots{}, errors.New("two certificates of one root")
-	case len(left) == 1 && len(r.all) == 1 && len(left[0].AuthorityKeyId) == 0:
-		return newRoots([]root{r.all[0], {selfSigned: left[0]}}), nil // the operator trusts two unrelated roots
+	case len(left) == 1 && len(r.list) == 1 && len(left[0].AuthorityKeyId) == 0:
+		return newRoots([]root{r.list[0], {selfSigned: left[0]}}), nil // the operator trusts two unrelated roots
 	}
 	return roots{}, fmt.Errorf("%d of %d certificates are unrelated: want one root, or the chain from it to its successors", len(left), len(certs))
 }

@@ -353,7 +353,7 @@ func TestOldChainIsPresentedUntilRootIsReplaced(t *testing.T) {
 func TestRootsAreBounded(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	last, err := c.root, error(nil)
-	for key := byte(100); err == nil && len(c.trust.rootsNow().all) <= maxRoots; key++ {
+	for key := byte(100); err == nil && len(c.trust.rootsNow().list) <= maxRoots; key++ {
 		certs := mustSuccessor(t, &cluster{root: last}, key)
 		if _, err = c.trust.AddIssuer(certs[0], testNow); err != nil {
 			break
@@ -372,7 +372,7 @@ func TestRootsAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := len(c.trust.rootsNow().all); err == nil || got != maxRoots {
+	if got := len(c.trust.rootsNow().list); err == nil || got != maxRoots {
 		t.Errorf("got %d roots, %v, want %d and an error", got, err, maxRoots)
 	}
 
@@ -401,7 +401,7 @@ func TestExpiredSuccessorIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if added, err := c.trust.AddIssuer(ended, testNow); added || !errors.Is(err, ErrExpired) || len(c.trust.rootsNow().all) != 1 {
+	if added, err := c.trust.AddIssuer(ended, testNow); added || !errors.Is(err, ErrExpired) || len(c.trust.rootsNow().list) != 1 {
 		t.Errorf("got %v, %v, want %v", added, err, ErrExpired)
 	}
 }

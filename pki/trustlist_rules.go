@@ -19,7 +19,7 @@ var ErrNotListed = fmt.Errorf("ended by the trust list of the cluster%.0w", ErrS
 func (t *Trust) CheckList(kind Kind, name Name, key ed25519.PublicKey, signer cose.KeyID, mark ListMark) (isListed bool, err error) {
 	held := t.storedLists()
 	switch {
-	case len(held.all) == 0:
+	case len(held.lists) == 0:
 		return false, nil
 	case hasEntry(held.endedKeys, KeyEntry(key)):
 		return false, ErrNotListed

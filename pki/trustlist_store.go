@@ -21,7 +21,7 @@ type ListMark = [4]byte
 
 // listSet holds the trust lists of a host and their combined content. It is never changed, only replaced.
 type listSet struct {
-	all    []*signedList // sorted by id
+	lists  []*signedList // sorted by id
 	digest [32]byte
 
 	nodes     []ListEntry // nodes that are on all lists
@@ -40,16 +40,16 @@ func combineLists(all []*signedList, known roots) (set listSet) {
 			return rootOf(other) > rootOf(list) || rootOf(other) == rootOf(list) && hasEntry(other.replacedIDs, list.id)
 		})
 		if !isReplaced {
-			set.all = append(set.all, list)
+			set.lists = append(set.lists, list)
 		}
 	}
-	slices.SortFunc(set.all, func(a, b *signedList) int { return compareEntries(a.id, b.id) })
-	set.all = slices.CompactFunc(set.all, func(a, b *signedList) bool { return a.id == b.id })
-	set.all = set.all[:min(len(set.all), MaxTrustLists)]
+	slices.SortFunc(set.lists, func(a, b *signedList) int { return compareEntries(a.id, b.id) })
+	set.lists = slices.CompactFunc(set.lists, func(a, b *signedList) bool { return a.id == b.id })
+	set.lists = set.lists[:min(len(set.lists), MaxTrustLists)]
 
 	digest := sha256.New()
-	set.nodes = slices.Clone(set.all[0].Nodes)
-	for _, list := range set.all {
+	set.nodes = slices.Clone(set.lists[0].Nodes)
+	for _, list := range set.lists {
 		digest.Write(list.raw)
 		set.nodes = slices.DeleteFunc(set.nodes, func(node ListEntry) bool { return !hasEntry(list.Nodes, node) })
 		set.endedKeys, set.salts = sortEntries(slices.Concat(set.endedKeys, list.Ended)), sortEntries(slices.Concat(set.salts, list.salts))
@@ -86,16 +86,16 @@ func (t *Trust) addTrustList(raw []byte, isStored bool) (added bool, err error) 
 	switch by := t.roots.findRoot(list.message.KeyID[:]); {
 	case by < 0:
 		err = ErrUnknownSigner
-	case t.roots.all[by].retirement != nil && !isStored:
+	case t.roots.list[by].retirement != nil && !isStored:
 		err = ErrRootReplaced
 	default:
-		err = list.message.Verify(t.roots.all[by].cert().PublicKey.(ed25519.PublicKey), cose.Context(trustListLabel, t.cluster))
+		err = list.message.Verify(t.roots.list[by].cert().PublicKey.(ed25519.PublicKey), cose.Context(trustListLabel, t.cluster))
 	}
 	if err != nil {
 		return false, fmt.Errorf("trust list: %w", err)
 	}
 	before := t.lists.digest
-	t.lists = combineLists(append(slices.Clone(t.lists.all), list), t.roots)
+	t.lists = combineLists(append(slices.Clone(t.lists.lists), list), t.roots)
 	return t.lists.digest != before, nil
 }
 
@@ -107,7 +107,7 @@ func (t *Trust) storedLists() listSet {
 
 // TrustLists returns the current signed trust lists, to send to other hosts. The caller must not modify them.
 func (t *Trust) TrustLists() (all [][]byte) {
-	for _, list := range t.storedLists().all {
+	for _, list := range t.storedLists().lists {
 		all = append(all, list.raw)
 	}
 	return all
@@ -118,7 +118,7 @@ func (t *Trust) TrustListDigest() [32]byte { return t.storedLists().digest }
 
 // TrustListIDs returns the ids of the current trust lists.
 func (t *Trust) TrustListIDs() (ids []ListEntry) {
-	for _, list := range t.storedLists().all {
+	for _, list := range t.storedLists().lists {
 		ids = append(ids, list.id)
 	}
 	return ids
@@ -126,12 +126,12 @@ func (t *Trust) TrustListIDs() (ids []ListEntry) {
 
 // HoldsTrustList reports whether raw is one of the current trust lists of this host.
 func (t *Trust) HoldsTrustList(raw []byte) bool {
-	return slices.ContainsFunc(t.storedLists().all, func(list *signedList) bool { return bytes.Equal(list.raw, raw) })
+	return slices.ContainsFunc(t.storedLists().lists, func(list *signedList) bool { return bytes.Equal(list.raw, raw) })
 }
 
 // HasTrustList reports whether the host holds a trust list, or another list that replaces it.
 func (t *Trust) HasTrustList(id ListEntry) bool {
-	return slices.ContainsFunc(t.storedLists().all, func(list *signedList) bool { return list.id == id || hasEntry(list.replacedIDs, id) })
+	return slices.ContainsFunc(t.storedLists().lists, func(list *signedList) bool { return list.id == id || hasEntry(list.replacedIDs, id) })
 }
 
 // ListMark returns the mark for new identities, or zeros if there is no trust list.

@@ -59,7 +59,7 @@ func (n *Node) Figures() Figures {
 func (n *Node) counters() map[string]uint64 {
 	all := map[string]uint64{
 		"statements_bad":  n.rotator.BadStatements(),
-		"notices_dropped": n.notices.dropped.Load(),
+		"notices_dropped": n.notices.droppedCount.Load(),
 	}
 	maps.Copy(all, n.members.Counters())
 	maps.Copy(all, n.events.Counters())

@@ -12,7 +12,7 @@ import (
 // Found creates the keyring of a new cluster. It contains the secret for connection preambles, and epoch 1
 // with the signed statements of the founding keeper.
 func Found(founder Identity, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) {
-	return ledger.NewClusterKeyring(ledger.Founder{Name: founder.Name, Credential: founder.Credential, Signing: founder.Signing}, trust, now)
+	return ledger.NewClusterKeyring(ledger.Founder{Name: founder.Name, Credential: founder.Credential, SigningKey: founder.Signing}, trust, now)
 }
 
 // CheckKeyring returns pki.ErrForeign if an epoch in the keyring does not belong to this cluster. Decrypting

@@ -13,11 +13,11 @@ import (
 // notices holds the pending calls to the observer. Member events and epoch events have their own queue, so
 // that a flood of user events can neither delay nor drop them.
 type notices struct {
-	logger     *slog.Logger
-	events     chan func() // user events and queries; if full, events wait and queries are dropped
-	changes    chan func() // member events and epoch events
-	dropped    atomic.Uint64
-	lastLogged atomic.Int64 // when a dropped call was last logged, in Unix seconds
+	logger       *slog.Logger
+	events       chan func() // user events and queries; if full, events wait and queries are dropped
+	changes      chan func() // member events and epoch events
+	droppedCount atomic.Uint64
+	lastLogged   atomic.Int64 // when a dropped call was last logged, in Unix seconds
 }
 
 const (
@@ -49,10 +49,10 @@ func (n *notices) add(queue chan<- func(), f func()) {
 		return
 	default:
 	}
-	n.dropped.Add(1)
+	n.droppedCount.Add(1)
 	now, before := time.Now().Unix(), n.lastLogged.Load()
 	if now-before >= int64(noticeLogInterval/time.Second) && n.lastLogged.CompareAndSwap(before, now) {
-		n.logger.Error("member events or queries dropped: handlers or streams are too slow", slog.Uint64("count", n.dropped.Load()))
+		n.logger.Error("member events or queries dropped: handlers or streams are too slow", slog.Uint64("count", n.droppedCount.Load()))
 	}
 }
 

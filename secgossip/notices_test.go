@@ -58,7 +58,7 @@ func TestDroppedNoticesAreCountedAndLogged(t *testing.T) {
 	for range maxChangeNotices + 10 {
 		n.addChange(func() { calls++ })
 	}
-	if got := n.dropped.Load(); got != 10 || strings.Count(log.String(), "\n") != 1 {
+	if got := n.droppedCount.Load(); got != 10 || strings.Count(log.String(), "\n") != 1 {
 		t.Errorf("%d calls are counted as dropped, want 10; the log is %q, want one line", got, &log)
 	}
 	n.runRemaining()

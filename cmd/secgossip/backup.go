@@ -160,7 +160,7 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 		if restored.Opener != "" {
 			fmt.Fprintf(w, "Its keys open with %s: set unlock-passphrase-file or unlock-identity-file, or put the file at the path in config.yaml.\n", restored.Opener)
 		}
-		if advertised, err := settings.Advertised(at); err == nil && len(advertised) > 0 {
+		if advertised, err := settings.ReadAdvertise(at); err == nil && len(advertised) > 0 {
 			fmt.Fprintf(w, "Its advertised address is %s. If this host has another address, correct `advertise` in %s first.\n",
 				safeText(strings.Join(advertised, ", ")), filepath.Join(string(at), "config.yaml"))
 		}

@@ -112,7 +112,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 		OnRetry: func(err error) { e.warn(fmt.Sprintf("asking the keeper again: %v", err)) },
 	}
 	err = at.Enroll(ctx, func(keys home.NewKeys) (*home.IssuedIdentity, error) {
-		want := enroll.KeyRequest{Signing: keys.Signing, Name: name}
+		want := enroll.KeyRequest{SigningKey: keys.Signing, Name: name}
 		if keys.Agreement != nil {
 			want.Agreement = keys.Agreement.Public()
 		}

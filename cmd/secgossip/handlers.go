@@ -353,15 +353,15 @@ func (e *env) printReload(added, removed, changed, settings, restart []string) e
 }
 
 type reloadRow struct {
-	what  string
-	names []string
+	change string
+	names  []string
 }
 
 func showReload(w io.Writer, rows []reloadRow) {
 	nothing := true
 	for _, row := range rows {
 		for _, name := range row.names {
-			fmt.Fprintf(w, "%s: %s\n", row.what, safeText(name))
+			fmt.Fprintf(w, "%s: %s\n", row.change, safeText(name))
 			nothing = false
 		}
 	}

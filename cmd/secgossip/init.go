@@ -42,7 +42,7 @@ It never overwrites files, and leaves no files if it fails.`,
 			if req.Node, err = parseName("--node", node); err != nil {
 				return err
 			}
-			if err := checkLife(life); err != nil {
+			if err := checkLifetime(life); err != nil {
 				return err
 			}
 			first, err := agent.firstSettings()

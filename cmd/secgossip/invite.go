@@ -83,7 +83,7 @@ allowed names.`,
 				}
 				names = append(names, name)
 			}
-			if err := checkLife(order.Life); err != nil && order.Life != 0 {
+			if err := checkLifetime(order.Life); err != nil && order.Life != 0 {
 				return err
 			}
 			if client != (len(grants) > 0) {

@@ -67,7 +67,7 @@ func manPage(cmd *cobra.Command) []byte {
 	fmt.Fprintf(&out, ".B %s\n", roff(cmd.UseLine()))
 	if cmd.Long != "" {
 		heading("DESCRIPTION")
-		out.WriteString(preformatted(cmd.Long))
+		out.WriteString(formatVerbatim(cmd.Long))
 	}
 	if below := documentedCommands(cmd); len(below) > 0 {
 		heading("COMMANDS")
@@ -89,7 +89,7 @@ func manPage(cmd *cobra.Command) []byte {
 		}
 	}
 	heading("EXAMPLES")
-	out.WriteString(preformatted(cmd.Example))
+	out.WriteString(formatVerbatim(cmd.Example))
 	if cmd.HasParent() {
 		heading(`"SEE ALSO"`)
 		fmt.Fprintf(&out, ".BR %s (1)\n", roff(pageName(cmd.Parent())))
@@ -97,8 +97,8 @@ func manPage(cmd *cobra.Command) []byte {
 	return out.Bytes()
 }
 
-// preformatted returns roff markup that keeps the line breaks of text.
-func preformatted(text string) string { return ".nf\n" + roff(text) + "\n.fi\n" }
+// formatVerbatim returns roff markup that keeps the line breaks of text.
+func formatVerbatim(text string) string { return ".nf\n" + roff(text) + "\n.fi\n" }
 
 // roff escapes text for a manual page, so that roff interprets no line as a request.
 func roff(text string) string {

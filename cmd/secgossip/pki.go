@@ -46,7 +46,7 @@ the commands members and status on the new host, add
 				return err
 			}
 			order := home.NodeOrder{Life: life, OnUnlisted: e.warnOfUnlisted}
-			if err := checkLife(life); err != nil {
+			if err := checkLifetime(life); err != nil {
 				return err
 			}
 			if order.Name, err = parseName("node name", args[0]); err != nil {
@@ -70,7 +70,7 @@ the commands members and status on the new host, add
 			if err := needOut(out); err != nil {
 				return err
 			}
-			seeds, err := settings.Advertised(at)
+			seeds, err := settings.ReadAdvertise(at)
 			if err != nil {
 				return err
 			}
@@ -144,7 +144,7 @@ invite), token:mint (to invite clients), admin.`,
 				return err
 			}
 			order := home.ClientOrder{Life: life, Final: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted}
-			if err := checkLife(life); err != nil {
+			if err := checkLifetime(life); err != nil {
 				return err
 			}
 			if order.Name, err = parseName("client name", args[0]); err != nil {
@@ -208,9 +208,9 @@ func needOut(out string) error {
 	return nil
 }
 
-// checkLife returns a usage error if a certificate lifetime is too short. There is no upper limit, because a
+// checkLifetime returns a usage error if a certificate lifetime is too short. There is no upper limit, because a
 // certificate ends with its issuer at the latest.
-func checkLife(life time.Duration) error {
+func checkLifetime(life time.Duration) error {
 	if life < pki.MinLife {
 		return fmt.Errorf("%w: --life %s: the shortest is %s", errUsage, life, pki.MinLife)
 	}

@@ -157,7 +157,7 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 	if r.isDryRun {
 		return r.printRotation(trust, members, nil)
 	}
-	next, err := at.Succeed(order, time.Now())
+	next, err := at.ReplaceRoot(order, time.Now())
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ var (
 
 func open(t *testing.T, dir string) *Log {
 	t.Helper()
-	l, err := Open(Config{Dir: dir, Signing: key, Cluster: cluster, Now: time.Now, OnWrite: func(error) {}})
+	l, err := Open(Config{Dir: dir, SigningKey: key, Cluster: cluster, Now: time.Now, OnWrite: func(error) {}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestCheckpointsAreSigned(t *testing.T) {
 	if _, err := Read(dir, public, [32]byte{8}, func(Record, Hash) error { return nil }); !errors.As(err, &broken) || broken.Number != 1 {
 		t.Errorf("in another cluster: %v", err)
 	}
-	l, err := Open(Config{Dir: dir, Signing: other, Cluster: cluster, Now: time.Now})
+	l, err := Open(Config{Dir: dir, SigningKey: other, Cluster: cluster, Now: time.Now})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -377,7 +377,7 @@ func TestChainUnreadableAtStartupContinuesLater(t *testing.T) {
 		t.Fatalf("got %q, %v", names, err)
 	}
 	restore := disktest.MakeUnreadable(t, filepath.Join(dir, names[0]))
-	l, err := Open(Config{Dir: dir, Signing: key, Cluster: cluster, Now: time.Now, OnWrite: func(error) {}})
+	l, err := Open(Config{Dir: dir, SigningKey: key, Cluster: cluster, Now: time.Now, OnWrite: func(error) {}})
 	if err == nil {
 		t.Error("a file that cannot be read is continued")
 	}

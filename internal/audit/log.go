@@ -31,11 +31,11 @@ const (
 
 // Config configures a Log.
 type Config struct {
-	Dir     string        // directory of the log files; may contain other files
-	Signing crypto.Signer // key of the node, which signs checkpoints
-	Cluster [32]byte
-	Now     func() time.Time
-	OnWrite func(error) // called by Run with the result of each write
+	Dir        string        // directory of the log files; may contain other files
+	SigningKey crypto.Signer // key of the node, which signs checkpoints
+	Cluster    [32]byte
+	Now        func() time.Time
+	OnWrite    func(error) // called by Run with the result of each write
 }
 
 // formerPrefix is the name prefix of the log files that the node wrote with its former key.
@@ -249,7 +249,7 @@ func appendRecords(text []byte, records []Record, head Head) ([]byte, Head, erro
 // beginFile atomically creates the next log file. Its first record is a signed checkpoint of the chain so
 // far, so that the file can be verified after older files were removed.
 func (l *Log) beginFile(waiting []Record, before Head) error {
-	signed, err := cose.Sign(l.config.Signing, cose.Context(label, l.config.Cluster), checkpoint(before))
+	signed, err := cose.Sign(l.config.SigningKey, cose.Context(label, l.config.Cluster), checkpoint(before))
 	if err != nil {
 		return err
 	}

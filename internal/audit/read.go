@@ -88,7 +88,7 @@ func isOwnFile(path string, config Config) bool {
 	content, err := os.ReadFile(path)
 	line, _, _ := bytes.Cut(content, []byte("\n"))
 	r, _, _, parsed := parseRecord(append(line, '\n'))
-	key, ok := config.Signing.Public().(ed25519.PublicKey)
+	key, ok := config.SigningKey.Public().(ed25519.PublicKey)
 	return err != nil || parsed != nil || r.PreviousHash == nil || ok && isSigned(r.Checkpoint, Head{r.Number - 1, *r.PreviousHash}, key, config.Cluster)
 }
 

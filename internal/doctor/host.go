@@ -61,7 +61,7 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 		}
 	}
 	if all.Home == nil {
-		h.checkLife(now)
+		h.checkExpiry(now)
 	}
 	h.checkSpace(dir)
 	h.resolveJoinNames(ctx, chosen)
@@ -84,9 +84,9 @@ func (h *host) readIdentity(dir home.StateDir) {
 	}
 }
 
-// checkLife adds a finding if the certificate has expired or its renewal is overdue. Neither prevents the
+// checkExpiry adds a finding if the certificate has expired or its renewal is overdue. Neither prevents the
 // agent from starting.
-func (h *host) checkLife(now time.Time) {
+func (h *host) checkExpiry(now time.Time) {
 	if h.credential == nil || !h.credential.Term().Overdue(h.credential.NotAfter, now) {
 		return
 	}

@@ -148,7 +148,7 @@ func (k *keeper) enrollee(t testing.TB, i Invitation) *Enrollee {
 }
 
 func newKeyRequest(t testing.TB) KeyRequest {
-	return KeyRequest{Signing: newKey(t), Agreement: [32]byte{9, 9}}
+	return KeyRequest{SigningKey: newKey(t), Agreement: [32]byte{9, 9}}
 }
 
 // hintOf returns the hint of an error, or "".
@@ -166,7 +166,7 @@ func TestInvitedHostGetsItsCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.Keeper != "web-1" || got.Identity.Name != "web-2" || !got.Identity.Key.Equal(want.Signing.Public()) || string(got.KnockSecret) != testKnockSecret || got.Join[0] != "10.0.0.1:7946" {
+	if got.Keeper != "web-1" || got.Identity.Name != "web-2" || !got.Identity.Key.Equal(want.SigningKey.Public()) || string(got.KnockSecret) != testKnockSecret || got.Join[0] != "10.0.0.1:7946" {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -324,7 +324,7 @@ func TestRequestNeedsInvitationAndKey(t *testing.T) {
 		t.Error("the request counts for another invitation or another cluster")
 	}
 	// A host with an invitation requests a certificate for the key of another node.
-	stolen, err := mine.Sign(KeyRequest{Signing: mismatchedSigner{newKey(t), want.Signing.Public()}, Agreement: want.Agreement}, [32]byte{1}, cluster)
+	stolen, err := mine.Sign(KeyRequest{SigningKey: mismatchedSigner{newKey(t), want.SigningKey.Public()}, Agreement: want.Agreement}, [32]byte{1}, cluster)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -440,18 +440,18 @@ func TestHostAcceptsOnlyIdentityForItsOwnKeys(t *testing.T) {
 	k, own, other := newKeeper(t, "demo"), newKeyRequest(t), newKeyRequest(t)
 	other.Agreement = [32]byte{9, 8}
 	node := func(signing, agreement KeyRequest) *pki.Issued {
-		issued, err := k.by.Node(pki.NodeRequest{Name: "web-2", SigningKey: signing.Signing.Public().(ed25519.PublicKey), AgreementKey: agreement.Agreement}, time.Now())
+		issued, err := k.by.Node(pki.NodeRequest{Name: "web-2", SigningKey: signing.SigningKey.Public().(ed25519.PublicKey), AgreementKey: agreement.Agreement}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return issued
 	}
 	client := func(certificate, token KeyRequest, name pki.Name) *Answer {
-		issued, err := k.by.Client(pki.ClientRequest{Name: "alice", SigningKey: certificate.Signing.Public().(ed25519.PublicKey)}, time.Now())
+		issued, err := k.by.Client(pki.ClientRequest{Name: "alice", SigningKey: certificate.SigningKey.Public().(ed25519.PublicKey)}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, raw, err := rpcauth.Mint(k.by, rpcauth.TokenRequest{Subject: name, Key: token.Signing.Public().(ed25519.PublicKey), Grants: []rpcauth.Grant{"monitor"}}, time.Now())
+		_, raw, err := rpcauth.Mint(k.by, rpcauth.TokenRequest{Subject: name, Key: token.SigningKey.Public().(ed25519.PublicKey), Grants: []rpcauth.Grant{"monitor"}}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -184,7 +184,7 @@ func verifyIssued(trust *pki.Trust, answer *Answer, want KeyRequest, now time.Ti
 			return pki.Identity{}, err
 		}
 	}
-	if !identity.Key.Equal(want.Signing.Public()) {
+	if !identity.Key.Equal(want.SigningKey.Public()) {
 		return pki.Identity{}, errOtherKeys
 	}
 	if want.Name != "" && identity.Name != want.Name {

@@ -51,23 +51,23 @@ type requestBody struct {
 
 // KeyRequest holds the keys for which a host requests a certificate.
 type KeyRequest struct {
-	Signing   crypto.Signer // Ed25519 key
-	Agreement [32]byte      // X25519 public key; zero requests only a client identity
-	Name      pki.Name      // empty if the invitation fixes the name
+	SigningKey crypto.Signer // Ed25519 key
+	Agreement  [32]byte      // X25519 public key; zero requests only a client identity
+	Name       pki.Name      // empty if the invitation fixes the name
 }
 
 // Sign returns a signed request that is valid only on the connection with this channel binding.
 func (k Keys) Sign(w KeyRequest, channel, cluster [32]byte) ([]byte, error) {
-	public, ok := w.Signing.Public().(ed25519.PublicKey)
+	public, ok := w.SigningKey.Public().(ed25519.PublicKey)
 	if !ok {
-		return nil, fmt.Errorf("a host has an Ed25519 key, not %T", w.Signing.Public())
+		return nil, fmt.Errorf("a host has an Ed25519 key, not %T", w.SigningKey.Public())
 	}
 	context := cose.Context(requestLabel, cluster)
 	inner, err := cose.SignBody(k.host, context, requestBody{channel, [32]byte(public), w.Agreement, w.Name})
 	if err != nil {
 		return nil, err
 	}
-	return cose.Sign(w.Signing, context, inner)
+	return cose.Sign(w.SigningKey, context, inner)
 }
 
 // ParseRequest parses a request. Its content must not be trusted before Verify succeeds.

@@ -103,10 +103,10 @@ func (h Home) agentLines() []string {
 // revocations still apply to c.
 func StoreRevocations(c *Client, issuers, revocations [][]byte) error {
 	if c.home == "" {
-		c.revoked = secgossip.OpenRevocationList("", c.Trust)
-		return c.revoked.Update(issuers, revocations)
+		c.revocations = secgossip.OpenRevocationList("", c.Trust)
+		return c.revocations.Update(issuers, revocations)
 	}
-	return errors.Join(os.MkdirAll(c.home.filePath(dirClientState), 0o700), c.revoked.Update(issuers, revocations))
+	return errors.Join(os.MkdirAll(c.home.filePath(dirClientState), 0o700), c.revocations.Update(issuers, revocations))
 }
 
 // LocalNodeName returns the name of the node in the client's home, or "" if the home has no node.

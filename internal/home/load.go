@@ -139,9 +139,9 @@ type VerifiedIdentity struct {
 // must put the new credential into use. An error is unexpected and leaves the node unchanged.
 func (f *VerifiedIdentity) Use() error { return f.use() }
 
-// Renewed verifies that a renewed certificate and credential are valid for this node's name and keys. It
+// VerifyRenewal verifies that a renewed certificate and credential are valid for this node's name and keys. It
 // changes nothing.
-func (n *Node) Renewed(certificate, credential []byte, now time.Time) (*VerifiedIdentity, error) {
+func (n *Node) VerifyRenewal(certificate, credential []byte, now time.Time) (*VerifiedIdentity, error) {
 	issued, err := n.home.checkIssued(Files{Certificate: certificate, Credential: credential}, n.Trust, n.Identity.Signing, n.Identity.Agreement.Public(), now)
 	if err != nil {
 		return nil, err
@@ -255,7 +255,7 @@ type Client struct {
 	Token       string
 	RPCAddr     string
 
-	revoked *secgossip.RevocationList // revocations that Trust consults
+	revocations *secgossip.RevocationList // revocations that Trust consults
 }
 
 // LoadClient loads and checks this home's client. It checks only the syntax of the token, because the agent
@@ -298,7 +298,7 @@ func (h Home) LoadClient(now time.Time) (*Client, error) {
 	}
 	return &Client{
 		home: h, Name: identity.Name, Trust: trust, Certificate: own, Key: key,
-		Token: token, RPCAddr: rpcAddr, revoked: secgossip.OpenRevocationList(h.filePath(dirClientState), trust),
+		Token: token, RPCAddr: rpcAddr, revocations: secgossip.OpenRevocationList(h.filePath(dirClientState), trust),
 	}, nil
 }
 

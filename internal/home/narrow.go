@@ -50,7 +50,7 @@ func (h Home) NarrowToken(path string, order NarrowOrder, ask Passphrase, now ti
 	if err != nil {
 		return nil, err
 	}
-	issued, err := issue.Issue(by, issue.Narrowing{Former: former, Grants: order.Grants}, now)
+	issued, err := issue.Issue(by, issue.RestrictedToken{Former: former, Grants: order.Grants}, now)
 	if err != nil {
 		return nil, err
 	}

@@ -225,7 +225,7 @@ func runSuccession(h Home, order SuccessionOrder, notify func([][]byte) error) (
 	if order.Trust, err = h.loadTrust(); err != nil {
 		return err
 	}
-	next, err := h.Succeed(order, time.Now())
+	next, err := h.ReplaceRoot(order, time.Now())
 	if err != nil {
 		return err
 	}

@@ -27,9 +27,9 @@ type Recovery struct {
 	*secgossip.Recovery
 	Node pki.Name // the node of this host
 
-	home  Home
-	trust *pki.Trust
-	known *secgossip.Known
+	home       Home
+	trust      *pki.Trust
+	savedState *secgossip.Known
 }
 
 // PlanRecovery decides which nodes stay trusted after a theft, based on the member records that this home's
@@ -43,7 +43,7 @@ func (h Home) PlanRecovery(dir StateDir, theft Theft, now time.Time) (*Recovery,
 	if err != nil {
 		return nil, err
 	}
-	if theft.Own, err = trust.ReadVerified(files.Credential); err != nil {
+	if theft.LocalCredential, err = trust.ReadVerified(files.Credential); err != nil {
 		return nil, h.explainIdentityError(fileNodeCred, err)
 	}
 	known := h.readKnownCluster(dir, trust, now)
@@ -51,7 +51,7 @@ func (h Home) PlanRecovery(dir StateDir, theft Theft, now time.Time) (*Recovery,
 	if err != nil {
 		return nil, err
 	}
-	return &Recovery{Recovery: plan, Node: theft.Own.Name, home: h, trust: trust, known: known}, nil
+	return &Recovery{Recovery: plan, Node: theft.LocalCredential.Name, home: h, trust: trust, savedState: known}, nil
 }
 
 // RecoveryOrder holds the settings for Recovery.Sign.
@@ -75,7 +75,7 @@ func (r *Recovery) Sign(order RecoveryOrder, ask Passphrase) (done RecoveryResul
 		return done, err
 	}
 	defer root.Signer().(*keyring.SigningKey).Destroy()
-	list, evictions, err := r.known.SignRecovery(root, r.Recovery, order.Reason, time.Now())
+	list, evictions, err := r.savedState.SignRecovery(root, r.Recovery, order.Reason, time.Now())
 	if err != nil {
 		return done, err
 	}

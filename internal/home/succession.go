@@ -81,8 +81,8 @@ func (h Home) IsSucceeded(trust *pki.Trust) bool {
 	return trust.IsRootReplaced() && !trust.IsRootChanging() && !h.HasNextRoot()
 }
 
-// Succeed starts or resumes the replacement of the root key. The caller must close the result.
-func (h Home) Succeed(order SuccessionOrder, now time.Time) (*Succession, error) {
+// ReplaceRoot starts or resumes the replacement of the root key. The caller must close the result.
+func (h Home) ReplaceRoot(order SuccessionOrder, now time.Time) (*Succession, error) {
 	if err := h.CheckSuccession(order); err != nil {
 		return nil, err
 	}

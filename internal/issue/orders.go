@@ -87,15 +87,15 @@ func (o ClientRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) 
 
 func (o ClientRenewal) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Token) }
 
-// Narrowing orders a token with fewer grants for the client of a former token. A final (not renewable) token
+// RestrictedToken orders a token with fewer grants for the client of a former token. A final (not renewable) token
 // keeps its expiry. Other tokens get the full lifetime of the former token, because a token that expires
 // before its certificate is never renewed.
-type Narrowing struct {
+type RestrictedToken struct {
 	Former *rpcauth.Token
 	Grants []rpcauth.Grant
 }
 
-func (o Narrowing) sign(by *pki.Authority, now time.Time) (Identity, error) {
+func (o RestrictedToken) sign(by *pki.Authority, now time.Time) (Identity, error) {
 	life := min(o.Former.NotAfter.Sub(o.Former.NotBefore)-pki.Backdate, pki.ClientLife)
 	if o.Former.IsFinal() {
 		life = o.Former.NotAfter.Sub(now) + time.Second // Mint subtracts the second
@@ -105,7 +105,7 @@ func (o Narrowing) sign(by *pki.Authority, now time.Time) (Identity, error) {
 	return Identity{Token: token}, err
 }
 
-func (o Narrowing) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Former) }
+func (o RestrictedToken) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Former) }
 
 // IssuingKey orders the certificates of a keeper's issuing key, for all years that the root key has left.
 type IssuingKey struct {

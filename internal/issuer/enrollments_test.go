@@ -43,7 +43,7 @@ func TestInviterIsRecorded(t *testing.T) {
 	if _, err := i.Enroll(l.request(l.invite(i, node)), ""); err != nil {
 		t.Fatal(err)
 	}
-	alice, err := i.Enroll(l.signKeyRequest(l.invite(i, clientOf("alice")), enroll.KeyRequest{Signing: key}), "")
+	alice, err := i.Enroll(l.signKeyRequest(l.invite(i, clientOf("alice")), enroll.KeyRequest{SigningKey: key}), "")
 	if err != nil {
 		t.Fatal(err)
 	}

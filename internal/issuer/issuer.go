@@ -66,8 +66,8 @@ type Issuer struct {
 
 // invitationBook holds all invitations that the issuer knows.
 type invitationBook struct {
-	open []invitation // invitations whose preambles the keeper accepts
-	used []usedInvitation
+	open            []invitation // invitations whose preambles the keeper accepts
+	usedInvitations []usedInvitation
 }
 
 // usedInvitation is the remainder of a closed invitation, stored to prevent a replay.
@@ -163,7 +163,7 @@ func (i *Issuer) Invite(raw []byte) error {
 		slices.DeleteFunc(slices.Clone(i.book.open), func(old invitation) bool {
 			return old.isInvitationExpired(now) || order.Hosts == 0 && old.UsedAt == 0 && old.Kind == order.Kind && old.Name == order.Name
 		}),
-		slices.DeleteFunc(slices.Clone(i.book.used), func(old usedInvitation) bool {
+		slices.DeleteFunc(slices.Clone(i.book.usedInvitations), func(old usedInvitation) bool {
 			return old.Ends <= now.Add(-pki.Tolerance).Unix() // keep it a little longer, in case the clock is set back
 		}),
 	}
@@ -175,7 +175,7 @@ func (i *Issuer) Invite(raw []byte) error {
 		Knock: order.Knock, Keeper: order.Keeper, Host: order.Host,
 		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, Inviter: order.Token.Subject, Mark: mark,
 	})
-	if next.closeUsed(); len(next.open) > MaxInvitations || len(next.used) > maxUsed {
+	if next.closeUsed(); len(next.open) > MaxInvitations || len(next.usedInvitations) > maxUsed {
 		return fmt.Errorf("%w: %d are open", ErrFull, len(next.open)-1)
 	}
 	return i.saveLocked(next)
@@ -209,7 +209,7 @@ func checkEnd(order *rpcauth.Invitation, now time.Time) error {
 // has reports whether the book has an open or closed invitation with this host key.
 func (b *invitationBook) has(host []byte) bool {
 	return slices.ContainsFunc(b.open, func(old invitation) bool { return slices.Equal(old.Host, host) }) ||
-		slices.ContainsFunc(b.used, func(old usedInvitation) bool { return slices.Equal(old.Host, host) })
+		slices.ContainsFunc(b.usedInvitations, func(old usedInvitation) bool { return slices.Equal(old.Host, host) })
 }
 
 // closeUsed closes the oldest used invitations until at most MaxInvitations are open. A used invitation stays
@@ -221,7 +221,7 @@ func (b *invitationBook) closeUsed() {
 			return false
 		}
 		tooMany--
-		b.used = append(b.used, usedInvitation{Host: one.Host, Ends: one.Ends})
+		b.usedInvitations = append(b.usedInvitations, usedInvitation{Host: one.Host, Ends: one.Ends})
 		return true
 	})
 }

@@ -109,7 +109,7 @@ func (l *lab) invite(i *Issuer, order rpcauth.Invitation) enroll.Keys {
 // request returns the enrollment request of a host with new keys.
 func (l *lab) request(keys enroll.Keys) []byte {
 	l.t.Helper()
-	return l.signKeyRequest(keys, enroll.KeyRequest{Signing: newKey(l.t), Agreement: [32]byte{9}})
+	return l.signKeyRequest(keys, enroll.KeyRequest{SigningKey: newKey(l.t), Agreement: [32]byte{9}})
 }
 
 // signKeyRequest returns the enrollment request of a host or a client with the given keys.
@@ -329,8 +329,8 @@ func TestRememberedInvitationsFitTheirFile(t *testing.T) {
 	i.mu.Lock()
 	err := i.saveLocked(all)
 	i.mu.Unlock()
-	if again := l.start(); err != nil || again.LoadError() != nil || len(again.book.used) != maxUsed || len(again.OpenInvitations()) != MaxInvitations {
-		t.Errorf("%d are used and %d open (%v, %v), want %d and %d", len(again.book.used), len(again.OpenInvitations()), err, again.LoadError(), maxUsed, MaxInvitations)
+	if again := l.start(); err != nil || again.LoadError() != nil || len(again.book.usedInvitations) != maxUsed || len(again.OpenInvitations()) != MaxInvitations {
+		t.Errorf("%d are used and %d open (%v, %v), want %d and %d", len(again.book.usedInvitations), len(again.OpenInvitations()), err, again.LoadError(), maxUsed, MaxInvitations)
 	}
 }
 
@@ -611,7 +611,7 @@ func TestInvitationIsForBothKeysOfAHost(t *testing.T) {
 	i, key := l.start(), newKey(t)
 	keys := l.invite(i, node)
 	for agreement, want := range []enroll.Refusal{enroll.Granted, enroll.Used} {
-		request := l.signKeyRequest(keys, enroll.KeyRequest{Signing: key, Agreement: [32]byte{9, byte(agreement)}})
+		request := l.signKeyRequest(keys, enroll.KeyRequest{SigningKey: key, Agreement: [32]byte{9, byte(agreement)}})
 		if answer, err := i.Enroll(request, ""); err != nil || answer.Refusal != want {
 			t.Errorf("agreement key %d: got %+v (%v), want %d", agreement, answer, err, want)
 		}

@@ -229,7 +229,7 @@ func TestClientWithExplicitLifetimeIsNotRenewed(t *testing.T) {
 		l := newLab(t, "admin")
 		key := newKey(t)
 		keys := l.invite(l.start(), rpcauth.Invitation{Kind: pki.KindClient, Name: "alice", Grants: []rpcauth.Grant{"event:deploy"}, Life: life})
-		got, err := l.start().Enroll(l.signKeyRequest(keys, enroll.KeyRequest{Signing: key}), "")
+		got, err := l.start().Enroll(l.signKeyRequest(keys, enroll.KeyRequest{SigningKey: key}), "")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -21,7 +21,7 @@ func (l *lab) sharedInvitation(hosts int) rpcauth.Invitation {
 // requestAs returns the enrollment request of a host with new keys and this name.
 func (l *lab) requestAs(keys enroll.Keys, name pki.Name) []byte {
 	l.t.Helper()
-	return l.signKeyRequest(keys, enroll.KeyRequest{Signing: newKey(l.t), Agreement: [32]byte{9}, Name: name})
+	return l.signKeyRequest(keys, enroll.KeyRequest{SigningKey: newKey(l.t), Agreement: [32]byte{9}, Name: name})
 }
 
 func (l *lab) enroll(i *Issuer, request []byte, inUse string) *enroll.Answer {

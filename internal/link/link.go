@@ -71,14 +71,14 @@ type Link struct {
 	pipe Pipe
 	in   *bufio.Reader
 
-	mu        sync.Mutex
-	queue     []queuedFrame
-	loads     [3]load // queued messages and bytes per class
-	dropped   uint64
-	isClosing bool
-	room      *sync.Cond // signaled when the queue has more space, or the link is closing
-	wake      chan struct{}
-	finished  chan struct{} // closed when writeQueued has ended
+	mu           sync.Mutex
+	queue        []queuedFrame
+	loads        [3]load // queued messages and bytes per class
+	droppedCount uint64
+	isClosing    bool
+	room         *sync.Cond // signaled when the queue has more space, or the link is closing
+	wake         chan struct{}
+	writerDone   chan struct{} // closed when writeQueued has ended
 }
 
 type queuedFrame struct {
@@ -103,7 +103,7 @@ func (o load) isFull(most, size int) bool { return o.messages >= most || o.bytes
 
 // New returns the end of a link for side and starts its writer. The caller must call Close.
 func New(pipe Pipe, side Side) *Link {
-	l := &Link{side: side, pipe: pipe, in: bufio.NewReader(pipe), wake: make(chan struct{}, 1), finished: make(chan struct{})}
+	l := &Link{side: side, pipe: pipe, in: bufio.NewReader(pipe), wake: make(chan struct{}, 1), writerDone: make(chan struct{})}
 	l.room = sync.NewCond(&l.mu)
 	go l.writeQueued()
 	return l
@@ -123,7 +123,7 @@ func (l *Link) Offer(m Message) error { return l.enqueue(m, classOffer) }
 func (l *Link) Dropped() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.dropped
+	return l.droppedCount
 }
 
 func (l *Link) enqueue(m Message, class class) error {
@@ -164,7 +164,7 @@ func (l *Link) dropOldestLocked() {
 		if q.class == classOffer {
 			l.queue = slices.Delete(l.queue, i, i+1)
 			l.noteDequeuedLocked(q)
-			l.dropped++
+			l.droppedCount++
 			return
 		}
 	}
@@ -190,7 +190,7 @@ func (l *Link) wakeLocked() {
 // writeQueued writes the queued frames. It returns when the link is closed and the queue is empty, or when a
 // write fails.
 func (l *Link) writeQueued() {
-	defer close(l.finished)
+	defer close(l.writerDone)
 	for {
 		frames, over := l.joinFrames()
 		if over {
@@ -312,10 +312,10 @@ func (l *Link) Close() error {
 	l.wakeLocked()
 	l.mu.Unlock()
 	select {
-	case <-l.finished:
+	case <-l.writerDone:
 	case <-time.After(flushTimeout):
 	}
 	err := l.pipe.Close()
-	<-l.finished // closing the pipe has ended a blocked write
+	<-l.writerDone // closing the pipe has ended a blocked write
 	return err
 }

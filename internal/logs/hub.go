@@ -28,10 +28,10 @@ type line struct {
 type Reader struct {
 	Wake chan struct{} // signals that Take may return new lines
 
-	hub     *Hub
-	level   slog.Level
-	pending []string // pending and dropped are guarded by hub.mu
-	dropped uint64
+	hub          *Hub
+	level        slog.Level
+	pendingLines []string // pending and dropped are guarded by hub.mu
+	droppedLines uint64
 }
 
 const (
@@ -89,11 +89,11 @@ func (h *Hub) addLocked(line line) {
 		if line.level < r.level {
 			continue
 		}
-		if len(r.pending) == maxPendingLines {
-			r.pending = slices.Delete(r.pending, 0, 1)
-			r.dropped++
+		if len(r.pendingLines) == maxPendingLines {
+			r.pendingLines = slices.Delete(r.pendingLines, 0, 1)
+			r.droppedLines++
 		}
-		r.pending = append(r.pending, line.text)
+		r.pendingLines = append(r.pendingLines, line.text)
 		select {
 		case r.Wake <- struct{}{}:
 		default:
@@ -112,7 +112,7 @@ func (h *Hub) Open(level slog.Level) (*Reader, bool) {
 	r := &Reader{hub: h, level: level, Wake: make(chan struct{}, 1)}
 	for _, line := range h.history {
 		if line.level >= level {
-			r.pending = append(r.pending, line.text)
+			r.pendingLines = append(r.pendingLines, line.text)
 		}
 	}
 	h.readers[r] = struct{}{}
@@ -144,7 +144,7 @@ func (r *Reader) Take() (lines []string, dropped uint64) {
 	h := r.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	lines, dropped = r.pending, r.dropped
-	r.pending, r.dropped = nil, 0
+	lines, dropped = r.pendingLines, r.droppedLines
+	r.pendingLines, r.droppedLines = nil, 0
 	return lines, dropped
 }

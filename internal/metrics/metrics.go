@@ -37,15 +37,15 @@ type Metric struct {
 	Values map[string]float64 // keyed by label value; the key is "" if there is no label
 }
 
-// One returns a metric with a single value and no label.
-func One(name, help string, kind Kind, value float64) Metric {
+// NewSingle returns a metric with a single value and no label.
+func NewSingle(name, help string, kind Kind, value float64) Metric {
 	return Metric{Name: name, Help: help, Kind: kind, Values: map[string]float64{"": value}}
 }
 
-// Each returns a separate counter named PREFIX_NAME_total for each entry of counts.
-func Each(prefix, help string, counts map[string]float64) (all []Metric) {
+// NewCounters returns a separate counter named PREFIX_NAME_total for each entry of counts.
+func NewCounters(prefix, help string, counts map[string]float64) (all []Metric) {
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
-		all = append(all, One(prefix+"_"+name+"_total", help+" "+strings.ReplaceAll(name, "_", " ")+".", Counter, counts[name]))
+		all = append(all, NewSingle(prefix+"_"+name+"_total", help+" "+strings.ReplaceAll(name, "_", " ")+".", Counter, counts[name]))
 	}
 	return all
 }

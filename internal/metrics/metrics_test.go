@@ -15,7 +15,7 @@ import (
 
 func TestFiguresAreInTheTextFormat(t *testing.T) {
 	got := string(Append(nil, []Metric{
-		One("secgossip_epoch", "Number of the epoch in use.", Gauge, 7),
+		NewSingle("secgossip_epoch", "Number of the epoch in use.", Gauge, 7),
 		{Name: "secgossip_members", Help: "Members by status.", Kind: Gauge, Label: "status", Values: map[string]float64{"failed": 0, "alive": 2.5e9}},
 	}))
 	want := `# HELP secgossip_epoch Number of the epoch in use.
@@ -60,7 +60,7 @@ func serve(t *testing.T, path string) *http.Client {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := NewServer(func() []Metric { return []Metric{One("secgossip_epoch", "E.", Gauge, 1)} }, func() string { return "" })
+	server := NewServer(func() []Metric { return []Metric{NewSingle("secgossip_epoch", "E.", Gauge, 1)} }, func() string { return "" })
 	go server.Serve(listener)
 	t.Cleanup(func() { server.Close() })
 	dial := &net.Dialer{}

@@ -46,8 +46,8 @@ type caller struct{ name, token string }
 
 // recordCount counts the events and queries of one client within one second.
 type recordCount struct {
-	records    int
-	unrecorded int // events beyond maxRecordsPerClient
+	records          int
+	unrecordedEvents int // events beyond maxRecordsPerClient
 }
 
 // openAudit opens the audit log for appending. If the log cannot be written, the agent keeps running and
@@ -62,7 +62,7 @@ func (a *agent) openAudit() {
 		}
 		a.problems.Clear("audit")
 	}
-	log, err := audit.Open(audit.Config{Dir: a.audits.dir, Signing: signing, Cluster: a.identity.Trust.Cluster(), Now: time.Now, OnWrite: noted})
+	log, err := audit.Open(audit.Config{Dir: a.audits.dir, SigningKey: signing, Cluster: a.identity.Trust.Cluster(), Now: time.Now, OnWrite: noted})
 	noted(err)
 	a.audits.log = log
 	a.audits.add(audit.Record{Action: "start", Actor: string(a.identity.Identity.Name)})
@@ -125,7 +125,7 @@ func (a *auditor) auditSigned(what string, client caller, name string, id [16]by
 	its := a.counts[client]
 	full := its.records == maxRecordsPerClient
 	if full {
-		its.unrecorded += count
+		its.unrecordedEvents += count
 	} else {
 		its.records++
 	}
@@ -151,8 +151,8 @@ func (a *auditor) flushCounts() {
 	a.counts = make(map[caller]recordCount)
 	a.mu.Unlock()
 	for client, its := range ended {
-		if its.unrecorded > 0 {
-			a.add(audit.Record{Action: "event", Actor: client.name, Token: client.token, Detail: fmt.Sprintf("%d more within a second", its.unrecorded), Count: its.unrecorded})
+		if its.unrecordedEvents > 0 {
+			a.add(audit.Record{Action: "event", Actor: client.name, Token: client.token, Detail: fmt.Sprintf("%d more within a second", its.unrecordedEvents), Count: its.unrecordedEvents})
 		}
 	}
 }

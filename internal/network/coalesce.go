@@ -108,9 +108,9 @@ type memberCoalescer struct {
 	*batchTimer
 	emit func(kind string, members []secgossip.Member)
 
-	mu      sync.Mutex
-	pending map[pendingKey]memberChange // newest undelivered event for each key
-	last    map[string]string           // last delivered Serf event kind, by member name
+	mu             sync.Mutex
+	pendingChanges map[pendingKey]memberChange // newest undelivered event for each key
+	last           map[string]string           // last delivered Serf event kind, by member name
 }
 
 // pendingKey identifies a pending member event. extraKind is empty for Serf's kinds, so that these replace
@@ -124,7 +124,7 @@ type memberChange struct {
 }
 
 func newMemberCoalescer(tell func(kind string, members []secgossip.Member)) *memberCoalescer {
-	c := &memberCoalescer{emit: tell, pending: make(map[pendingKey]memberChange), last: make(map[string]string)}
+	c := &memberCoalescer{emit: tell, pendingChanges: make(map[pendingKey]memberChange), last: make(map[string]string)}
 	c.batchTimer = newBatchTimer(c.emitPending)
 	return c
 }
@@ -139,18 +139,18 @@ func (c *memberCoalescer) add(kind string, m secgossip.Member) {
 	c.mu.Lock()
 	// Large tags arrive as an update shortly after the join. That update must not hide the pending join
 	// event.
-	if before, ok := c.pending[key]; ok && kind == kindUpdate && before.kind != kindUpdate {
+	if before, ok := c.pendingChanges[key]; ok && kind == kindUpdate && before.kind != kindUpdate {
 		next.kind, next.hasUpdate = before.kind, true
 	}
-	c.pending[key] = next
+	c.pendingChanges[key] = next
 	c.mu.Unlock()
 	c.schedule()
 }
 
 func (c *memberCoalescer) emitPending() {
 	c.mu.Lock()
-	pending := c.pending
-	c.pending = make(map[pendingKey]memberChange)
+	pending := c.pendingChanges
+	c.pendingChanges = make(map[pendingKey]memberChange)
 	byKind := make(map[string][]secgossip.Member)
 	for key, ch := range pending {
 		if key.extraKind == "" {
@@ -182,10 +182,10 @@ type eventCoalescer struct {
 	emit         func(secgossip.Event)
 	onSuperseded func(secgossip.Event)
 
-	mu          sync.Mutex
-	pending     []secgossip.Event // undelivered events in order of arrival
-	latestLTime map[string]uint64 // Lamport time of the pending events, by event name
-	bytes       int               // total size of the pending events
+	mu            sync.Mutex
+	pendingEvents []secgossip.Event // undelivered events in order of arrival
+	latestLTime   map[string]uint64 // Lamport time of the pending events, by event name
+	bytes         int               // total size of the pending events
 }
 
 const (
@@ -216,7 +216,7 @@ func (c *eventCoalescer) add(e secgossip.Event) {
 	case ok && e.LTime < newest:
 		out = append(out, e)
 	case ok && e.LTime > newest:
-		c.pending = slices.DeleteFunc(c.pending, func(p secgossip.Event) bool {
+		c.pendingEvents = slices.DeleteFunc(c.pendingEvents, func(p secgossip.Event) bool {
 			if p.Name != e.Name {
 				return false
 			}
@@ -226,10 +226,10 @@ func (c *eventCoalescer) add(e secgossip.Event) {
 		})
 		fallthrough
 	default:
-		c.pending, c.latestLTime[e.Name] = append(c.pending, e), e.LTime
+		c.pendingEvents, c.latestLTime[e.Name] = append(c.pendingEvents, e), e.LTime
 		c.bytes += eventSize(e)
 	}
-	full := len(c.pending) >= maxPendingEvents || c.bytes >= maxPendingBytes
+	full := len(c.pendingEvents) >= maxPendingEvents || c.bytes >= maxPendingBytes
 	c.mu.Unlock()
 	for _, e := range out {
 		c.onSuperseded(e)
@@ -245,8 +245,8 @@ func eventSize(e secgossip.Event) int { return len(e.Payload) + len(e.Raw) }
 
 func (c *eventCoalescer) emitPending() {
 	c.mu.Lock()
-	pending := c.pending
-	c.pending, c.latestLTime, c.bytes = nil, make(map[string]uint64), 0
+	pending := c.pendingEvents
+	c.pendingEvents, c.latestLTime, c.bytes = nil, make(map[string]uint64), 0
 	c.mu.Unlock()
 	for _, e := range pending {
 		c.emit(e)

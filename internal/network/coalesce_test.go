@@ -237,7 +237,7 @@ func TestStreamsReceiveCoalescedEventsAfterQuiescentPeriod(t *testing.T) {
 		wantDelivered(t, told(), "now")
 		time.Sleep(quiescentPeriod)
 		wantDelivered(t, told(), "deploy")
-		if got := o.coalesced.Load(); got != 1 {
+		if got := o.coalescedEvents.Load(); got != 1 {
 			t.Errorf("%d events are counted as left out, want 1", got)
 		}
 		cancel()

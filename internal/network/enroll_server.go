@@ -26,7 +26,7 @@ type enrollServer struct {
 	isReady atomic.Bool // false until the node runs; no host is served before that
 
 	mu            sync.Mutex
-	seenPreambles slots.Seen // accepted connection preambles, to reject replays
+	seenPreambles slots.DigestCache // accepted connection preambles, to reject replays
 }
 
 // matchPreamble returns the function that serves a connection with this preamble. It returns nil if the

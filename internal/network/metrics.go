@@ -123,15 +123,15 @@ func (a *agent) collectMetrics() []metrics.Metric {
 		{Name: "secgossip_members", Help: "Members by status.", Kind: metrics.Gauge, Label: "status", Values: members},
 		{Name: "secgossip_members_absent", Help: "Members that are not there: away after a stop, unseen since this agent started, or gone for good.", Kind: metrics.Gauge, Label: "state", Values: states},
 		{Name: "secgossip_problems", Help: "Problems that need an operator, by kind, on all hosts of the cluster: see secgossip status.", Kind: metrics.Gauge, Label: "kind", Values: problems},
-		metrics.One("secgossip_epoch", "Number of the epoch in use.", metrics.Gauge, float64(f.Epoch)),
-		metrics.One("secgossip_epoch_age_seconds", "Age of the epoch in use.", metrics.Gauge, f.Age.Seconds()),
-		metrics.One("secgossip_epoch_sealed", "Datagrams that live members have sealed in the epoch in use.", metrics.Gauge, float64(f.Sealed)),
-		metrics.One("secgossip_rotations_total", "How often another epoch came into use.", metrics.Counter, float64(f.Rotations)),
-		metrics.One("secgossip_keepers_alive", "Live keepers. With 0 gossip keys are not rotated.", metrics.Gauge, float64(f.Keepers)),
-		metrics.One("secgossip_nodes_behind", "Live members not known to use the epoch in use.", metrics.Gauge, float64(f.Behind)),
-		metrics.One("secgossip_clock_offset_seconds", "How far the clocks of most members are ahead of this host.", metrics.Gauge, f.ClockOffset.Seconds()),
-		metrics.One("secgossip_files_unwritten", "Files of this node whose last write failed.", metrics.Gauge, float64(f.Unwritten)),
-		metrics.One("secgossip_certificates_overdue", "Members whose certificate should have been renewed.", metrics.Gauge, float64(f.Overdue)),
+		metrics.NewSingle("secgossip_epoch", "Number of the epoch in use.", metrics.Gauge, float64(f.Epoch)),
+		metrics.NewSingle("secgossip_epoch_age_seconds", "Age of the epoch in use.", metrics.Gauge, f.Age.Seconds()),
+		metrics.NewSingle("secgossip_epoch_sealed", "Datagrams that live members have sealed in the epoch in use.", metrics.Gauge, float64(f.Sealed)),
+		metrics.NewSingle("secgossip_rotations_total", "How often another epoch came into use.", metrics.Counter, float64(f.Rotations)),
+		metrics.NewSingle("secgossip_keepers_alive", "Live keepers. With 0 gossip keys are not rotated.", metrics.Gauge, float64(f.Keepers)),
+		metrics.NewSingle("secgossip_nodes_behind", "Live members not known to use the epoch in use.", metrics.Gauge, float64(f.Behind)),
+		metrics.NewSingle("secgossip_clock_offset_seconds", "How far the clocks of most members are ahead of this host.", metrics.Gauge, f.ClockOffset.Seconds()),
+		metrics.NewSingle("secgossip_files_unwritten", "Files of this node whose last write failed.", metrics.Gauge, float64(f.Unwritten)),
+		metrics.NewSingle("secgossip_certificates_overdue", "Members whose certificate should have been renewed.", metrics.Gauge, float64(f.Overdue)),
 		{Name: "secgossip_certificate_end_timestamp_seconds", Help: "Expiry time of the certificates of this node, the first issuing CA to expire and the root CA.",
 			Kind: metrics.Gauge, Label: "what", Values: ends},
 		{Name: "secgossip_gossip_total", Help: "Traffic on the gossip port: sent, received, refused and dropped.",
@@ -139,15 +139,15 @@ func (a *agent) collectMetrics() []metrics.Metric {
 		{Name: "secgossip_rpc_total", Help: "Connections to the RPC.", Kind: metrics.Counter, Label: "what", Values: rpc},
 		{Name: "secgossip_handler_total", Help: "Handler runs, failures and dropped events.", Kind: metrics.Counter, Label: "what", Values: handlers},
 		{Name: "secgossip_provider_total", Help: "Provider runs and failures.", Kind: metrics.Counter, Label: "what", Values: providers},
-		metrics.One("secgossip_handler_waiting", "Events that wait for a handler.", metrics.Gauge, float64(waiting)),
+		metrics.NewSingle("secgossip_handler_waiting", "Events that wait for a handler.", metrics.Gauge, float64(waiting)),
 	}
 	// Export each counter also as a separate metric, following the Prometheus naming convention. The labelled
 	// metrics above are older and stay for compatibility.
 	return slices.Concat(all,
-		metrics.Each("secgossip_gossip", "On the gossip port:", gossip),
-		metrics.Each("secgossip_rpc", "On the RPC port:", rpc),
-		metrics.Each("secgossip_handler", "Handlers:", handlers),
-		metrics.Each("secgossip_provider", "Providers:", providers))
+		metrics.NewCounters("secgossip_gossip", "On the gossip port:", gossip),
+		metrics.NewCounters("secgossip_rpc", "On the RPC port:", rpc),
+		metrics.NewCounters("secgossip_handler", "Handlers:", handlers),
+		metrics.NewCounters("secgossip_provider", "Providers:", providers))
 }
 
 // rpcCounters returns the counters of the RPC that only increase.

@@ -103,7 +103,7 @@ func (a *agent) inviteNode(t *testing.T, at home.Home, name pki.Name) home.Home 
 	}}
 	invited := home.Home(filepath.Join(t.TempDir(), "home"))
 	check(t, invited.Enroll(t.Context(), func(own home.NewKeys) (*home.IssuedIdentity, error) {
-		got, err := guest.Enroll(t.Context(), enroll.KeyRequest{Signing: own.Signing, Agreement: own.Agreement.Public()})
+		got, err := guest.Enroll(t.Context(), enroll.KeyRequest{SigningKey: own.Signing, Agreement: own.Agreement.Public()})
 		if err != nil {
 			return nil, err
 		}

@@ -14,13 +14,13 @@ import (
 
 // problemSet holds the problems that this process has detected on its host. The zero value is ready to use.
 type problemSet struct {
-	mu  sync.Mutex
-	all map[string]localProblem // indexed by the key that is passed to Set and Clear
+	mu    sync.Mutex
+	byKey map[string]localProblem // indexed by the key that is passed to Set and Clear
 }
 
 type localProblem struct {
-	what, next string
-	isActive   func() bool // if nil, the problem is active until Clear
+	description, next string
+	isActive          func() bool // if nil, the problem is active until Clear
 }
 
 // Set adds a problem with its description and hint. It replaces an earlier problem with the same key.
@@ -30,26 +30,26 @@ func (f *problemSet) Set(key, description, hint string) { f.SetWhile(nil, key, d
 func (f *problemSet) SetWhile(isActive func() bool, key, description, hint string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.all == nil {
-		f.all = make(map[string]localProblem)
+	if f.byKey == nil {
+		f.byKey = make(map[string]localProblem)
 	}
-	f.all[key] = localProblem{description, hint, isActive}
+	f.byKey[key] = localProblem{description, hint, isActive}
 }
 
 // Clear removes the problem with that key, if there is one.
 func (f *problemSet) Clear(key string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.all, key)
+	delete(f.byKey, key)
 }
 
 // list returns the active problems, sorted by description.
 func (f *problemSet) list() (all []secgossip.Problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, one := range f.all {
+	for _, one := range f.byKey {
 		if one.isActive == nil || one.isActive() {
-			all = append(all, secgossip.Problem{What: one.what, Next: one.next, Severity: secgossip.SeverityWarning})
+			all = append(all, secgossip.Problem{What: one.description, Next: one.next, Severity: secgossip.SeverityWarning})
 		}
 	}
 	slices.SortFunc(all, func(a, b secgossip.Problem) int { return cmp.Compare(a.What, b.What) })

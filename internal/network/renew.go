@@ -16,7 +16,7 @@ import (
 // renewer returns the renewer of this node's certificate. ask sends a request to a keeper.
 func (a *agent) renewer(ask func(ctx context.Context, request []byte) ([]byte, error)) *renewal.Renewer {
 	return &renewal.Renewer{
-		Trust: a.identity.Trust, Signing: a.identity.Identity.Signing, Current: func() []byte { return a.credential.Load().Raw },
+		Trust: a.identity.Trust, SigningKey: a.identity.Identity.Signing, Current: func() []byte { return a.credential.Load().Raw },
 		Ask: ask, Use: a.useRenewed, Wake: a.renewNow, Logger: a.logger,
 	}
 }
@@ -26,7 +26,7 @@ func (a *agent) renewer(ask func(ctx context.Context, request []byte) ([]byte, e
 func (a *agent) useRenewed(ctx context.Context, certificate, credential []byte) error {
 	a.identityStore.mu.Lock()
 	defer a.identityStore.mu.Unlock()
-	renewed, err := a.identity.Renewed(certificate, credential, time.Now())
+	renewed, err := a.identity.VerifyRenewal(certificate, credential, time.Now())
 	if err != nil {
 		return err
 	}

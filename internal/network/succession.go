@@ -65,7 +65,7 @@ func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem stri
 	if state == a.identityStore.digest && !a.identityStore.hasUnsavedRenewal {
 		return chain, ""
 	}
-	fresh, err := a.identity.Renewed(certificate, issued.Raw, time.Now())
+	fresh, err := a.identity.VerifyRenewal(certificate, issued.Raw, time.Now())
 	if err == nil {
 		err = a.runner.StoreIdentity(ctx, certificate, issued.Raw, bundle)
 	}

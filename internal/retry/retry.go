@@ -24,14 +24,14 @@ func NewTimer(first, longest time.Duration) *Timer {
 	return &Timer{first: first, longest: longest, pause: first}
 }
 
-// Failed schedules the next attempt.
-func (t *Timer) Failed() {
+// RecordFailure schedules the next attempt.
+func (t *Timer) RecordFailure() {
 	t.C = time.After(t.pause/2 + rand.N(t.pause))
 	t.pause = min(2*t.pause, t.longest)
 }
 
-// Succeeded cancels the scheduled attempt and resets the backoff.
-func (t *Timer) Succeeded() { t.C, t.pause = nil, t.first }
+// RecordSuccess cancels the scheduled attempt and resets the backoff.
+func (t *Timer) RecordSuccess() { t.C, t.pause = nil, t.first }
 
 // Sleep waits for d and returns true. If ctx ends first, it returns false.
 func Sleep(ctx context.Context, d time.Duration) bool {

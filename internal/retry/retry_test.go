@@ -14,7 +14,7 @@ func TestBusyLoopRepeatsAttempt(t *testing.T) {
 		busy := time.NewTicker(time.Millisecond)
 		defer busy.Stop()
 		timer := NewTimer(time.Second, 4*time.Second)
-		timer.Failed()
+		timer.RecordFailure()
 		var pauses []time.Duration
 		for last := time.Now(); len(pauses) < 5; {
 			select {
@@ -22,7 +22,7 @@ func TestBusyLoopRepeatsAttempt(t *testing.T) {
 			case <-timer.C:
 				pauses = append(pauses, time.Since(last))
 				last = time.Now()
-				timer.Failed()
+				timer.RecordFailure()
 			}
 		}
 		for i, want := range []time.Duration{1, 2, 4, 4, 4} {
@@ -30,11 +30,11 @@ func TestBusyLoopRepeatsAttempt(t *testing.T) {
 				t.Errorf("pause %d: got %v, want %v or a half less or more", i+1, pauses[i], want)
 			}
 		}
-		if timer.Succeeded(); timer.C != nil {
+		if timer.RecordSuccess(); timer.C != nil {
 			t.Error("another attempt is due after one that succeeded")
 		}
 		begun := time.Now()
-		timer.Failed()
+		timer.RecordFailure()
 		if <-timer.C; time.Since(begun) > 3*time.Second/2 {
 			t.Errorf("got a pause of %v after a success, want the first again", time.Since(begun))
 		}

@@ -89,7 +89,7 @@ func (d dialer) dialOnce(ctx context.Context, network, address string) (net.Conn
 	if err = conn.HandshakeContext(ctx); err == nil {
 		err = heard.awaitData(ctx)
 	}
-	if err == nil && binary.BigEndian.Uint16(heard.peeked[3:]) == alertRecordSize {
+	if err == nil && binary.BigEndian.Uint16(heard.peekedBytes[3:]) == alertRecordSize {
 		_, err = conn.Read(make([]byte, 1)) // return the alert now; net/http might only report a closed connection
 	}
 	if err != nil {
@@ -111,13 +111,13 @@ const (
 // peekConn is a connection that can wait for the next TLS record header without consuming it.
 type peekConn struct {
 	net.Conn
-	peeked []byte // bytes that awaitData has read and Read has not yet returned
+	peekedBytes []byte // bytes that awaitData has read and Read has not yet returned
 }
 
 func (c *peekConn) Read(b []byte) (int, error) {
-	if len(c.peeked) > 0 && len(b) > 0 {
-		n := copy(b, c.peeked)
-		c.peeked = c.peeked[n:]
+	if len(c.peekedBytes) > 0 && len(b) > 0 {
+		n := copy(b, c.peekedBytes)
+		c.peekedBytes = c.peekedBytes[n:]
 		return n, nil
 	}
 	return c.Conn.Read(b)
@@ -134,6 +134,6 @@ func (c *peekConn) awaitData(ctx context.Context) error {
 	if _, err := io.ReadFull(c.Conn, first); err != nil {
 		return err
 	}
-	c.peeked = first
+	c.peekedBytes = first
 	return c.SetReadDeadline(time.Time{})
 }

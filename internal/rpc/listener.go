@@ -49,7 +49,7 @@ type Listener struct {
 	ready        chan net.Conn
 	refusedConns chan net.Conn // connections over the quota, which receive an error response
 
-	accepted, dropped, refused atomic.Uint64
+	acceptedCount, droppedCount, refusedCount atomic.Uint64
 
 	ctx        context.Context // cancelled by Close
 	cancel     context.CancelFunc
@@ -78,7 +78,7 @@ func NewListener(inner net.Listener, config *tls.Config) *Listener {
 	limits := slots.Limits{Total: maxUnauthenticated, PerSource: slotsPerSource, PerKnownSource: slotsPerKnownSource, Reserved: reservedForKnownSources}
 	l.pool = slots.New(limits, func(source netip.Prefix) bool { return l.knownSources.Has(source, time.Now()) })
 	l.goroutines.Go(func() {
-		l.pool.Serve(l.ctx, l.inner, func() { l.dropped.Add(1) }, l.admitConnection)
+		l.pool.Serve(l.ctx, l.inner, func() { l.droppedCount.Add(1) }, l.admitConnection)
 	})
 	l.goroutines.Go(func() { _ = NewServer(http.HandlerFunc(l.refuseOverLimit)).Serve(refusalListener{l}) }) // runs until Close
 	return l
@@ -115,9 +115,9 @@ func (l *Listener) Addr() net.Addr { return l.inner.Addr() }
 func (l *Listener) Counters() map[string]uint64 {
 	return map[string]uint64{
 		"connections":          uint64(l.clients.InUse()),
-		"connections_accepted": l.accepted.Load(),
-		"connections_refused":  l.refused.Load(), // authenticated, but over the quota
-		"strangers_dropped":    l.dropped.Load(), // failed handshake or no free slot
+		"connections_accepted": l.acceptedCount.Load(),
+		"connections_refused":  l.refusedCount.Load(), // authenticated, but over the quota
+		"strangers_dropped":    l.droppedCount.Load(), // failed handshake or no free slot
 	}
 }
 
@@ -136,7 +136,7 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 	}
 	if held := raw.Release(); err != nil || !held {
 		raw.Close()
-		l.dropped.Add(1)
+		l.droppedCount.Add(1)
 		if err == nil {
 			l.clients.Close(client, false)
 		}
@@ -151,7 +151,7 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 	l.knownSources.Add(raw.Source(), time.Now())
 	select {
 	case l.ready <- conn:
-		l.accepted.Add(1)
+		l.acceptedCount.Add(1)
 	case <-ctx.Done():
 		raw.Close()
 	}
@@ -185,7 +185,7 @@ const refusalTimeout = 5 * time.Second
 // congestionDelay, the client first receives the reason as the response to its call.
 func (l *Listener) refuseConnection(raw *slots.Conn, conn *tls.Conn, client clientKey) {
 	defer raw.Close()
-	l.refused.Add(1)
+	l.refusedCount.Add(1)
 	if l.clients.RefusalReason(client) == "" {
 		return
 	}

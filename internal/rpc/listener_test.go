@@ -102,7 +102,7 @@ func (q *testListener) dial(from string) net.Conn {
 // connectAs connects as the named client and reports whether the listener accepted the connection.
 func (q *testListener) connectAs(name, from string) (*tls.Conn, bool) {
 	q.t.Helper()
-	before := q.accepted.Load()
+	before := q.acceptedCount.Load()
 	config, _ := q.credentials(q.t, name, "admin")
 	raw := q.dial(from)
 	conn := tls.Client(raw, config)
@@ -110,7 +110,7 @@ func (q *testListener) connectAs(name, from string) (*tls.Conn, bool) {
 		return nil, false
 	}
 	synctest.Wait()
-	return conn, q.accepted.Load() == before+1
+	return conn, q.acceptedCount.Load() == before+1
 }
 
 // readUntilClosed returns the data that conn receives until it is closed, and the elapsed time.
@@ -140,14 +140,14 @@ func TestUnauthenticatedConnectionsAreClosedInTime(t *testing.T) {
 			"a body of 20 MB without TLS":     {[]byte("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 20000000\r\n\r\n"), 0},
 			"a memberlist push/pull of 20 MB": {append([]byte{6, 1, 0x31, 0x2d, 0}, make([]byte, 100)...), 0},
 		} {
-			before := q.dropped.Load()
+			before := q.droppedCount.Load()
 			conn := q.dial("192.0.2.1")
 			go conn.Write(test.says)
 			if got, after := readUntilClosed(conn); after != test.after || len(got) > 7 && claim != "a hello and then nothing" {
 				t.Errorf("%s: closed after %v with %d bytes, want it after %v", claim, after, len(got), test.after)
 			}
 			synctest.Wait()
-			if got := q.dropped.Load() - before; got != 1 {
+			if got := q.droppedCount.Load() - before; got != 1 {
 				t.Errorf("%s: %d strangers are counted, want 1", claim, got)
 			}
 		}
@@ -229,9 +229,9 @@ func TestKnownSourceGetsReservedSlot(t *testing.T) {
 		for i := range maxUnauthenticated {
 			q.dial(sourceAddr(i))
 		}
-		before := q.dropped.Load()
+		before := q.droppedCount.Load()
 		q.dial("192.0.2.1")
-		if got := q.dropped.Load(); got != before || q.pool.InUse() != maxUnauthenticated-reservedForKnownSources+1 {
+		if got := q.droppedCount.Load(); got != before || q.pool.InUse() != maxUnauthenticated-reservedForKnownSources+1 {
 			t.Errorf("%d had to make room for it, %d places are taken", got-before, q.pool.InUse())
 		}
 		for i := range maxUnauthenticated {

@@ -66,13 +66,13 @@ func (r *Runner) reportWait(m *link.WaitNotice) {
 	text := fmt.Sprintf("not in '%s' yet: waiting for the address %s (%s)", r.public.Trust.ClusterName(), m.Address, m.Setting)
 	switch {
 	case m.Setting == link.Certificate:
-		r.manager.Waiting(fmt.Sprintf("not in '%s' yet: the certificate of this node has expired, waiting for a keeper to renew it", r.public.Trust.ClusterName()))
+		r.manager.NotifyWaiting(fmt.Sprintf("not in '%s' yet: the certificate of this node has expired, waiting for a keeper to renew it", r.public.Trust.ClusterName()))
 	case m.IsOver:
 		r.manager.Status(r.statusLine())
 	case m.IsInUse:
 		r.manager.Status(text)
 	default:
-		r.manager.Waiting(text)
+		r.manager.NotifyWaiting(text)
 	}
 }
 

@@ -66,7 +66,7 @@ func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
 	// The parts of the invitation that the network process receives are not enough to sign a request.
 	told := guests[0]
 	stolen := enroll.Invitation{Root: invitation.Root, Secret: [16]byte(told.PreambleKey[:16])}.Keys()
-	want := enroll.KeyRequest{Signing: own, Agreement: [32]byte{9}}
+	want := enroll.KeyRequest{SigningKey: own, Agreement: [32]byte{9}}
 	request, err := stolen.Sign(want, [32]byte{}, cluster)
 	check(t, err)
 	if answer := h.ask(t, &link.Enroll{RequestID: 3, Raw: request}, &guests); answer.Problem == "" || len(answer.Answer) > 0 {

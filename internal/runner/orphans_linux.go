@@ -43,8 +43,8 @@ func reapOrphans(ctx context.Context, pause time.Duration) {
 // endedChild identifies a zombie child. The start time distinguishes it from a later process with the same
 // pid.
 type endedChild struct {
-	pid     int
-	started string
+	pid       int
+	startTime string
 }
 
 // endedChildren returns the zombie children of this process.

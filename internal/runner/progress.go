@@ -25,12 +25,12 @@ type progress struct {
 	link     func() *link.Link // returns nil before Serve
 	outcomes outcome.Book
 
-	mu          sync.Mutex
-	file        outcomeFile
-	interrupted map[outcome.ID]interruption // events whose handlers had not ended at the last stop of the agent
+	mu            sync.Mutex
+	file          outcomeFile
+	interruptions map[outcome.ID]interruption // events whose handlers had not ended at the last stop of the agent
 
 	numbers          []uint64                     // unreported numbers of events whose handlers have all begun
-	changed          []*link.Outcome              // outcomes that changed since the latest report
+	changedOutcomes  []*link.Outcome              // outcomes that changed since the latest report
 	latest           map[outcome.ID]*link.Outcome // the entries of changed, by event id
 	unstartedInBatch map[uint64]int               // per batch number, how many events have not begun
 	isReporting      bool                         // a report is scheduled or being sent
@@ -87,7 +87,7 @@ func (p *progress) reportOutcomes() {
 	l := p.link()
 	var changed []*link.Outcome
 	if l != nil {
-		changed, p.changed, p.latest = p.changed, nil, nil
+		changed, p.changedOutcomes, p.latest = p.changedOutcomes, nil, nil
 	}
 	p.mu.Unlock()
 	for some := range slices.Chunk(changed, link.MaxOutcomes) {
@@ -138,13 +138,13 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 		p.file.logger.Warn("cannot read the handler results from before the restart", "file", p.file.path, "error", err)
 		return nil
 	}
-	p.interrupted = make(map[outcome.ID]interruption)
+	p.interruptions = make(map[outcome.ID]interruption)
 	for some := range slices.Chunk(all, link.MaxOutcomes) {
 		message := new(link.Outcomes)
 		for _, one := range some {
 			p.outcomes.Change(one.id, func(o *outcome.Outcome) { *o = one.value })
 			if one.value.Waiting > 0 {
-				p.interrupted[one.id] = interruption{one.value.Waiting, one.expires}
+				p.interruptions[one.id] = interruption{one.value.Waiting, one.expires}
 			}
 			message.All = append(message.All, link.Outcome{Event: one.id, Now: one.value})
 		}
@@ -158,12 +158,12 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 // takeInterrupted subtracts up to handlers from the count of an event's handlers that the last stop
 // interrupted. It returns the subtracted number, so that each handler counts once.
 func (p *progress) takeInterrupted(id outcome.ID, handlers uint32) uint32 {
-	one := p.interrupted[id]
+	one := p.interruptions[id]
 	taken := min(handlers, one.handlers)
 	if one.handlers -= taken; one.handlers > 0 {
-		p.interrupted[id] = one
+		p.interruptions[id] = one
 	} else {
-		delete(p.interrupted, id)
+		delete(p.interruptions, id)
 	}
 	return taken
 }
@@ -180,9 +180,9 @@ func (p *progress) closeFile() {
 func (p *progress) endInterrupted(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id, one := range p.interrupted {
+	for id, one := range p.interruptions {
 		if now.After(one.expires) {
-			delete(p.interrupted, id)
+			delete(p.interruptions, id)
 			p.changeLocked(id, one.expires, func(o *outcome.Outcome) {
 				o.Waiting -= min(o.Waiting, one.handlers)
 				o.Missed = 1
@@ -281,7 +281,7 @@ func (p *progress) changeLocked(id outcome.ID, expires time.Time, f func(*outcom
 			p.latest = make(map[outcome.ID]*link.Outcome)
 		}
 		p.latest[change.Event] = change
-		p.changed = append(p.changed, change)
+		p.changedOutcomes = append(p.changedOutcomes, change)
 	}
 	change.Now = now
 	p.reportSoonLocked()

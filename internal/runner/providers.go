@@ -33,8 +33,8 @@ type providers struct {
 	ctx  context.Context // canceled by killProviders
 	stop context.CancelFunc
 
-	mu      sync.Mutex // held while a run is started, and while ctx is canceled
-	running sync.WaitGroup
+	mu    sync.Mutex // held while a run is started, and while ctx is canceled
+	tasks sync.WaitGroup
 }
 
 // provider holds one discovery program and its latest answer.
@@ -131,7 +131,7 @@ func (p *providers) startProvider(f func(context.Context)) bool {
 	if p.ctx.Err() != nil {
 		return false
 	}
-	p.running.Go(func() { f(p.ctx) })
+	p.tasks.Go(func() { f(p.ctx) })
 	return true
 }
 
@@ -147,7 +147,7 @@ func (p *providers) close(ctx context.Context) error {
 	p.killProviders()
 	ended := make(chan struct{})
 	go func() {
-		p.running.Wait()
+		p.tasks.Wait()
 		close(ended)
 	}()
 	select {

@@ -54,14 +54,14 @@ func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 		case <-ctx.Done():
 			return
 		case ask := <-r.reloads:
-			r.manager.Reloading()
+			r.manager.NotifyReloading()
 			done := recordReload()
 			out, err := r.reloadBoth(ctx, l)
 			out.logChanges(r.logger)
 			if err := done(out, err); err != nil {
 				r.logger.Warn("cannot record the outcome of the reload for the service manager", "error", err)
 			}
-			r.manager.Reloaded()
+			r.manager.NotifyReloaded()
 			if r.health.Load() != nil { // during startup, keep the status that shows the wait
 				r.manager.Status(r.statusLine())
 			}

@@ -177,7 +177,7 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 	for {
 		select {
 		case end := <-served:
-			r.manager.Stopping("handlers are finishing")
+			r.manager.NotifyStopping("handlers are finishing")
 			// The queued events were accepted, so they must run regardless of how the network process ended.
 			if stops < 2 {
 				r.drain(gate, signals)
@@ -217,7 +217,7 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 				what = "leaving the cluster"
 			}
 			_, _ = fmt.Fprintf(gate, "==> Caught %s, %s...\n", name, what)
-			r.manager.Stopping(what)
+			r.manager.NotifyStopping(what)
 			r.progress.reportBegun()
 			if err := l.Send(&link.Stop{Leave: leave}); err != nil && !errors.Is(err, link.ErrClosed) {
 				return err

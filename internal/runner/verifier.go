@@ -22,8 +22,8 @@ type eventVerifier struct {
 	uptime       func() time.Duration // monotonic time since the runner started
 	journalStart func() time.Time     // time since which the run journal is complete; zero accepts old events
 
-	seen     map[eventKey]int64 // expiry time of each accepted event, in Unix milliseconds
-	prunedAt time.Time          // time of the latest pruneExpired
+	acceptedEvents map[eventKey]int64 // expiry time of each accepted event, in Unix milliseconds
+	prunedAt       time.Time          // time of the latest pruneExpired
 }
 
 // eventKey identifies an event or a query. For an event it is a hash of the client's key and the event id.
@@ -44,8 +44,8 @@ func newEventVerifier(trust *pki.Trust, node pki.Name, since, now func() time.Ti
 	started := time.Now()
 	return &eventVerifier{
 		trust: trust, signatures: rpcauth.NewVerifier(trust), node: node, now: now, journalStart: since,
-		uptime: func() time.Duration { return time.Since(started) },
-		seen:   make(map[eventKey]int64),
+		uptime:         func() time.Duration { return time.Since(started) },
+		acceptedEvents: make(map[eventKey]int64),
 	}
 }
 
@@ -104,7 +104,7 @@ func (j *eventVerifier) checkTrustList(e handler.Event) error {
 // admitOnce records a verified event or query as seen. It returns an error if the event targets other nodes,
 // is too old or is a duplicate.
 func (j *eventVerifier) admitOnce(key eventKey, here, old bool, expires, now time.Time) error {
-	_, seen := j.seen[key]
+	_, seen := j.acceptedEvents[key]
 	switch {
 	case !here:
 		return errOtherTarget
@@ -113,11 +113,11 @@ func (j *eventVerifier) admitOnce(key eventKey, here, old bool, expires, now tim
 	case seen:
 		return errSeen
 	}
-	if len(j.seen) >= maxSeen && j.timeSincePrune(now) >= time.Second { // pruning scans the whole map
+	if len(j.acceptedEvents) >= maxSeen && j.timeSincePrune(now) >= time.Second { // pruning scans the whole map
 		j.pruneExpired(now)
 	}
-	if len(j.seen) < maxSeen {
-		j.seen[key] = expires.UnixMilli()
+	if len(j.acceptedEvents) < maxSeen {
+		j.acceptedEvents[key] = expires.UnixMilli()
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ const pruneInterval = time.Minute
 // tidy prunes expired events. The runner calls it periodically, so that memory is also freed while no events
 // arrive.
 func (j *eventVerifier) tidy() {
-	if now := j.now(); len(j.seen) > 0 && j.timeSincePrune(now) >= pruneInterval {
+	if now := j.now(); len(j.acceptedEvents) > 0 && j.timeSincePrune(now) >= pruneInterval {
 		j.pruneExpired(now)
 	}
 }
@@ -147,10 +147,10 @@ func (j *eventVerifier) timeSincePrune(now time.Time) time.Duration { return now
 func (j *eventVerifier) pruneExpired(now time.Time) {
 	over := now.Add(-pki.Tolerance).UnixMilli()
 	live := make(map[eventKey]int64) // a new map, because a map never shrinks
-	for key, expires := range j.seen {
+	for key, expires := range j.acceptedEvents {
 		if over <= expires {
 			live[key] = expires
 		}
 	}
-	j.seen, j.prunedAt = live, now
+	j.acceptedEvents, j.prunedAt = live, now
 }

@@ -190,7 +190,7 @@ func TestRunnerWithACompleteJournalAcceptsEventsFromBeforeItsStart(t *testing.T)
 	if _, err := j.verifyEvent(raw, nil, nil); err != nil {
 		t.Error(err)
 	}
-	j.journalStart, j.seen = begunToday, make(map[eventKey]int64)
+	j.journalStart, j.acceptedEvents = begunToday, make(map[eventKey]int64)
 	if _, err := j.verifyEvent(raw, nil, nil); !errors.Is(err, errOld) {
 		t.Errorf("got %v, want %v", err, errOld)
 	}
@@ -208,10 +208,10 @@ func TestRunnerForgetsNoEventThatIsStillValid(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range maxSeen - 1 {
-		j.seen[eventKey{byte(i), byte(i >> 8), byte(i >> 16), 1}] = now.Add(rpcauth.MaxEventLife).UnixMilli()
+		j.acceptedEvents[eventKey{byte(i), byte(i >> 8), byte(i >> 16), 1}] = now.Add(rpcauth.MaxEventLife).UnixMilli()
 	}
-	if _, err := j.verifyEvent(c.event(t, c.root, "alice", "event:*", nil, now), nil, nil); err != nil || len(j.seen) != maxSeen {
-		t.Errorf("one more: %v, and %d are remembered, want %d", err, len(j.seen), maxSeen)
+	if _, err := j.verifyEvent(c.event(t, c.root, "alice", "event:*", nil, now), nil, nil); err != nil || len(j.acceptedEvents) != maxSeen {
+		t.Errorf("one more: %v, and %d are remembered, want %d", err, len(j.acceptedEvents), maxSeen)
 	}
 	if _, err := j.verifyEvent(raw, nil, nil); !errors.Is(err, errSeen) {
 		t.Errorf("got %v, want %v", err, errSeen)
@@ -220,16 +220,16 @@ func TestRunnerForgetsNoEventThatIsStillValid(t *testing.T) {
 	if _, err := j.verifyEvent(c.event(t, c.root, "alice", "event:*", nil, now), nil, nil); err != nil {
 		t.Errorf("later there is no room: %v", err)
 	}
-	if len(j.seen) != 1 {
-		t.Errorf("%d events are remembered, want 1", len(j.seen))
+	if len(j.acceptedEvents) != 1 {
+		t.Errorf("%d events are remembered, want 1", len(j.acceptedEvents))
 	}
 	now = now.Add(pruneInterval)
-	if j.tidy(); len(j.seen) != 1 {
-		t.Errorf("%d events are remembered while one is valid", len(j.seen))
+	if j.tidy(); len(j.acceptedEvents) != 1 {
+		t.Errorf("%d events are remembered while one is valid", len(j.acceptedEvents))
 	}
 	now = now.Add(rpcauth.MaxEventLife + pki.Tolerance)
-	if j.tidy(); len(j.seen) > 0 {
-		t.Errorf("%d events are remembered when all have expired", len(j.seen))
+	if j.tidy(); len(j.acceptedEvents) > 0 {
+		t.Errorf("%d events are remembered when all have expired", len(j.acceptedEvents))
 	}
 }
 
@@ -242,7 +242,7 @@ func TestEventRunsOnceAlsoWhenTooManyAreRemembered(t *testing.T) {
 	check(t, err)
 	defer r.Close()
 	for i := range maxSeen {
-		r.verifier.seen[eventKey{byte(i), byte(i >> 8), byte(i >> 16), 1}] = time.Now().Add(time.Hour).UnixMilli()
+		r.verifier.acceptedEvents[eventKey{byte(i), byte(i >> 8), byte(i >> 16), 1}] = time.Now().Add(time.Hour).UnixMilli()
 	}
 	operator, token := operatorOf(t, r)
 	raw, err := rpcauth.SignEvent(operator.Key, token, rpcauth.EventRequest{Cluster: operator.Trust.Cluster(), Name: "deploy"}, time.Now())

@@ -70,7 +70,7 @@ func awaitClock(manager *systemd.Manager, logger *slog.Logger, signals <-chan os
 		if !hasWaited {
 			hasWaited = true
 			logger.Warn("the clock of this host is behind: waiting until it is set", "error", err)
-			manager.Waiting("not in the cluster yet: waiting until the clock of this host is set")
+			manager.NotifyWaiting("not in the cluster yet: waiting until the clock of this host is set")
 		}
 		return false
 	})

@@ -30,24 +30,24 @@ func (r *Runner) Find(ctx context.Context, number int) ([]string, error) {
 
 // providerResults holds the latest answer of each provider. The zero value is ready for use.
 type providerResults struct {
-	mu  sync.Mutex
-	all map[int]*link.DiscoverResult
+	mu         sync.Mutex
+	byProvider map[int]*link.DiscoverResult
 }
 
 func (f *providerResults) set(m *link.DiscoverResult) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.all == nil {
-		f.all = make(map[int]*link.DiscoverResult)
+	if f.byProvider == nil {
+		f.byProvider = make(map[int]*link.DiscoverResult)
 	}
-	f.all[m.Provider] = m
+	f.byProvider[m.Provider] = m
 }
 
 // Provider returns the latest answer of a provider.
 func (r *Runner) Provider(number int) link.DiscoverResult {
 	r.providerResults.mu.Lock()
 	defer r.providerResults.mu.Unlock()
-	if m := r.providerResults.all[number]; m != nil {
+	if m := r.providerResults.byProvider[number]; m != nil {
 		return *m
 	}
 	return link.DiscoverResult{}

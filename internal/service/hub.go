@@ -21,10 +21,10 @@ type Subscriber struct {
 	filters []handler.Filter // if empty, all records match
 	wake    chan struct{}
 
-	mu      sync.Mutex
-	pending []sizedRecord
-	size    int // total size of the pending records in bytes
-	dropped uint64
+	mu             sync.Mutex
+	pendingRecords []sizedRecord
+	size           int // total size of the pending records in bytes
+	droppedRecords uint64
 }
 
 // sizedRecord holds an event record and its encoded size in bytes.
@@ -111,14 +111,14 @@ func matchesFilters(filters []handler.Filter, e handler.Event) bool {
 func (s *Subscriber) add(record sizedRecord) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.pending) >= maxPending || len(s.pending) > 0 && s.size+record.size > maxPendingSize {
-		s.size -= s.pending[0].size
-		s.pending[0] = sizedRecord{} // lets the garbage collector free the record
-		s.pending = s.pending[1:]
-		s.dropped++
+	for len(s.pendingRecords) >= maxPending || len(s.pendingRecords) > 0 && s.size+record.size > maxPendingSize {
+		s.size -= s.pendingRecords[0].size
+		s.pendingRecords[0] = sizedRecord{} // lets the garbage collector free the record
+		s.pendingRecords = s.pendingRecords[1:]
+		s.droppedRecords++
 	}
 	s.size += record.size
-	s.pending = append(s.pending, record)
+	s.pendingRecords = append(s.pendingRecords, record)
 	s.wakeLocked()
 }
 
@@ -136,18 +136,18 @@ func (s *Subscriber) Take() ([]*secgossipv1.EventRecord, uint64) {
 	defer s.mu.Unlock()
 	var records []*secgossipv1.EventRecord
 	size := 0
-	for _, next := range s.pending {
+	for _, next := range s.pendingRecords {
 		if size += next.size; size > maxBatchSize && len(records) > 0 {
 			break
 		}
 		records = append(records, next.EventRecord)
 		s.size -= next.size
 	}
-	dropped := s.dropped
-	clear(s.pending[:len(records)]) // lets the garbage collector free sent records
-	s.pending, s.dropped = s.pending[len(records):], 0
-	if len(s.pending) == 0 {
-		s.pending = nil
+	dropped := s.droppedRecords
+	clear(s.pendingRecords[:len(records)]) // lets the garbage collector free sent records
+	s.pendingRecords, s.droppedRecords = s.pendingRecords[len(records):], 0
+	if len(s.pendingRecords) == 0 {
+		s.pendingRecords = nil
 		select {
 		case <-s.wake: // discard the signal for the records just taken
 		default:

@@ -73,8 +73,8 @@ func TestAStreamThatIsNeverReadStaysSmall(t *testing.T) {
 	h := NewHub()
 	s := subscribe(t, h)
 	fire(h, 0, 20*maxPending)
-	if len(s.pending) != maxPending || cap(s.pending) > 4*maxPending {
-		t.Errorf("holds %d records in room for %d, want %d", len(s.pending), cap(s.pending), maxPending)
+	if len(s.pendingRecords) != maxPending || cap(s.pendingRecords) > 4*maxPending {
+		t.Errorf("holds %d records in room for %d, want %d", len(s.pendingRecords), cap(s.pendingRecords), maxPending)
 	}
 	if len(s.wake) != 1 {
 		t.Errorf("it is to be woken %d times, want 1", len(s.wake))

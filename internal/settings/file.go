@@ -128,15 +128,15 @@ func rootOf(content []byte) (*yaml.Node, error) {
 
 // mistake is a single error in a settings file.
 type mistake struct {
-	line int // 0 if unknown
-	what string
+	line        int // 0 if unknown
+	description string
 }
 
 func (m mistake) String() string {
 	if m.line == 0 {
-		return m.what
+		return m.description
 	}
-	return fmt.Sprintf("line %d: %s", m.line, m.what)
+	return fmt.Sprintf("line %d: %s", m.line, m.description)
 }
 
 // maxMistakes limits the mistakes that an error lists. More would not fit on a screen, and a boot script can
@@ -201,8 +201,8 @@ func ConfigFor(s Settings) ([]byte, error) {
 	}{advertise, retryJoin, rpcAddr, s.Profile, s.EventHandlers})
 }
 
-// Advertised returns the advertise setting of a home.
-func Advertised(at home.Home) ([]string, error) {
+// ReadAdvertise returns the advertise setting of a home.
+func ReadAdvertise(at home.Home) ([]string, error) {
 	settings, err := readHomeSettings(at)
 	return settings.Advertise, err
 }

@@ -296,7 +296,7 @@ func TestAdvertisedIsWhatConfigForWrote(t *testing.T) {
 			if err := os.WriteFile(at.Config(), content, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if got, err := Advertised(at); err != nil || !slices.Equal(got, want) {
+			if got, err := ReadAdvertise(at); err != nil || !slices.Equal(got, want) {
 				t.Errorf("got %q, %v, want %q", got, err, want)
 			}
 			settings, err := NewFiles(at, nil).Read()
@@ -311,7 +311,7 @@ func TestConfigForEmptySettingsIsEmpty(t *testing.T) {
 	if got, err := ConfigFor(Settings{}); err != nil || got != nil {
 		t.Errorf("got %q, %v, want nothing", got, err)
 	}
-	if got, err := Advertised(home.Home(folder(t))); err != nil || got != nil {
+	if got, err := ReadAdvertise(home.Home(folder(t))); err != nil || got != nil {
 		t.Errorf("got %q, %v, want nothing", got, err)
 	}
 }

@@ -30,16 +30,16 @@ func syntaxMistakes(content []byte, err error) []mistake {
 		return slips
 	}
 	found := mistake{one.Mark.Line, strings.TrimPrefix(one.Message, "yaml: ")}
-	if strings.Contains(found.what, "cannot start any token") {
-		found.what += "; if it is a tab, indent with spaces; if it is ` or @, put quotes around the text"
+	if strings.Contains(found.description, "cannot start any token") {
+		found.description += "; if it is a tab, indent with spaces; if it is ` or @, put quotes around the text"
 	}
-	if strings.Contains(found.what, "mapping values are not allowed") || strings.Contains(found.what, "did not find expected") && !strings.HasPrefix(one.ContextMsg, "while parsing a flow") {
-		found.what += "; keys of one level begin in the same column, each on a line of its own, and a text that contains a colon and a space needs quotes"
+	if strings.Contains(found.description, "mapping values are not allowed") || strings.Contains(found.description, "did not find expected") && !strings.HasPrefix(one.ContextMsg, "while parsing a flow") {
+		found.description += "; keys of one level begin in the same column, each on a line of its own, and a text that contains a colon and a space needs quotes"
 	}
 	// The parser notices an unclosed bracket or quote only later, so report the line where it was opened.
 	begins := strings.HasPrefix(one.ContextMsg, "while scanning") || strings.HasPrefix(one.ContextMsg, "while parsing a flow")
 	if begins && one.ContextMark.Line > 0 && one.ContextMark.Line < found.line {
-		found = mistake{one.ContextMark.Line, fmt.Sprintf("%s, %s that begins here", found.what, strings.TrimPrefix(one.ContextMsg, "while "))}
+		found = mistake{one.ContextMark.Line, fmt.Sprintf("%s, %s that begins here", found.description, strings.TrimPrefix(one.ContextMsg, "while "))}
 	}
 	return append(findNoBreakSpaces(content), found)
 }

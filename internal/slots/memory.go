@@ -54,10 +54,10 @@ func (m *Memory[K, V]) Remove(key K) {
 	delete(m.previous, key)
 }
 
-// Seen is a cache of the digests of the last few thousand verified messages. Gossip delivers each message
-// several times, and an identical copy needs no second verification. The zero value is ready to use, and Seen
+// DigestCache is a cache of the digests of the last few thousand verified messages. Gossip delivers each message
+// several times, and an identical copy needs no second verification. The zero value is ready to use, and DigestCache
 // is safe for concurrent use.
-type Seen struct {
+type DigestCache struct {
 	mu      sync.Mutex
 	digests Memory[[sha256.Size]byte, struct{}]
 }
@@ -65,7 +65,7 @@ type Seen struct {
 const maxSeen = 4096
 
 // Has reports whether the message is in the cache, and refreshes its entry.
-func (s *Seen) Has(raw []byte) bool {
+func (s *DigestCache) Has(raw []byte) bool {
 	digest := sha256.Sum256(raw)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -74,7 +74,7 @@ func (s *Seen) Has(raw []byte) bool {
 }
 
 // Add adds a message to the cache.
-func (s *Seen) Add(raw []byte) {
+func (s *DigestCache) Add(raw []byte) {
 	digest := sha256.Sum256(raw)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,7 +83,7 @@ func (s *Seen) Add(raw []byte) {
 }
 
 // Age removes the messages that were not used by Add or Has since the previous call of Age.
-func (s *Seen) Age() {
+func (s *DigestCache) Age() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.digests.Age()

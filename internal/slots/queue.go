@@ -31,11 +31,11 @@ func (q *Queue[K, V]) Add(from K, what V) bool {
 	return true
 }
 
-// Waiting returns the channel with the queued items. Pass each received item to Taken.
-func (q *Queue[K, V]) Waiting() <-chan Item[K, V] { return q.items }
+// Items returns the channel with the queued items. Pass each received item to Taken.
+func (q *Queue[K, V]) Items() <-chan Item[K, V] { return q.items }
 
-// Taken frees the quota of an item that was received from Waiting, and returns its value.
-func (q *Queue[K, V]) Taken(s Item[K, V]) V {
+// Release frees the quota of an item that was received from Waiting, and returns its value.
+func (q *Queue[K, V]) Release(s Item[K, V]) V {
 	q.senders.GiveBack(s.From)
 	return s.Value
 }

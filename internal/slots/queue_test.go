@@ -16,7 +16,7 @@ func TestFloodingSenderLeavesRoomForOthers(t *testing.T) {
 			}
 		}
 		for i := range 8 {
-			if got := q.Taken(<-q.Waiting()); got != i%6 {
+			if got := q.Release(<-q.Items()); got != i%6 {
 				t.Errorf("round %d: got %d, want %d", round, got, i%6)
 			}
 		}

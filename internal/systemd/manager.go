@@ -50,10 +50,10 @@ func (m *Manager) Ready(status string) {
 // aliveEvery is the interval between watchdog pings while the service waits.
 const aliveEvery = 10 * time.Second
 
-// Waiting reports that the service waits for a precondition, and pings the watchdog until Ready or Stopping
+// NotifyWaiting reports that the service waits for a precondition, and pings the watchdog until Ready or Stopping
 // is called. It already sends READY=1, because a long startup would block the boot and fail after
 // TimeoutStartSec=. The blocked boot might even delay the precondition.
-func (m *Manager) Waiting(status string) {
+func (m *Manager) NotifyWaiting(status string) {
 	if m == nil {
 		return
 	}
@@ -94,22 +94,22 @@ func (m *Manager) endWait() {
 // Status sets the status line of the service. It sends nothing if the status is unchanged.
 func (m *Manager) Status(status string) { m.sendStates(status, false) }
 
-// Reloading reports that the service is reloading its settings. Call Reloaded afterwards.
-func (m *Manager) Reloading() {
+// NotifyReloading reports that the service is reloading its settings. Call Reloaded afterwards.
+func (m *Manager) NotifyReloading() {
 	if m != nil {
 		m.sendNotification("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", monotonicTime().Microseconds()))
 	}
 }
 
-// Reloaded reports that a reload has ended, whether or not it succeeded.
-func (m *Manager) Reloaded() {
+// NotifyReloaded reports that a reload has ended, whether or not it succeeded.
+func (m *Manager) NotifyReloaded() {
 	if m != nil {
 		m.sendNotification("READY=1")
 	}
 }
 
-// Stopping reports that the service is shutting down. This starts systemd's stop timeout.
-func (m *Manager) Stopping(status string) {
+// NotifyStopping reports that the service is shutting down. This starts systemd's stop timeout.
+func (m *Manager) NotifyStopping(status string) {
 	m.endWait()
 	m.sendStates(status, true, "STOPPING=1")
 }

@@ -33,13 +33,13 @@ func TestEachStateIsSentOnce(t *testing.T) {
 	if again := Connect(); again != nil {
 		t.Error("a program that this one starts could speak for it")
 	}
-	m.Waiting("waiting for an address")
+	m.NotifyWaiting("waiting for an address")
 	m.Ready("alone")
 	m.Status("alone") // unchanged, so not sent
 	m.Status("member\nREADY=0\x1b[2J")
-	m.Reloading()
-	m.Reloaded()
-	m.Stopping("leaving")
+	m.NotifyReloading()
+	m.NotifyReloaded()
+	m.NotifyStopping("leaving")
 	for _, want := range []string{
 		"READY=1\nSTATUS=waiting for an address", "READY=1\nSTATUS=alone", "STATUS=member READY=0 [2J",
 		"RELOADING=1\nMONOTONIC_USEC=", "READY=1", "STOPPING=1\nSTATUS=leaving",
@@ -56,10 +56,10 @@ func TestNilManagerDoesNothing(t *testing.T) {
 	if m != nil {
 		t.Fatal("there is none")
 	}
-	m.Waiting("")
+	m.NotifyWaiting("")
 	m.Ready("")
 	m.Status("")
 	m.Alive()
-	m.Reloading()
-	m.Stopping("")
+	m.NotifyReloading()
+	m.NotifyStopping("")
 }

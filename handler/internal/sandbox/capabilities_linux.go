@@ -42,7 +42,7 @@ func dropCapabilities(bounding bool) error {
 
 // verifyCapabilities checks the effect of dropCapabilities.
 func verifyCapabilities(bounding bool) error {
-	held, err := heldCapabilities()
+	held, err := currentCapabilities()
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func verifyCapabilities(bounding bool) error {
 	return nil
 }
 
-func heldCapabilities() (held [2]unix.CapUserData, err error) {
+func currentCapabilities() (held [2]unix.CapUserData, err error) {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	if err := unix.Capget(&header, &held[0]); err != nil {
 		return held, fmt.Errorf("reading capabilities: %w", err)
@@ -84,6 +84,6 @@ func heldCapabilities() (held [2]unix.CapUserData, err error) {
 
 // holdsCapability reports whether the capability is in the effective set of this thread.
 func holdsCapability(capability int) (bool, error) {
-	held, err := heldCapabilities()
+	held, err := currentCapabilities()
 	return held[capability/32].Effective&(1<<(capability%32)) != 0, err
 }

@@ -176,21 +176,21 @@ func (g *cgroup) remove() error {
 // dyingGroups holds the cgroups of finished runs whose killed processes have not exited yet, for example
 // because they wait for a disk. The zero value is ready for use.
 type dyingGroups struct {
-	mu  sync.Mutex
-	all []*cgroup
+	mu     sync.Mutex
+	groups []*cgroup
 }
 
 func (d *dyingGroups) add(g *cgroup) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.all = append(d.all, g)
+	d.groups = append(d.groups, g)
 }
 
 // remove removes the groups that are now empty. It returns the errors of the remaining groups.
 func (d *dyingGroups) remove() (err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.all = slices.DeleteFunc(d.all, func(g *cgroup) bool {
+	d.groups = slices.DeleteFunc(d.groups, func(g *cgroup) bool {
 		left := g.remove()
 		err = errors.Join(err, left)
 		return left == nil

@@ -106,7 +106,7 @@ var attacks = map[string]func(targets) error{
 		return err
 	},
 	"hold a capability": func(targets) error {
-		held, err := heldCapabilities()
+		held, err := currentCapabilities()
 		if err == nil && held == [2]unix.CapUserData{} {
 			err = errors.New("none is held")
 		}

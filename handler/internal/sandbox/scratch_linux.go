@@ -255,9 +255,9 @@ func removeTree(path string, deadline time.Time) error {
 }
 
 type flattener struct {
-	top      *os.File
-	moved    int
-	deadline time.Time
+	top        *os.File
+	movedCount int
+	deadline   time.Time
 }
 
 // readBatchSize is the number of directory entries that are read at a time, so that a huge directory cannot
@@ -298,8 +298,8 @@ func (f *flattener) removeEntry(dir *os.File, name string) error {
 		if err := regainAccess(dir, name); err != nil {
 			return err
 		}
-		f.moved++
-		return unix.Renameat(int(dir.Fd()), name, int(f.top.Fd()), fmt.Sprintf(".moved-%d", f.moved))
+		f.movedCount++
+		return unix.Renameat(int(dir.Fd()), name, int(f.top.Fd()), fmt.Sprintf(".moved-%d", f.movedCount))
 	}
 	if unix.Unlinkat(int(dir.Fd()), name, unix.AT_REMOVEDIR) == nil {
 		return nil

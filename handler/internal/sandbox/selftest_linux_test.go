@@ -174,8 +174,8 @@ func TestEveryTrialSucceedsWithoutALayer(t *testing.T) {
 		t.Error(err)
 	}
 	for _, trial := range p.trials() {
-		if !slices.Contains(breaches[trial.layer], trial.what) {
-			t.Errorf("%s: without any layer it could not %s", trial.layer, trial.what)
+		if !slices.Contains(breaches[trial.layer], trial.description) {
+			t.Errorf("%s: without any layer it could not %s", trial.layer, trial.description)
 		}
 	}
 }

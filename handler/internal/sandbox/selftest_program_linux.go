@@ -42,8 +42,8 @@ type plan struct {
 
 // trial is an operation that a layer must prevent. try returns nil if the operation succeeded.
 type trial struct {
-	layer, what string
-	try         func() error
+	layer, description string
+	try                func() error
 }
 
 // trials returns the operations to try, a subset of the escape tests. Trials that use up the resources of the
@@ -139,7 +139,7 @@ func runSelfTest() {
 	breaches := make(map[string][]string)
 	for _, t := range p.trials() {
 		if t.try() == nil {
-			breaches[t.layer] = append(breaches[t.layer], t.what)
+			breaches[t.layer] = append(breaches[t.layer], t.description)
 		}
 	}
 	// The background process keeps standard output open, so the agent notices if the process survives the

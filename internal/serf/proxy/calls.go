@@ -34,7 +34,7 @@ func (c *connection) followCall(command string, seq uint64, run func(ctx context
 	}
 	replied := make(chan struct{})
 	silent := time.AfterFunc(beginTimeout, stop)
-	c.running.Go(func() {
+	c.tasks.Go(func() {
 		defer c.remove(func(other *call) bool { return other == this })
 		began := false
 		err := run(ctx, func() {

@@ -207,7 +207,7 @@ type stream struct{ Type string }
 
 func (r *stream) answer(c *connection, seq uint64) {
 	var show func(query string) uint64
-	if c.allowed["respond"] {
+	if c.allowedCommands["respond"] {
 		show = c.numberQuery
 	}
 	c.followCall("stream", seq, func(ctx context.Context, began func()) error {

@@ -37,7 +37,7 @@ type connection struct {
 	answerMu sync.Mutex // held while a request is being answered
 	writeMu  sync.Mutex
 
-	running         sync.WaitGroup
+	tasks           sync.WaitGroup
 	mu              sync.Mutex
 	calls           []*call           // running streams, monitors and queries
 	lastQueryNumber uint64            // number of the latest query that was sent to the program
@@ -56,7 +56,7 @@ func (p *Proxy) serveProgram(ctx context.Context, raw net.Conn, known func()) {
 		c.drainInput()
 	}
 	raw.Close()
-	c.running.Wait()
+	c.tasks.Wait()
 	if c.isAuthenticated {
 		<-p.programs
 	}
@@ -106,7 +106,7 @@ func (c *connection) serveRequests() {
 			c.reply(head.Seq, errAuth) // the only error reply that never has a body
 		case err != nil:
 			c.reply(head.Seq, err, what.errorBody...)
-		case what.isMutating && !c.allowed[head.Command]:
+		case what.isMutating && !c.allowedCommands[head.Command]:
 			c.reply(head.Seq, notAllowedError(head.Command), what.errorBody...)
 		default:
 			c.answerMu.Lock()

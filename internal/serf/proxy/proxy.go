@@ -68,13 +68,13 @@ const All = "all"
 
 // Proxy forwards the requests of Serf programs to an agent.
 type Proxy struct {
-	agent           Agent
-	explain         func(error) string
-	key             [sha256.Size]byte
-	isKeyRequired   bool
-	allowed         map[string]bool
-	unauthenticated *slots.Pool
-	programs        chan struct{} // semaphore with one element per authenticated connection
+	agent                Agent
+	explain              func(error) string
+	key                  [sha256.Size]byte
+	isKeyRequired        bool
+	allowedCommands      map[string]bool
+	unauthenticatedSlots *slots.Pool
+	programs             chan struct{} // semaphore with one element per authenticated connection
 }
 
 // ErrAllow is returned if an entry of Config.Allow is not a mutating command.
@@ -86,14 +86,14 @@ var ErrAddress = errors.New("want a loopback address with a port, as in 127.0.0.
 // New returns a Proxy, or ErrAllow if config.Allow is invalid.
 func New(config Config) (*Proxy, error) {
 	p := &Proxy{
-		agent:         config.Agent,
-		explain:       config.Explain,
-		key:           sha256.Sum256([]byte(config.AuthKey)),
-		isKeyRequired: config.AuthKey != "",
-		allowed:       make(map[string]bool),
+		agent:           config.Agent,
+		explain:         config.Explain,
+		key:             sha256.Sum256([]byte(config.AuthKey)),
+		isKeyRequired:   config.AuthKey != "",
+		allowedCommands: make(map[string]bool),
 		// All connections come from loopback, so the limit per source equals the total limit.
-		unauthenticated: slots.New(slots.Limits{Total: maxUnauthenticated, PerSource: maxUnauthenticated}, func(netip.Prefix) bool { return false }),
-		programs:        make(chan struct{}, maxPrograms),
+		unauthenticatedSlots: slots.New(slots.Limits{Total: maxUnauthenticated, PerSource: maxUnauthenticated}, func(netip.Prefix) bool { return false }),
+		programs:             make(chan struct{}, maxPrograms),
 	}
 	if p.explain == nil {
 		p.explain = serf.Message
@@ -103,10 +103,10 @@ func New(config Config) (*Proxy, error) {
 		switch {
 		case name == All:
 			for _, each := range changing {
-				p.allowed[each] = true
+				p.allowedCommands[each] = true
 			}
 		case slices.Contains(changing, name):
-			p.allowed[name] = true
+			p.allowedCommands[name] = true
 		default:
 			return nil, fmt.Errorf("%q: %w: want %s or %s", name, ErrAllow, strings.Join(changing, ", "), All)
 		}
@@ -138,7 +138,7 @@ func (p *Proxy) Serve(ctx context.Context, listener net.Listener) {
 	defer awake.Wait()
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
-	p.unauthenticated.Serve(ctx, listener, func() {}, func(place *slots.Conn) {
+	p.unauthenticatedSlots.Serve(ctx, listener, func() {}, func(place *slots.Conn) {
 		p.serveProgram(ctx, place.Conn, func() { place.Release() }) // a connection that has lost its slot is already closed
 	})
 	listener.Close()

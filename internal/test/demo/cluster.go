@@ -11,8 +11,8 @@ import (
 // cluster is the demo cluster. It has three nodes and two clients: memo, and the keeper's operator.
 type cluster struct {
 	*folder
-	nodes []*lab.Node
-	fired []string // payloads of the fired events, in order
+	nodes         []*lab.Node
+	firedPayloads []string // payloads of the fired events, in order
 }
 
 // Names of the homes that contain a client. The keeper's home contains the operator.
@@ -47,7 +47,7 @@ func (c *cluster) start(ctx context.Context) error {
 		node.Flags = []string{
 			"--event-handler", c.Program("handler.sh"),
 			"--event-handler", "user=" + c.Program("tell.sh"),
-			"--handler-writable", c.granted,
+			"--handler-writable", c.writableDir,
 			"--handler-writable", c.Output(node.Name),
 		}
 		if i > 0 {

@@ -100,7 +100,7 @@ func TestUnexpectedHandlerOutputIsDetected(t *testing.T) {
 	}
 	defer f.remove()
 	c := newCluster(f)
-	c.fired = []string{"xcxx"}
+	c.firedPayloads = []string{"xcxx"}
 	node := c.nodes[0]
 	line := c.expectedLine(node, "xcxx") + "\n"
 	for name, content := range map[string]string{

@@ -28,7 +28,7 @@ printf '%%s: as uid %%s, read "%%s"\n' "$SERF_SELF_NAME" "$(id -u)" "$payload" >
 // folder holds the files of a demo: a lab, and the file that handler.sh writes.
 type folder struct {
 	*lab.Lab
-	granted string
+	writableDir string
 }
 
 // newFolder creates the lab and the file granted, which must not exist. If it fails, it removes both.
@@ -43,7 +43,7 @@ func newFolder(bin, granted string) (f *folder, err error) {
 		}
 		return nil, err
 	}
-	f = &folder{granted: granted}
+	f = &folder{writableDir: granted}
 	if f.Lab, err = lab.New(bin, "demo"); err != nil {
 		return nil, errors.Join(err, os.Remove(granted))
 	}
@@ -58,4 +58,4 @@ func newFolder(bin, granted string) (f *folder, err error) {
 }
 
 // remove removes all files of the demo.
-func (f *folder) remove() error { return errors.Join(f.Remove(), os.Remove(f.granted)) }
+func (f *folder) remove() error { return errors.Join(f.Remove(), os.Remove(f.writableDir)) }

@@ -76,7 +76,7 @@ func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error)
 	if err != nil {
 		return err
 	}
-	n.say("The three agents left one after another; the folder and %s are gone. %.1f seconds.", f.granted, time.Since(begun).Seconds())
+	n.say("The three agents left one after another; the folder and %s are gone. %.1f seconds.", f.writableDir, time.Since(begun).Seconds())
 	return context.Cause(ctx)
 }
 

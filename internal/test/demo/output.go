@@ -47,7 +47,7 @@ func (c *cluster) fire(ctx context.Context, name, payload string) error {
 	if _, err := c.Ask(ctx, memo, c.nodes[0], "event", "--coalesce=false", name, payload); err != nil {
 		return err
 	}
-	c.fired = append(c.fired, payload)
+	c.firedPayloads = append(c.firedPayloads, payload)
 	return nil
 }
 
@@ -58,16 +58,16 @@ func (c *cluster) showOutputs(ctx context.Context, n *narrator) error {
 		if err != nil {
 			return err
 		}
-		n.show("%s", c.expectedLine(node, c.fired[len(c.fired)-1]))
+		n.show("%s", c.expectedLine(node, c.firedPayloads[len(c.firedPayloads)-1]))
 	}
 	if err := lab.Await(ctx, func(context.Context) error { return c.checkGranted() }); err != nil {
 		return err
 	}
-	lines, err := lab.ReadLines(c.granted)
+	lines, err := lab.ReadLines(c.writableDir)
 	if err != nil {
 		return err
 	}
-	n.say("%s, which handler.sh writes on all three: %s", c.granted, strings.Join(lines, " "))
+	n.say("%s, which handler.sh writes on all three: %s", c.writableDir, strings.Join(lines, " "))
 	return nil
 }
 
@@ -83,7 +83,7 @@ func (c *cluster) checkOutput(node *lab.Node) error {
 		return err
 	}
 	var want []string
-	for _, payload := range c.fired {
+	for _, payload := range c.firedPayloads {
 		want = append(want, c.expectedLine(node, payload))
 	}
 	if !slices.Equal(got, want) {
@@ -95,12 +95,12 @@ func (c *cluster) checkOutput(node *lab.Node) error {
 // checkGranted verifies the lines that handler.sh has written on the three nodes, in any order. Each run
 // writes the payload and a line with a literal \n, because bash's echo does not expand it.
 func (c *cluster) checkGranted() error {
-	got, err := lab.ReadLines(c.granted)
+	got, err := lab.ReadLines(c.writableDir)
 	if err != nil {
 		return err
 	}
 	var want []string
-	for _, payload := range c.fired {
+	for _, payload := range c.firedPayloads {
 		for range c.nodes {
 			want = append(want, payload, `\n`)
 		}
@@ -108,7 +108,7 @@ func (c *cluster) checkGranted() error {
 	slices.Sort(got)
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
-		return fmt.Errorf("%s: got, sorted, %q, want %q", c.granted, got, want)
+		return fmt.Errorf("%s: got, sorted, %q, want %q", c.writableDir, got, want)
 	}
 	return nil
 }

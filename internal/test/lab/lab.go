@@ -28,8 +28,8 @@ type Lab struct {
 	Path     string // path of the folder
 	Handlers Account
 
-	passphrase string  // passphrase of the root key; set by Init
-	started    []*Node // all nodes that were ever started, without duplicates
+	passphrase   string  // passphrase of the root key; set by Init
+	startedNodes []*Node // all nodes that were ever started, without duplicates
 }
 
 // New creates the folder of a lab, with purpose in its name. If it fails, it removes the folder.

@@ -32,8 +32,8 @@ func (l *Lab) Start(ctx context.Context, n *Node) error {
 	if n.Running() {
 		return fmt.Errorf("agent %s runs already", n.Name)
 	}
-	if !slices.Contains(l.started, n) {
-		l.started = append(l.started, n)
+	if !slices.Contains(l.startedNodes, n) {
+		l.startedNodes = append(l.startedNodes, n)
 	}
 	if n.Gossip != "" && n.RPC != "" {
 		return l.startAt(ctx, n, n.Gossip, n.RPC)
@@ -61,7 +61,7 @@ func (l *Lab) startAt(ctx context.Context, n *Node, gossip, rpc string) (err err
 		return err
 	}
 	err = Await(ctx, func(context.Context) error {
-		exited := n.agent.exited()
+		exited := n.agent.hasExited()
 		content, err := os.ReadFile(log)
 		switch {
 		case err != nil:
@@ -102,7 +102,7 @@ func freePorts() (gossip, rpc string, err error) {
 }
 
 // Running reports whether the agent was started and has not exited.
-func (n *Node) Running() bool { return n.agent != nil && !n.agent.exited() }
+func (n *Node) Running() bool { return n.agent != nil && !n.agent.hasExited() }
 
 // PID returns the process ID of the agent's runner. The agent must have been started.
 func (n *Node) PID() int { return n.agent.cmd.Process.Pid }

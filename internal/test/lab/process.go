@@ -38,7 +38,7 @@ func (l *Lab) launch(log string, argv ...string) (*process, error) {
 	return p, nil
 }
 
-func (p *process) exited() bool {
+func (p *process) hasExited() bool {
 	select {
 	case <-p.done:
 		return true
@@ -52,7 +52,7 @@ const leaveTime = 10 * time.Second
 
 // stop interrupts the agent and waits for its exit. It kills the agent after leaveTime.
 func (p *process) stop() error {
-	if p.exited() {
+	if p.hasExited() {
 		return fmt.Errorf("ended by itself: %s", p.cmd.ProcessState)
 	}
 	if err := p.cmd.Process.Signal(os.Interrupt); err != nil && !errors.Is(err, os.ErrProcessDone) {

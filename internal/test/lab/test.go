@@ -25,7 +25,7 @@ func (b *Binary) ForTest(t testing.TB, purpose string) *Lab {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		for _, n := range l.started {
+		for _, n := range l.startedNodes {
 			_ = n.Kill() // the agent may have exited already
 			if !t.Failed() {
 				continue

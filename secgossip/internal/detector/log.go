@@ -22,10 +22,10 @@ import (
 type logWriter struct {
 	*Detector
 
-	mu      sync.Mutex
-	second  time.Time // when the current second began
-	written int       // warnings written in the current second
-	skipped int       // warnings skipped since the last written warning
+	mu              sync.Mutex
+	second          time.Time // when the current second began
+	written         int       // warnings written in the current second
+	skippedWarnings int       // warnings skipped since the last written warning
 }
 
 // maxWarnings is the maximum number of warnings per second. A startup or a network outage causes fewer. At
@@ -41,11 +41,11 @@ func (l *logWriter) admitWarning(now time.Time) (skipped int, ok bool) {
 		l.second, l.written = now, 0
 	}
 	if l.written >= maxWarnings {
-		l.skipped++
+		l.skippedWarnings++
 		return 0, false
 	}
 	l.written++
-	skipped, l.skipped = l.skipped, 0
+	skipped, l.skippedWarnings = l.skippedWarnings, 0
 	return skipped, true
 }
 

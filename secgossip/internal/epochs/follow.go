@@ -190,8 +190,8 @@ func (r *Rotator) statementLoop() {
 		select {
 		case <-r.ctx.Done():
 			return
-		case sent := <-r.statements.Waiting():
-			t := r.statements.Taken(sent)
+		case sent := <-r.statements.Items():
+			t := r.statements.Release(sent)
 			if wanted := r.config.Ledger.Learn(t.items); len(wanted) > 0 {
 				r.catchUp(t.from, wanted)
 			}

@@ -169,7 +169,7 @@ func (r *Rotator) signStatement(s wire.Statement, action wire.Action) (*ledger.S
 	if action != wire.ActionInstall {
 		s.RevocationsDigest, s.NamedRevocations = [wire.RevocationsDigestSize]byte{}, nil
 	}
-	raw, err := wire.SignStatement(r.config.Signing, r.config.Trust.Cluster(), s)
+	raw, err := wire.SignStatement(r.config.SigningKey, r.config.Trust.Cluster(), s)
 	if err != nil {
 		return nil, err
 	}

@@ -66,7 +66,7 @@ type epochInUse struct {
 // Config holds the settings and dependencies of a Rotator.
 type Config struct {
 	Name       pki.Name
-	Signing    crypto.Signer
+	SigningKey crypto.Signer
 	Credential func() []byte // returns this node's current credential
 	Trust      *pki.Trust
 	Keyring    *keyring.File

@@ -34,7 +34,7 @@ func TestEventRefusedAsBusyIsNeverAccepted(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		b := newTestBus(ctx)
 		b.config.Unwritten, b.config.Replay = persist.NewUnwritten(b.logger), true
-		b.config.Signing = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+		b.config.SigningKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 		if err := b.Open(must(persist.OpenJournal("", b.config.State.Cluster, time.Now()))(t)); err != nil {
 			t.Fatal(err)
 		}
@@ -43,13 +43,13 @@ func TestEventRefusedAsBusyIsNeverAccepted(t *testing.T) {
 			t.Errorf("got %v, want ErrBusy", err)
 		}
 		b.acceptMu.Lock()
-		b.running.Go(b.acceptLoop) // starts only after the client has given up
+		b.tasks.Go(b.acceptLoop) // starts only after the client has given up
 		time.Sleep(time.Minute)
 		if got := b.journal.Len(); got != 0 {
 			t.Errorf("%d events were accepted, want none", got)
 		}
 		cancel()
-		b.running.Wait()
+		b.tasks.Wait()
 	})
 }
 
@@ -73,7 +73,7 @@ func TestEventsAfterARefusedEventAreRefused(t *testing.T) {
 		b := newTestBus(ctx)
 		b.config.Clocks = persist.NewClocks(persist.Folder{}, time.Now)
 		b.config.Notices = make(chan func(), 10)
-		b.config.Replay, b.config.Signing = true, ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+		b.config.Replay, b.config.SigningKey = true, ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 		b.config.Verify = func(raw []byte, now time.Time) (Event, error) {
 			return Event{ID: [16]byte{raw[0]}, ClientKey: [32]byte{1}, Expires: now.Add(time.Minute)}, nil
 		}
@@ -81,7 +81,7 @@ func TestEventsAfterARefusedEventAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		b.acceptMu.Lock()
-		b.running.Go(func() {
+		b.tasks.Go(func() {
 			time.Sleep(acceptTimeout + time.Second) // the disk is slow
 			b.acceptLoop()
 		})
@@ -96,7 +96,7 @@ func TestEventsAfterARefusedEventAreRefused(t *testing.T) {
 			t.Errorf("%d events were accepted, want none", got)
 		}
 		cancel()
-		b.running.Wait()
+		b.tasks.Wait()
 	})
 }
 

@@ -33,7 +33,7 @@ func (b *Bus) isLate(event Event) bool {
 
 // orderLateEvents returns the events to deliver now. While the node catches up, it holds back all events.
 func (b *Bus) orderLateEvents(events []Event) []Event {
-	now, l := time.Now(), &b.late
+	now, l := time.Now(), &b.lateEvents
 	// After a start, a new event can arrive before the first member has sent the missed events.
 	isStarting := b.needsCatchUp.Load() && now.Sub(b.openTime) < lateDelay
 	if len(l.events) == 0 {
@@ -72,7 +72,7 @@ func (s *store) hasWaitingEvents() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, o := range s.origins {
-		if len(o.waiting) > 0 {
+		if len(o.waitingEvents) > 0 {
 			return true
 		}
 	}

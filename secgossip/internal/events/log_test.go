@@ -46,15 +46,15 @@ func openAndList(t *testing.T, folder string, cluster pki.ClusterID, now time.Ti
 		isValid[e.Key] = true
 	}
 	for _, e := range seen {
-		if len(content.waiting) > 0 && content.waiting[0].key == e.key {
-			all, content.waiting = append(all, content.waiting[0]), content.waiting[1:]
+		if len(content.unacknowledgedEvents) > 0 && content.unacknowledgedEvents[0].key == e.key {
+			all, content.unacknowledgedEvents = append(all, content.unacknowledgedEvents[0]), content.unacknowledgedEvents[1:]
 		} else if isValid[e.key] {
 			all = append(all, e)
 		}
 		delete(isValid, e.key)
 	}
-	if len(content.waiting) > 0 {
-		t.Errorf("waiting events %q are out of order, want the order of the files", describe(content.waiting))
+	if len(content.unacknowledgedEvents) > 0 {
+		t.Errorf("waiting events %q are out of order, want the order of the files", describe(content.unacknowledgedEvents))
 	}
 	return l, all, err
 }
@@ -463,8 +463,8 @@ func TestStartNeedsNoMemoryForEventsThatAreDoneAndExpired(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.close()
-	if want := fmt.Sprintf("%*d", size, events/2); seen != events || len(got.waiting) != 1 || string(got.waiting[0].raw) != want {
-		t.Errorf("read %d events, of which %q wait; want %d, of which %q waits", seen, describe(got.waiting), events, want)
+	if want := fmt.Sprintf("%*d", size, events/2); seen != events || len(got.unacknowledgedEvents) != 1 || string(got.unacknowledgedEvents[0].raw) != want {
+		t.Errorf("read %d events, of which %q wait; want %d, of which %q waits", seen, describe(got.unacknowledgedEvents), events, want)
 	}
 	if used, limit := after.TotalAlloc-before.TotalAlloc, uint64(len(content)/10); used > limit {
 		t.Errorf("allocated %d bytes, want at most %d", used, limit)

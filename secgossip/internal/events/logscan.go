@@ -11,8 +11,8 @@ import (
 
 // logContent holds the events of a log that are still needed at a start.
 type logContent struct {
-	waiting []loggedEvent   // not acknowledged, also if expired; in the order of acceptance
-	valid   []persist.Entry // not expired; an event that was written again is listed twice
+	unacknowledgedEvents []loggedEvent   // not acknowledged, also if expired; in the order of acceptance
+	valid                []persist.Entry // not expired; an event that was written again is listed twice
 }
 
 // logScan collects the logContent from the entries of a log. Its memory does not grow with events that are both
@@ -21,10 +21,10 @@ type logScan struct {
 	log *log
 	now time.Time
 
-	valid   []persist.Entry
-	waiting map[persist.Key]scannedEvent
-	added   int      // number of events that were added to waiting
-	spare   [][]byte // buffers of acknowledged events
+	valid                []persist.Entry
+	unacknowledgedEvents map[persist.Key]scannedEvent
+	addedCount           int      // number of events that were added to waiting
+	spare                [][]byte // buffers of acknowledged events
 }
 
 // scannedEvent is an event with its position in the order of acceptance.
@@ -46,18 +46,18 @@ func (s *logScan) addEntry(kind byte, e loggedEvent) {
 			s.log.countLiveLocked(e)
 		}
 	}
-	earlier, isWaiting := s.waiting[e.key]
+	earlier, isWaiting := s.unacknowledgedEvents[e.key]
 	switch {
 	case isWaiting && !e.needsAck:
 		s.spare = append(s.spare, earlier.raw[:0])
-		delete(s.waiting, e.key)
+		delete(s.unacknowledgedEvents, e.key)
 	case !isWaiting && e.needsAck:
 		var buffer []byte
 		if last := len(s.spare) - 1; last >= 0 {
 			buffer, s.spare = s.spare[last], s.spare[:last]
 		}
-		s.waiting[e.key] = scannedEvent{s.added, e.expires, append(buffer, e.raw...)}
-		s.added++
+		s.unacknowledgedEvents[e.key] = scannedEvent{s.addedCount, e.expires, append(buffer, e.raw...)}
+		s.addedCount++
 	}
 }
 
@@ -74,10 +74,12 @@ func (s *logScan) withdraw(key persist.Key) {
 // content returns the result of the scan.
 func (s *logScan) content() logContent {
 	c := logContent{valid: s.valid}
-	byPosition := func(a, b persist.Key) int { return cmp.Compare(s.waiting[a].position, s.waiting[b].position) }
-	for _, key := range slices.SortedFunc(maps.Keys(s.waiting), byPosition) {
-		e := s.waiting[key]
-		c.waiting = append(c.waiting, loggedEvent{key: key, expires: e.expires, raw: e.raw, needsAck: true})
+	byPosition := func(a, b persist.Key) int {
+		return cmp.Compare(s.unacknowledgedEvents[a].position, s.unacknowledgedEvents[b].position)
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(s.unacknowledgedEvents), byPosition) {
+		e := s.unacknowledgedEvents[key]
+		c.unacknowledgedEvents = append(c.unacknowledgedEvents, loggedEvent{key: key, expires: e.expires, raw: e.raw, needsAck: true})
 	}
 	return c
 }

@@ -87,10 +87,10 @@ func (m *missedList) remove(over func(persist.Missed) bool) bool {
 // removed after KeepMissed, or when a newer event of the same name is delivered.
 func (b *Bus) Missed() []persist.Missed {
 	now := b.config.Now()
-	b.missed.remove(func(one persist.Missed) bool { return now.Sub(one.Noted) >= KeepMissed })
-	b.missed.mu.Lock()
-	defer b.missed.mu.Unlock()
-	return slices.Clone(b.missed.list)
+	b.missedEvents.remove(func(one persist.Missed) bool { return now.Sub(one.Noted) >= KeepMissed })
+	b.missedEvents.mu.Lock()
+	defer b.missedEvents.mu.Unlock()
+	return slices.Clone(b.missedEvents.list)
 }
 
 // recordMissed adds an undelivered event to the list of missed events, unless Config.OnMissed reports that no
@@ -100,7 +100,7 @@ func (b *Bus) recordMissed(event Event) {
 		if b.config.OnMissed != nil && !b.config.OnMissed(one) {
 			continue
 		}
-		b.missed.add(persist.Missed{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, Issued: one.Issued, Noted: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: digestPayload(one)})
+		b.missedEvents.add(persist.Missed{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, Issued: one.Issued, Noted: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: digestPayload(one)})
 		b.SaveSoon()
 		b.logger.Debug("event missed", slog.String("event", one.Name), slog.String("principal", one.Principal))
 	}
@@ -111,7 +111,7 @@ func (b *Bus) recordMissed(event Event) {
 func (b *Bus) recordLost(lost lostEvents) {
 	name := b.origins.originName(lost.origin)
 	now := b.config.Now()
-	b.missed.add(persist.Missed{Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, Issued: now, Noted: now})
+	b.missedEvents.add(persist.Missed{Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, Issued: now, Noted: now})
 	b.SaveSoon()
 	b.logger.Warn("events missing: no member had them", slog.String("node", name), slog.Uint64("count", lost.count))
 }

@@ -14,7 +14,7 @@ func TestMissedEventsAreListedByNameForThreeDays(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	b := &Bus{config: Config{Now: func() time.Time { return now }}}
 	note := func(name, origin string, count uint64) {
-		b.missed.add(persist.Missed{Name: name, Origin: origin, Principal: origin, Count: count, Issued: now, Noted: now})
+		b.missedEvents.add(persist.Missed{Name: name, Origin: origin, Principal: origin, Count: count, Issued: now, Noted: now})
 	}
 	note("deploy", "a", 1)
 	note("", "a", 5)
@@ -29,14 +29,14 @@ func TestMissedEventsAreListedByNameForThreeDays(t *testing.T) {
 		t.Errorf("after three days: got %+v, want what was noted later", got)
 	}
 	now = now.Add(KeepMissed / 2)
-	if got := b.Missed(); len(got) > 0 || b.missed.hasEntries.Load() {
+	if got := b.Missed(); len(got) > 0 || b.missedEvents.hasEntries.Load() {
 		t.Errorf("in the end: got %+v", got)
 	}
 	for i := range 2 * maxMissed {
 		note(fmt.Sprint(i), "", 1)
 	}
-	if got := b.Missed(); len(got) != maxMissed || got[0].Name != fmt.Sprint(maxMissed) || b.missed.count.Load() != 14+2*maxMissed {
-		t.Errorf("%d entries from %q on, of %d events; want the latest %d", len(got), got[0].Name, b.missed.count.Load(), maxMissed)
+	if got := b.Missed(); len(got) != maxMissed || got[0].Name != fmt.Sprint(maxMissed) || b.missedEvents.count.Load() != 14+2*maxMissed {
+		t.Errorf("%d entries from %q on, of %d events; want the latest %d", len(got), got[0].Name, b.missedEvents.count.Load(), maxMissed)
 	}
 }
 
@@ -63,7 +63,7 @@ func TestEarlierEventDoesNotClearAMissedEvent(t *testing.T) {
 func TestEventWithoutItsPayloadIsMissed(t *testing.T) {
 	for what, lose := range map[string]func(*Bus, Event){
 		"late": func(b *Bus, e Event) {
-			b.running.Go(b.eventLoop)
+			b.tasks.Go(b.eventLoop)
 			b.pulledEvents <- e
 		},
 		"lost": func(b *Bus, e Event) { b.callObserver(e) },
@@ -78,7 +78,7 @@ func TestEventWithoutItsPayloadIsMissed(t *testing.T) {
 				t.Errorf("%s: missed events %v, want deploy", what, got)
 			}
 			cancel()
-			b.running.Wait()
+			b.tasks.Wait()
 		})
 	}
 }

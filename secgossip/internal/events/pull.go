@@ -21,7 +21,7 @@ type pulls struct {
 	wake chan struct{} // wakes pullLoop
 
 	mu             sync.Mutex
-	pending        map[persist.Key]*pull
+	byKey          map[persist.Key]*pull
 	clients        *slots.Quota[[32]byte] // number of pending pulls by the client that signed the event
 	activeCount    int
 	activeByMember map[string]int   // number of active downloads from each member
@@ -62,7 +62,7 @@ const (
 )
 
 func newPulls() *pulls {
-	return &pulls{clients: slots.NewQuota[[32]byte](MaxPulls, MaxPullsPerClient), wake: make(chan struct{}, 1), pending: make(map[persist.Key]*pull), activeByMember: make(map[string]int), activeByClient: make(map[[32]byte]int)}
+	return &pulls{clients: slots.NewQuota[[32]byte](MaxPulls, MaxPullsPerClient), wake: make(chan struct{}, 1), byKey: make(map[persist.Key]*pull), activeByMember: make(map[string]int), activeByClient: make(map[[32]byte]int)}
 }
 
 // add queues the payload of a verified event for download. It returns false if the queue or the client's
@@ -73,13 +73,13 @@ func (p *pulls) add(event Event, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	key := event.Key()
-	if p.pending[key] != nil {
+	if p.byKey[key] != nil {
 		return true
 	}
 	if !p.clients.Take(event.ClientKey) {
 		return false
 	}
-	p.pending[key] = &pull{event: event, nextTry: now}
+	p.byKey[key] = &pull{event: event, nextTry: now}
 	p.wakePullLoop()
 	return true
 }
@@ -94,14 +94,14 @@ func (p *pulls) wakePullLoop() {
 
 // removeLocked removes a pull that has finished or expired.
 func (p *pulls) removeLocked(w *pull) {
-	delete(p.pending, w.event.Key())
+	delete(p.byKey, w.event.Key())
 	p.clients.GiveBack(w.event.ClientKey)
 }
 
 func (p *pulls) hasPending() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.pending) > 0
+	return len(p.byKey) > 0
 }
 
 // pullLoop starts downloads when they are due.
@@ -130,7 +130,7 @@ func (b *Bus) startDuePulls() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var due []*pull
-	for _, w := range p.pending {
+	for _, w := range p.byKey {
 		switch {
 		case w.isActive:
 		case !b.config.Now().Before(w.event.Expires):
@@ -162,7 +162,7 @@ func (b *Bus) startDuePulls() {
 		p.activeCount++
 		p.activeByMember[string(from.Name)]++
 		p.activeByClient[w.event.ClientKey]++
-		b.running.Go(func() { b.pull(w, from) }) // safe, because pullLoop itself is in the wait group
+		b.tasks.Go(func() { b.pull(w, from) }) // safe, because pullLoop itself is in the wait group
 	}
 }
 

@@ -88,13 +88,13 @@ func TestFloodingMemberLeavesQueueRoomForOthers(t *testing.T) {
 		}
 		send("other", incomingQueueSize)
 		// eventLoop must process every event that fitted in the queue.
-		b.running.Go(b.eventLoop)
+		b.tasks.Go(b.eventLoop)
 		time.Sleep(pace.BatchWindow)
 		if b.counts.refused.Load() != incomingQueueSize {
 			t.Errorf("%d events were looked at, want the %d for which there was room", b.counts.refused.Load(), incomingQueueSize)
 		}
 		cancel()
-		b.running.Wait()
+		b.tasks.Wait()
 	})
 }
 

@@ -39,7 +39,7 @@ func TestSummariesAreRareUntilAnEventArrives(t *testing.T) {
 		}
 		sent := new(countingTransport)
 		b.transport = sent
-		b.running.Go(b.repairLoop)
+		b.tasks.Go(b.repairLoop)
 		within := func(d time.Duration) int32 {
 			before := sent.count.Load()
 			time.Sleep(d)
@@ -58,6 +58,6 @@ func TestSummariesAreRareUntilAnEventArrives(t *testing.T) {
 			time.Sleep(quietInterval / 2) // avoid a summary exactly at the boundary of a minute
 		}
 		cancel()
-		b.running.Wait()
+		b.tasks.Wait()
 	})
 }

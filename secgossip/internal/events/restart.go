@@ -38,7 +38,7 @@ func (b *Bus) loadEvents() error {
 	}
 	b.log.onWrite = func(err error) { b.config.Unwritten.Note(LogFiles, err) }
 	b.payloads.isNeeded = b.log.backlog.needsPayload
-	b.undeliveredEvents = content.waiting
+	b.undeliveredEvents = content.unacknowledgedEvents
 	b.journal.Remember(content.valid) // the node may have crashed between the writes of log and journal
 	return nil
 }
@@ -51,9 +51,9 @@ func (b *Bus) deliverUndelivered() {
 	if len(later) == 0 {
 		return
 	}
-	b.running.Go(func() {
+	b.tasks.Go(func() {
 		for again := retry.NewTimer(verifyRetry, verifyRetryMax); len(later) > 0; later = b.redeliver(later) {
-			again.Failed()
+			again.RecordFailure()
 			select {
 			case <-b.ctx.Done():
 				return

@@ -48,20 +48,20 @@ func (s *share) weight() int { return max(s.bytes, s.byAge.Len()*(maxStoredBytes
 
 // originEvents holds the ordering state and the stored events of one origin.
 type originEvents struct {
-	next          uint32    // lowest missing sequence number
-	above         sequences // received sequence numbers above next
-	missedFrom    uint32    // gaps below this number do not count as missed events
-	oldBelow      uint32    // events below this number were fired before this run
-	waitFrom      uint32    // delivery does not wait for events below this number; at least next
-	firstSeen     time.Time // when the first event of this run arrived; zero before that
-	stored        map[uint32]*storedEvent
-	waiting       []waitingEvent       // undelivered events that wait for earlier events or their payload, sorted
-	unsaved       map[uint32]time.Time // expiry times of events that are not on disk yet, by sequence number
-	lastGapFilled time.Time            // when an event last arrived that precedes all waiting events
-	missingSince  time.Time            // when the gap at next was first noticed; zero without a gap
-	lostCount     uint64               // number of skipped events that tick has not reported yet
-	lastActive    time.Time            // latest arrival or expiry time of an event of this origin
-	isIdle        bool                 // no event is stored, and none arrived for OriginLifetime
+	next            uint32    // lowest missing sequence number
+	above           sequences // received sequence numbers above next
+	missedFrom      uint32    // gaps below this number do not count as missed events
+	oldBelow        uint32    // events below this number were fired before this run
+	waitFrom        uint32    // delivery does not wait for events below this number; at least next
+	firstSeen       time.Time // when the first event of this run arrived; zero before that
+	bySequence      map[uint32]*storedEvent
+	waitingEvents   []waitingEvent       // undelivered events that wait for earlier events or their payload, sorted
+	unsavedExpiries map[uint32]time.Time // expiry times of events that are not on disk yet, by sequence number
+	lastGapFilled   time.Time            // when an event last arrived that precedes all waiting events
+	missingSince    time.Time            // when the gap at next was first noticed; zero without a gap
+	lostCount       uint64               // number of skipped events that tick has not reported yet
+	lastActive      time.Time            // latest arrival or expiry time of an event of this origin
+	isIdle          bool                 // no event is stored, and none arrived for OriginLifetime
 }
 
 // baseline describes the events that an origin fired before the first event that this node receives from it.
@@ -173,7 +173,7 @@ func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time)
 	if starts >= maxRuns {
 		s.dropLocked(oldest)
 	}
-	o := &originEvents{next: 1, missedFrom: before.missedFrom, waitFrom: 1, stored: make(map[uint32]*storedEvent), unsaved: make(map[uint32]time.Time), lastActive: now}
+	o := &originEvents{next: 1, missedFrom: before.missedFrom, waitFrom: 1, bySequence: make(map[uint32]*storedEvent), unsavedExpiries: make(map[uint32]time.Time), lastActive: now}
 	s.origins[origin] = o
 	return o
 }
@@ -195,15 +195,15 @@ func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, be
 	var alone []Event
 	if wanted {
 		alone = []Event{event}
-		o.unsaved[m.Sequence] = event.Expires
+		o.unsavedExpiries[m.Sequence] = event.Expires
 	}
-	if held := o.stored[m.Sequence]; held != nil && !bytes.Equal(held.raw[wire.OriginSignatureSize:], m.Event) {
+	if held := o.bySequence[m.Sequence]; held != nil && !bytes.Equal(held.raw[wire.OriginSignatureSize:], m.Event) {
 		// The origin used one sequence number for two events. Deliver both, because a client signed each.
 		// Only the first is stored for repair.
 		s.counts.forked.Add(1)
 		return alone, !known
 	}
-	at, waits := slices.BinarySearchFunc(o.waiting, m.Sequence, func(w waitingEvent, sequence uint32) int { return cmp.Compare(w.sequence, sequence) })
+	at, waits := slices.BinarySearchFunc(o.waitingEvents, m.Sequence, func(w waitingEvent, sequence uint32) int { return cmp.Compare(w.sequence, sequence) })
 	if waits {
 		return nil, !known
 	}
@@ -214,7 +214,7 @@ func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, be
 		}
 		return alone, !known
 	}
-	if at == 0 && len(o.waiting) > 0 {
+	if at == 0 && len(o.waitingEvents) > 0 {
 		o.lastGapFilled = now
 	}
 	s.addSequenceLocked(o, m.Sequence)
@@ -225,9 +225,9 @@ func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, be
 		s.storeLocked(o, m, key, raw, event.Expires)
 	}
 	if known && event.needsPayload { // the event already waits under another origin signature
-		delete(o.unsaved, m.Sequence)
+		delete(o.unsavedExpiries, m.Sequence)
 	} else if wanted {
-		o.waiting = slices.Insert(o.waiting, at, waitingEvent{m.Sequence, event, now})
+		o.waitingEvents = slices.Insert(o.waitingEvents, at, waitingEvent{m.Sequence, event, now})
 	}
 	if o.stopWaitingForOld(now); m.Sequence >= o.waitFrom { // an earlier event is missing; skip the scan of all waiting events
 		s.hasPendingWork = true
@@ -241,7 +241,7 @@ func (s *store) markSaved(m wire.OriginSequence) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if o := s.origins[m.Origin]; o != nil {
-		delete(o.unsaved, m.Sequence)
+		delete(o.unsavedExpiries, m.Sequence)
 	}
 }
 
@@ -366,7 +366,7 @@ func (o *originEvents) stopWaitingForOld(now time.Time) {
 func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
 	o.stopWaitingForOld(now)
 	count := 0
-	for i, w := range o.waiting {
+	for i, w := range o.waitingEvents {
 		if w.event.needsPayload && now.Sub(w.since) < PayloadOrderWait {
 			break
 		} else if w.event.needsPayload {
@@ -374,22 +374,22 @@ func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
 		}
 		if w.sequence < o.waitFrom {
 			count = i + 1
-		} else if now.Sub(w.since) >= OrderWait && now.Sub(o.lastGapFilled) >= OrderWait || len(o.waiting)-i > maxWaiting {
+		} else if now.Sub(w.since) >= OrderWait && now.Sub(o.lastGapFilled) >= OrderWait || len(o.waitingEvents)-i > maxWaiting {
 			s.counts.unordered.Add(uint64(i + 1 - count))
 			count = i + 1
 		}
 	}
 	var ready []Event
 	var lacking []waitingEvent
-	for _, w := range o.waiting[:count] {
+	for _, w := range o.waitingEvents[:count] {
 		if w.event.needsPayload {
 			lacking = append(lacking, w)
 		} else {
 			ready = append(ready, w.event)
 		}
 	}
-	o.waiting = slices.Replace(o.waiting, 0, count, lacking...)
-	s.hasPendingWork = s.hasPendingWork || o.hasGap() || len(o.waiting) > 0
+	o.waitingEvents = slices.Replace(o.waitingEvents, 0, count, lacking...)
+	s.hasPendingWork = s.hasPendingWork || o.hasGap() || len(o.waitingEvents) > 0
 	return ready
 }
 
@@ -399,8 +399,8 @@ func (s *store) completePayload(key persist.Key, now time.Time) (ready []Event, 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, o := range s.origins { // several origins may have signed the event
-		for i := range o.waiting {
-			if w := &o.waiting[i]; w.event.needsPayload && w.event.Key() == key {
+		for i := range o.waitingEvents {
+			if w := &o.waitingEvents[i]; w.event.needsPayload && w.event.Key() == key {
 				w.event.needsPayload, waited = false, true
 			}
 		}
@@ -410,7 +410,7 @@ func (s *store) completePayload(key persist.Key, now time.Time) (ready []Event, 
 }
 
 func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key, raw []byte, expires time.Time) {
-	if o.stored[m.Sequence] != nil {
+	if o.bySequence[m.Sequence] != nil {
 		return
 	}
 	h := &storedEvent{origin: m.Origin, sequence: m.Sequence, key: key, raw: bytes.Clone(raw), expires: expires, storedAt: s.lastEventAt.UnixMilli()}
@@ -418,7 +418,7 @@ func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key
 		o.lastActive = expires
 	}
 	h.ageElement = s.byAge.PushBack(h)
-	o.stored[m.Sequence] = h
+	o.bySequence[m.Sequence] = h
 	s.keys[key] = struct{}{}
 	s.bytes += len(h.raw)
 	own := s.shares[m.Origin.Node]
@@ -459,13 +459,13 @@ func (s *store) releaseLocked(h *storedEvent) {
 	}
 	delete(s.keys, h.key)
 	if o := s.origins[h.origin]; o != nil {
-		delete(o.stored, h.sequence)
+		delete(o.bySequence, h.sequence)
 	}
 }
 
 func (s *store) dropLocked(origin wire.Origin) {
 	o := s.origins[origin]
-	for _, h := range o.stored {
+	for _, h := range o.bySequence {
 		s.releaseLocked(h)
 	}
 	// Waiting events of this origin are never delivered. Only a node that invents runs has so many at the
@@ -503,7 +503,7 @@ func (s *store) tick(now time.Time) (ready []Event, lost []lostEvents) {
 		if o.missingSince.IsZero() && o.hasGap() {
 			o.missingSince = now
 		}
-		o.waiting = slices.DeleteFunc(o.waiting, func(w waitingEvent) bool { return w.event.needsPayload && !now.Before(w.event.Expires) })
+		o.waitingEvents = slices.DeleteFunc(o.waitingEvents, func(w waitingEvent) bool { return w.event.needsPayload && !now.Before(w.event.Expires) })
 		ready = append(ready, s.takeReadyLocked(o, now)...)
 	}
 	return ready, lost
@@ -522,8 +522,8 @@ func (s *store) expire(runs func(wire.Origin) bool, now time.Time) {
 		}
 	}
 	for origin, o := range s.origins {
-		maps.DeleteFunc(o.unsaved, func(_ uint32, expires time.Time) bool { return !now.Before(expires) })
-		if len(o.stored) > 0 || len(o.waiting) > 0 || now.Sub(o.lastActive) <= OriginLifetime {
+		maps.DeleteFunc(o.unsavedExpiries, func(_ uint32, expires time.Time) bool { return !now.Before(expires) })
+		if len(o.bySequence) > 0 || len(o.waitingEvents) > 0 || now.Sub(o.lastActive) <= OriginLifetime {
 			continue
 		}
 		if !runs(origin) {
@@ -541,9 +541,9 @@ func (s *store) shrink() {
 	s.keys = maps.Collect(maps.All(s.keys))
 	for _, o := range s.origins {
 		if !o.isIdle {
-			o.stored, o.above = maps.Collect(maps.All(o.stored)), slices.Clone(o.above)
-			o.waiting = slices.Clone(o.waiting)
-			o.unsaved = maps.Collect(maps.All(o.unsaved))
+			o.bySequence, o.above = maps.Collect(maps.All(o.bySequence)), slices.Clone(o.above)
+			o.waitingEvents = slices.Clone(o.waitingEvents)
+			o.unsavedExpiries = maps.Collect(maps.All(o.unsavedExpiries))
 		}
 	}
 }
@@ -566,7 +566,7 @@ func (s *store) isWaitListFull(m wire.OriginSequence) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.origins[m.Origin]
-	return o != nil && len(o.waiting) >= maxWaiting && m.Sequence > o.waiting[len(o.waiting)-1].sequence
+	return o != nil && len(o.waitingEvents) >= maxWaiting && m.Sequence > o.waitingEvents[len(o.waitingEvents)-1].sequence
 }
 
 // lacksSequence reports whether an event was not received and would count as missed. known reports whether
@@ -677,12 +677,12 @@ func (o *originEvents) entryFrom(origin wire.Origin, from uint32) wire.SummaryEn
 // covers only 63 numbers after the first unsaved event. The next run finds the others in the event log.
 func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 	e := o.entry(origin)
-	for sequence := range o.unsaved {
+	for sequence := range o.unsavedExpiries {
 		e.Next = min(e.Next, sequence)
 	}
 	e.Bitmap = 0
 	for ahead := uint32(1); ahead < 64 && ahead <= math.MaxUint32-e.Next; ahead++ {
-		if _, unsaved := o.unsaved[e.Next+ahead]; !unsaved && o.has(e.Next+ahead) {
+		if _, unsaved := o.unsavedExpiries[e.Next+ahead]; !unsaved && o.has(e.Next+ahead) {
 			e.Bitmap |= 1 << ahead
 		}
 	}
@@ -701,18 +701,18 @@ func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now 
 		theirs[e.Origin] = e
 	}
 	for origin, o := range s.origins {
-		if bytes.Compare(origin.Node[:], t.From[:]) < 0 || bytes.Compare(origin.Node[:], t.To[:]) > 0 || len(o.stored) == 0 {
+		if bytes.Compare(origin.Node[:], t.From[:]) < 0 || bytes.Compare(origin.Node[:], t.To[:]) > 0 || len(o.bySequence) == 0 {
 			continue
 		}
 		e, known := theirs[origin]
 		if known && e.Next >= o.next && len(o.above) == 0 {
 			continue
 		}
-		for _, sequence := range slices.Sorted(maps.Keys(o.stored)) {
+		for _, sequence := range slices.Sorted(maps.Keys(o.bySequence)) {
 			if known && e.Has(sequence) {
 				continue
 			}
-			held := o.stored[sequence]
+			held := o.bySequence[sequence]
 			if !now.Before(held.expires) || now.UnixMilli()-held.storedAt < age.Milliseconds() {
 				continue
 			}

@@ -279,15 +279,15 @@ func TestFloodingMemberLosesOnlyItsOwnEvents(t *testing.T) {
 		}
 	}
 	for node := range byte(3) {
-		if got := len(s.origins[wire.Origin{Node: [8]byte{2 + node}, RunID: 1}].stored); got != few {
+		if got := len(s.origins[wire.Origin{Node: [8]byte{2 + node}, RunID: 1}].bySequence); got != few {
 			t.Errorf("of node %d %d events are held, want all %d", 2+node, got, few)
 		}
 	}
 	if got := s.shares[[8]byte{1}].byAge.Len(); got != maxStoredEvents-3*few || s.byAge.Len() != maxStoredEvents || len(s.keys) != maxStoredEvents {
 		t.Errorf("of the flood %d events are held, of %d in all, want all the room that the others leave", got, s.byAge.Len())
 	}
-	if last := s.origins[wire.Origin{Node: [8]byte{1}, RunID: maxRuns}]; len(last.stored) != maxStoredEvents/4 {
-		t.Errorf("of its latest %d are held: the oldest go first", len(last.stored))
+	if last := s.origins[wire.Origin{Node: [8]byte{1}, RunID: maxRuns}]; len(last.bySequence) != maxStoredEvents/4 {
+		t.Errorf("of its latest %d are held: the oldest go first", len(last.bySequence))
 	}
 	// A node that is below its share evicts events of the node with the largest share.
 	for i := range uint32(maxStoredEvents / 8) {

@@ -50,14 +50,14 @@ func (b *Bus) loadSummary() error {
 		b.origins.hasRunBefore = true
 		b.store.restoreSummary(summary, b.missedSince)
 		for _, one := range k.Missed {
-			b.missed.add(one)
+			b.missedEvents.add(one)
 			for _, id := range one.IDs {
 				if b.config.OnMissed != nil {
 					b.config.OnMissed(Event{ID: id, Name: one.Name})
 				}
 			}
 		}
-		b.missed.count.Store(0)
+		b.missedEvents.count.Store(0)
 		return nil
 	})
 }

@@ -106,7 +106,7 @@ func (s *Store) Load() error {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.began = seen{Milli: records.Began.UnixMilli()}
+		s.began = observation{Milli: records.Began.UnixMilli()}
 		for _, one := range records.Identities {
 			s.identities[identityKey{one.Kind, one.Name, one.Key}] = &one
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// seen holds the time at which this host created a record, and the effect of trust lists on the record.
-type seen struct {
+// observation holds the time at which this host created a record, and the effect of trust lists on the record.
+type observation struct {
 	Milli   int64        // milliseconds since 1970, by the host's clock
 	Mark    pki.ListMark // the mark of the trust lists at that time
 	EndedBy pki.ListMark // mark of the first trust list that ended the identity or revocation; zero if none
@@ -17,10 +17,10 @@ type seen struct {
 }
 
 // Since returns when this host made the record.
-func (s seen) Since() time.Time { return time.UnixMilli(s.Milli) }
+func (s observation) Since() time.Time { return time.UnixMilli(s.Milli) }
 
-func (s *Store) seenNow() seen {
-	return seen{Milli: s.now().UnixMilli(), Mark: s.trust.ListMark(), isNew: true}
+func (s *Store) seenNow() observation {
+	return observation{Milli: s.now().UnixMilli(), Mark: s.trust.ListMark(), isNew: true}
 }
 
 // ApplyTrustLists marks the records that the current trust lists have ended. It keeps the mark of an earlier
@@ -29,7 +29,7 @@ func (s *Store) ApplyTrustLists() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	mark := s.trust.ListMark()
-	note := func(record *seen, counts bool) {
+	note := func(record *observation, counts bool) {
 		before := record.EndedBy
 		if record.EndedBy = cmp.Or(before, mark); counts {
 			record.EndedBy = pki.ListMark{}
@@ -38,20 +38,20 @@ func (s *Store) ApplyTrustLists() {
 	}
 	for _, one := range s.identities {
 		if node, err := s.trust.ReadVerified(one.Credential); err == nil {
-			note(&one.seen, s.trust.CheckListed(node) == nil)
+			note(&one.observation, s.trust.CheckListed(node) == nil)
 		} else {
-			note(&one.seen, one.Mark == mark)
+			note(&one.observation, one.Mark == mark)
 		}
 	}
 	for _, one := range s.revocations {
-		note(&one.seen, one.Mark == mark)
+		note(&one.observation, one.Mark == mark)
 	}
 }
 
 // correctLocked applies a correction of the host's clock to the records of this run. A host may start with a clock that is
 // weeks behind, and a time server corrects it later. Without the correction, new identities would seem to be weeks old.
 func (s *Store) correctLocked() {
-	passed := time.Since(s.opened) + suspend.Total() - s.suspendedAtOpen
+	passed := time.Since(s.openedAt) + suspend.Total() - s.suspendedAtOpen
 	shown := s.now().Round(0).Add(-passed)
 	moved := shown.Sub(s.wallAtOpen)
 	if moved.Abs() <= maxDrift {
@@ -67,7 +67,7 @@ func (s *Store) correctLocked() {
 	}
 }
 
-func (s *seen) correct(moved time.Duration) {
+func (s *observation) correct(moved time.Duration) {
 	if s.isNew {
 		s.Milli += moved.Milliseconds()
 	}

@@ -29,7 +29,7 @@ type Identity struct {
 
 	Credential []byte         // the latest credential of a node; empty for a client
 	Address    netip.AddrPort // the latest address of a node
-	seen
+	observation
 }
 
 // Revocation is the record of a revocation that this host has verified.
@@ -44,7 +44,7 @@ type Revocation struct {
 	Keeper    pki.Name
 	KeeperKey [32]byte
 	Signer    cose.KeyID // the key that signed the credential of the keeper
-	seen
+	observation
 }
 
 // Revokes reports whether r revokes the name or key of an identity that was issued at the given time.
@@ -78,11 +78,11 @@ type Store struct {
 	now       func() time.Time
 	trust     Trust
 
-	opened          time.Time     // monotonic time when the store was created
+	openedAt        time.Time     // monotonic time when the store was created
 	suspendedAtOpen time.Duration // total suspend time of the host at opened
 
 	mu          sync.Mutex
-	began       seen // when this host began to record
+	began       observation // when this host began to record
 	identities  map[identityKey]*Identity
 	revocations map[revocationKey]*Revocation
 	isChanged   bool
@@ -99,8 +99,8 @@ type identityKey struct {
 
 type revocationKey struct {
 	identityKey
-	keeper [32]byte
-	issued int64
+	keeper   [32]byte
+	issuedAt int64
 }
 
 // Trust reads credentials that this host has verified, and applies the trust lists.
@@ -113,7 +113,7 @@ type Trust interface {
 // New returns a store that begins to record now. The function now returns the time of the host's clock.
 func New(state persist.Folder, unwritten *persist.Unwritten, trust Trust, now func() time.Time) *Store {
 	s := &Store{
-		state: state, unwritten: unwritten, now: now, trust: trust, opened: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now().Round(0),
+		state: state, unwritten: unwritten, now: now, trust: trust, openedAt: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now().Round(0),
 		identities: make(map[identityKey]*Identity), revocations: make(map[revocationKey]*Revocation), isChanged: true,
 	}
 	s.began = s.seenNow()
@@ -153,7 +153,7 @@ func (s *Store) add(one Identity) {
 	if len(s.identities) >= MaxIdentities {
 		s.forgetEndedLocked()
 	}
-	one.seen = s.seenNow()
+	one.observation = s.seenNow()
 	s.identities[key] = &one
 	if len(s.identities) > MaxIdentities {
 		dropNewest(s.identities, func(one *Identity) (cose.KeyID, time.Time) { return one.Signer, one.Since() })
@@ -223,7 +223,7 @@ func (s *Store) addRevocation(r wire.Revocation, keeper *pki.Credential) {
 	defer s.mu.Unlock()
 	one := &Revocation{
 		Verb: r.Verb, Kind: pki.Kind(r.Kind), Name: pki.Name(r.Name), Key: r.Key, Before: r.Before.UnixMilli(), Issued: r.Issued.UnixMilli(),
-		Keeper: keeper.Name, KeeperKey: [32]byte(keeper.SigningKey), Signer: keeper.Signer(), seen: s.seenNow(),
+		Keeper: keeper.Name, KeeperKey: [32]byte(keeper.SigningKey), Signer: keeper.Signer(), observation: s.seenNow(),
 	}
 	key := revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.Issued}
 	if s.revocations[key] != nil {

@@ -22,8 +22,8 @@ import (
 // earlier run only if its clock was set back and a record of that run arrives late. That causes two returns
 // at most: the late record, and the record that overtakes it.
 type copyDetector struct {
-	mu  sync.Mutex
-	all map[pki.Name]*runHistory // only nodes that were seen with more than one run
+	mu     sync.Mutex
+	byNode map[pki.Name]*runHistory // only nodes that were seen with more than one run
 }
 
 // runHistory tracks how the records of a node switch between its last two runs.
@@ -104,13 +104,13 @@ func (c *copyDetector) noteCopy(one, other *guard.Peer) bool {
 }
 
 func (c *copyDetector) historyLocked(name pki.Name) *runHistory {
-	if c.all[name] == nil {
-		if c.all == nil {
-			c.all = make(map[pki.Name]*runHistory)
+	if c.byNode[name] == nil {
+		if c.byNode == nil {
+			c.byNode = make(map[pki.Name]*runHistory)
 		}
-		c.all[name] = new(runHistory)
+		c.byNode[name] = new(runHistory)
 	}
-	return c.all[name]
+	return c.byNode[name]
 }
 
 func (s *runHistory) noteEvidence(one, other *guard.Peer) (first bool) {
@@ -124,7 +124,7 @@ func (s *runHistory) noteEvidence(one, other *guard.Peer) (first bool) {
 func (c *copyDetector) lastEvidenceOf(name pki.Name) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := c.all[name]; s != nil {
+	if s := c.byNode[name]; s != nil {
 		return s.lastEvidence
 	}
 	return time.Time{}
@@ -135,9 +135,9 @@ func (c *copyDetector) lastEvidenceOf(name pki.Name) time.Time {
 func (c *copyDetector) copyProblems(roster Roster) []problem {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.all, func(name pki.Name, _ *runHistory) bool { return roster.Get(name) == nil })
+	maps.DeleteFunc(c.byNode, func(name pki.Name, _ *runHistory) bool { return roster.Get(name) == nil })
 	var all []problem
-	for name, s := range c.all {
+	for name, s := range c.byNode {
 		if time.Since(s.lastEvidence) > copyReportTime {
 			continue
 		}

@@ -259,15 +259,15 @@ func problemsOfKind(kind problems.Kind, all []problem) []problem {
 
 // problemTimes stores when each current problem first appeared, by key. The zero value is ready to use.
 type problemTimes struct {
-	mu  sync.Mutex
-	all map[string]time.Time
+	mu        sync.Mutex
+	byProblem map[string]time.Time
 }
 
 // sinceWhen returns when a problem first appeared, or the current time for a new problem.
 func (f *problemTimes) sinceWhen(key string) time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if since, ok := f.all[key]; ok {
+	if since, ok := f.byProblem[key]; ok {
 		return since
 	}
 	return time.Now()
@@ -277,13 +277,13 @@ func (f *problemTimes) sinceWhen(key string) time.Time {
 func (f *problemTimes) keepCurrent(now []problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	before := f.all
-	f.all = make(map[string]time.Time)
+	before := f.byProblem
+	f.byProblem = make(map[string]time.Time)
 	for _, p := range now {
 		if since, ok := before[p.key]; ok {
-			f.all[p.key] = since
+			f.byProblem[p.key] = since
 		} else {
-			f.all[p.key] = time.Now()
+			f.byProblem[p.key] = time.Now()
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 type Founder struct {
 	Name       pki.Name
 	Credential []byte
-	Signing    crypto.Signer
+	SigningKey crypto.Signer
 }
 
 // NewClusterKeyring creates the keyring of a new cluster. The keyring holds the secret for connection
@@ -85,7 +85,7 @@ func installFirstEpoch(ring *keyring.Keyring, secret *keyring.Secret, founder Fo
 	var pairs [][]byte
 	for _, action := range []wire.Action{wire.ActionInstall, wire.ActionUse} {
 		said.Action = action
-		raw, err := wire.SignStatement(founder.Signing, trust.Cluster(), said)
+		raw, err := wire.SignStatement(founder.SigningKey, trust.Cluster(), said)
 		if err != nil {
 			return err
 		}

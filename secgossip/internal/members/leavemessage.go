@@ -77,7 +77,7 @@ func (l *List) Removals() (digest [sha256.Size]byte, items [][]byte) {
 // LearnRemoval verifies and stores a removal or leave message from another member's list. This node may have
 // been down when the removal was gossiped.
 func (l *List) LearnRemoval(raw []byte) error {
-	if l.removals.verified.Has(raw) {
+	if l.removals.verifiedDigests.Has(raw) {
 		return nil
 	}
 	r, err := l.verifyRemoval(raw, true)

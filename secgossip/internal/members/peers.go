@@ -15,7 +15,7 @@ import (
 // large cluster has thousands of members.
 type peerCache struct {
 	mu      sync.Mutex
-	all     []*guard.Peer // immutable; replaced as a whole
+	peers   []*guard.Peer // immutable; replaced as a whole
 	version uint64        // value of states.changes when the list was built
 }
 
@@ -24,14 +24,14 @@ func (l *List) Peers() []*guard.Peer {
 	l.peers.mu.Lock()
 	defer l.peers.mu.Unlock()
 	if changes := l.states.changes.Load(); l.peers.version != changes { // read first, so that a concurrent change invalidates the cache
-		l.peers.all, l.peers.version = nil, changes
+		l.peers.peers, l.peers.version = nil, changes
 		for _, name := range slices.Sorted(slices.Values(l.states.liveNames())) {
 			if p := l.peer(name); p != nil {
-				l.peers.all = append(l.peers.all, p)
+				l.peers.peers = append(l.peers.peers, p)
 			}
 		}
 	}
-	return l.peers.all
+	return l.peers.peers
 }
 
 // Random returns up to count members of Peers in random order. Its cost does not depend on the cluster size,

@@ -85,7 +85,7 @@ func TestRemovalThatNobodySignedIsRefused(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.receiveRemovals("b", [][]byte{[]byte("forged")})
 		synctest.Wait()
-		if got := l.removals.refused.Load(); got != 1 {
+		if got := l.removals.refusedCount.Load(); got != 1 {
 			t.Errorf("%d removals were refused, want 1", got)
 		}
 	})
@@ -104,7 +104,7 @@ func TestRemovalsOutliveTheirPacket(t *testing.T) {
 			clear(raw)
 		}
 		synctest.Wait()
-		if got := l.removals.refused.Load(); got != 0 || l.Status("d") != StatusLeft {
+		if got := l.removals.refusedCount.Load(); got != 0 || l.Status("d") != StatusLeft {
 			t.Errorf("%d of %d removals were refused, and d is %s", got, len(packet), l.Status("d"))
 		}
 	})

@@ -83,7 +83,7 @@ func (l *List) RestoreTags(name pki.Name, last map[string]string) {
 func (s *states) completeTags(name string, whole tags.Reference, all map[string]string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one := s.all[name]
+	one := s.byName[name]
 	if one == nil || one.fullTags != whole || !one.hasPartialTags {
 		return false
 	}
@@ -97,7 +97,7 @@ func (s *states) incompleteTags() map[string]tags.Reference {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := make(map[string]tags.Reference)
-	for name, one := range s.all {
+	for name, one := range s.byName {
 		if one.hasPartialTags && one.status == StatusAlive {
 			all[name] = one.fullTags
 		}
@@ -113,13 +113,13 @@ func (l *List) FetchTags(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-l.tagsMissing:
-			again.Succeeded()
+			again.RecordSuccess()
 		case <-again.C:
 		}
 		if l.fetchAll(ctx) {
-			again.Succeeded()
+			again.RecordSuccess()
 		} else {
-			again.Failed()
+			again.RecordFailure()
 		}
 	}
 }
@@ -180,7 +180,7 @@ func (l *List) Tags(digest [sha256.Size]byte) []byte {
 	}
 	l.states.mu.Lock()
 	defer l.states.mu.Unlock()
-	for _, one := range l.states.all {
+	for _, one := range l.states.byName {
 		if one.fullTags.Digest == digest && one.fullTags.Size > 0 && !one.hasPartialTags {
 			return tags.Encode(one.tags)
 		}

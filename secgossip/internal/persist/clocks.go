@@ -25,7 +25,7 @@ type Clocks struct {
 
 	mu           sync.Mutex
 	times        Times
-	saved        Times
+	savedTimes   Times
 	isLoaded     bool          // Load has succeeded, so Save may overwrite the file
 	saveRequests chan struct{} // wakes Run when the clocks need saving
 }
@@ -115,7 +115,7 @@ func (c *Clocks) Load() error {
 		defer c.mu.Unlock()
 		// Saved member records may already have advanced the clocks.
 		c.times = Times{max(c.times.Event, kept.Event), max(c.times.Query, kept.Query), max(c.times.Member, kept.Member)}
-		c.saved = kept
+		c.savedTimes = kept
 		return nil
 	})
 	c.isLoaded = err == nil // never overwrite the file of another cluster
@@ -153,7 +153,7 @@ func (c *Clocks) Save() error {
 	c.mu.Lock()
 	now := c.times
 	c.mu.Unlock()
-	if !c.isLoaded || now == c.saved {
+	if !c.isLoaded || now == c.savedTimes {
 		return nil
 	}
 	body, err := cose.Marshal(now)
@@ -161,7 +161,7 @@ func (c *Clocks) Save() error {
 		err = c.folder.Write(ClocksFile, body)
 	}
 	if err == nil {
-		c.saved = now
+		c.savedTimes = now
 	}
 	return err
 }

@@ -36,17 +36,17 @@ type Journal struct {
 	path    string // if empty, the journal is in memory only
 	cluster pki.ClusterID
 
-	mu          sync.Mutex
-	seen        map[Key]int64 // expiry of each accepted event, in Unix milliseconds
-	expired     map[Key]int64 // events that seemed expired at startup; kept for an hour in case the clock was ahead
-	clock       steadyClock   // decides when events expire, despite jumps of the host's clock
-	lastScan    time.Time     // when expired events were last dropped from seen
-	file        *os.File      // nil if the journal is in memory only
-	size        int64         // total size of the complete entries in file, in bytes
-	compactAt   int64         // file size that triggers a rewrite
-	since       time.Time     // events accepted before this time may be missing; zero if complete
-	loadedSince time.Time     // value of since at startup
-	isNew       bool          // the journal was new or damaged at startup
+	mu             sync.Mutex
+	acceptedEvents map[Key]int64 // expiry of each accepted event, in Unix milliseconds
+	expiredEvents  map[Key]int64 // events that seemed expired at startup; kept for an hour in case the clock was ahead
+	clock          steadyClock   // decides when events expire, despite jumps of the host's clock
+	lastScan       time.Time     // when expired events were last dropped from seen
+	file           *os.File      // nil if the journal is in memory only
+	size           int64         // total size of the complete entries in file, in bytes
+	compactAt      int64         // file size that triggers a rewrite
+	since          time.Time     // events accepted before this time may be missing; zero if complete
+	loadedSince    time.Time     // value of since at startup
+	isNew          bool          // the journal was new or damaged at startup
 
 	damageErr error       // damage that OpenJournal found, or nil
 	onWrite   func(error) // called with the result of each write
@@ -95,7 +95,7 @@ var errJournalFull = fmt.Errorf("%w: event journal is full", ErrBusy)
 // empty, the journal is in memory only. If the file belongs to another cluster, OpenJournal returns
 // pki.ErrForeign and leaves the file unchanged.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
-	j := &Journal{path: path, cluster: cluster, seen: make(map[Key]int64), expired: make(map[Key]int64), clock: newSteady(now), onWrite: func(error) {}}
+	j := &Journal{path: path, cluster: cluster, acceptedEvents: make(map[Key]int64), expiredEvents: make(map[Key]int64), clock: newSteady(now), onWrite: func(error) {}}
 	if path == "" {
 		j.beginLocked(now)
 		return j, nil
@@ -188,9 +188,9 @@ func (j *Journal) freshLocked(entries []Entry, now time.Time) (fresh []bool, bat
 			fresh[i], batch[e.Key] = true, e.Expires.UnixMilli()
 		}
 	}
-	if len(batch) > 0 && len(j.seen)+len(batch) > maxJournal {
+	if len(batch) > 0 && len(j.acceptedEvents)+len(batch) > maxJournal {
 		j.forgetLocked(now)
-		if len(j.seen)+len(batch) > maxJournal {
+		if len(j.acceptedEvents)+len(batch) > maxJournal {
 			return nil, nil, errJournalFull
 		}
 	}
@@ -209,7 +209,7 @@ func (j *Journal) Remember(entries []Entry) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range entries {
-		j.seen[e.Key] = e.Expires.UnixMilli()
+		j.acceptedEvents[e.Key] = e.Expires.UnixMilli()
 	}
 }
 
@@ -239,7 +239,7 @@ func (j *Journal) acceptEntries(entries []Entry, now time.Time, sync func(*os.Fi
 			return nil, fmt.Errorf("event journal: %w", err)
 		}
 	}
-	maps.Copy(j.seen, batch)
+	maps.Copy(j.acceptedEvents, batch)
 	return fresh, nil
 }
 
@@ -251,8 +251,8 @@ func (j *Journal) Has(key Key) bool {
 }
 
 func (j *Journal) hasLocked(key Key) bool {
-	_, known := j.seen[key]
-	_, expired := j.expired[key]
+	_, known := j.acceptedEvents[key]
+	_, expired := j.expiredEvents[key]
 	return known || expired
 }
 
@@ -260,7 +260,7 @@ func (j *Journal) hasLocked(key Key) bool {
 func (j *Journal) Len() int {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return len(j.seen)
+	return len(j.acceptedEvents)
 }
 
 // forgetLocked drops expired events from memory, at most once per scanInterval. The file shrinks at its next
@@ -271,9 +271,9 @@ func (j *Journal) forgetLocked(now time.Time) {
 	}
 	j.lastScan = now
 	over := j.clock.time(now).UnixMilli()
-	for key, expires := range j.seen {
+	for key, expires := range j.acceptedEvents {
 		if over > expires {
-			delete(j.seen, key)
+			delete(j.acceptedEvents, key)
 		}
 	}
 }
@@ -296,19 +296,19 @@ func (j *Journal) Expire(now time.Time) {
 	defer j.mu.Unlock()
 	j.followClockLocked(now)
 	if j.clock.elapsed() >= maxEventLife {
-		j.expired = nil
+		j.expiredEvents = nil
 	}
-	if since := now.Sub(j.lastScan); len(j.seen) == 0 || since >= 0 && since < expireEvery {
+	if since := now.Sub(j.lastScan); len(j.acceptedEvents) == 0 || since >= 0 && since < expireEvery {
 		return
 	}
 	j.lastScan = now
 	live, over := make(map[Key]int64), j.clock.time(now).UnixMilli()
-	for key, expires := range j.seen {
+	for key, expires := range j.acceptedEvents {
 		if over <= expires {
 			live[key] = expires
 		}
 	}
-	j.seen = live
+	j.acceptedEvents = live
 }
 
 // Close closes the file. Events that are accepted afterwards are stored in memory only.

@@ -145,11 +145,11 @@ func TestJournalCutAtEveryByteKeepsWholeEntries(t *testing.T) {
 		j := openTestJournal(t, path, journalNow)
 		// The first two entries are not events.
 		events := max(0, n/EntrySize-2)
-		if got, want := len(j.seen), events; got != want {
+		if got, want := len(j.acceptedEvents), events; got != want {
 			t.Errorf("cut to %d bytes: %d events are remembered, want %d", n, got, want)
 		}
 		accept(t, j, 9, true)
-		if got := openTestJournal(t, path, journalNow); len(got.seen) != events+1 {
+		if got := openTestJournal(t, path, journalNow); len(got.acceptedEvents) != events+1 {
 			t.Errorf("cut to %d bytes: what was accepted afterwards is not remembered", n)
 		}
 	}
@@ -271,8 +271,8 @@ func TestDamagedEntryHidesNoOther(t *testing.T) {
 		j := openTestJournal(t, path, journalNow)
 		accept(t, j, 1, false)
 		accept(t, j, 3, false)
-		if len(j.seen) != 2 {
-			t.Errorf("bit %d flipped: %d events are remembered, want 2", bit, len(j.seen))
+		if len(j.acceptedEvents) != 2 {
+			t.Errorf("bit %d flipped: %d events are remembered, want 2", bit, len(j.acceptedEvents))
 		}
 	}
 }
@@ -318,7 +318,7 @@ func TestEventIsRefusedWhenTheJournalCannotBeWritten(t *testing.T) {
 	if ok || !errors.Is(err, fs.ErrClosed) {
 		t.Errorf("got %t, %v, want a refusal with the cause", ok, err)
 	}
-	if _, known := j.seen[Key{1}]; known {
+	if _, known := j.acceptedEvents[Key{1}]; known {
 		t.Error("the refused event counts as seen")
 	}
 }
@@ -327,7 +327,7 @@ func TestJournalIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := openTestJournal(t, "", journalNow)
 		for i := range maxJournal {
-			j.seen[Key{byte(i), byte(i >> 8), byte(i >> 16), 1}] = journalNow.Add(time.Hour).UnixMilli()
+			j.acceptedEvents[Key{byte(i), byte(i >> 8), byte(i >> 16), 1}] = journalNow.Add(time.Hour).UnixMilli()
 		}
 		if ok, err := j.Accept(Key{2}, journalNow.Add(time.Hour), journalNow); ok || !errors.Is(err, errJournalFull) {
 			t.Errorf("got %t, %v, want errJournalFull", ok, err)
@@ -371,8 +371,8 @@ func TestLiveEntryAfterManyExpiredEntriesIsLoaded(t *testing.T) {
 	}
 	j := openTestJournal(t, path, journalNow)
 	accept(t, j, 7, false)
-	if len(j.seen) != 1 {
-		t.Errorf("%d events are remembered, want 1", len(j.seen))
+	if len(j.acceptedEvents) != 1 {
+		t.Errorf("%d events are remembered, want 1", len(j.acceptedEvents))
 	}
 }
 
@@ -393,11 +393,11 @@ func TestOversizedJournalIsLoadedUpToTheLimit(t *testing.T) {
 func TestTooLargeAJournalKeepsWhatExpiresLast(t *testing.T) {
 	j := openTestJournal(t, "", journalNow)
 	for i := range byte(5) {
-		j.seen[Key{i}] = journalNow.Add(time.Duration(i*3%5) * time.Minute).UnixMilli()
+		j.acceptedEvents[Key{i}] = journalNow.Add(time.Duration(i*3%5) * time.Minute).UnixMilli()
 	}
-	trim(j.seen, 2)
+	trim(j.acceptedEvents, 2)
 	for i := range byte(5) {
-		if _, kept := j.seen[Key{i}]; kept != (i*3%5 >= 3) {
+		if _, kept := j.acceptedEvents[Key{i}]; kept != (i*3%5 >= 3) {
 			t.Errorf("event that expires in %d minutes: kept %t", i*3%5, kept)
 		}
 	}
@@ -453,9 +453,9 @@ func TestFullJournalIsSearchedOnceASecond(t *testing.T) {
 	j := openTestJournal(t, "", journalNow)
 	now := journalNow
 	search := func() bool {
-		j.seen[Key{1}] = now.Add(-time.Hour).UnixMilli()
+		j.acceptedEvents[Key{1}] = now.Add(-time.Hour).UnixMilli()
 		j.forgetLocked(now)
-		return len(j.seen) == 0
+		return len(j.acceptedEvents) == 0
 	}
 	for _, step := range []struct {
 		wait time.Duration

@@ -42,9 +42,9 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 				j.beginLocked(now)
 				damaged++
 			}
-			trim(j.seen, maxJournal)
-			trim(j.expired, maxJournal)
-			isMostlyLive := total-2 <= 2*(len(j.seen)+len(j.expired)) && total <= maxJournal // two entries are no events
+			trim(j.acceptedEvents, maxJournal)
+			trim(j.expiredEvents, maxJournal)
+			isMostlyLive := total-2 <= 2*(len(j.acceptedEvents)+len(j.expiredEvents)) && total <= maxJournal // two entries are no events
 			return damaged, damaged == 0 && err == io.EOF && isSinceCurrent && isMostlyLive, nil
 		}
 		if err != nil {
@@ -75,11 +75,11 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 				j.since = expires
 			}
 		case expires.After(now):
-			j.seen[key] = expires.UnixMilli()
+			j.acceptedEvents[key] = expires.UnixMilli()
 		case expires.After(now.Add(-maxAhead)):
-			j.expired[key] = expires.UnixMilli()
+			j.expiredEvents[key] = expires.UnixMilli()
 		}
-		for _, all := range []map[Key]int64{j.seen, j.expired} {
+		for _, all := range []map[Key]int64{j.acceptedEvents, j.expiredEvents} {
 			if len(all) >= 2*maxJournal { // limits memory; a valid file is never this large
 				trim(all, maxJournal)
 			}
@@ -103,7 +103,7 @@ func (j *Journal) reserveMaps(file io.ReaderAt, now time.Time) {
 			expired++
 		}
 	}
-	j.seen, j.expired = make(map[Key]int64, valid), make(map[Key]int64, expired)
+	j.acceptedEvents, j.expiredEvents = make(map[Key]int64, valid), make(map[Key]int64, expired)
 }
 
 // trim reduces all to the most entries that expire last. The dropped entries are those that can be replayed
@@ -124,12 +124,12 @@ func trim(all map[Key]int64, most int) {
 // It returns an error if the rename might be lost in a power cut, because appended entries would be lost with
 // it. The journal then accepts no event until a rewrite succeeds.
 func (j *Journal) rewriteLocked() error {
-	content := make([]byte, 0, (len(j.seen)+len(j.expired)+3)*EntrySize)
+	content := make([]byte, 0, (len(j.acceptedEvents)+len(j.expiredEvents)+3)*EntrySize)
 	content = appendEntry(content, j.ownerKey(), neverExpires)
 	if !j.since.IsZero() {
 		content = appendEntry(content, sinceKey, j.since)
 	}
-	for _, all := range []map[Key]int64{j.expired, j.seen} {
+	for _, all := range []map[Key]int64{j.expiredEvents, j.acceptedEvents} {
 		for key, expires := range all {
 			content = appendEntry(content, key, time.UnixMilli(expires))
 		}

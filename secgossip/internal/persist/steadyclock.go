@@ -13,7 +13,7 @@ import (
 //
 // steadyClock detects jumps by comparing the host's clock with the monotonic time since startup.
 type steadyClock struct {
-	opened           time.Time     // monotonic time at startup
+	openedAt         time.Time     // monotonic time at startup
 	suspendedAtOpen  time.Duration // total suspend time of the host at startup
 	wallAtOpen       time.Time     // host's clock at startup
 	minAhead         time.Duration // smallest lead of the host's clock over monotonic time since periodStart
@@ -22,12 +22,12 @@ type steadyClock struct {
 }
 
 func newSteady(now time.Time) steadyClock {
-	return steadyClock{opened: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now.Round(0), periodStart: time.Now()} // Round(0) strips the monotonic reading
+	return steadyClock{openedAt: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now.Round(0), periodStart: time.Now()} // Round(0) strips the monotonic reading
 }
 
 // elapsed returns the time since startup, including the time in which the host was suspended.
 func (s *steadyClock) elapsed() time.Duration {
-	return time.Since(s.opened) + suspend.Total() - s.suspendedAtOpen
+	return time.Since(s.openedAt) + suspend.Total() - s.suspendedAtOpen
 }
 
 // time returns now, the time of the host's clock, minus its recent forward jumps.

@@ -20,23 +20,23 @@ import (
 
 // Exchange gossips the problems of this host in signed health reports, and stores the reports of other hosts.
 type Exchange struct {
-	config   Config
-	received *slots.Queue[pki.Name, []byte] // health reports that await verification
+	config Config
+	inbox  *slots.Queue[pki.Name, []byte] // health reports that await verification
 
-	mu     sync.Mutex
-	own    ownReport
-	others map[pki.Name]*report
+	mu            sync.Mutex
+	localReport   ownReport
+	remoteReports map[pki.Name]*report
 }
 
 // Config holds the dependencies of an Exchange.
 type Config struct {
-	Name    pki.Name
-	Signing crypto.Signer
-	Cluster pki.ClusterID
-	Boot    func() [wire.BootSize]byte // returns the boot nonce of this node
-	Logger  *slog.Logger
-	Roster  Roster
-	Gossip  Gossip
+	Name       pki.Name
+	SigningKey crypto.Signer
+	Cluster    pki.ClusterID
+	Boot       func() [wire.BootSize]byte // returns the boot nonce of this node
+	Logger     *slog.Logger
+	Roster     Roster
+	Gossip     Gossip
 }
 
 // Roster holds the records of all nodes.
@@ -91,7 +91,7 @@ const (
 
 // New returns an Exchange without any reports.
 func New(config Config) *Exchange {
-	return &Exchange{config: config, received: slots.NewQueue[pki.Name, []byte](maxReceived), others: make(map[pki.Name]*report)}
+	return &Exchange{config: config, inbox: slots.NewQueue[pki.Name, []byte](maxReceived), remoteReports: make(map[pki.Name]*report)}
 }
 
 // Report gossips the problems of this host if their keys have changed. keys identifies the problems, whose
@@ -101,20 +101,20 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now, names := time.Now(), strings.Join(keys, "\n")
-	isKnown := now.Sub(e.own.at) < repeatEvery && !joined.After(e.own.at)
-	if names == e.own.keys && (len(own) == 0 || isKnown) {
+	isKnown := now.Sub(e.localReport.at) < repeatEvery && !joined.After(e.localReport.at)
+	if names == e.localReport.keys && (len(own) == 0 || isKnown) {
 		return
 	}
-	e.own.keys, e.own.at = names, now
-	e.own.number++
-	r := wire.HealthReport{Name: string(e.config.Name), Boot: e.config.Boot(), Number: e.own.number}
+	e.localReport.keys, e.localReport.at = names, now
+	e.localReport.number++
+	r := wire.HealthReport{Name: string(e.config.Name), Boot: e.config.Boot(), Number: e.localReport.number}
 	for _, p := range byUrgency(own) { // the last problems may not fit the packet
 		r.Problems = append(r.Problems, wire.HealthProblem{
 			Description: strings.ToValidUTF8(p.What, "?"), NextStep: strings.ToValidUTF8(p.Next, "?"),
 			Severity: p.Severity.number(), Kind: p.Kind.number(), Seconds: uint32(now.Sub(p.Since) / time.Second),
 		})
 	}
-	raw, err := wire.SignHealthReport(e.config.Signing, e.config.Cluster, r)
+	raw, err := wire.SignHealthReport(e.config.SigningKey, e.config.Cluster, r)
 	if err != nil {
 		e.config.Logger.Error("cannot sign the health report", slog.Any("error", err))
 		return
@@ -126,7 +126,7 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 // repeat their reports.
 func (e *Exchange) ReceiveReports(from *guard.Peer, _ wire.PacketType, items [][]byte) {
 	for _, raw := range items {
-		_ = e.received.Add(from.Name, bytes.Clone(raw))
+		_ = e.inbox.Add(from.Name, bytes.Clone(raw))
 	}
 }
 
@@ -136,8 +136,8 @@ func (e *Exchange) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case sent := <-e.received.Waiting():
-			if raw := e.received.Taken(sent); e.acceptReport(raw) {
+		case sent := <-e.inbox.Items():
+			if raw := e.inbox.Release(sent); e.acceptReport(raw) {
 				e.config.Gossip.SpreadUntil(time.Now().Add(gossipDuration), raw)
 			}
 		}
@@ -162,7 +162,7 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	before := e.others[name]
+	before := e.remoteReports[name]
 	if before == nil || before.boot != r.Boot {
 		before = new(report)
 	}
@@ -178,7 +178,7 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 	if isDue {
 		latest.lastForwarded = now
 	}
-	e.others[name] = latest
+	e.remoteReports[name] = latest
 	return isDue
 }
 
@@ -201,7 +201,7 @@ func listOf(r wire.HealthReport, now time.Time) (list []Problem) {
 // their numbers to detect replays. It also drops the hosts that are no longer in the roster.
 func (e *Exchange) countLocked() (count int) {
 	now := time.Now()
-	maps.DeleteFunc(e.others, func(name pki.Name, r *report) bool {
+	maps.DeleteFunc(e.remoteReports, func(name pki.Name, r *report) bool {
 		p := e.config.Roster.Get(name)
 		if p == nil {
 			return true
@@ -222,8 +222,8 @@ func (e *Exchange) Others() (all []Problem) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.countLocked()
-	for _, name := range slices.Sorted(maps.Keys(e.others)) {
-		all = append(all, e.others[name].list...)
+	for _, name := range slices.Sorted(maps.Keys(e.remoteReports)) {
+		all = append(all, e.remoteReports[name].list...)
 	}
 	return all
 }

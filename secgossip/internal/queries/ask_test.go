@@ -58,7 +58,7 @@ func TestTheFirstAnswerCounts(t *testing.T) {
 			}
 			// A compromised node signs contradictory replies.
 			d.mu.Lock()
-			h := d.accepted[q.ID]
+			h := d.acceptedQueries[q.ID]
 			d.mu.Unlock()
 			d.sendOwnReply(h, reply.Answer, []byte("second"))
 			d.sendOwnReply(h, reply.Nothing, nil)

@@ -32,31 +32,31 @@ type Exchange struct {
 	journal   *persist.Journal // ids of accepted queries; shared with events
 	transport Transport
 
-	incoming *slots.Queue[pki.Name, packet] // queries and replies that wait for verification
-	verified slots.Seen                     // recently verified queries, to skip duplicates
-	wake     chan struct{}                  // wakes receiveLoop, so that it starts its timer
+	inbox           *slots.Queue[pki.Name, packet] // queries and replies that wait for verification
+	verifiedDigests slots.DigestCache              // recently verified queries, to skip duplicates
+	wake            chan struct{}                  // wakes receiveLoop, so that it starts its timer
 
-	mu            sync.Mutex
-	accepted      map[ID]*acceptedQuery  // queries that this node replies to or relays replies for
-	clients       *slots.Quota[[32]byte] // number of accepted queries by client
-	asked         map[ID]*Asked          // queries of local clients
-	pendingBytes  int                    // total size of the replies that clients have not read yet
-	activeStreams int                    // number of long replies that are being sent
+	mu              sync.Mutex
+	acceptedQueries map[ID]*acceptedQuery  // queries that this node replies to or relays replies for
+	clients         *slots.Quota[[32]byte] // number of accepted queries by client
+	clientQueries   map[ID]*Asked          // queries of local clients
+	pendingBytes    int                    // total size of the replies that clients have not read yet
+	activeStreams   int                    // number of long replies that are being sent
 
-	counts  counts
-	ctx     context.Context // canceled when the node closes
-	running *sync.WaitGroup
+	counts counts
+	ctx    context.Context // canceled when the node closes
+	tasks  *sync.WaitGroup
 }
 
 // Config holds the settings and dependencies of an Exchange.
 type Config struct {
-	Name    pki.Name
-	Signing crypto.Signer
-	Cluster pki.ClusterID
-	Logger  *slog.Logger
-	Now     func() time.Time
-	Verify  func(raw []byte, now time.Time) (Query, error)
-	Observe func(Query) // queues a query for the observer; must not block
+	Name       pki.Name
+	SigningKey crypto.Signer
+	Cluster    pki.ClusterID
+	Logger     *slog.Logger
+	Now        func() time.Time
+	Verify     func(raw []byte, now time.Time) (Query, error)
+	Observe    func(Query) // queues a query for the observer; must not block
 
 	Clocks         *persist.Clocks
 	Gossip         *gossip.Queue
@@ -123,22 +123,22 @@ func (x *Exchange) Counters() map[string]uint64 {
 // New returns an Exchange. Call Start before use.
 func New(ctx context.Context, running *sync.WaitGroup, config Config) *Exchange {
 	return &Exchange{
-		config:   config,
-		logger:   config.Logger,
-		incoming: slots.NewQueue[pki.Name, packet](incomingQueueSize),
-		wake:     make(chan struct{}, 1),
-		accepted: make(map[ID]*acceptedQuery),
-		clients:  slots.NewQuota[[32]byte](maxAccepted, maxAcceptedPerClient),
-		asked:    make(map[ID]*Asked),
-		ctx:      ctx,
-		running:  running,
+		config:          config,
+		logger:          config.Logger,
+		inbox:           slots.NewQueue[pki.Name, packet](incomingQueueSize),
+		wake:            make(chan struct{}, 1),
+		acceptedQueries: make(map[ID]*acceptedQuery),
+		clients:         slots.NewQuota[[32]byte](maxAccepted, maxAcceptedPerClient),
+		clientQueries:   make(map[ID]*Asked),
+		ctx:             ctx,
+		tasks:           running,
 	}
 }
 
 // Start starts to process received queries and returns. The processing stops when the context of New ends.
 func (x *Exchange) Start(journal *persist.Journal, transport Transport) {
 	x.journal, x.transport = journal, transport
-	x.running.Go(x.receiveLoop)
+	x.tasks.Go(x.receiveLoop)
 }
 
 // Close waits until no new reply stream can start. Call it after the context of New has ended, and before you

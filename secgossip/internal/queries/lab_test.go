@@ -84,7 +84,7 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 	}, streams: make(map[string]int)}
 	spreader := gossip.New(gossip.Config{Interval: 200 * time.Millisecond, Fanout: 3, Retransmit: 4})
 	n.Exchange = New(ctx, &l.running, Config{
-		Name: name, Signing: key, Logger: slog.New(slog.DiscardHandler), Now: time.Now, Verify: l.verify,
+		Name: name, SigningKey: key, Logger: slog.New(slog.DiscardHandler), Now: time.Now, Verify: l.verify,
 		Observe: func(q Query) { l.running.Go(func() { n.observe(q) }) },
 		Clocks:  persist.NewClocks(persist.Folder{}, time.Now), Gossip: spreader.Queue(wire.PacketQueries, gossip.NoFallback),
 		Roster: l, Members: n,
@@ -329,5 +329,5 @@ func (n *node) signReply(t *testing.T, r reply.Reply) []byte {
 func (x *Exchange) queryCounts() (heard, asked int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return len(x.accepted), len(x.asked)
+	return len(x.acceptedQueries), len(x.clientQueries)
 }

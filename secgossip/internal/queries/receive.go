@@ -42,16 +42,16 @@ type acceptedQuery struct {
 	isForThisNode bool // this node is a target of the query
 
 	// Guarded by Exchange.mu.
-	isAnswered  bool // this node has answered, or has replied that no answer will come
-	unconfirmed []*outgoingReply
-	relayed     map[relayedReply]bool // replies of other nodes that were relayed; one per node and kind
+	isAnswered         bool // this node has answered, or has replied that no answer will come
+	unconfirmedReplies []*outgoingReply
+	relayedReplies     map[relayedReply]bool // replies of other nodes that were relayed; one per node and kind
 }
 
 // Receive queues the queries or replies of a packet. It runs on the receive path and never blocks. If the
 // queue is full, it drops the item, which the sender repeats.
 func (x *Exchange) Receive(from *guard.Peer, kind wire.PacketType, items [][]byte) {
 	for _, raw := range items {
-		if !x.incoming.Add(from.Name, packet{from, kind, raw}) {
+		if !x.inbox.Add(from.Name, packet{from, kind, raw}) {
 			x.counts.overflow.Add(1)
 		}
 	}
@@ -72,10 +72,10 @@ func (x *Exchange) receiveLoop() {
 		case <-tick:
 			tick = nil
 			x.expireAndResend(time.Now())
-		case sent := <-x.incoming.Waiting():
-			switch in := x.incoming.Taken(sent); in.kind {
+		case sent := <-x.inbox.Items():
+			switch in := x.inbox.Release(sent); in.kind {
 			case wire.PacketQueries:
-				if !x.verified.Has(in.raw) {
+				if !x.verifiedDigests.Has(in.raw) {
 					x.handleQuery(in.raw)
 				}
 			case wire.PacketReplies:
@@ -90,23 +90,23 @@ func (x *Exchange) receiveLoop() {
 func (x *Exchange) hasQueries() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return len(x.accepted)+len(x.asked) > 0
+	return len(x.acceptedQueries)+len(x.clientQueries) > 0
 }
 
 // expireAndResend removes the queries whose deadline has passed, and resends unconfirmed replies.
 func (x *Exchange) expireAndResend(now time.Time) {
 	var open []*acceptedQuery
 	x.mu.Lock()
-	for _, h := range x.accepted {
+	for _, h := range x.acceptedQueries {
 		if now.After(h.query.Deadline) {
 			x.forgetLocked(h)
 			continue
 		}
 		open = append(open, h)
 	}
-	for id, a := range x.asked {
+	for id, a := range x.clientQueries {
 		if now.After(a.Query.Deadline.Add(lateGrace)) {
-			delete(x.asked, id)
+			delete(x.clientQueries, id)
 		}
 	}
 	x.mu.Unlock()
@@ -143,9 +143,9 @@ func (x *Exchange) handleQuery(raw []byte) {
 	switch {
 	case err == nil:
 	case errors.Is(err, persist.ErrDuplicate):
-		x.verified.Add(raw)
+		x.verifiedDigests.Add(raw)
 	case errors.Is(err, persist.ErrStale):
-		x.verified.Add(raw)
+		x.verifiedDigests.Add(raw)
 		x.counts.refused.Add(1)
 	default:
 		x.counts.overflow.Add(1)
@@ -175,7 +175,7 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	}
 	x.counts.accepted.Add(1)
 	x.config.Clocks.WitnessQuery(query.LTime)
-	x.verified.Add(raw) // gossip will send it back to this node
+	x.verifiedDigests.Add(raw) // gossip will send it back to this node
 	x.config.Gossip.SpreadUntil(query.Deadline, raw)
 	if h.isForThisNode {
 		x.respond(h)
@@ -188,13 +188,13 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 func (x *Exchange) remember(h *acceptedQuery) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.accepted[h.query.ID] != nil {
+	if x.acceptedQueries[h.query.ID] != nil {
 		return true // the journal will report the duplicate
 	}
 	if !x.clients.Take(h.query.ClientKey) {
 		return false
 	}
-	x.accepted[h.query.ID] = h
+	x.acceptedQueries[h.query.ID] = h
 	x.wakeLoop()
 	return true
 }
@@ -203,12 +203,12 @@ func (x *Exchange) remember(h *acceptedQuery) bool {
 func (x *Exchange) forgetQuery(h *acceptedQuery) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.accepted[h.query.ID] == h {
+	if x.acceptedQueries[h.query.ID] == h {
 		x.forgetLocked(h)
 	}
 }
 
 func (x *Exchange) forgetLocked(h *acceptedQuery) {
-	delete(x.accepted, h.query.ID)
+	delete(x.acceptedQueries, h.query.ID)
 	x.clients.GiveBack(h.query.ClientKey)
 }

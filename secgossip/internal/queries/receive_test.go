@@ -52,7 +52,7 @@ func TestQueriesOfOneClientLeaveRoomForOthers(t *testing.T) {
 	if !remember(2, 1) {
 		t.Error("another client's is not remembered")
 	}
-	for _, h := range x.accepted {
+	for _, h := range x.acceptedQueries {
 		x.forgetQuery(h)
 	}
 	if left := x.clients.InUse(); left != 0 {

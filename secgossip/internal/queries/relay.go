@@ -28,8 +28,8 @@ func (x *Exchange) relay(from *guard.Peer, raw []byte) {
 	}
 	passed := relayedReply{s.Node, s.Kind}
 	x.mu.Lock()
-	h := x.accepted[s.Query]
-	if h == nil || h.query.Relay == 0 || time.Now().After(h.query.Deadline) || h.relayed[passed] {
+	h := x.acceptedQueries[s.Query]
+	if h == nil || h.query.Relay == 0 || time.Now().After(h.query.Deadline) || h.relayedReplies[passed] {
 		x.mu.Unlock()
 		return // late or repeated, which is not the sender's fault
 	}
@@ -39,10 +39,10 @@ func (x *Exchange) relay(from *guard.Peer, raw []byte) {
 		return
 	}
 	x.mu.Lock()
-	if h.relayed == nil {
-		h.relayed = make(map[relayedReply]bool)
+	if h.relayedReplies == nil {
+		h.relayedReplies = make(map[relayedReply]bool)
 	}
-	h.relayed[passed] = true
+	h.relayedReplies[passed] = true
 	x.mu.Unlock()
 	origin := x.config.Roster.Get(pki.Name(h.query.Origin))
 	payload, err := wire.BatchReplies.Append(nil, [][]byte{raw})

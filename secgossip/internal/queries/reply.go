@@ -76,7 +76,7 @@ func (x *Exchange) Fail(id ID, how string) error {
 // events. The node may still answer later. The error is ErrNoQuery.
 func (x *Exchange) Delay(id ID, busy bool) error {
 	x.mu.Lock()
-	h := x.accepted[id]
+	h := x.acceptedQueries[id]
 	open := h.isOpenLocked(time.Now())
 	x.mu.Unlock()
 	if !open {
@@ -101,7 +101,7 @@ func understandsReasons(p *guard.Peer) bool {
 func (x *Exchange) Open(id ID) (Query, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	h := x.accepted[id]
+	h := x.acceptedQueries[id]
 	if !h.isOpenLocked(time.Now()) {
 		return Query{}, ErrNoQuery
 	}
@@ -115,7 +115,7 @@ func (h *acceptedQuery) isOpenLocked(now time.Time) bool {
 
 func (x *Exchange) concludeQuery(id ID, kind reply.Kind, payload []byte) error {
 	x.mu.Lock()
-	h := x.accepted[id]
+	h := x.acceptedQueries[id]
 	if !h.isOpenLocked(time.Now()) {
 		x.mu.Unlock()
 		return ErrNoQuery
@@ -132,7 +132,7 @@ func (x *Exchange) concludeQuery(id ID, kind reply.Kind, payload []byte) error {
 // sendOwnReply signs and sends a reply. The reply is resent until the origin confirms it or the deadline
 // passes.
 func (x *Exchange) sendOwnReply(h *acceptedQuery, kind reply.Kind, payload []byte) {
-	raw, err := reply.Sign(x.config.Signing, x.config.Cluster, reply.Reply{
+	raw, err := reply.Sign(x.config.SigningKey, x.config.Cluster, reply.Reply{
 		Query: h.query.ID, Node: string(x.config.Name), Kind: kind, Payload: payload,
 	})
 	if err != nil { // the key may already be destroyed during shutdown
@@ -140,7 +140,7 @@ func (x *Exchange) sendOwnReply(h *acceptedQuery, kind reply.Kind, payload []byt
 		return
 	}
 	x.mu.Lock()
-	h.unconfirmed = append(h.unconfirmed, &outgoingReply{kind: kind, raw: raw, wait: resendAfter})
+	h.unconfirmedReplies = append(h.unconfirmedReplies, &outgoingReply{kind: kind, raw: raw, wait: resendAfter})
 	x.mu.Unlock()
 	x.sendReplies(h, time.Now())
 	x.wakeLoop()
@@ -182,7 +182,7 @@ func (x *Exchange) takeDueReplies(h *acceptedQuery, now time.Time) []dueReply {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	var due []dueReply
-	for _, out := range h.unconfirmed {
+	for _, out := range h.unconfirmedReplies {
 		if out.isStreaming || now.Before(out.nextSend) {
 			continue
 		}
@@ -235,8 +235,8 @@ func (x *Exchange) offerReply(origin *guard.Peer, out *outgoingReply) {
 func (x *Exchange) OfferedReply(digest [sha256.Size]byte) []byte {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, h := range x.accepted {
-		for _, out := range h.unconfirmed {
+	for _, h := range x.acceptedQueries {
+		for _, out := range h.unconfirmedReplies {
 			if out.offeredDigest == digest {
 				return out.raw
 			}
@@ -259,7 +259,7 @@ func (x *Exchange) sendByStream(h *acceptedQuery, out *outgoingReply) {
 	}
 	x.activeStreams++
 	out.isStreaming = true
-	x.running.Go(func() {
+	x.tasks.Go(func() {
 		ctx, cancel := context.WithDeadline(x.ctx, h.query.Deadline)
 		defer cancel()
 		err := x.transport.SendReply(ctx, origin, out.raw)
@@ -280,8 +280,8 @@ func (x *Exchange) sendByStream(h *acceptedQuery, out *outgoingReply) {
 func (x *Exchange) markConfirmed(id ID, kind reply.Kind) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if h := x.accepted[id]; h != nil {
-		h.unconfirmed = slices.DeleteFunc(h.unconfirmed, func(out *outgoingReply) bool { return out.kind == kind })
+	if h := x.acceptedQueries[id]; h != nil {
+		h.unconfirmedReplies = slices.DeleteFunc(h.unconfirmedReplies, func(out *outgoingReply) bool { return out.kind == kind })
 	}
 }
 
@@ -293,7 +293,7 @@ func (x *Exchange) ReceiveConfirmation(from *guard.Peer, _ wire.PacketType, payl
 		return err
 	}
 	x.mu.Lock()
-	h := x.accepted[taken.Query]
+	h := x.acceptedQueries[taken.Query]
 	x.mu.Unlock()
 	if h != nil && h.query.Origin == string(from.Name) {
 		x.markConfirmed(taken.Query, reply.Kind(taken.Kind))

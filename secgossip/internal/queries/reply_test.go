@@ -104,7 +104,7 @@ func TestFewLongRepliesAreSentAtOnce(t *testing.T) {
 // A dead origin confirms nothing. So the resend delay grows, and only the first sends use relays.
 func TestUnconfirmedReplyIsResentWithBackoff(t *testing.T) {
 	x, begin := new(Exchange), time.Now()
-	h := &acceptedQuery{query: Query{Relay: 255}, unconfirmed: []*outgoingReply{{kind: reply.Ack, wait: resendAfter}}}
+	h := &acceptedQuery{query: Query{Relay: 255}, unconfirmedReplies: []*outgoingReply{{kind: reply.Ack, wait: resendAfter}}}
 	var at []string
 	for now := begin; now.Before(begin.Add(20 * time.Second)); now = now.Add(tickInterval) {
 		for _, due := range x.takeDueReplies(h, now) {

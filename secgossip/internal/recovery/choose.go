@@ -24,10 +24,10 @@ func (p *planner) chooseByTime() error {
 	p.addOwn(members)
 	p.findEvictions(members)
 	for _, n := range members {
-		n.wasMember, n.stays = true, n.evicted == nil
+		n.wasMember, n.stays = true, n.eviction == nil
 	}
-	if own := members[p.Own.Name]; !own.stays {
-		return fmt.Errorf("%w: keeper %s has evicted this host, so it would not stay", ErrNoRecords, own.evicted.Keeper)
+	if own := members[p.LocalCredential.Name]; !own.stays {
+		return fmt.Errorf("%w: keeper %s has evicted this host, so it would not stay", ErrNoRecords, own.eviction.Keeper)
 	}
 	return nil
 }
@@ -51,7 +51,7 @@ func (p *planner) chooseByName() error {
 	}
 	p.findEvictions(members)
 	for _, n := range members {
-		n.stays = named[n.Name] == n || n.evicted == nil
+		n.stays = named[n.Name] == n || n.eviction == nil
 	}
 	return nil
 }
@@ -89,12 +89,12 @@ func (p *planner) findNamed(text string) (*node, error) {
 func (p *planner) addOwn(members map[pki.Name]*node) {
 	i := slices.IndexFunc(p.nodes, p.isOwn)
 	if i < 0 {
-		own := &node{Identity: firstseen.Identity{Kind: pki.KindNode, Name: p.Own.Name, Key: [32]byte(p.Own.SigningKey), End: p.Own.NotAfter}}
+		own := &node{Identity: firstseen.Identity{Kind: pki.KindNode, Name: p.LocalCredential.Name, Key: [32]byte(p.LocalCredential.SigningKey), End: p.LocalCredential.NotAfter}}
 		own.Milli = p.now.UnixMilli()
 		i, p.nodes = len(p.nodes), append(p.nodes, own)
 	}
-	p.nodes[i].credential = p.Own
-	members[p.Own.Name] = p.nodes[i]
+	p.nodes[i].credential = p.LocalCredential
+	members[p.LocalCredential.Name] = p.nodes[i]
 }
 
 // findEvictions collects the latest honest revocation of each subject, and marks the revoked nodes. A
@@ -115,8 +115,8 @@ func (p *planner) findEvictions(members map[pki.Name]*node) {
 		p.evictions = append(p.evictions, one)
 	}
 	for _, n := range p.nodes {
-		if i := slices.IndexFunc(p.evictions, func(r firstseen.Revocation) bool { return r.Revokes(&n.Identity, n.issued()) }); i >= 0 {
-			n.evicted = &p.evictions[i]
+		if i := slices.IndexFunc(p.evictions, func(r firstseen.Revocation) bool { return r.Revokes(&n.Identity, n.issueTime()) }); i >= 0 {
+			n.eviction = &p.evictions[i]
 		}
 	}
 }

@@ -46,12 +46,12 @@ func (p *planner) endReason(n *node) string {
 	switch isNew := n.Since().After(p.Since); {
 	case isStolen, !p.isCurrent(n.EndedBy):
 		return ""
-	case p.Since.IsZero() && n.evicted == nil && n.End.Add(pki.ReturnTime).After(p.now):
+	case p.Since.IsZero() && n.eviction == nil && n.End.Add(pki.ReturnTime).After(p.now):
 		return "not named"
 	case p.Since.IsZero():
 		return ""
-	case n.wasMember && n.evicted.Since().After(p.Since):
-		return "evicted by " + string(n.evicted.Keeper)
+	case n.wasMember && n.eviction.Since().After(p.Since):
+		return "evicted by " + string(n.eviction.Keeper)
 	case isNew && p.stayingNode(n.Name) != nil:
 		return "new; the " + string(n.Name) + " from before stays"
 	case isNew:

@@ -23,7 +23,7 @@ type Theft struct {
 	Since time.Time // last time at which the stolen node was certainly safe
 	Stay  []string  // nodes that stay, as NAME or NAME=KEY; KEY is a prefix of the key's SHA-256 in hex
 
-	Own *pki.Credential // credential of this host
+	LocalCredential *pki.Credential // credential of this host
 }
 
 // Plan holds the trust list after a theft, and its consequences.
@@ -75,7 +75,7 @@ type node struct {
 	firstseen.Identity
 	credential *pki.Credential
 	wasMember  bool                  // the node was a member at Theft.Since
-	evicted    *firstseen.Revocation // the revocation of this node, or nil
+	eviction   *firstseen.Revocation // the revocation of this node, or nil
 	stays      bool
 }
 
@@ -83,7 +83,7 @@ type node struct {
 func NewPlan(theft Theft, trust *pki.Trust, records firstseen.Records, now time.Time) (*Plan, error) {
 	p := &planner{Theft: theft, trust: trust, records: records, now: now}
 	switch {
-	case theft.Name == theft.Own.Name:
+	case theft.Name == theft.LocalCredential.Name:
 		return nil, fmt.Errorf("%w: this host is %s; run the command on another host", ErrTheft, theft.Name)
 	case theft.Since.IsZero() == (len(theft.Stay) == 0):
 		return nil, fmt.Errorf("%w: name either a time or the nodes that stay", ErrTheft)
@@ -123,12 +123,12 @@ func (p *planner) isInvitedSince(n *node) bool {
 }
 
 func (p *planner) isOwn(n *node) bool {
-	return n.Name == p.Own.Name && p.Own.SigningKey.Equal(n.credential.SigningKey)
+	return n.Name == p.LocalCredential.Name && p.LocalCredential.SigningKey.Equal(n.credential.SigningKey)
 }
 
 func (n *node) isKeeper() bool { return n.credential.HasRole(pki.RoleKeeper) }
 
-func (n *node) issued() time.Time { return n.credential.NotBefore.Add(pki.Backdate) }
+func (n *node) issueTime() time.Time { return n.credential.NotBefore.Add(pki.Backdate) }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 

@@ -30,14 +30,14 @@ type Finder struct {
 
 	formerAddresses []netip.AddrPort // addresses from saved records that were not admitted; see tryFormer
 	tries           chan struct{}    // semaphore for concurrent join attempts
-	running         sync.WaitGroup   // tracks the join attempts and keepSaving
+	tasks           sync.WaitGroup   // tracks the join attempts and keepSaving
 
-	saveMu        sync.Mutex // held while the files are written
-	unverified    [][]byte   // saved records that failed verification; kept until a member is reached
-	savedRecords  [32]byte   // digest of the records in RecordsFile
-	savedIssuers  [32]byte   // digest of IssuersFile
-	savedAccepted uint64     // pki.Trust.AcceptedCount when AcceptedFile was written
-	savedTags     [32]byte   // digest of TagsFile
+	saveMu            sync.Mutex // held while the files are written
+	unverifiedRecords [][]byte   // saved records that failed verification; kept until a member is reached
+	savedRecords      [32]byte   // digest of the records in RecordsFile
+	savedIssuers      [32]byte   // digest of IssuersFile
+	savedAccepted     uint64     // pki.Trust.AcceptedCount when AcceptedFile was written
+	savedTags         [32]byte   // digest of TagsFile
 }
 
 // Config holds the dependencies of a Finder.
@@ -146,13 +146,13 @@ func New(config Config) *Finder {
 // Run rejoins the cluster of an earlier run and then periodically tries absent nodes, until ctx ends. It
 // makes no attempts while the node is leaving. It also saves the files that Load reads.
 func (f *Finder) Run(ctx context.Context) {
-	defer f.running.Wait()
-	f.running.Go(func() { f.keepSaving(ctx) })
+	defer f.tasks.Wait()
+	f.tasks.Go(func() { f.keepSaving(ctx) })
 	begin := time.Now()
 	f.rejoinKnownNodes(ctx)
 	former := retry.NewTimer(Interval, formerPause)
 	if f.hasUnverified() {
-		former.Failed()
+		former.RecordFailure()
 	}
 	reconnect := time.NewTicker(Interval)
 	defer reconnect.Stop()
@@ -162,11 +162,11 @@ func (f *Finder) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-former.C:
-			former.Succeeded()
+			former.RecordSuccess()
 			if f.isAlone() && time.Since(begin) < pki.ReturnTime { // later, the other nodes can no longer return
 				f.readmit()
 				f.tryFormer()
-				former.Failed()
+				former.RecordFailure()
 			}
 		case <-reconnect.C:
 			if omitted++; omitted < starvedRounds && !f.isAlone() && f.config.Transport.IsStarved(time.Now()) {
@@ -221,7 +221,7 @@ func (f *Finder) rejoinKnownNodes(ctx context.Context) {
 // startTry calls reach in a goroutine and signals a success on reached. The caller must have put a token into
 // tries.
 func (f *Finder) startTry(reach func() bool, reached chan<- struct{}) {
-	f.running.Go(func() {
+	f.tasks.Go(func() {
 		defer func() { <-f.tries }()
 		if !f.config.Self.Leaving() && reach() && reached != nil {
 			reached <- struct{}{}

@@ -35,8 +35,8 @@ var errNoParts = errors.New("member sent no parts of the payload")
 
 // partsPulls routes incoming parts to the running pulls. The zero value is ready to use.
 type partsPulls struct {
-	mu  sync.Mutex
-	all map[partsKey]chan wire.Part
+	mu    sync.Mutex
+	byKey map[partsKey]chan wire.Part
 }
 
 type partsKey struct {
@@ -49,14 +49,14 @@ type partsKey struct {
 func (p *partsPulls) openParts(key partsKey) (parts chan wire.Part, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.all == nil {
-		p.all = make(map[partsKey]chan wire.Part)
+	if p.byKey == nil {
+		p.byKey = make(map[partsKey]chan wire.Part)
 	}
-	if p.all[key] != nil {
+	if p.byKey[key] != nil {
 		return nil, false
 	}
-	p.all[key] = make(chan wire.Part, partsAtOnce)
-	return p.all[key], true
+	p.byKey[key] = make(chan wire.Part, partsAtOnce)
+	return p.byKey[key], true
 }
 
 // partsAtOnce is the maximum number of parts per request. It equals the number of bits in
@@ -66,7 +66,7 @@ const partsAtOnce = 16
 func (p *partsPulls) endParts(key partsKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	delete(p.all, key)
+	delete(p.byKey, key)
 }
 
 // handlePart passes a received part to the pull that requested it.
@@ -78,7 +78,7 @@ func (d *Service) handlePart(from *guard.Peer, _ wire.PacketType, payload []byte
 	d.parts.mu.Lock()
 	defer d.parts.mu.Unlock()
 	select {
-	case d.parts.all[partsKey{from.Name, part.DigestPrefix}] <- part:
+	case d.parts.byKey[partsKey{from.Name, part.DigestPrefix}] <- part:
 	default: // no such pull, or its channel is full of duplicates
 	}
 	return nil

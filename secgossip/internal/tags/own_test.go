@@ -16,7 +16,7 @@ import (
 )
 
 // newTestTags returns an Own that saves to folder and counts its announcements in announcements.
-func newTestTags(folder string, settings map[string]string, announcements *int) *Own {
+func newTestTags(folder string, settings map[string]string, announcements *int) *Store {
 	return New(Config{
 		Settings: settings, State: persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)}, Logger: slog.New(slog.DiscardHandler),
 		Announce: func(time.Duration) error { *announcements++; return nil },

@@ -22,8 +22,8 @@ type sources struct {
 }
 
 type memberSources struct {
-	advertised []netip.Prefix
-	lastSource netip.Prefix // source of the last authenticated traffic; zero: none yet
+	advertisedPrefixes []netip.Prefix
+	lastSource         netip.Prefix // source of the last authenticated traffic; zero: none yet
 }
 
 func newSources() *sources {
@@ -46,13 +46,13 @@ func (s *sources) updateFromRecord(peer *guard.Peer) {
 		at = new(memberSources)
 		s.members[peer.Name] = at
 	}
-	for _, source := range at.advertised {
+	for _, source := range at.advertisedPrefixes {
 		s.decrementLocked(source)
 	}
-	at.advertised = at.advertised[:0]
+	at.advertisedPrefixes = at.advertisedPrefixes[:0]
 	for _, endpoint := range peer.Record.Endpoints {
 		source := slots.SourceOf(endpoint.Addr())
-		at.advertised = append(at.advertised, source)
+		at.advertisedPrefixes = append(at.advertisedPrefixes, source)
 		s.count[source]++
 	}
 }
@@ -65,7 +65,7 @@ func (s *sources) forgetSource(name pki.Name) {
 	if at == nil {
 		return
 	}
-	for _, source := range append(at.advertised, at.lastSource) {
+	for _, source := range append(at.advertisedPrefixes, at.lastSource) {
 		s.decrementLocked(source)
 	}
 	delete(s.members, name)
