@@ -23,7 +23,7 @@ const maxFileSize = 1 << 20
 // come from the operating system.
 //
 // A container cannot choose the modes of secrets on volumes, so there are three exceptions. A group may read
-// a file of root, because root chose the members of the group. All users may read a file on a read-only
+// a file that root owns, because root chose the members of the group. All users may read a file on a read-only
 // volume. A Kubernetes link into the ..data directory next to the link is followed.
 //
 // Threat L07: the check uses the opened file, not the name. Callers need not call CheckSecretFile before they

@@ -29,7 +29,7 @@ func openNoFollow(path string) (*os.File, error) {
 }
 
 // resolveVolumeLink returns the target of a link in a Kubernetes volume. The link must belong to root, point
-// into ..data, and be in a directory of root where no other user can replace it.
+// into ..data, and be in a root-owned directory where no other user can replace it.
 func resolveVolumeLink(path string, link fs.FileInfo) (real string, ok bool) {
 	target, err := os.Readlink(path)
 	folder, folderErr := os.Stat(filepath.Dir(path))

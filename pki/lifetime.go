@@ -13,7 +13,7 @@ const (
 	IssuerLife = 365 * 24 * time.Hour
 	NodeLife   = 7 * 24 * time.Hour  // default
 	ClientLife = 90 * 24 * time.Hour // default
-	MinLife    = 5 * time.Minute     // with a shorter lifetime, a failed renewal is the larger risk
+	MinLife    = 5 * time.Minute     // a shorter lifetime leaves too little time to retry a renewal
 )
 
 // ReturnTime is how long after its expiry the certificate of a node can still be renewed. A host that was

@@ -10,10 +10,10 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// ErrNotListed is returned for an identity that a trust list has ended. It wraps ErrSignerRevoked.
+// ErrNotListed is returned for an identity that a trust list has invalidated. It wraps ErrSignerRevoked.
 var ErrNotListed = fmt.Errorf("ended by the trust list of the cluster%.0w", ErrSignerRevoked)
 
-// CheckList returns ErrNotListed if a trust list has ended an identity. isListed reports whether all lists
+// CheckList returns ErrNotListed if a trust list has invalidated an identity. isListed reports whether all lists
 // name the identity. If isListed is false and err is nil, the caller must check the signer, as without a
 // trust list.
 func (t *Trust) CheckList(kind Kind, name Name, key ed25519.PublicKey, signer cose.KeyID, mark ListMark) (isListed bool, err error) {
@@ -47,7 +47,7 @@ func (t *Trust) CheckMember(leaf *x509.Certificate) error {
 	return cmp.Or(t.CheckRevoked(id.Kind, id.Name, id.Key, leaf.NotBefore), err)
 }
 
-// HasEnded reports whether a trust list has ended an issuing key or the key of a node.
+// HasEnded reports whether a trust list has invalidated an issuing key or the key of a node.
 func (t *Trust) HasEnded(key ed25519.PublicKey) bool { return t.isEnded(cose.KeyIDOf(key)) }
 
 func (t *Trust) isEnded(key cose.KeyID) bool {
@@ -73,8 +73,8 @@ func (t *Trust) unendedIssuers(keeper Name) []*x509.Certificate {
 	})
 }
 
-// IsKeeper reports whether a verified credential is that of a keeper. If there is a trust list, the credential must have
-// the name of an issuing key that the list has not ended, or the root key must have signed it.
+// IsKeeper reports whether a verified credential is that of a keeper. If there is a trust list, the credential must
+// have the name of an issuing key that the list has not invalidated, or the root key must have signed it.
 func (t *Trust) IsKeeper(c *Credential) bool {
 	return c.Kind == KindNode && c.HasRole(RoleKeeper) && (t.ListMark() == ListMark{} || t.IsByRoot(c) || len(t.unendedIssuers(c.Name)) > 0)
 }

@@ -15,8 +15,9 @@ import (
 // operators signed lists without knowledge of each other.
 const MaxTrustLists = 4
 
-// ListMark identifies the keys that trust lists have ended. It is zero without a list. An attacker cannot compute the mark
-// before there is a list. Each identity contains the mark that its signer knew, which shows that the signer had the list.
+// ListMark identifies the keys that trust lists have invalidated. It is zero without a list. An attacker cannot
+// compute the mark before there is a list. Each identity contains the mark that its signer knew, which shows that the
+// signer had the list.
 type ListMark = [4]byte
 
 // listSet holds the trust lists of a host and their combined content. It is never changed, only replaced.
@@ -25,7 +26,7 @@ type listSet struct {
 	digest [32]byte
 
 	nodes     []ListEntry // nodes that are on all lists
-	endedKeys []ListEntry // keys that any list has ended
+	endedKeys []ListEntry // keys that any list has invalidated
 	salts     []ListEntry
 	mark      ListMark
 	markedAt  time.Time
@@ -134,7 +135,8 @@ func (t *Trust) HasTrustList(id ListEntry) bool {
 	return slices.ContainsFunc(t.storedLists().lists, func(list *signedList) bool { return list.id == id || hasEntry(list.replacedIDs, id) })
 }
 
-// ListMark returns the mark for new identities, or zeros if there is no trust list.
+// ListMark returns the mark of the stored trust lists, or zeros if there is no list. A signer puts this mark into
+// each new identity, to prove that the identity was signed after the lists.
 func (t *Trust) ListMark() ListMark { return t.storedLists().mark }
 
 // MarkedSince returns the first full second after the root key signed a list with the present mark. It is the zero time

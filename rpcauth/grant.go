@@ -29,8 +29,9 @@ const (
 	Admin       Verb = "admin"        // all other verbs
 )
 
-// Limits of grants. 64 grants per token are more than the number of verbs, and a person can still read them.
-// 80 bytes per grant hold the longest verb and a glob as long as the longest event name.
+// MaxGrants limits the number of grants in a token. It is enough for every verb, and a person can still review the
+// token. maxGrantSize limits one grant, in bytes. It fits the longest verb plus a glob as long as the longest event
+// name.
 const (
 	MaxGrants    = 64
 	maxGrantSize = 80

@@ -144,7 +144,8 @@ func TestCallersWithoutExemptionAreCheckedSerially(t *testing.T) {
 	}
 }
 
-// The total limit does not bound an insider who regains the exemption between failures.
+// A successful call exempts a client from the rate limits until its next failure. A client that alternates valid and
+// invalid calls can thus fail from any number of addresses. Only maxSources bounds the table then.
 func TestTheTableOfSourcesIsBounded(t *testing.T) {
 	l := newLimiter()
 	for i := range 5 * maxSources {

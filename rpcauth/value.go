@@ -16,7 +16,7 @@ const valueLabel = "secgossip/1 set"
 // MaxValueText is the maximum length of the text of a value, in bytes.
 const MaxValueText = 512
 
-// ValueRequest describes a change of a value: a name with a text that all hosts of the cluster store.
+// ValueRequest describes a change of a value, which is a named text that all hosts of the cluster store.
 type ValueRequest struct {
 	Cluster pki.ClusterID
 	Name    string // follows the rules for the name of an event
@@ -31,7 +31,7 @@ type ValueChange struct {
 	ID     [16]byte // hash of the signed request
 	Name   string
 	Text   []byte // empty if the client removes the value
-	Number uint64 // orders the values of a name: the highest number counts
+	Number uint64 // orders the values with one name; the highest number wins
 	Token  *Token // the client's token; do not change it
 }
 

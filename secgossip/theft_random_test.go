@@ -134,7 +134,8 @@ func combine(lists []*listFact) (all listFact) {
 	return all
 }
 
-// excludesAttacker reports whether lists of the present root key end the stolen keeper, and name no node of the attacker.
+// excludesAttacker reports whether lists of the current root key exclude the stolen keeper, and name no node of the
+// attacker.
 func (w *theftWorld) excludesAttacker(lists []*listFact) bool {
 	all := combine(lists)
 	return all.ended&stolenS != 0 && all.stay&attackers == 0 && all.root == len(w.rootKeys)-1

@@ -16,12 +16,12 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Value is a name with a text that all hosts of the cluster store, also hosts that join later. A client sets it, and
+// Value is a named text that all hosts of the cluster store, including hosts that join later. A client sets it, and
 // a keeper signs it.
 type Value struct {
 	Name   string
 	Text   []byte    // empty if a client has unset the name
-	Number uint64    // a Lamport time from the clock of events; the highest number counts
+	Number uint64    // Lamport time, from the same clock as events; the highest number wins
 	ID     [16]byte  // id of the client's request
 	Time   time.Time // when a keeper accepted the request
 
@@ -81,8 +81,8 @@ func (n *Node) listSetValues() []*values.Value {
 	return slices.DeleteFunc(n.valueStore.List(), func(v *values.Value) bool { return !v.IsSet() })
 }
 
-// HasCurrentValues reports whether the node has compared its values with other members since its start, or has
-// tried that for 2 minutes. Before that, Values may return a value that was replaced while the node was off.
+// HasCurrentValues reports whether the node has synced its values with other members in this run, or has given up
+// after 2 minutes. Before that, Values may return a value that was replaced while the node was off.
 func (n *Node) HasCurrentValues() bool { return n.values.IsCurrent() }
 
 // NodesWithoutValues returns the names of the members whose version is too old to store values.

@@ -177,7 +177,7 @@ func showIdentities(w io.Writer, title string, all []listedView, limit int) {
 	}
 }
 
-// showNextSteps prints the commands that restore the identities and bans that the trust list has ended.
+// showNextSteps prints the commands that restore the identities and bans that the trust list has invalidated.
 func (view *theftView) showNextSteps(w io.Writer) {
 	var invitations []string
 	for _, one := range view.Ended[:min(len(view.Ended), maxTheftRows)] {

@@ -1,4 +1,4 @@
-// Package completion decides when a handler runs for a value: a name with a text that the whole cluster stores.
+// Package completion decides when a handler runs for a value, which is a named text that the whole cluster stores.
 //
 // Each handler has a Tracker. The Tracker grants one run at a time until the handler has completed the present value,
 // and waits longer after each failure. It never grants a run for a value that is older than a completed value. The

@@ -158,13 +158,13 @@ func (l List) Holder(name pki.Name, trust *pki.Trust, now time.Time) *Enrollment
 	return nil
 }
 
-// IsUsable reports whether the identity is neither expired, revoked nor ended by a trust list. An expired
+// IsUsable reports whether the identity is neither expired, revoked nor invalidated by a trust list. An expired
 // node is usable as long as it can still renew.
 func (e *Enrollment) IsUsable(trust *pki.Trust, now time.Time) bool {
 	return !e.HasEnded(now) && trust.CheckRevoked(e.Kind, e.Name, e.Key[:], time.Unix(e.Begin, 0)) == nil && !e.isUnlisted(trust)
 }
 
-// isUnlisted reports whether a trust list has ended the identity. It infers the trust list mark from the time
+// isUnlisted reports whether a trust list has invalidated the identity. It infers the trust list mark from the time
 // of issue. An enrollment does not store the mark, because older keepers would reject the extra field.
 func (e *Enrollment) isUnlisted(trust *pki.Trust) bool {
 	var mark pki.ListMark

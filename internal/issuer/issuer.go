@@ -181,7 +181,8 @@ func (i *Issuer) Invite(raw []byte) error {
 	return i.saveLocked(next)
 }
 
-// listMark returns the mark of the trust lists, or nil if there is no list. An invitation ends if the mark changes.
+// listMark returns the mark of the trust lists, or nil if there is no list. An invitation becomes invalid if the mark
+// changes.
 func (i *Issuer) listMark() []byte {
 	if mark := i.authority.Trust().ListMark(); mark != (pki.ListMark{}) {
 		return mark[:]

@@ -34,7 +34,7 @@ type issuerService struct {
 	trust       *pki.Trust
 	invitations string // path of the invitations file
 
-	issuer   atomic.Pointer[issuer.Issuer] // nil if this node is no keeper or the key cannot be opened
+	issuer   atomic.Pointer[issuer.Issuer] // nil if this node is not a keeper or the key cannot be opened
 	opened   chan struct{}                 // closed when issuer is set
 	requests chan link.Message
 	logger   *slog.Logger

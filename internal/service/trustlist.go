@@ -16,7 +16,7 @@ const spreadTimeout = 20 * time.Second
 
 // TakeTrustList accepts a trust list and distributes it to the members. The root key's signature authorizes
 // the list, not the caller. If the request has no list, TakeTrustList writes the member records to disk,
-// and returns the values that a trust list would end.
+// and returns the values that a trust list would invalidate.
 func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
 	if len(req.GetList()) == 0 {
 		s.Node.SaveRecords()

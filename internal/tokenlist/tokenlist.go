@@ -43,7 +43,7 @@ func (f Folder) Add(raw []byte) error {
 	if err != nil {
 		return err
 	}
-	former := false // the latest earlier version of this token was found
+	former := false // whether the loop has passed the newest stored version of this token
 	for i, name := range slices.Backward(names) {
 		same := strings.HasSuffix(name, "-"+token.IDText())
 		if i <= len(names)-Max || same && former {

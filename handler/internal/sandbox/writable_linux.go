@@ -78,7 +78,7 @@ func resolveRootsLinks(path string) (string, error) {
 }
 
 // isRootsFolder reports whether only root can replace the folder or change its entries. The sticky bit is not enough,
-// because a user could move a link of root into such a folder.
+// because a user could move a root-owned link into such a folder.
 func isRootsFolder(path string) bool {
 	found, err := walk(path, 0)
 	if err != nil {

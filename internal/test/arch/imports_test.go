@@ -64,7 +64,8 @@ func (t tree) checkUses(rows []row) (problems []string) {
 	return problems
 }
 
-// reachesNet reports whether a package of this module imports net, directly or indirectly.
+// reachesNet reports whether a package of this module imports net, directly or through other packages of this module.
+// Subpackages of net count too, except net/netip.
 func (t tree) reachesNet(name string, seen map[string]bool) bool {
 	pkg := t.packages[name]
 	if pkg == nil || seen[name] {

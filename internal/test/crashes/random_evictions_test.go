@@ -49,7 +49,8 @@ func (w *world) replaceHost(h *host) {
 	_ = h.Kill() // an evicted agent may have ended by itself
 	w.repairHost(h)
 	w.must(os.Rename(h.stateDir(), h.stateDir()+".old"))
-	_ = os.RemoveAll(h.stateDir() + ".old") // only saves memory; the network process may still write
+	// The removal only frees space on the tmpfs. It may fail, because the network process may still write files.
+	_ = os.RemoveAll(h.stateDir() + ".old")
 	w.victim = nil
 	w.addHost(h.hostSlot)
 }

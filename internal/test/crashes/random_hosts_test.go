@@ -26,8 +26,8 @@ type host struct {
 	created   time.Time
 	lastStop  time.Time // time of the latest stop, for any reason
 	lastLeave time.Time
-	lastFull  time.Time // end of the latest time without disk space
-	lastLoss  time.Time // latest stop at which the disk may have lacked facts, because it had been full
+	lastFull  time.Time // when the disk last stopped being full
+	lastLoss  time.Time // latest stop at which a full disk may have left state unsaved
 
 	tags      []tagVersion
 	sightings map[*host][]sighting // when this agent listed each other host as alive, oldest first
@@ -102,7 +102,7 @@ func (h *host) noteSaved() {
 	}
 }
 
-// noteStopped records the end of the agent, which may forget the facts that it has not stored.
+// noteStopped records the end of the agent, which may forget the state that it has not stored.
 func (h *host) noteStopped() {
 	h.shouldRun, h.lastStop = false, time.Now()
 	if h.wasFullSince(h.lastStop) {

@@ -84,7 +84,7 @@ func (w *world) checkOutcome(at *host, e *event) map[*host]string {
 	}
 	end := w.runCommand(at, &report, "handlers", "outcome", "--timeout=1s", e.id)
 	if !end.hasReport {
-		return nil // the timeout is short, because cut hosts do not answer
+		return nil // the command may time out; its timeout is short, because disconnected hosts never answer
 	}
 	states := make(map[*host]string)
 	var names []string

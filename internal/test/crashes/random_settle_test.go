@@ -10,7 +10,8 @@ import (
 // settleTime limits how long agents may take to converge. They need up to a minute on an idle machine.
 const settleTime = 4 * time.Minute
 
-// settle waits until the reports of all running agents agree with the facts. Faults stay as they are.
+// settle waits until the reports of all running agents agree with the recorded steps and handler runs. Faults stay as
+// they are.
 func (w *world) settle() {
 	w.logStep("settle")
 	running := w.hostsWhere((*host).Running)

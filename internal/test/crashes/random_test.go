@@ -106,7 +106,7 @@ func (w *world) takeStep(steps []step) {
 	s.take(pick(w, s.hosts...))
 }
 
-// checkReports compares the reports of a random agent with the facts.
+// checkReports compares the command output of a random agent with the recorded steps and handler runs.
 func (w *world) checkReports() {
 	w.checkAgentsRun()
 	w.checkRuns()

@@ -25,7 +25,7 @@ func newCluster(f *folder) *cluster {
 	return &cluster{folder: f, nodes: []*lab.Node{{Name: keeper}, {Name: "web-2"}, {Name: "web-3"}}}
 }
 
-// makeHomes creates the homes of the nodes and of the client memo.
+// makeHomes creates the homes of the nodes and of the client named "memo".
 func (c *cluster) makeHomes(ctx context.Context) error {
 	if err := c.Init(ctx, "demo", keeper); err != nil {
 		return err

@@ -42,7 +42,7 @@ func (n *narrator) line(indent, format string, args []any) {
 	}
 }
 
-// fire fires an event as the client memo and records its payload.
+// fire fires an event as the client named "memo" and records its payload.
 func (c *cluster) fire(ctx context.Context, name, payload string) error {
 	if _, err := c.Ask(ctx, memo, c.nodes[0], "event", "--coalesce=false", name, payload); err != nil {
 		return err

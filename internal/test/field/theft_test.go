@@ -40,7 +40,9 @@ func TestRootKeyRestoresControlAfterATheft(t *testing.T) {
 			f.must(errors.Join(all[0].Stop(), off.Stop()))
 
 			attackers := f.attack(honest[:3], hasSecondKeeper)
-			f.must(own.Stop()) // an evicted agent starts, and has stored no address of a member
+			// Restart the evicted agent, so that the recovery begins on an agent that has stored no address of a
+			// member.
+			f.must(own.Stop())
 			f.must(f.Start(t.Context(), own.Node))
 			said, err := f.EvictStolen(t.Context(), own.Node, keeper, since)
 			refusal, ok := errors.AsType[*lab.Refusal](err)
@@ -106,10 +108,11 @@ func (f *field) attack(honest []*host, hasSecondKeeper bool) (attackers []*host)
 	return attackers
 }
 
-// backdate signs the node of a home and the client mallory again with the stolen issuing key, so that a renewal is due.
+// backdate reissues the certificates of the named node and of the client "mallory" with the stolen issuing key. They
+// are dated in the past, so that their renewal is due.
 func (f *field) backdate(name string, roles ...pki.Role) {
 	const life = 6 * time.Minute
-	then := time.Now().Add(-270 * time.Second) // the issuing key is valid since five minutes ago
+	then := time.Now().Add(-270 * time.Second) // the issuing key became valid five minutes ago
 	stolen := home.Home(f.In(keeper))
 	public, err := stolen.LoadPublic("", time.Now())
 	f.must(err)

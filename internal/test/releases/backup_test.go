@@ -7,7 +7,7 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// A keeper of a release evicts a client and is lost. Today's program restores the keeper from the backup that the
+// A keeper of a release evicts a client and is lost. The current build restores the keeper from the backup that the
 // release has written. The first release has no backups.
 func TestBackupOfAReleaseRestoresAKeeper(t *testing.T) {
 	forReleases(t, releases[1:], func(t *testing.T, c *cluster) {

@@ -51,8 +51,8 @@ func (c *cluster) must(err error) {
 	}
 }
 
-// add starts an agent of the program bin, and joins it to the previous agent by a command. An empty bin selects
-// today's program.
+// add starts an agent and runs `join` to connect it to the previous agent. bin is the path of the agent's binary. If
+// bin is empty, the agent runs the current build.
 func (c *cluster) add(name, bin string) *lab.Node { return c.addAgent(name, bin, false) }
 
 // addAgent is like add. If usesRetryJoin is true, the agent joins the first agent without a command. An agent needs
@@ -77,7 +77,7 @@ func (c *cluster) addAgent(name, bin string, usesRetryJoin bool) *lab.Node {
 	return n
 }
 
-// upgrade stops an agent, and starts today's program with the same home.
+// upgrade stops an agent, and starts the current build with the same home.
 func (c *cluster) upgrade(n *lab.Node) {
 	c.Helper()
 	c.must(n.Stop())
@@ -85,7 +85,7 @@ func (c *cluster) upgrade(n *lab.Node) {
 	c.must(c.Start(c.Context(), n))
 }
 
-// ask runs today's command with the operator's client, and returns the output.
+// ask runs a command of the current build with the operator's client, and returns the output.
 func (c *cluster) ask(at *lab.Node, args ...string) string {
 	c.Helper()
 	output, err := c.Ask(c.Context(), "web-1", at, args...)
@@ -93,7 +93,7 @@ func (c *cluster) ask(at *lab.Node, args ...string) string {
 	return output
 }
 
-// fire fires the event x at an agent, with the program of the lab commands.
+// fire fires the event "x" at an agent. The argument commands selects the binary: c.Lab or c.oldCommands.
 func (c *cluster) fire(commands *lab.Lab, at *lab.Node, payload string, flags ...string) {
 	c.Helper()
 	_, err := commands.Ask(c.Context(), "web-1", at, slices.Concat([]string{"event", "--coalesce=false"}, flags, []string{"x", payload})...)
@@ -119,7 +119,7 @@ func (c *cluster) awaitEvents() {
 	}))
 }
 
-// checkWorks fires events at each agent, by today's command and by the command of the release. Then it rotates the
+// checkWorks fires events at each agent, with the current build and with the old release. Then it rotates the
 // gossip key, and waits until all agents have run all events and use the new key. The payloads begin with stage.
 func (c *cluster) checkWorks(stage string, keeper *lab.Node) {
 	c.Helper()

@@ -23,11 +23,11 @@ var (
 	// releases lists all releases, oldest first.
 	releases = []release{first, second, latest}
 
-	// program is today's program.
+	// program is the current build, which is compiled from the working tree.
 	program lab.Binary
 )
 
-// todaysProtocol is the protocol version of program.
+// todaysProtocol is the protocol version of the current build.
 const todaysProtocol = "1.9"
 
 // runFunc lets one lab.Binary wrap the Run of another, so that each removes its program after the tests.

@@ -10,8 +10,9 @@ import (
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
-// A release writes random bytes where the id of a token now has the mark of a trust list. Agents of that release compare
-// the whole id with their evictions, so today's keeper must keep the id when it renews the token.
+// A release writes random bytes where the id of a token now has the mark of a trust list. Agents of that release
+// compare the whole id with their evictions, so a keeper of the current build must keep the id when it renews the
+// token.
 func TestEvictionOfATokenOfAReleaseAppliesToItsRenewal(t *testing.T) {
 	forReleases(t, []release{latest}, func(t *testing.T, c *cluster) {
 		c.must(c.Init(t.Context(), "releases", "web-1"))

@@ -22,9 +22,10 @@ const (
 	maxMissed = 64
 )
 
-// isSupersededBy reports whether the event by makes up for missed events. It needs the same name and a later Lamport
-// time, because a restart may deliver an earlier event again. An event for named hosts also needs the payload of the
-// latest missed event: it may be a test or a rollback, which leaves this host behind the others.
+// isSupersededBy reports whether a delivered event makes a record of missed events obsolete. The event must have the
+// same name. Its Lamport time must be later, because a restart may deliver an earlier event again. If the event
+// targets named hosts, its payload must also equal that of the latest missed event. With another payload, the event
+// may be a test or a rollback, and this host would still differ from the other hosts.
 func isSupersededBy(one persist.Missed, by Event) bool {
 	return one.Name == by.Name && one.LTime < by.LTime &&
 		(len(by.Nodes) == 0 || one.Payload == nil || bytes.Equal(one.Payload, digestPayload(by)))

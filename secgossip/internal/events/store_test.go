@@ -208,7 +208,8 @@ func TestIdleOriginKeepsItsSequenceNumber(t *testing.T) {
 	}
 }
 
-// The first event of an origin does not wait for earlier events that a member has reported as complete.
+// The first event from an origin is held back while earlier events may still arrive. If a member has reported that it
+// has no earlier event left to send, the event is delivered at once.
 func TestOnlyObtainableEventsAreAwaited(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	for complete, want := range map[uint32]int{0: 0, 4: 0, 5: 1} {

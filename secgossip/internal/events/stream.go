@@ -128,8 +128,8 @@ func (b *Bus) syncLoop() {
 		case !hasHistory && m.hadNewEvents:
 			err = b.transport.Repair(b.ctx, m.from)
 		case hasHistory && (m.hadNewEvents || b.mayHaveMissedEvents() && asked[m.from.Name].mayAskAgain(now)):
-			// Threat C10: a member that claims more events is asked again at once only while it sends valid
-			// new events.
+			// Threat C10: a member may falsely claim to have more events. Unless the member sends valid new events,
+			// this node waits longer before each further request.
 			if len(asked) >= wire.MaxRecords {
 				clear(asked)
 			}

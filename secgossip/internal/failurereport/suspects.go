@@ -110,8 +110,9 @@ func (s *suspects) isUnrefuted(m guard.Message) bool {
 	return entry != nil && entry.Incarnation == m.Incarnation
 }
 
-// nextReminder returns the suspicion to send to a member now, or false after maxReminders. The entry stays,
-// so that a late copy of the suspicion does not count as new.
+// nextReminder returns the suspicion to send to a suspect now. It returns false if there is none, or if a suspicion
+// of another accuser was already sent maxReminders times. The entry stays, so that a late copy of the suspicion does
+// not count as new.
 func (s *suspects) nextReminder(name pki.Name) (guard.Message, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 type observation struct {
 	Milli   int64        // milliseconds since 1970, by the host's clock
 	Mark    pki.ListMark // the mark of the trust lists at that time
-	EndedBy pki.ListMark // mark of the first trust list that ended the identity or revocation; zero if none
+	EndedBy pki.ListMark // identifies the first trust list that invalidated the record; zero if none
 	isNew   bool         // created in this run, so a clock correction applies to the record
 }
 
@@ -23,7 +23,7 @@ func (s *Store) seenNow() observation {
 	return observation{Milli: s.now().UnixMilli(), Mark: s.trust.ListMark(), isNew: true}
 }
 
-// ApplyTrustLists marks the records that the current trust lists have ended. It keeps the mark of an earlier
+// ApplyTrustLists marks the records that the current trust lists have invalidated. It keeps the mark of an earlier
 // list, so that a corrected list cannot restore the nodes of an earlier theft.
 func (s *Store) ApplyTrustLists() {
 	s.mu.Lock()

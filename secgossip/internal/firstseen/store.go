@@ -79,7 +79,7 @@ type Store struct {
 	trust     Trust
 
 	openedAt        time.Time     // monotonic time when the store was created
-	suspendedAtOpen time.Duration // total suspend time of the host at opened
+	suspendedAtOpen time.Duration // total suspend time of the host when the store was created
 
 	mu          sync.Mutex
 	began       observation // when this host began to record
@@ -188,7 +188,7 @@ func (s *Store) MayReturn(kind pki.Kind, name pki.Name) bool {
 	return false
 }
 
-// EvictedNodes returns the nodes whose names a keeper has evicted and that no trust list has ended. It omits
+// EvictedNodes returns the nodes whose names a keeper has evicted and that no trust list has invalidated. It omits
 // nodes that no keeper would renew any more.
 func (s *Store) EvictedNodes() (all []Identity) {
 	s.mu.Lock()

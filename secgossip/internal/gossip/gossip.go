@@ -70,7 +70,7 @@ func New(config Config) *Spreader {
 type Fallback int
 
 const (
-	NoFallback   Fallback = iota // no timely alternative: gossip the item until all members should have it
+	NoFallback   Fallback = iota // only gossip is fast enough, so repeat until all members should have the item
 	SentDirectly                 // the author also contacts each member, so one round is enough
 )
 

@@ -96,7 +96,7 @@ type Trust interface {
 	IssuerRevoked(c *pki.Credential) bool
 	// CheckRevoked returns an error if the identity is revoked.
 	CheckRevoked(kind pki.Kind, name pki.Name, key ed25519.PublicKey, notBefore time.Time) error
-	// CheckListed returns an error if a trust list has ended a credential.
+	// CheckListed returns an error if a trust list has invalidated a credential.
 	CheckListed(c *pki.Credential) error
 	// MarkedSince returns the time of the trust list, or the zero time without a list.
 	MarkedSince() time.Time
@@ -163,8 +163,9 @@ type problem struct {
 	severity     problems.Severity // default: problems.Critical
 	isUnanswered bool              // the problem is that members do not answer
 	isShared     bool              // sent to the other members, which cannot detect it
-	// isDerived reports whether released clients derive the problem from other answers of the agent. The
-	// Monitor does not log such a problem, because the affected component logs it.
+	// isDerived reports whether early versions of the command-line client detect the problem themselves, from other
+	// RPC responses. Info omits such a problem, so that these clients do not show it twice. The Monitor does not log
+	// such a problem, because the affected component logs it.
 	isDerived bool
 
 	replaces string // key of an earlier problem that has turned into this problem

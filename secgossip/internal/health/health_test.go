@@ -221,8 +221,8 @@ func TestCopiesAreDetectedByAlternatingRuns(t *testing.T) {
 	})
 }
 
-// A clock that was ahead causes up to two returns to an earlier run. A copy whose clock is ahead causes more
-// returns.
+// The records of a node alternate between two runs. After a clock correction, a single host can switch back twice:
+// with a late record, and with the record that overtakes it. Only a third switch back indicates a copy.
 func TestFutureRecordsIndicateACopyOnlyIfRepeated(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		sequence := uint64(time.Now().Add(time.Hour).UnixMilli())

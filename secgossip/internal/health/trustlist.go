@@ -17,7 +17,7 @@ import (
 // that the list has cancelled.
 const repeatWithin = 7 * 24 * time.Hour
 
-// UnlistedError returns an error if a trust list has ended the credential own, and nil otherwise.
+// UnlistedError returns an error if a trust list has invalidated the credential own, and nil otherwise.
 func UnlistedError(trust Trust, own *pki.Credential) *ShutOut {
 	if trust.CheckListed(own) == nil {
 		return nil
@@ -59,8 +59,8 @@ func (m *Monitor) trustListProblems() (all []problem) {
 	return all
 }
 
-// endedInvitations names the identities that this keeper enrolled after the root key had signed the list, and that were
-// not invited again.
+// endedInvitations describes the identities that this keeper enrolled after the root key had signed the list, and
+// that were not invited again.
 func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) (names []string) {
 	var own []cose.KeyID
 	for _, one := range m.config.Trust.Authorities() {

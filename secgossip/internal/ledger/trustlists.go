@@ -36,8 +36,8 @@ func (r *Revocations) LearnTrustLists(lists [][]byte) {
 	}
 }
 
-// saveAll writes the trust lists and then the revocations. Because of this order, the revocations that a list
-// has ended stay on disk until the list is stored.
+// saveAll writes the trust lists and then the revocations. Because of this order, the revocations that a list has
+// invalidated stay on disk until the list is stored.
 func (r *Revocations) saveAll(folder persist.Folder, revocations *revocationSet) error {
 	if lists := r.config.Trust.TrustLists(); len(lists) > 0 {
 		if err := folder.Write(TrustListsFile, wire.AppendTrustLists(nil, lists)); err != nil {

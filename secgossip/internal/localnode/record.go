@@ -282,8 +282,8 @@ func (r *Record) signNextRecord(above uint64, now time.Time) (wire.Record, error
 	}
 	record := wire.Record{
 		Name: string(r.config.Name),
-		// above is not stored, so that an excessive value cannot block all later records. sequenceFloor
-		// cannot be excessive, because it comes from records that the roster has accepted.
+		// The argument `above` applies only to this record, so that an excessive value cannot block all later
+		// records. sequenceFloor cannot be excessive, because it comes from records that the roster has accepted.
 		Sequence:   max(r.record.Sequence+1, r.sequenceFloor+1, above+1, millis),
 		Boot:       r.boot,
 		Endpoints:  r.endpoints,
@@ -329,7 +329,8 @@ func (r *Record) Endpoint() netip.AddrPort {
 // Key returns the Ed25519 public key of this node.
 func (r *Record) Key() [32]byte { return [32]byte(r.config.SigningKey.Public().(ed25519.PublicKey)) }
 
-// Boot returns the boot nonce of the record in force, or of the first record before Open.
+// Boot returns the boot nonce of the current record. Before Open, it returns the nonce that the first record will
+// have.
 func (r *Record) Boot() [wire.BootSize]byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()

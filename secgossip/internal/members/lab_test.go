@@ -36,7 +36,7 @@ type fakeNode struct {
 	records       map[pki.Name]*guard.Peer
 	revoked       map[pki.Name]bool
 	signed        map[string]Removal   // valid removals, by their raw form
-	paths         transport.PeerStatus // result of Seen for every member
+	paths         transport.PeerStatus // result of PeerStatus for every member
 	observed      []string             // events that the observer has received
 	list          *List
 	refuted       []uint64

@@ -57,8 +57,9 @@ func (l *List) ExpectAbsentNodes() {
 	}
 }
 
-// expectAbsentLocked lists a node as a member unless it has left for good, was removed or was evicted. Older versions
-// do not pass on leave messages, so the record of a node proves nothing while such a version is in the cluster.
+// expectAbsentLocked lists a node as a member unless it has left for good, was removed or was evicted. It does
+// nothing if the node or any member runs a version without leave messages. In that case, this node cannot know
+// whether the absent node has left.
 func (l *List) expectAbsentLocked(p *guard.Peer) {
 	_, isRemoved := l.removals.byNode[string(p.Name)]
 	one := l.states.copyState(string(p.Name))

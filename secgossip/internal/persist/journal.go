@@ -159,7 +159,8 @@ func (j *Journal) followClockLocked(now time.Time) {
 	}
 }
 
-// Accept records an event and reports whether it is new. If it returns true, the entry is on disk.
+// Accept records an event and reports whether it is new. If it returns true, the entry is on disk, unless the journal
+// is memory-only.
 func (j *Journal) Accept(key Key, expires, now time.Time) (bool, error) {
 	fresh, err := j.acceptEntries([]Entry{{key, expires}}, now, (*os.File).Sync)
 	return err == nil && fresh[0], err

@@ -155,7 +155,7 @@ func TestJournalCutAtEveryByteKeepsWholeEntries(t *testing.T) {
 	}
 }
 
-// The time since which the journal is complete survives restarts.
+// The journal stores the time from which it has recorded every event. A restart keeps that time, and damage resets it.
 func TestJournalKnowsForAnHourSinceWhenItIsComplete(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "events.journal")
@@ -226,7 +226,7 @@ func TestEmptiedJournalCountsAsLost(t *testing.T) {
 		if err := test.change(path); err != nil {
 			t.Fatal(err)
 		}
-		for start := range 2 { // the second startup has the same since, but reports no damage
+		for start := range 2 { // the second startup keeps j.since, but reports no damage
 			j = open(later)
 			if !j.since.Equal(test.since) {
 				t.Errorf("%s: complete since %v, want %v", claim, j.since, test.since)

@@ -33,7 +33,7 @@ func (p *planner) chooseByTime() error {
 }
 
 // chooseByName keeps the nodes that the operator names. If the plan corrects a trust list, it also keeps the
-// nodes that were invited under that list.
+// nodes that were invited after that list.
 func (p *planner) chooseByName() error {
 	members, named := make(map[pki.Name]*node), make(map[pki.Name]*node)
 	for _, text := range p.Theft.Stay {

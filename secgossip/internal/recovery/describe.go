@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// describe puts the nodes that stay on the list, and collects the identities and bans that end.
+// describe puts the nodes that stay on the list, and collects the identities and bans that the list invalidates.
 func (p *planner) describe() {
 	for _, n := range p.nodes {
 		one := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.Since(), IsKeeper: n.isKeeper()}

@@ -55,8 +55,8 @@ func (p *planner) issuers() []pki.Description {
 	return slices.DeleteFunc(p.trust.Authorities(), func(one pki.Description) bool { return one.Class != "issuer" })
 }
 
-// endIssuers ends the issuing keys of all keepers that do not stay. The new list cancels the evictions of
-// these keepers, so their keys would otherwise become valid again.
+// endIssuers invalidates the issuing keys of all keepers that the plan excludes from the cluster. The new list
+// cancels the evictions of these keepers, so their keys would otherwise become valid again.
 func (p *planner) endIssuers() {
 	issuers := p.issuers()
 	for _, one := range issuers {

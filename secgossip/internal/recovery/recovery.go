@@ -1,9 +1,9 @@
 // Package recovery decides which nodes stay in the cluster after the theft of a keeper. A keeper is a host that issues
 // certificates.
 //
-// NewPlan compares the time that the operator names with the records of this host (package firstseen). The Plan holds the
-// trust list for the root key to sign, and the identities that the list ends. Dates in identities and revocations are never
-// used for this, because the attacker chooses them.
+// NewPlan compares the time that the operator names with the records of this host (package firstseen). The Plan holds
+// the trust list for the root key to sign, and the identities that the list invalidates. Dates in identities and
+// revocations are never used for this, because the attacker chooses them.
 package recovery
 
 import (
@@ -32,7 +32,7 @@ type Plan struct {
 	Ended []Identity // identities that lose access, newest first, without the stolen node
 	Bans  []Identity // names whose bans end
 
-	IsCorrection bool // an earlier trust list has already ended the stolen node
+	IsCorrection bool // an earlier trust list has already excluded the stolen node
 	EndsClients  bool // the trust list mark changes, which invalidates all clients
 	HasKeeper    bool // at least one keeper stays
 
@@ -111,13 +111,13 @@ func NewPlan(theft Theft, trust *pki.Trust, records firstseen.Records, now time.
 	return &p.Plan, nil
 }
 
-// isCurrent reports whether a record is relevant for this plan. Records that the trust list of an earlier
-// theft has ended are not relevant.
+// isCurrent reports whether a record is relevant for this plan. Records that the trust list of an earlier theft has
+// invalidated are not relevant.
 func (p *planner) isCurrent(endedBy pki.ListMark) bool {
 	return endedBy == pki.ListMark{} || p.IsCorrection && endedBy == p.trust.ListMark()
 }
 
-// isInvitedSince reports whether a node was invited under the list that this plan corrects.
+// isInvitedSince reports whether a node was invited after the earlier trust list that this plan corrects.
 func (p *planner) isInvitedSince(n *node) bool {
 	return p.IsCorrection && p.trust.IsMarked(n.credential) && p.trust.CheckListed(n.credential) == nil
 }
@@ -132,7 +132,7 @@ func (n *node) issueTime() time.Time { return n.credential.NotBefore.Add(pki.Bac
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// stayingNode returns the node of a name that stays, or nil.
+// stayingNode returns the node that has this name and stays in the cluster, or nil.
 func (p *planner) stayingNode(name pki.Name) *node {
 	if i := slices.IndexFunc(p.nodes, func(n *node) bool { return n.stays && n.Name == name }); i >= 0 {
 		return p.nodes[i]

@@ -163,7 +163,8 @@ func (f *Finder) Run(ctx context.Context) {
 			return
 		case <-former.C:
 			former.RecordSuccess()
-			if f.isAlone() && time.Since(begin) < pki.ReturnTime { // later, the other nodes can no longer return
+			// After pki.ReturnTime, the other nodes can no longer renew their expired certificates, so stop trying.
+			if f.isAlone() && time.Since(begin) < pki.ReturnTime {
 				f.readmit()
 				f.tryFormer()
 				former.RecordFailure()

@@ -34,7 +34,7 @@ type cluster struct {
 	answers    map[string]pki.Name // node that answers at each address
 	joined     []string            // the addresses that were tried
 	dialDelay  time.Duration       // duration of each join attempt
-	renews     bool                // whether this node's record changes at each call of Valid
+	renews     bool                // whether this node's record changes at each call of ValidPeers
 	changes    uint64              // number of changes of this node's record
 	gone       map[pki.Name]bool   // nodes that have left for good or were removed
 	tags       map[pki.Name]map[string]string

@@ -18,8 +18,8 @@ const (
 	// log file of 4 MiB in memory.
 	maxHistories = 4
 
-	// historyTimeout limits a whole history transfer, and frameTimeout limits each frame. Verifying 1,000
-	// events per second of the default event lifetime takes two minutes.
+	// historyTimeout limits a whole history transfer, and frameTimeout limits each frame. At 1,000 events per second
+	// and with the default event lifetime, verifying a full history takes two minutes.
 	historyTimeout = 5 * time.Minute
 )
 

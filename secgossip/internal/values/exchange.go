@@ -31,10 +31,10 @@ const (
 	// syncTimeout limits the stream on which two members send each other their values.
 	syncTimeout = 3 * time.Second
 
-	// syncPause follows a stream that changed nothing, so that wrong digests cannot keep a host busy.
+	// syncPause is the pause after a sync that changed no value, so that wrong digests cannot keep a host busy.
 	syncPause = time.Second
 
-	// StartWait is the maximum time for which a host compares its values after a start, before handlers run.
+	// StartWait limits how long handlers wait at startup for the first sync of values with other members.
 	StartWait = 2 * time.Minute
 
 	// lagLimit is how long the digests of members may differ from the local digest before IsLagging reports it.
@@ -45,7 +45,7 @@ const (
 type Config struct {
 	Name       pki.Name
 	Signing    crypto.Signer
-	Credential func() []byte // the present credential of this node
+	Credential func() []byte // the current credential of this node
 	Trust      *pki.Trust
 	Logger     *slog.Logger
 	Now        func() time.Time // the cluster's time
@@ -82,8 +82,8 @@ type Exchange struct {
 	ctx      context.Context // ends with the node
 	verifier func() *rpcauth.Verifier
 
-	isCurrent  atomic.Bool               // the comparison after the start is over
-	lagBegin   atomic.Pointer[time.Time] // first digest that differed since the last equal digest or change
+	isCurrent  atomic.Bool               // the first sync of this run has finished or timed out
+	lagBegin   atomic.Pointer[time.Time] // since when digests differ; reset by an equal digest or a changed value
 	changed    chan struct{}             // holds a token if members should receive the digest soon
 	candidates chan *guard.Peer          // holds a member whose digest differs
 }
@@ -99,8 +99,8 @@ func NewExchange(ctx context.Context, config Config) *Exchange {
 	return x
 }
 
-// IsCurrent reports whether this host has compared its values since its start. Before that, a stored value may have
-// been replaced, and no handler must run for it.
+// IsCurrent reports whether this host has synced its values with other members in this run, or has given up after
+// StartWait. Until then, a stored value may be outdated, so handlers must not run for it.
 func (x *Exchange) IsCurrent() bool { return x.isCurrent.Load() }
 
 // IsLagging reports whether members have had other values for a while, which this host could not obtain.

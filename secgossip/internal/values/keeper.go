@@ -36,7 +36,7 @@ var (
 
 // Result is the answer of a keeper to a request.
 type Result struct {
-	Present *Value // the value of the name after the request
+	Present *Value // the value that is stored after the request
 	Former  *Value // the value that the request has replaced; nil if there was none
 
 	// IsAccepted is false if Present has a higher number than the request. The client then signs a new request.
@@ -170,7 +170,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 }
 
 // sign signs a value with the key of this node. It fails if other hosts would refuse the value, for example because
-// this node is no keeper or was evicted.
+// this node is not a keeper or was evicted.
 func (x *Exchange) sign(v wire.Value, issued time.Time) (*Value, error) {
 	v.Keeper, v.Issued = string(x.config.Name), issued
 	raw, err := wire.SignValue(x.config.Signing, x.config.Trust.Cluster(), v)

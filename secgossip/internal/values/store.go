@@ -75,7 +75,7 @@ type change struct {
 }
 
 // merge verifies the values of another host, and stores each value that replaces the stored value of its name. If the
-// disk refuses the file, the values still count, and Save writes them later.
+// write fails, the values still take effect, and Save writes them later.
 func (s *Store) merge(items [][]byte, now time.Time) (changes []change) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,7 +144,7 @@ func putValue(byName map[string]*Value, v *Value) bool {
 	return oldest != v
 }
 
-// removeEnded removes the values that a trust list has ended. An attacker may have set them.
+// removeEnded removes the values that a trust list has invalidated. An attacker may have set them.
 func (s *Store) removeEnded() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -156,7 +156,7 @@ func (s *Store) removeEnded() {
 	}
 }
 
-// Save writes the file again, after the disk has refused it.
+// Save retries writing the file after a failed write.
 func (s *Store) Save() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,5 +1,5 @@
-// Package values stores the values of a cluster and exchanges them with other members. A value is a name with a
-// text, such as the release that all hosts should run. Unlike an event, a value also reaches hosts that come later.
+// Package values stores the values of a cluster and exchanges them with other members. A value is a named text, such
+// as the release that all hosts should run. Unlike an event, a value also reaches hosts that join or return later.
 //
 // A keeper, a node that may sign for the cluster, signs each value after it has verified the request of a client
 // (keeper.go). Each host stores the value with the highest number for each name (store.go). The Exchange sends a
@@ -32,7 +32,7 @@ type Value struct {
 }
 
 // Verify verifies a value and the credential of its keeper. It refuses the value if the keeper was evicted, or if a
-// trust list has ended the keeper or the client. It accepts the value of an evicted client: see IsClientRevoked.
+// trust list has invalidated the keeper or the client. It accepts the value of an evicted client: see IsClientRevoked.
 func Verify(trust *pki.Trust, raw, credential []byte, now time.Time) (*Value, error) {
 	signed, err := wire.ParseValue(raw)
 	if err != nil {
@@ -83,8 +83,8 @@ func (v *Value) isKeeperRevoked(trust *pki.Trust) bool {
 	return trust.CheckRevoked(pki.KindNode, v.keeper.Name, v.keeper.SigningKey, v.keeper.NotBefore) != nil
 }
 
-// isEnded reports whether a trust list has ended the client or the keeper of the value. A stolen keeper can name any
-// client, so both are checked.
+// isEnded reports whether a trust list has invalidated the client or the keeper of the value. A stolen keeper can
+// name any client, so both are checked.
 func (v *Value) isEnded(trust *pki.Trust) bool {
 	_, err := trust.CheckList(pki.KindClient, pki.Name(v.Client), v.ClientKey[:], v.TokenSigner, rpcauth.TokenMark(v.Token))
 	return err != nil || trust.CheckListed(v.keeper) != nil

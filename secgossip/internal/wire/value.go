@@ -12,12 +12,12 @@ import (
 // valueLabel is the context of the signature of a value.
 const valueLabel = "secgossip/1 value"
 
-// A Value is a name with a text that all hosts store. A keeper signs it after it has verified the request of a
+// A Value is a named text that all hosts store. A keeper signs it after it has verified the request of a
 // client. Protocol 3.14.
 type Value struct {
 	Name   string
 	Text   []byte    // at most MaxValueText bytes; empty if the name was unset
-	Number uint64    // Lamport time of the request; the highest number counts
+	Number uint64    // Lamport time of the request; the highest number wins
 	ID     [16]byte  // id of the request, which stays the same if another keeper signs the value
 	Time   time.Time // when a keeper first accepted the request, in whole milliseconds
 
