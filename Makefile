@@ -212,12 +212,18 @@ tidy: ## go.mod and go.sum say what the code needs, and the cache is genuine
 # and opening a file with a passphrase ten times as long.
 UNWATCHED := $(foreach package,crypto/internal/fips140 golang.org/x/crypto,-gcflags=$(package)/...=-race=false)
 
+# The scripts whose agents run with the race detector. It makes a script four times slower, so `make agents` runs all
+# scripts without it.
+RACE_SCRIPTS := story|deploy|values|query|handlers|action|rotate|evict_client|enroll|restart|signals|serf_proxy
+
 # The tests that take longest begin first.
 .PHONY: race
 race: export CGO_ENABLED := 1
 race: ## Tests pass with the race detector, and parsers their seeds
 	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off $(TESTFLAGS) \
-		./cmd/secgossip ./handler $$($(GO) list ./... | grep -vE '/secgossip/secgossip$$|/($(REAL)|$(WAITING))$$')
+		./handler $$($(GO) list ./... | grep -vE '/(secgossip|cmd)/secgossip$$|/($(REAL)|$(WAITING))$$')
+	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off -short $(TESTFLAGS) ./cmd/secgossip
+	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off -run 'Scripts/^($(RACE_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
 
 # The tests that begin with long(t). The race detector would make them five times slower, and the short tests run the
 # same code with it.
@@ -233,7 +239,7 @@ clusters: ## Clusters in virtual time work, the short ones with the race detecto
 # sandbox with the race detector.
 .PHONY: agents
 agents: ## Tests of real agents pass
-	$(GO) test -timeout 20m -vet=off -p 3 -parallel 3 $(TESTFLAGS) $$($(GO) list ./... | grep -E '/($(REAL)|$(WAITING))$$')
+	$(GO) test -timeout 20m -vet=off -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip $$($(GO) list ./... | grep -E '/($(REAL)|$(WAITING))$$')
 
 # It builds Serf's program too. It is a module of its own, as bench is.
 .PHONY: compat

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/secgossip/internal/events"
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -28,7 +27,7 @@ func TestJoinDeliversMissedEventsWithoutUDP(t *testing.T) {
 		want := client.fireTicks(a, nil, 30, 0)
 		c.settle()
 		b.start().join(d)
-		time.Sleep(4 * pace.BatchWindow) // the batching delays of the delivery loops
+		c.settle() // the node waits a second for further missed events, and sorts them
 		if got := b.seen.names(); !slices.Equal(got, want) {
 			t.Errorf("b got %d events %q, want %d in order", len(got), got, len(want))
 		}
