@@ -14,11 +14,25 @@ func TestFirstNoteNamesTheSettingThatAProgramNeeds(t *testing.T) {
 		"dial unix /var/run/docker.sock: connect: permission denied":                         "groups: yes",
 		"fatal: detected dubious ownership in repository at '/srv/site'":                     "chown -R",
 		"fatal: could not read Username for 'https://example.org': No such device":           "home: yes",
-		"npm error code ENEEDAUTH": "home: yes",
+		"error: current-context is not set":                                                  "home: yes",
+		"tar: src: Cannot mkdir: Permission denied":                                          "writable",
+		`Error: unable to open database "/srv/db": unable to open database file`:             `"/srv/db"`,
+		"sl = _multiprocessing.SemLock(\nPermissionError: [Errno 13] Permission denied":      "/dev/shm",
+		"IOException: Permission denied\n\tat java.base/java.io.File.createTempFile(":        "java.io.tmpdir",
+		"Failed to connect to bus: No such file or directory":                                "actions",
+		"npm error code ENEEDAUTH":                                                           "home: yes",
 	} {
 		notes, _ := collectNotes(sandbox.Result{Stderr: Output{Head: []byte(stderr)}}, func() []string { return nil })
 		if len(notes) == 0 || !strings.Contains(notes[0], want) {
 			t.Errorf("%s: got the notes %q, want %q in the first", stderr, notes, want)
 		}
+	}
+}
+
+func TestRefusedLoginIsNoRefusedFile(t *testing.T) {
+	stderr := "git@example.org: Permission denied (publickey).\nPermission denied, please try again.\n"
+	notes, _ := collectNotes(sandbox.Result{Stderr: Output{Head: []byte(stderr)}}, func() []string { return []string{"docker"} })
+	if len(notes) > 0 {
+		t.Errorf("got the notes %q, want none", notes)
 	}
 }

@@ -1,0 +1,120 @@
+package handler
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/pattern"
+)
+
+// knownRefusals lists errors of common programs for which the general advice about paths would mislead.
+var knownRefusals = []struct {
+	errorPattern func() *regexp.Regexp
+	note         string
+}{
+	{
+		pattern.New(`(?im)^(?:.* )?(?:postdrop|sendmail|exim4?|mailx?): .*(?:permission denied|read-only file system|operation not permitted)|` +
+			`(?:create|open) spool file .*permission denied`),
+		"refused: the mail queue, because set-gid and set-uid programs gain no rights; " +
+			"to send mail, name the command in actions, and call `secgossip action NAME` in its place",
+	},
+	{
+		pattern.New(`detected dubious ownership|unsafe repository`),
+		"refused: a repository of another user; to use it, give it to the handler's user with `chown -R`, or set user to its owner",
+	},
+	{
+		pattern.New(`(?s)_multiprocessing\.SemLock\(.{0,200}\[Errno (?:13|30)\]|lack of access to /dev/shm`),
+		"refused: shared memory for the multiprocessing of Python; to allow it, name /dev/shm in writable (handler-writable)",
+	},
+	{
+		pattern.New(`Failed to create temporary directory.*ansible\.cfg`),
+		"refused: the temporary folder of Ansible; to allow it, name .ansible in the home of the handler's user in writable (handler-writable)",
+	},
+	{
+		pattern.New(`(?s)(?:Permission denied|Read-only file system|AccessDeniedException).{0,1000}\bjava\.(?:io\.File|nio\.file\.Files)\.createTemp`),
+		"refused: a temporary file of Java, which ignores TMPDIR; start java with -Djava.io.tmpdir=$TMPDIR, or name the folder in writable (handler-writable)",
+	},
+}
+
+// fileNotes returns the notes about the files and sockets that a run could not use.
+func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string) {
+	for _, known := range knownRefusals {
+		// Ansible prints its errors to standard output.
+		if known.errorPattern().Match(r.Stderr.Bytes()) || !r.Done() && known.errorPattern().Match(r.Stdout.Bytes()) {
+			return []string{known.note}
+		}
+	}
+	for _, path := range refusedPaths(r.Stderr) {
+		if socketPath().MatchString(path) {
+			notes = append(notes, fmt.Sprintf("refused: the socket %q; to connect, set user to a member of the socket's group, "+
+				"and groups: yes (handler-user, handler-groups)", path))
+			continue
+		}
+		notes = append(notes, fmt.Sprintf("refused: %q; to write there, name it or its folder in writable (handler-writable), "+
+			"and let it belong to the handler's user; to read or run it, let its mode allow that to this user", path))
+	}
+	if hasRefusalWithoutPath(r) {
+		notes = append(notes, "refused: a file that the program does not name by its whole path; to write there, name its folder in writable (handler-writable)")
+	}
+	if len(notes) == 0 {
+		return nil
+	}
+	if groups := omittedGroups(); len(groups) > 0 {
+		notes = append(notes, fmt.Sprintf("without the groups of its user (%s): if the access depends on such a group, "+
+			"set groups: yes in its entry of handlers, or handler-groups: yes for all", quoteList(groups)))
+	}
+	return notes
+}
+
+var (
+	refusal = pattern.New(`(?im)^.*(?:permission denied|read-only file system|operation not permitted|AccessDeniedException|unable to open database file|readonly database).*$`)
+	// anyPath matches an absolute path, but not the tail of a relative path. The match ends at a space, a
+	// quote or punctuation, so a path with a space is truncated.
+	anyPath = pattern.New(`(?:^|[\s'"‘“(=:])(/[^\s:;,'"‘’“”()]+)`)
+	// scriptLocation matches the file name and line number that shells, Ruby, Perl and PHP add to an error.
+	scriptLocation = pattern.New(`^\S+: (?:line )?\d+: |^\S+:\d+:in [^:]*: | at \S+ line \d+.*$| in \S+ on line \d+.*$`)
+	// bashSocketPath matches the pseudo paths with which bash opens network connections.
+	bashSocketPath = pattern.New(`^/dev/(?:tcp|udp)/`)
+	// socketPath matches the usual names of Unix sockets.
+	socketPath = pattern.New(`[./-]sock(?:et)?$`)
+	// fileError matches the errors that a mode or the sandbox causes for a file. It does not match the
+	// "Permission denied (publickey)" of ssh, or its "Permission denied, please try again".
+	fileError = pattern.New(`(?im)(?:permission denied|read-only file system|readonly database)(?: \(\d+\))?$|permission denied(?: while|:)`)
+)
+
+// maxRefusedPaths is the maximum number of refused paths in the notes of one run.
+const maxRefusedPaths = 5
+
+// refusedPaths returns the paths in the permission errors on stderr. It takes the last path of each line,
+// because programs print their own name first. It skips the location of the script.
+func refusedPaths(stderr Output) (paths []string) {
+	for _, line := range refusal().FindAll(stderr.Bytes(), -1) {
+		named := anyPath().FindAllSubmatch(scriptLocation().ReplaceAll(line, nil), -1)
+		if len(named) == 0 {
+			continue
+		}
+		path := string(named[len(named)-1][1])
+		if slices.Contains(paths, path) || bashSocketPath().MatchString(path) {
+			continue
+		}
+		if paths = append(paths, path); len(paths) == maxRefusedPaths {
+			break
+		}
+	}
+	return paths
+}
+
+// hasRefusalWithoutPath reports whether a run printed a permission error that contains no absolute path except the
+// script's own location. If the run succeeded, only errors with such a location count, because a program such as
+// find may print expected errors.
+func hasRefusalWithoutPath(r sandbox.Result) bool {
+	for _, line := range refusal().FindAll(r.Stderr.Bytes(), -1) {
+		rest := scriptLocation().ReplaceAll(line, nil)
+		if !anyPath().Match(rest) && (len(rest) < len(line) || !r.Done() && fileError().Match(line)) {
+			return true
+		}
+	}
+	return false
+}
