@@ -646,12 +646,12 @@ func (e manualDeadline) Err() error {
 	}
 }
 
-// Threat L08: at the time limit, the program has a child in its own session. Without namespaces, the child
-// survives.
+// Threat L08: at the time limit, the program has a child in its own session that ignores SIGTERM. Without
+// namespaces, the child survives.
 func TestNothingOutlivesTheTimeLimit(t *testing.T) {
 	fixture.Long(t)
 	dir := writableFolder(t)
-	program := script(t, "setsid sh -c 'touch $0; exec sleep 100000' "+dir+"/$NAME >/dev/null 2>&1 &\nexec sleep 100000")
+	program := script(t, "setsid sh -c 'trap \"\" TERM; touch $0; exec sleep 100000' "+dir+"/$NAME >/dev/null 2>&1 &\nexec sleep 100000")
 	for _, isolated := range []bool{true, false} {
 		c := newConfinement(t, Config{Program: program, Writable: []string{dir}, Timeout: patience})
 		if isolated {
