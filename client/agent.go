@@ -42,7 +42,7 @@ type agentPin struct {
 
 	mu            sync.Mutex
 	expectedAgent files.Agent
-	isOverridden  bool      // the address names a different node than the home has stored
+	isOverridden  bool      // the caller wrote NODE@ADDRESS, and the home stores another NODE or none
 	pausedUntil   time.Time // no revocations are fetched before this time
 }
 

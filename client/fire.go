@@ -23,8 +23,9 @@ type Event struct {
 	LTime  uint64 // Lamport time of the event
 	Signed []byte // signed event; pass it to FollowEvent to learn which hosts received it
 
-	// DiffersFromValue is true if the name has a value with another text, which later hosts receive instead of this
-	// event. It is always false for events that share a signature.
+	// DiffersFromValue is true if the cluster stores a value (see Set) under the event's name, and its text differs
+	// from the payload. Hosts that join later receive that value, not this event. The field is always false if the
+	// event was signed in a batch with other events.
 	DiffersFromValue bool
 }
 

@@ -18,7 +18,8 @@ const (
 	// maxSetTries limits how often a request is signed again while other clients set the same name.
 	maxSetTries = 8
 
-	// keeperTime is added to the client's timeout for a call that the agent passes to keepers, some of which may be off.
+	// keeperTime is added to the client's timeout for a call that the agent forwards to keepers. The agent needs
+	// this time to try keepers that are down.
 	keeperTime = 20 * time.Second
 
 	// progressTimeout is how long hosts have to report their progress. A healthy host needs milliseconds.
@@ -41,7 +42,7 @@ const (
 	StateNoAnswer   = "no answer"     // the host counts as alive, and did not answer
 )
 
-// HostProgress is the progress of one host with a value.
+// HostProgress holds the state of the handlers that one host runs for a value.
 type HostProgress struct {
 	Node    string
 	State   string    // "done", "running", "failed", "not run", "starting", "no handler", or a State constant
@@ -118,8 +119,8 @@ func (c *Client) listValue(ctx context.Context, name string) (listed *secgossipv
 	return listed, c.orClosed(err)
 }
 
-// Progress asks all hosts once for their progress with a value from Set or Get. It returns an entry for each member
-// that has not left for good, ordered by name. Each host signs its answer.
+// Progress asks all hosts once for the state of their handlers for a value from Set or Get. It returns an entry for
+// each member that has not left for good, ordered by name. Each host signs its answer.
 func (c *Client) Progress(ctx context.Context, value *secgossipv1.Value) ([]HostProgress, error) {
 	var hosts []HostProgress
 	var silent []string

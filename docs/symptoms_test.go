@@ -79,7 +79,7 @@ var symptomsInVirtualTime = map[string]string{
 	// These faults need a wrong clock.
 	"the clock of this host is wrong, the clock of a node is wrong": "TestKeeperWithAWrongClockFollowsAndDoesNotAct",
 	"connections with a wrong time refused":                         "TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight",
-	// This fault takes ten minutes.
+	// This fault appears only after a wait of ten minutes.
 	"missing that no member has any more": "TestEventsThatNoMemberKeepsAreCounted",
 	// This fault needs a network partition at the right moment.
 	"the trust list has ended statements that this keeper signed without it": "TestKeeperNamesItsStatementsThatTheListHasEnded",

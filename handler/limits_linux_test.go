@@ -17,7 +17,7 @@ import (
 // largeProgram is the name under which the test binary uses as many resources as common large runtimes do.
 const largeProgram = "secgossip-test-large"
 
-// runLargeProgram acquires these resources and prints each failure.
+// runLargeProgram acquires the resources that Java and .NET need at startup, and prints each failure.
 func runLargeProgram() {
 	maps := func(size, protection int) error {
 		_, err := syscall.Mmap(-1, 0, size, protection, syscall.MAP_PRIVATE|syscall.MAP_ANONYMOUS|syscall.MAP_NORESERVE)

@@ -49,7 +49,7 @@ func (r *Runner) SetValues(values []Event) {
 	r.values.wakeUp()
 }
 
-// ValueProgress returns the progress with a value. The Runner need not have received the value.
+// ValueProgress returns the state of the handlers for a value. The Runner need not have received the value.
 func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -160,7 +160,8 @@ func (w *worker) isSuperseded(e Event) bool {
 	return false
 }
 
-// noteValueResult records the result of a run for a value, or for an event with the name of a value.
+// noteValueResult records the result of a run for a value. After a successful run for a user event, it records the
+// payload if the handler tracks a value with the same name.
 func (w *worker) noteValueResult(r *Runner, result Result) {
 	e := result.Event
 	switch {

@@ -114,7 +114,7 @@ func TestClientsOfRevokedKeeperHaveSeparateRateLimit(t *testing.T) {
 	}
 }
 
-// Otherwise many concurrent callers could all use the last remaining attempt.
+// Without the tested rule, many concurrent callers could all use the last remaining attempt.
 func TestCallersWithoutExemptionAreCheckedSerially(t *testing.T) {
 	l := newLimiter()
 	var checked, inside atomic.Int64

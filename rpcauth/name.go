@@ -69,8 +69,8 @@ const (
 	// RunsQuery asks for the latest handler runs and their output. The payload is a ListRunsRequest of the
 	// RPC API, and the answer is a ListRunsResponse.
 	RunsQuery = "_runs"
-	// ValueQuery asks for the progress of handlers with a value. Its payload is the name of the value, and the answer
-	// is a ValueProgress of the RPC.
+	// ValueQuery asks for the state of the handlers for a value. Its payload is the name of the value, and the
+	// answer is a ValueProgress of the RPC.
 	ValueQuery = "_value"
 )
 

@@ -106,8 +106,8 @@ func auditLine(r audit.Record, another bool) string {
 	return strings.Join(parts, " ")
 }
 
-// readAudit verifies the audit log of this host and calls each for every record. It returns the node name and
-// the head of the log.
+// readAudit verifies the audit log of this host and passes every record to the callback. It returns the node name
+// and the head of the log.
 func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string, head audit.Head, err error) {
 	at, err := e.home()
 	if err != nil {

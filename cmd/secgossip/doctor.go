@@ -131,8 +131,8 @@ func (e *env) checkHomeAccess(at home.Home) error {
 	return nil
 }
 
-// hasInstalledHomeOnly reports whether the missing home at is only this user's default, while the installed
-// home exists.
+// hasInstalledHomeOnly reports whether the user chose no home, and home.InstalledHome exists. The argument is the
+// user's default home, which the caller found missing.
 func (e *env) hasInstalledHomeOnly(at home.Home) bool {
 	if e.homeDir != "" || os.Getenv("SECGOSSIP_HOME") != "" || at == home.InstalledHome {
 		return false

@@ -242,7 +242,7 @@ func (s *session) awaitReceipts(ctx context.Context, raw []byte, wait time.Durat
 	}
 }
 
-// readPayload returns the payload argument. If the argument is "-", it reads up to most bytes from stdin.
+// readPayload returns the payload argument. If the argument is "-", it reads stdin, up to the given limit in bytes.
 func (e *env) readPayload(args []string, most int64) ([]byte, error) {
 	if len(args) == 0 {
 		return nil, nil
@@ -253,7 +253,7 @@ func (e *env) readPayload(args []string, most int64) ([]byte, error) {
 	return e.readStdin(most)
 }
 
-// readStdin reads all of stdin. It returns a usage error if the input is longer than most bytes.
+// readStdin reads all of stdin. It returns a usage error if the input exceeds the given limit in bytes.
 func (e *env) readStdin(most int64) ([]byte, error) {
 	// Read one extra byte, so that a longer payload is refused instead of truncated.
 	payload, err := io.ReadAll(io.LimitReader(e.stdin, most+1))

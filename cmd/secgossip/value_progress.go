@@ -18,7 +18,7 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// hostValueView is the progress of a host with a value, as --json shows it.
+// hostValueView is the --json form of the state of one host's handlers for a value.
 type hostValueView struct {
 	Node    string    `json:"node"`
 	Value   string    `json:"value"` // input of the latest successful run; empty if none is known

@@ -105,7 +105,7 @@ func TestOnlyProcessesWithTheHandleGetAnAnswer(t *testing.T) {
 // socketPath returns the /proc path for connecting to a Socket.
 func socketPath(socket *Socket) string { return descriptorPath("self", int(socket.handle.Fd())) }
 
-// send sends one packet to the socket at the path way. It returns the answer, or "" if there is none.
+// send sends one packet to the socket with the given path. It returns the answer, or "" if there is none.
 func send(t testing.TB, way string, packet []byte) string {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)

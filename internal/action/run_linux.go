@@ -70,7 +70,7 @@ func (a Action) run(ctx context.Context) (Outcome, []byte) {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", a.Line)
 	cmd.Dir, cmd.Env = "/", environment
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
-	isTerminated := false // cmd.Run waits for Cancel
+	isTerminated := false // needs no lock, because cmd.Run returns only after cmd.Cancel has returned
 	cmd.Cancel = func() error {
 		isTerminated = terminateGroup(cmd.Process.Pid)
 		return nil

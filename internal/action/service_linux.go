@@ -154,8 +154,8 @@ func Main() {
 	os.Exit(0)
 }
 
-// runService reads an order from the descriptor orders of the process agent, runs it, and writes the report
-// to the descriptor reports.
+// runService reads an order from the agent, runs the command, and sends a report back. It opens both descriptors
+// through /proc. The arguments are the agent's process ID and the numbers of the two descriptors.
 func runService(agent, orders, reports string) error {
 	in := func(fd string) string { return "/proc/" + agent + "/fd/" + fd }
 	to, err := os.OpenFile(in(reports), os.O_WRONLY, 0) // opened first, because the agent waits while the pipe is open

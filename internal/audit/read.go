@@ -27,9 +27,9 @@ type ChainError struct {
 
 func (b *ChainError) Error() string { return fmt.Sprintf("record %d: %s", b.Number, b.Reason) }
 
-// Read verifies the chain that the node with this key wrote in dir, starting at the oldest stored record. It
-// calls each for every valid record, and returns the head of the valid records. If the chain is broken, the
-// error is a *ChainError.
+// Read verifies the chain that the node with this key wrote in dir, starting at the oldest stored record. It passes
+// every valid record to the callback, and returns the head of the valid records. If the chain is broken, the error
+// is a *ChainError.
 func Read(dir string, key ed25519.PublicKey, cluster [32]byte, each func(Record, Hash) error) (head Head, err error) {
 	names, err := listLogFiles(dir)
 	if err != nil {
@@ -106,7 +106,8 @@ func scanFileEnd(path string) (end fileEnd, err error) {
 		if !bytes.HasSuffix(line, []byte("\n")) {
 			break // truncated by a crash
 		}
-		// If the hash of a record fits the chain, its number is the next one. Parsing all records would delay the start.
+		// A record whose hash continues the chain has the next number. Parse only the first record and damaged
+		// records, because parsing all records would delay the agent's startup.
 		body, hash, err := splitRecord(line)
 		next := end.head.Number + 1
 		if err != nil || end.size == 0 || end.head.Hash.hashAfter(body) != hash {

@@ -1,8 +1,9 @@
-// Package completion decides when a handler runs for a value, which is a named text that the whole cluster stores.
+// Package completion decides when a handler runs for a value. A value is a named text that all hosts store.
 //
-// Each handler has a Tracker. The Tracker grants one run at a time until the handler has completed the present value,
-// and waits longer after each failure. It never grants a run for a value that is older than a completed value. The
-// package reads no clock and starts no program, so that tests can drive it in virtual time.
+// A handler has completed a value if its run for that value succeeded. Each handler has a Tracker, which allows one
+// run at a time until the handler has completed the current value. The Tracker waits longer after each failure. It
+// never allows a run for a value that is older than a completed value. The package reads no clock and starts no
+// program, so that tests can drive it in virtual time.
 package completion
 
 import (
@@ -30,7 +31,7 @@ const (
 	MaxText = 512
 )
 
-// Value identifies a value.
+// Value identifies one version of a named value, without its text.
 type Value struct {
 	Name   string
 	ID     string
@@ -43,7 +44,8 @@ type Record struct {
 	Text  []byte // input of the latest successful run, which may have been a run for an event of the same name
 }
 
-// Progress is the progress of a handler with the values of one name.
+// Progress holds the state of one handler for one value name: the completed version, the current version and the
+// next retry.
 type Progress struct {
 	Record
 	Present Value     // the value of the latest call of Claim
@@ -78,7 +80,8 @@ func (t *Tracker) progressLocked(name string) *Progress {
 
 func (p *Progress) highestNumber() uint64 { return max(p.Number, p.Present.Number) }
 
-// isAfter reports whether number is higher than another number, and plausible by the clock.
+// isAfter reports whether number is higher than other. It returns false if number is more than maxAhead ahead of
+// now.
 func isAfter(number, other uint64, now time.Time) bool {
 	return number > other && number <= uint64(now.Add(maxAhead).UnixMilli())
 }
@@ -105,7 +108,7 @@ func (t *Tracker) Claim(present Value, now time.Time) (isDue bool, next time.Tim
 	return true, time.Time{}
 }
 
-// End records the end of a run that Claim has granted. An empty failure means that the handler completed the value.
+// End records the end of a run that Claim has allowed. An empty failure means that the handler completed the value.
 func (t *Tracker) End(v Value, text []byte, failure string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -120,7 +123,7 @@ func (t *Tracker) End(v Value, text []byte, failure string, now time.Time) {
 	}
 }
 
-// EndPauses lets Claim grant the repetition of failed runs at once.
+// EndPauses cancels the backoff for all names, so that Claim allows the retry of a failed run at once.
 func (t *Tracker) EndPauses() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -129,8 +132,8 @@ func (t *Tracker) EndPauses() {
 	}
 }
 
-// IsSuperseded reports whether an event is older than the present or the completed value of its name. A host that
-// returns may receive the value before the event, and the event would then undo the value.
+// IsSuperseded reports whether an event is older than the current or the completed value with the same name. A host
+// that was offline may receive the newer value first. A run for the older event would then undo that value.
 func (t *Tracker) IsSuperseded(name string, ltime uint64, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -138,7 +141,8 @@ func (t *Tracker) IsSuperseded(name string, ltime uint64, now time.Time) bool {
 	return p != nil && (isAfter(p.Number, ltime, now) || isAfter(p.Present.Number, ltime, now))
 }
 
-// NoteEvent records a successful run for an event with the name of a value. It reports whether a Record changed.
+// NoteEvent stores the payload of a successfully handled event as Record.Text of the value with the same name. It
+// reports whether the text changed. It ignores names that the Tracker does not hold.
 func (t *Tracker) NoteEvent(name string, payload []byte) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -150,7 +154,7 @@ func (t *Tracker) NoteEvent(name string, payload []byte) bool {
 	return true
 }
 
-// Progress returns the progress with the values of a name.
+// Progress returns the handler's state for the named value.
 func (t *Tracker) Progress(name string) Progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,6 +1,6 @@
 package completion
 
-// The states of a host with a value, as the host reports them in the RPC.
+// These states summarize the runs of a host's handlers for one value. The host reports them in the RPC.
 const (
 	StateDone      = "done"       // all handlers have completed the value
 	StateRunning   = "running"    // a handler runs or waits for its turn

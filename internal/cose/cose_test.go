@@ -161,7 +161,7 @@ func FuzzParseHasOneEncoding(f *testing.F) {
 	})
 }
 
-// Otherwise a signer could encode one statement in many ways.
+// If the key id could differ from the signing key, a signer could encode one statement in many ways.
 func TestMessageThatNamesAnotherKeyIsRefused(t *testing.T) {
 	_, context, payload := signTestMessage(t)
 	protected := protectedHeader(KeyIDOf(public(testKey(2))))

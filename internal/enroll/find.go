@@ -35,8 +35,8 @@ func Find(text []byte) (Invitation, error) {
 			break
 		}
 		rest = rest[begin:]
-		// The next underscore belongs to another invitation, or to other text.
 		end := min(len(rest), MaxText)
+		// An invitation has no underscore after its prefix, so the candidate ends before the next underscore.
 		if next := bytes.IndexByte(rest[len(prefix):], '_'); next >= 0 {
 			end = min(end, len(prefix)+next)
 		}

@@ -164,8 +164,9 @@ func (e *Enrollment) IsUsable(trust *pki.Trust, now time.Time) bool {
 	return !e.HasEnded(now) && trust.CheckRevoked(e.Kind, e.Name, e.Key[:], time.Unix(e.Begin, 0)) == nil && !e.isUnlisted(trust)
 }
 
-// isUnlisted reports whether a trust list has invalidated the identity. It infers the trust list mark from the time
-// of issue. An enrollment does not store the mark, because older keepers would reject the extra field.
+// isUnlisted reports whether a trust list has invalidated the identity. The check needs the identity's
+// pki.ListMark, which shows whether its signer had the list. An enrollment does not store the mark, because older
+// keepers would reject the extra field. isUnlisted therefore infers the mark from the time of issue.
 func (e *Enrollment) isUnlisted(trust *pki.Trust) bool {
 	var mark pki.ListMark
 	if e.IssuedBefore().After(trust.MarkedSince()) {
@@ -180,9 +181,10 @@ func (e *Enrollment) NameTakenReason() string {
 	return fmt.Sprintf("a client called %s exists since %s", e.Name, e.EnrolledAt().Format("2006-01-02 15:04 UTC"))
 }
 
-// InvitedBy returns the identities that a client has invited, directly or indirectly. It matches the client
-// by its name and all its keys. It matches the other inviters only by key, because their names may have been
-// reused. It omits the identity with the key trusted, and does not follow the invitations of that identity.
+// InvitedBy returns the identities that a client has invited, directly or indirectly. It matches the client by its
+// name and all its keys. It matches the other inviters only by key, because their names may have been reused. The
+// second argument is the key of a trusted identity. InvitedBy omits that identity and does not follow its
+// invitations.
 func (l List) InvitedBy(client pki.Name, trusted []byte) (all List) {
 	by := make(map[string]bool)
 	var keys [][32]byte

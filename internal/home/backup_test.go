@@ -350,7 +350,7 @@ func TestInvalidBackupChangesNothing(t *testing.T) {
 	wantUnchanged(t, string(taken), before)
 }
 
-// Otherwise a mistyped passphrase would be noticed only when the backup is needed.
+// Without the tested rule, a mistyped passphrase would be noticed only when the backup is needed.
 func TestBackupWithTheRootTakesItsPassphrase(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	order := BackupOrder{Passphrase: []byte("incorrect horse"), WorkFactor: 15, StateDir: h.Inside()}

@@ -183,7 +183,7 @@ func (h Home) createIssuer(name pki.Name, locker *keyring.Locker, root *pki.Auth
 	if err := keyring.StoreSigningKey(h.filePath(fileIssuerKey), locker, key); err != nil {
 		return nil, err
 	}
-	// The caller verifies signatures of the new key with this trust.
+	// Add the new issuer to the root's Trust, so that the caller can verify identities that the new key signs.
 	if _, err := root.Trust().AddIssuer(years.Chain[0], now); err != nil {
 		return nil, err
 	}

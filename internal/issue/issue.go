@@ -1,8 +1,9 @@
 // Package issue signs all identities of a cluster: nodes, clients and the issuing keys of keepers.
 //
-// Commands and agents pass an [Order] to [Issue], so the rules of trust lists apply on every path. A trust
-// list is the root key's statement of the members that stay after a theft. The caller authorizes the order
-// and stores the result.
+// An [Order] is a request to sign an identity. Commands and agents pass each order to [Issue], so the rules of
+// trust lists apply on every path. A trust list is the root key's statement of the members that stay after a theft.
+// The list invalidates the identities that the attacker may have created. The caller authorizes the order and
+// stores the result.
 package issue
 
 import (
@@ -15,26 +16,31 @@ import (
 
 // Identity is the result of an order.
 type Identity struct {
-	Chain      [][]byte // DER: a certificate and that of its issuing key; for an issuing key, one certificate for each year
-	Credential []byte   // only for a node
-	Token      []byte   // only for a client
+	// Chain holds DER certificates. A node or client gets its own certificate, followed by the certificate of the
+	// issuing key, if any. An IssuingKey order gets one certificate for each year.
+	Chain [][]byte
+
+	Credential []byte // only for a node
+	Token      []byte // only for a client
 }
 
-// Order is a Node, Client, IssuingKey, NodeRenewal, ClientRenewal or Narrowing.
+// Order is a Node, Client, IssuingKey, NodeRenewal, ClientRenewal or RestrictedToken.
 type Order interface {
 	sign(by *pki.Authority, now time.Time) (Identity, error)
 
-	// checkBasis returns an error if the identity that justifies the order was revoked or ended.
+	// checkBasis returns an error if the inviter or the former identity is revoked, or a trust list has invalidated
+	// it.
 	checkBasis(trust *pki.Trust) error
 }
 
-// Issue signs an order. The Trust of by must hold the trust lists and revocations of this host. If the
-// signer, the inviter or the former identity was ended or revoked, the error wraps pki.ErrNotListed or
-// pki.ErrRevoked.
+// Issue signs the identity that an order requests. The authority's Trust must hold the trust lists and revocations
+// of this host. Issue checks the signer, the inviter and the former identity. The error wraps pki.ErrRevoked for a
+// revocation, and pki.ErrNotListed if a trust list has invalidated one of them.
 func Issue(by *pki.Authority, order Order, now time.Time) (Identity, error) {
 	identity, err := order.sign(by, now)
-	// The checks must run after signing. Otherwise a list that arrives in between would give its mark to an
-	// ended identity.
+	// The checks must run after signing. A new identity contains the pki.ListMark of the current trust list, and
+	// hosts accept identities with that mark. If the checks ran first, a list could arrive between the checks and
+	// the signing. An identity that the list should invalidate would then get the mark and stay valid.
 	if refusal := by.CheckListed(); refusal != nil {
 		return Identity{}, refusal
 	}
@@ -44,7 +50,7 @@ func Issue(by *pki.Authority, order Order, now time.Time) (Identity, error) {
 	return identity, err
 }
 
-// checkNode returns an error if a node was revoked or ended. It accepts nil.
+// checkNode returns an error if a node is revoked, or a trust list has invalidated it. It accepts nil.
 func checkNode(trust *pki.Trust, node *pki.Credential) error {
 	if node == nil {
 		return nil
@@ -59,7 +65,7 @@ func checkNode(trust *pki.Trust, node *pki.Credential) error {
 	return nil
 }
 
-// checkToken returns an error if a token was revoked or ended. It accepts nil.
+// checkToken returns an error if a token is revoked, or a trust list has invalidated it. It accepts nil.
 func checkToken(trust *pki.Trust, token *rpcauth.Token) error {
 	if token == nil {
 		return nil

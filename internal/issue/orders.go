@@ -14,11 +14,11 @@ import (
 // errNotRenewable is returned for the renewal of a client that was issued for a limited time.
 var errNotRenewable = errors.New("the token ends before the certificate: it was made for a shorter time, and is not renewed")
 
-// Node orders the certificate and credential of a node.
+// Node is an Order for the certificate and credential of a node.
 type Node struct {
 	pki.NodeRequest
 	Inviter *rpcauth.Token  // the client that invited the node, if any
-	Former  *pki.Credential // the same node with other roles, if any
+	Former  *pki.Credential // the node's current credential if the order changes its roles; otherwise nil
 }
 
 func (o Node) sign(by *pki.Authority, now time.Time) (Identity, error) {
@@ -29,14 +29,16 @@ func (o Node) checkBasis(trust *pki.Trust) error {
 	return errors.Join(checkToken(trust, o.Inviter), checkNode(trust, o.Former))
 }
 
-// NodeRenewal orders a later expiry for a verified node. The name, keys, roles and NotBefore stay the same.
+// NodeRenewal is an Order that extends the expiry of a verified node. The name, keys, roles and NotBefore stay the
+// same.
 type NodeRenewal struct{ Former *pki.Credential }
 
 func (o NodeRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) {
 	return nodeIdentity(by.RenewNode(o.Former, now))
 }
 
-// checkBasis leaves the trust lists to pki.Authority.RenewNode, which applies them after the signature.
+// checkBasis checks only the revocations. pki.Authority.RenewNode checks the trust lists itself, after it has
+// signed.
 func (o NodeRenewal) checkBasis(trust *pki.Trust) error {
 	if err := trust.CheckRevoked(o.Former.Kind, o.Former.Name, o.Former.SigningKey, o.Former.NotBefore); err != nil {
 		return fmt.Errorf("node %q was %w", o.Former.Name, err)
@@ -44,7 +46,7 @@ func (o NodeRenewal) checkBasis(trust *pki.Trust) error {
 	return nil
 }
 
-// Client orders the certificate and token of a client.
+// Client is an Order for the certificate and token of a client.
 type Client struct {
 	rpcauth.TokenRequest
 	Inviter *rpcauth.Token // the client that invited this client, if any
@@ -61,8 +63,8 @@ func (o Client) sign(by *pki.Authority, now time.Time) (Identity, error) {
 
 func (o Client) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Inviter) }
 
-// ClientRenewal orders a later expiry for a verified client. The name, key, grants and NotBefore stay the
-// same.
+// ClientRenewal is an Order that extends the expiry of a verified client. The name, key, grants and NotBefore stay
+// the same.
 type ClientRenewal struct {
 	Certificate *x509.Certificate
 	Token       *rpcauth.Token
@@ -87,9 +89,9 @@ func (o ClientRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) 
 
 func (o ClientRenewal) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Token) }
 
-// RestrictedToken orders a token with fewer grants for the client of a former token. A final (not renewable) token
-// keeps its expiry. Other tokens get the full lifetime of the former token, because a token that expires
-// before its certificate is never renewed.
+// RestrictedToken is an Order that replaces the token of a client with a token that has fewer grants. A final (not
+// renewable) token keeps its expiry. Other tokens get the full lifetime of the former token, because a token that
+// expires before its certificate is never renewed.
 type RestrictedToken struct {
 	Former *rpcauth.Token
 	Grants []rpcauth.Grant
@@ -98,7 +100,7 @@ type RestrictedToken struct {
 func (o RestrictedToken) sign(by *pki.Authority, now time.Time) (Identity, error) {
 	life := min(o.Former.NotAfter.Sub(o.Former.NotBefore)-pki.Backdate, pki.ClientLife)
 	if o.Former.IsFinal() {
-		life = o.Former.NotAfter.Sub(now) + time.Second // Mint subtracts the second
+		life = o.Former.NotAfter.Sub(now) + time.Second // Mint shortens a final token by one second
 	}
 	request := rpcauth.TokenRequest{Subject: o.Former.Subject, Key: o.Former.Key, Grants: o.Grants, Life: life, Final: o.Former.IsFinal()}
 	_, token, err := rpcauth.Mint(by, request, now)
@@ -107,7 +109,8 @@ func (o RestrictedToken) sign(by *pki.Authority, now time.Time) (Identity, error
 
 func (o RestrictedToken) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Former) }
 
-// IssuingKey orders the certificates of a keeper's issuing key, for all years that the root key has left.
+// IssuingKey is an Order for the certificates of a keeper's issuing key. It yields one certificate for each year
+// until the root certificate expires.
 type IssuingKey struct {
 	Name   pki.Name
 	Key    ed25519.PublicKey

@@ -88,8 +88,8 @@ type invitation struct {
 	Keeper [32]byte        `cbor:"7,keyasint"`
 	Host   []byte          `cbor:"8,keyasint"`
 
-	// Order is the invitation as the client signed it. It is empty after the use, and in invitations from an
-	// earlier version.
+	// Order holds the signed request with which the client created this invitation. The issuer clears the field
+	// when a host uses a single-host invitation. It is also empty in invitations from earlier versions.
 	Order      []byte `cbor:"13,keyasint,omitempty"`
 	MayReplace bool   `cbor:"14,keyasint,omitempty"` // the host may replace an absent member of the same name
 

@@ -97,7 +97,8 @@ func (k interruptedKey) Sign(random io.Reader, message []byte, options crypto.Si
 	return k.Signer.Sign(random, message, options)
 }
 
-// A client gets its token after its certificate. A list that arrives in between would give its mark to the token.
+// The issuer signs a client's certificate first, and then its token. If a trust list arrives in between, the token
+// contains the pki.ListMark of that list and would pass as valid. The issuer must refuse the enrollment.
 func TestListThatArrivesDuringAnEnrollmentEndsTheInvitation(t *testing.T) {
 	l := newLab(t, "admin")
 	list, interrupt := l.signList(pki.TrustList{}), func() {}

@@ -2,7 +2,7 @@ package link
 
 import "strings"
 
-// Text returns text as valid UTF-8, truncated to most bytes.
+// Text returns text as valid UTF-8, truncated to the given limit in bytes.
 func Text(text string, most int) string {
 	text = strings.ToValidUTF8(text, "?")
 	if len(text) <= most {

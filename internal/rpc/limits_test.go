@@ -148,7 +148,7 @@ func TestAPauseBetweenMessagesIsNoStall(t *testing.T) {
 	}
 }
 
-// Otherwise the read deadline of the request would end a streaming response.
+// Without the tested rule, the read deadline of the request would end a streaming response.
 func TestTheDeadlineOfABodyEndsWithIt(t *testing.T) {
 	d := &deadlineRecorder{}
 	r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader("a request"))

@@ -199,7 +199,7 @@ func printedAddresses(result handler.Result) ([]string, error) {
 	return discover.ParseAddresses(result.Stdout.Bytes())
 }
 
-// lastBytes returns the end of text, limited to most bytes.
+// lastBytes returns the end of text, up to the given limit in bytes.
 func lastBytes(text []byte, most int) []byte { return text[max(0, len(text)-most):] }
 
 // handlerError adds a hint to a "file does not exist" error from package handler.

@@ -159,7 +159,8 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 	r.level.Set(plan.Level)
 	r.currentSettings.Store(&settings)
 	problems := []error{use(), sendEventFilter(l, plan.Handlers)}
-	r.issuer.openIssuer() // before the network process announces the role keeper
+	// If the reload makes this host a keeper, load the issuing key before the network process announces the role.
+	r.issuer.openIssuer()
 	m, err = r.exchange.request(ctx, l, applyTimeout, &link.ApplyReload{Number: number, Use: true})
 	answer, ok := m.(*link.ApplyResult)
 	switch {

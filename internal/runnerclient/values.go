@@ -15,7 +15,7 @@ func (r *Runner) SendValues(values *link.Values) error {
 	return r.link.Deliver(values)
 }
 
-// AnswerValueQuery answers rpcauth.ValueQuery with the progress of the handlers with the value of a name.
+// AnswerValueQuery answers rpcauth.ValueQuery. It returns the state of the handlers for the named value.
 func (r *Runner) AnswerValueQuery(name []byte) ([]byte, error) {
 	status, err := r.Ask(&link.StatusRequest{Handler: -1})
 	if err != nil {

@@ -14,9 +14,10 @@ import (
 // spreadTimeout limits how long TakeTrustList waits for confirmations from members.
 const spreadTimeout = 20 * time.Second
 
-// TakeTrustList accepts a trust list and distributes it to the members. The root key's signature authorizes
-// the list, not the caller. If the request has no list, TakeTrustList writes the member records to disk,
-// and returns the values that a trust list would invalidate.
+// TakeTrustList accepts a trust list and distributes it to the members. The root key's signature authorizes the
+// list, not the caller. A request without a list prepares a recovery. TakeTrustList then writes the member records
+// to disk, and returns all values that the caller may read. The command shows these values, because a trust list
+// may invalidate them.
 func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
 	if len(req.GetList()) == 0 {
 		s.Node.SaveRecords()

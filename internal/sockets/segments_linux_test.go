@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// It is enough that one end sets the limit, because the other end may run an older version.
+// The other end may run an older version that sets no limit. The limit of one end must therefore apply to both
+// directions.
 func TestSegmentsFitIntoTunnels(t *testing.T) {
 	ours := func(at netip.AddrPort) (net.Listener, error) { return Listen(at) }
 	plain := func(at netip.AddrPort) (net.Listener, error) { return net.Listen("tcp", at.String()) }

@@ -53,9 +53,10 @@ func Dial(ctx context.Context, network, address string) (net.Conn, error) {
 // dialAttemptTimeout limits each of the first two attempts of DialFrom.
 const dialAttemptTimeout = time.Second
 
-// DialFrom opens a TCP connection. If the default source address fails, it retries from the address from,
-// because a firewall may allow only that address, such as a floating IP. It ignores from if it is unspecified
-// or belongs to the other address family.
+// DialFrom opens a TCP connection in up to three attempts. The first attempt uses the default source address. The
+// second uses the given source address, because a firewall may allow only that address, such as a floating IP. The
+// last is a plain Dial without dialAttemptTimeout. If the given source address is unspecified or belongs to the
+// other address family, DialFrom only calls Dial.
 func DialFrom(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
 	if from.IsValid() && !from.IsUnspecified() && from.Is4() == to.Addr().Unmap().Is4() {
 		for _, local := range []net.Addr{nil, net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))} {

@@ -182,7 +182,7 @@ const (
 	maxStatus    = 4 << 10
 )
 
-// exitReport is the report of a run's process 1 about the end of the program.
+// exitReport is the message that the init process (PID 1) of a run sends to the agent when the program has exited.
 type exitReport struct {
 	Status  unix.WaitStatus
 	Remains Remains

@@ -15,8 +15,8 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// Main runs the shim or the self-test if this process was started for that, and never returns in that case.
-// Otherwise it returns at once.
+// Main runs the shim, the self-test or the self-test's background process if this process was started for that, and
+// never returns in that case. Otherwise it returns at once.
 //
 // The shim exists because a process can only confine itself, Go cannot run code between fork and exec, and
 // the agent must stay unconfined. The shim confines itself step by step and then executes the program. In a

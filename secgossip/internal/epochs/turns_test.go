@@ -32,7 +32,7 @@ func TestKeepersTakeTurns(t *testing.T) {
 	})
 }
 
-// Otherwise two keepers with different revocations would replace each other's epochs forever.
+// Without the tested rule, two keepers with different revocations would replace each other's epochs forever.
 func TestLaterKeeperRotatesOnceForTheSameRevocations(t *testing.T) {
 	turns := newKeeperTurns()
 	turns.rotatedFor = [wire.RevocationsDigestSize]byte{1}

@@ -689,9 +689,9 @@ func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 	return e
 }
 
-// eventsLackedBy returns the stored events that are missing from a member's summary and are at least age old.
-// It returns up to most bytes, in sequence order for each origin. lacking reports whether the member has
-// events that this node lacks.
+// eventsLackedBy returns the stored events that are missing from a member's summary and are at least age old. The
+// events fit the given limit in bytes, and are in sequence order for each origin. lacking reports whether the
+// member has events that this node lacks.
 func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now time.Time) (items [][]byte, lacking bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -28,7 +28,8 @@ const (
 // Summary returns the sequence numbers that this node has of each origin.
 func (b *Bus) Summary() wire.Summary { return b.store.fullSummary() }
 
-// EventsMissingFrom returns the cached events that a member's summary does not list, up to most bytes.
+// EventsMissingFrom returns the cached events that a member's summary does not list, up to the given limit in
+// bytes.
 func (b *Bus) EventsMissingFrom(theirs wire.Summary, most int) [][]byte {
 	items, _ := b.store.eventsLackedBy(theirs, most, 0, b.config.Now())
 	for i, item := range items { // count the length prefixes too

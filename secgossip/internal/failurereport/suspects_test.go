@@ -65,7 +65,7 @@ func TestSuspicionAndRefutationAreSpreadAtOnce(t *testing.T) {
 	})
 }
 
-// Otherwise a hundred agents on one busy host would overload it.
+// Without the tested rule, a hundred agents on one busy host would overload it.
 func TestStarvedNodeSpreadsOnlyItsOwnSuspicions(t *testing.T) {
 	for _, row := range []struct {
 		starved bool

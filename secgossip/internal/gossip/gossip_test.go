@@ -221,7 +221,7 @@ func TestItemsThatCannotBeSentLeaveTheQueue(t *testing.T) {
 	})
 }
 
-// Otherwise each agent in a cluster of 100 would receive the statements of a rotation 24 times.
+// Without the tested rule, each agent in a cluster of 100 would receive the statements of a rotation 24 times.
 func TestDirectlySentItemsAreGossipedInOneRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())

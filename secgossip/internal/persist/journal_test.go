@@ -80,7 +80,7 @@ func TestEventIsNotAcceptedAgainAfterAStartWithTheClockAhead(t *testing.T) {
 	})
 }
 
-// Otherwise the node would reject all events until the wrong startup time is reached.
+// Without the tested rule, the node would reject all events until the wrong startup time is reached.
 func TestJournalThatBeganWithTheClockAheadFollowsTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), JournalFile)

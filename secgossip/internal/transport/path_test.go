@@ -48,8 +48,8 @@ func TestPathIsBlockedAfterSixChallengesWithoutAnAnswer(t *testing.T) {
 	}
 }
 
-// Otherwise a hundred agents that start together on two processors would all open fallback connections to
-// each other.
+// Without the tested rule, a hundred agents that start together on two processors would all open fallback
+// connections to each other.
 func TestPathIsNotBlockedWhileTheHostIsStarved(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	one := netip.MustParseAddrPort("192.0.2.1:1")

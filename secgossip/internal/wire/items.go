@@ -11,7 +11,8 @@ var (
 	errItemTruncated = errors.New("an item is truncated")
 )
 
-// appendItem appends a two-byte length and the item to dst. The item must have 1 to most bytes.
+// appendItem appends a two-byte length and the item to dst. The item must not be empty or exceed the given limit in
+// bytes.
 func appendItem(dst, item []byte, most int) ([]byte, error) {
 	if len(item) == 0 {
 		return dst, errItemEmpty
@@ -23,7 +24,8 @@ func appendItem(dst, item []byte, most int) ([]byte, error) {
 	return append(dst, item...), nil
 }
 
-// nextItem returns the first item of a list and the remaining bytes. The item must have 1 to most bytes.
+// nextItem returns the first item of a list and the remaining bytes. The item must not be empty or exceed the given
+// limit in bytes.
 func nextItem(list []byte, most int) (item, rest []byte, err error) {
 	if len(list) < LengthSize {
 		return nil, nil, errItemTruncated
