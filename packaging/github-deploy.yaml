@@ -10,7 +10,9 @@ on:
   release:
     types: [published]
 permissions: {}
-concurrency: deploy # one after another
+concurrency:
+  group: deploy
+  queue: max # by default, a new run cancels the run that waits
 jobs:
   deploy:
     runs-on: ubuntu-latest

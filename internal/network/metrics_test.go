@@ -134,6 +134,12 @@ func TestAlertsAndDashboardNameMetricsThatExist(t *testing.T) {
 		if len(named) < least {
 			t.Fatalf("%s names %d metrics: this is not the file", file, len(named))
 		}
+		// A query without the variable job would mix several clusters.
+		for _, query := range regexp.MustCompile(`"expr": .*`).FindAllString(string(text), -1) {
+			if !strings.Contains(query, `{job=\"$job\"`) {
+				t.Errorf("%s has the query %s, want a filter by job", file, query)
+			}
+		}
 		for _, name := range named {
 			if !served[name] {
 				t.Errorf("%s names %s, which no agent has", file, name)
