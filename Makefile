@@ -8,9 +8,12 @@
 # One thing after the other: what is printed then belongs together.
 .NOTPARALLEL:
 
-# The version in the binary. It is written here, not read from git, so that a
-# source archive builds the same bytes as a clone.
-VERSION := 0.1.0-dev
+# The next release. A commit with its tag has this version. Each other commit has a lower version that ends with the
+# time of the commit, so that apt and dnf upgrade to a later commit. A source archive has no commits. It builds the same
+# bytes as a clone with: make package VERSION=...
+RELEASE := 0.1.0
+FROM_GIT = $(shell test -e .git && TZ=UTC git $(1))
+VERSION := $(RELEASE)$(if $(call FROM_GIT,tag --points-at HEAD --list v$(RELEASE)),,-dev$(call FROM_GIT,log -1 --no-show-signature --date=format-local:%Y%m%d%H%M%S --format=.%cd))
 # When it was released: the date of all files in packages.
 DATE := 2026-12-21
 
@@ -81,6 +84,10 @@ package: build ## Make deb, rpm, tar and image for amd64 and arm64, in bin/packa
 	@set -e; rm -rf bin/packages; for arch in $(ARCHITECTURES); do (export GOARCH=$$arch; $(call build,bin/$$arch)); done
 	@cd tools/package && $(GO) run . -version $(VERSION) -date $(DATE) -out ../../bin/packages \
 		-runs ../../bin/secgossip $(ARCHITECTURES:%=../../bin/%/secgossip)
+
+.PHONY: version
+version: ## Print the version of this commit, for builds without git
+	@echo $(VERSION)
 
 .PHONY: clean
 clean: ## Remove what was built
@@ -281,7 +288,7 @@ reproducible: ## Two builds from two folders are the same bytes, and so are pack
 	sha256sum "$$there"/one/* "$$there"/two/*; \
 	diff -r "$$there/one" "$$there/two"; \
 	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN); \
-	(cd "$$there/copy" && umask 077 && $(MAKE) --no-print-directory package ARCHITECTURES=$(OWN)) >"$$there/log"; \
+	(cd "$$there/copy" && umask 077 && $(MAKE) --no-print-directory package VERSION=$(VERSION) ARCHITECTURES=$(OWN)) >"$$there/log"; \
 	cmp bin/packages/SHA256SUMS "$$there/copy/bin/packages/SHA256SUMS" && echo "two builds, one hash"
 
 # It makes each host from packages that are installed here, without a download.
