@@ -35,7 +35,7 @@ func userRecord(payload string) *secgossipv1.EventRecord {
 
 func TestTopShowsTroubleFirstAndTheNewestEvent(t *testing.T) {
 	p := topPage(200)
-	for i := range 2 * maxWatchedEvents {
+	for i := range maxWatchedEvents {
 		p.view.Events = addEvents(p.view.Events, []*secgossipv1.EventRecord{userRecord(fmt.Sprint("v", 2*i)), userRecord(fmt.Sprint("v", 2*i+1))})
 	}
 	if len(p.view.Events) != maxWatchedEvents {
@@ -48,7 +48,7 @@ func TestTopShowsTroubleFirstAndTheNewestEvent(t *testing.T) {
 		t.Errorf("the failed member is not the first:\n%s", text)
 	}
 	events := slices.Index(lines, "EVENTS (times in UTC)")
-	if events < 0 || !strings.HasSuffix(lines[events+1], fmt.Sprint("by ops: v", 4*maxWatchedEvents-1)) {
+	if events < 0 || !strings.HasSuffix(lines[events+1], fmt.Sprint("by ops: v", 2*maxWatchedEvents-1)) {
 		t.Errorf("the newest event is not the first:\n%s", text)
 	}
 	if !strings.Contains(text, "WARNING: no answer from d") || !strings.Contains(text, "more below") {

@@ -24,8 +24,8 @@ func newUICmd(e *env) *cobra.Command {
 		Use:   "ui",
 		Short: "Show the cluster in a browser on this host",
 		Long: `ui serves a web page on loopback until you stop it. The page shows the same
-information as top, plus handler results, certificate expiry and refused calls.
-You can search and sort the members.
+information as top, plus the events of the last day with the result on each host,
+certificate expiry and refused calls. You can search and sort the members.
 
 Keep the printed URL secret. Anyone who has it can use the page with the rights
 of the client in the home.
@@ -54,6 +54,7 @@ To use the page from another host, forward the port:
 			ctx, cancel := e.untilStdoutClosed(ctx)
 			defer cancel()
 			w, mayFire := newWatcher(s), s.canFire()
+			w.hasHistory = true
 			page := &ui.Page{View: func() any { return pageOf(w.latestView(), mayFire) }, Do: s.actForPage}
 			view := struct {
 				URL string `json:"url"`
@@ -62,6 +63,7 @@ To use the page from another host, forward the port:
 				return err
 			}
 			go w.run(ctx)
+			go w.pollValues(ctx)
 			go w.keepStreaming(ctx, w.readWarnings, func(now *clusterView, problem string) { now.warningLines = []string{problem} })
 			return page.Serve(ctx, listener)
 		},
@@ -76,6 +78,7 @@ type pageView struct {
 	Members     []mappedMember  `json:"members"`
 	Failing     []failingRun    `json:"failing"`
 	Events      []eventView     `json:"events"`
+	Values      []*valueView    `json:"values"`
 	Authorities []authorityView `json:"authorities"`
 	Refused     []string        `json:"refused"`
 	May         []string        `json:"may"` // permitted actions; "event" is the only action
@@ -88,7 +91,8 @@ type mappedMember struct {
 
 type eventView struct {
 	recordView
-	Text string `json:"text"`
+	Text  string `json:"text"`
+	Title string `json:"title,omitempty"` // name and payload of a user event
 }
 
 type authorityView struct {
@@ -99,11 +103,14 @@ type authorityView struct {
 }
 
 func pageOf(now clusterView, mayFire bool) pageView {
-	out := pageView{clusterView: now, Members: mapMembers(now.Members), Failing: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{}, Refused: append([]string{}, now.warningLines...), May: []string{}}
+	out := pageView{clusterView: now, Values: now.values, Members: mapMembers(now.Members), Failing: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{}, Refused: append([]string{}, now.warningLines...), May: []string{}}
 	for _, event := range now.Events {
-		text := recordText(event)
+		text, title := recordText(event), ""
+		if event.Type == "user" {
+			title = safeText(event.Name) + " " + payloadText(event.Payload)
+		}
 		event.Payload = nil // Text already contains the payload
-		out.Events = append(out.Events, eventView{event, text})
+		out.Events = append(out.Events, eventView{event, text, title})
 	}
 	for _, a := range now.authorities {
 		out.Authorities = append(out.Authorities, authorityView{a.GetName(), a.GetClass(), a.GetCertificate().GetUntil().AsTime(), a.GetCertificate().GetOverdue()})

@@ -24,8 +24,10 @@ const (
 	// watchOutcomes is the interval between queries for the outcomes of new events. Every host answers each
 	// query.
 	watchOutcomes = 5 * time.Second
-	// maxWatchedEvents is the number of recent events that the view stores.
-	maxWatchedEvents = 200
+	// maxWatchedEvents is the number of recent events that the view stores. It is the size of an agent's history.
+	maxWatchedEvents = 2000
+	// outcomesPause is the pause between two queries for the outcomes of a long history.
+	outcomesPause = 200 * time.Millisecond
 )
 
 // clusterView is a snapshot of the cluster as one agent sees it.
@@ -40,6 +42,7 @@ type clusterView struct {
 	Outcomes map[string][]hostOutcome `json:"outcomes"` // handler results of recent events, keyed by event ID
 
 	failedRuns   []failingRun // newest first
+	values       []*valueView
 	authorities  []*secgossipv1.Authority
 	warningLines []string // warnings and refusals from the agent's log, newest first
 }
@@ -66,9 +69,10 @@ type watchedMember struct {
 
 // watcher keeps a clusterView up to date by polling the agent and following its events.
 type watcher struct {
-	session *session
-	changed chan struct{} // signals that the view has changed
-	members chan struct{} // signals that the members or the epoch have changed
+	session    *session
+	hasHistory bool          // also show the events of the last day
+	changed    chan struct{} // signals that the view has changed
+	members    chan struct{} // signals that the members or the epoch have changed
 
 	mu   sync.Mutex
 	view clusterView
@@ -155,9 +159,14 @@ func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) 
 }
 
 func (w *watcher) readEvents(ctx context.Context) error {
-	stream, err := w.session.StreamEvents(ctx, new(secgossipv1.StreamEventsRequest))
+	stream, err := w.session.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{History: w.hasHistory})
+	isFirst := true
 	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamEventsResponse) {
 		w.updateView(func(now *clusterView) {
+			if isFirst && len(batch.GetRecords()) > 0 {
+				now.Events = nil // after a reconnect, the history contains these events again
+			}
+			isFirst = false
 			if now.Missed = ""; batch.GetDropped() > 0 {
 				now.Missed = "too many events: some are not shown"
 			}
@@ -192,41 +201,59 @@ func (w *watcher) askOutcomes(ctx context.Context) {
 	if w.session.operator == nil {
 		return // a query needs the signature of a client
 	}
-	for ; ctx.Err() == nil; retry.Sleep(ctx, watchOutcomes) {
+	for ctx.Err() == nil {
 		var ids []outcome.ID
 		before := w.latestView()
 		for _, event := range before.Events {
-			if id, err := parseEventID(event.EventID); err == nil && event.Type == "user" && !isEventFinished(event, before.Outcomes[event.EventID]) && len(ids) < outcome.MaxEvents {
+			if id, err := parseEventID(event.EventID); err == nil && event.Type == "user" && !isEventFinished(event, before.Outcomes[event.EventID], before.Members) {
 				ids = append(ids, id)
 			}
 		}
-		if len(ids) == 0 || checkVersions(outcome.MinVersion, before.memberViews()) != nil {
+		if len(ids) == 0 || len(before.Members) == 0 || checkVersions(outcome.MinVersion, before.memberViews()) != nil {
+			retry.Sleep(ctx, watchSoon)
 			continue
 		}
-		all, _, err := w.session.outcomes(ctx, ids)
-		if err != nil {
-			continue // for example, the client lacks the grant
+		for some := range slices.Chunk(ids, outcome.MaxEvents) {
+			all, _, err := w.session.outcomes(ctx, some)
+			if err != nil {
+				break // for example, the client lacks the grant
+			}
+			w.updateView(func(now *clusterView) { now.Outcomes = now.mergeOutcomes(some, all) })
+			retry.Sleep(ctx, outcomesPause)
 		}
-		w.updateView(func(now *clusterView) {
-			outcomes := make(map[string][]hostOutcome)
-			for _, event := range now.Events {
-				if known := now.Outcomes[event.EventID]; known != nil {
-					outcomes[event.EventID] = known
-				}
-			}
-			for i, id := range ids {
-				outcomes[hex.EncodeToString(id[:])] = all[i]
-			}
-			now.Outcomes = outcomes
-		})
+		retry.Sleep(ctx, watchOutcomes)
 	}
 }
 
-// isEventFinished reports whether all handler runs of an event have ended, or the event is older than one
-// hour.
-func isEventFinished(event recordView, hosts []hostOutcome) bool {
-	busy := func(h hostOutcome) bool { return h.Waiting > 0 }
-	return hosts != nil && !slices.ContainsFunc(hosts, busy) || time.Since(event.Seen) > time.Hour
+// mergeOutcomes returns the known outcomes of the events in the view, updated with the answers for ids. A host that has
+// not answered keeps its earlier outcome.
+func (w clusterView) mergeOutcomes(ids []outcome.ID, answers [][]hostOutcome) map[string][]hostOutcome {
+	outcomes := make(map[string][]hostOutcome)
+	for _, event := range w.Events {
+		if known := w.Outcomes[event.EventID]; known != nil {
+			outcomes[event.EventID] = known
+		}
+	}
+	byNode := func(a, b hostOutcome) int { return cmp.Compare(a.Node, b.Node) }
+	for i, id := range ids {
+		key := hex.EncodeToString(id[:])
+		hosts := slices.Concat(answers[i], outcomes[key])
+		slices.SortStableFunc(hosts, byNode)
+		outcomes[key] = slices.CompactFunc(hosts, func(a, b hostOutcome) bool { return a.Node == b.Node })
+	}
+	return outcomes
+}
+
+// isEventFinished reports whether all live members have reported the end of their handler runs for an event. After one
+// hour, any answer is final.
+func isEventFinished(event recordView, hosts []hostOutcome, members []watchedMember) bool {
+	if hosts == nil || time.Since(event.Seen) > time.Hour {
+		return hosts != nil
+	}
+	return !slices.ContainsFunc(members, func(m watchedMember) bool {
+		i, hasAnswered := slices.BinarySearchFunc(hosts, m.Name, func(h hostOutcome, name string) int { return cmp.Compare(h.Node, name) })
+		return isLive(m.Status) && (!hasAnswered || hosts[i].Waiting > 0)
+	})
 }
 
 // addEvents prepends records, which are oldest first, to events, which are newest first. The result has at

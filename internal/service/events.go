@@ -30,6 +30,9 @@ func (s *service) FireEvent(ctx context.Context, req *secgossipv1.FireEventReque
 	if err != nil {
 		return nil, s.auditedRPCError(ctx, err)
 	}
+	if event.For != nil && !event.For(s.Node.Name(), s.Node.Tags()) {
+		s.Streams.noteEventForOthers(time.Now(), event)
+	}
 	return &secgossipv1.FireEventResponse{EventId: hex.EncodeToString(event.ID[:]), Ltime: event.LTime, DiffersFromValue: s.differsFromValue(event)}, nil
 }
 
@@ -64,7 +67,7 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 	if err != nil {
 		return connect.NewError(connect.CodeInvalidArgument, err.Error())
 	}
-	subscriber, ok := s.Streams.Subscribe(filters)
+	subscriber, ok := s.Streams.subscribe(filters, req.GetHistory())
 	if !ok {
 		return connect.NewError(connect.CodeResourceExhausted, "too many streams are open")
 	}
@@ -72,9 +75,10 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 	if principal, ok := rpcauth.PrincipalFrom(ctx); ok {
 		s.Logger.Debug("stream opened", "principal", string(principal.Name))
 	}
-	if err := stream.Send(new(secgossipv1.StreamEventsResponse)); err != nil {
+	if err := stream.Send(&secgossipv1.StreamEventsResponse{Records: subscriber.history}); err != nil {
 		return err
 	}
+	subscriber.history = nil
 	losses := lossLog{logger: s.Logger}
 	recheck := time.NewTicker(revocationCheckInterval)
 	defer recheck.Stop()

@@ -2,6 +2,7 @@ package service
 
 import (
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -14,12 +15,16 @@ import (
 type Hub struct {
 	mu          sync.Mutex
 	subscribers map[*Subscriber]struct{}
+	history     history
 }
 
 // Subscriber is the record queue of one open stream.
 type Subscriber struct {
 	filters []handler.Filter // if empty, all records match
 	wake    chan struct{}
+	history []*secgossipv1.EventRecord // records from before the stream was opened
+
+	hasHistory bool // the client has asked for the history
 
 	mu             sync.Mutex
 	pendingRecords []sizedRecord
@@ -55,12 +60,19 @@ func NewHub() *Hub { return &Hub{subscribers: make(map[*Subscriber]struct{})} }
 
 // Subscribe opens a stream for the records that match filters. It returns false if too many streams are open.
 func (h *Hub) Subscribe(filters []handler.Filter) (*Subscriber, bool) {
+	return h.subscribe(filters, false)
+}
+
+func (h *Hub) subscribe(filters []handler.Filter, withHistory bool) (*Subscriber, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.subscribers) >= maxSubscribers {
 		return nil, false
 	}
-	s := &Subscriber{filters: filters, wake: make(chan struct{}, 1)}
+	s := &Subscriber{filters: filters, hasHistory: withHistory, wake: make(chan struct{}, 1)}
+	if withHistory {
+		s.history = h.history.list(filters, time.Now())
+	}
 	h.subscribers[s] = struct{}{}
 	return s, true
 }
@@ -75,6 +87,7 @@ func (h *Hub) unsubscribe(s *Subscriber) {
 func (h *Hub) publishRecord(e handler.Event, record *secgossipv1.EventRecord) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.history.add(record)
 	sized := sizedRecord{EventRecord: record}
 	for s := range h.subscribers {
 		if !matchesFilters(s.filters, e) {

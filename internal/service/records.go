@@ -54,7 +54,11 @@ func (h *Hub) Epoch(seen time.Time, e secgossip.EpochEvent) {
 
 // Event publishes a user event.
 func (h *Hub) Event(seen time.Time, e secgossip.Event) {
-	h.publishRecord(handler.Event{Kind: handler.KindUser, Name: e.Name}, &secgossipv1.EventRecord{
+	h.publishRecord(handler.Event{Kind: handler.KindUser, Name: e.Name}, userRecord(seen, e))
+}
+
+func userRecord(seen time.Time, e secgossip.Event) *secgossipv1.EventRecord {
+	return &secgossipv1.EventRecord{
 		Seen: timestamppb.New(seen),
 		Kind: &secgossipv1.EventRecord_User{User: &secgossipv1.UserEvent{
 			EventId:      hex.EncodeToString(e.ID[:]),
@@ -69,7 +73,7 @@ func (h *Hub) Event(seen time.Time, e secgossip.Event) {
 			Expires:      timestamppb.New(e.Expires),
 			Origin:       e.Origin,
 		}},
-	})
+	}
 }
 
 // Query publishes a query.

@@ -62,7 +62,7 @@ func openBrowser(t *testing.T) *browser {
 		to.Close()
 		from.Close()
 	})
-	stuck := time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() })
+	stuck := time.AfterFunc(3*time.Minute, func() { _ = cmd.Process.Kill() })
 	t.Cleanup(func() { stuck.Stop() })
 	target := b.call("Target.createTarget", map[string]any{"url": "about:blank"})["targetId"]
 	b.session = b.call("Target.attachToTarget", map[string]any{"targetId": target, "flatten": true})["sessionId"].(string)
@@ -188,7 +188,52 @@ func TestPageWorksInABrowser(t *testing.T) {
 	b := openBrowser(t)
 	t.Run("hostile texts", func(t *testing.T) { showHostileTexts(t, b) })
 	t.Run("many members on a telephone", func(t *testing.T) { findMembersByKeyboard(t, b) })
+	t.Run("the last day", func(t *testing.T) { showLastDay(t, b) })
 	b.t = t
+}
+
+// showLastDay checks that the first screen names a failed event with its host and time, and that the timeline shows
+// when a host was down.
+func showLastDay(t *testing.T, b *browser) {
+	b.t = t
+	now := time.Now().UTC()
+	ago := func(hours int) time.Time { return now.Add(-time.Duration(hours) * time.Hour) }
+	change := func(kind string, hours int) any {
+		return map[string]any{"seen": ago(hours), "type": kind, "text": kind, "members": []any{map[string]string{"name": "web-3"}}}
+	}
+	for _, width := range []int{390, 1280} {
+		b.resize(width)
+		b.open(t, &Page{View: func() any {
+			return map[string]any{
+				"health":  map[string]any{"cluster": fmt.Sprint(width), "members": map[string]int{"alive": 3}},
+				"members": []any{member("web-1", 0), member("web-2", 0), member("web-3", 0)},
+				"events": []any{
+					change("member-join", 3), change("member-failed", 9),
+					map[string]any{"seen": ago(20), "type": "user", "event_id": "1", "text": "user deploy by ops: v2", "title": "deploy v2"},
+				},
+				"outcomes": map[string]any{"1": []any{map[string]any{"node": "web-1", "runs": 1}, map[string]any{"node": "web-2", "runs": 1, "failures": 1}}},
+				"values":   []any{map[string]any{"id": "2", "name": "motd", "value": "hi", "set_at": ago(1), "hosts": []any{map[string]string{"node": "web-1", "state": "failed"}}}},
+				"missed":   "", "problem": "", "authorities": []any{}, "refused": []any{}, "may": []any{},
+			}
+		}})
+		b.await(fmt.Sprintf("document.title === '%d'", width))
+		for id, want := range map[string][]string{
+			"failed":   {"set motd hi Failed on web-1.", ago(20).Format(time.TimeOnly) + " UTC deploy v2 Failed on web-2."},
+			"timeline": {ago(9).Format(time.TimeOnly) + ", returned ", ago(3).Format(time.TimeOnly)},
+		} {
+			got, _ := b.eval(fmt.Sprintf("document.getElementById(%q).textContent", id)).(string)
+			if !strings.Contains(got, want[0]) || !strings.Contains(got, want[1]) {
+				t.Errorf("%d pixels: #%s has %q, want %q", width, id, got, want)
+			}
+		}
+		// The axis has 30 hours.
+		if got := b.eval("Math.round(parseFloat(document.querySelector('rect.failed').getAttribute('width')))"); got != 20.0 {
+			t.Errorf("%d pixels: the bar of 6 hours takes %v percent of the axis, want 20", width, got)
+		}
+		if b.eval("document.getElementById('timeline').getBoundingClientRect().bottom < innerHeight && document.documentElement.scrollWidth <= innerWidth") != true {
+			t.Errorf("%d pixels: the timeline does not fit on the first screen", width)
+		}
+	}
 }
 
 func showHostileTexts(t *testing.T, b *browser) {

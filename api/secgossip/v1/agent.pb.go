@@ -951,7 +951,12 @@ type StreamEventsRequest struct {
 	// "member-quarantine", "epoch". If a filter begins with "query", the agent waits for the client's
 	// answer until the query's deadline. The agent sends a record if any filter matches. An empty
 	// list means "*". At most 32 filters of at most 80 bytes each.
-	Filters       []string `protobuf:"bytes,1,rep,name=filters,proto3" json:"filters,omitempty"`
+	Filters []string `protobuf:"bytes,1,rep,name=filters,proto3" json:"filters,omitempty"`
+	// If true, the first message contains the matching records of the last 24 hours: at most
+	// 1,000 user events, and 1,000 records of a member that failed, left or returned. These
+	// records omit payloads above 512 bytes, keys and tokens, and a member has only its name.
+	// Such a stream also has the events that FireEvent of this agent sent only to other hosts.
+	History       bool `protobuf:"varint,2,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -993,12 +998,19 @@ func (x *StreamEventsRequest) GetFilters() []string {
 	return nil
 }
 
+func (x *StreamEventsRequest) GetHistory() bool {
+	if x != nil {
+		return x.History
+	}
+	return false
+}
+
 // StreamEventsResponse holds the records since the previous message, in the order in which the
 // agent observed them.
 type StreamEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The records. The first message has none, and confirms that the stream is open. From then on,
-	// each record is either sent or counted in dropped.
+	// The records. The first message reports that the stream is open, and is empty unless
+	// the request asks for the history. From then on, each record is sent or counted in dropped.
 	Records []*EventRecord `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
 	// How many records were dropped before this batch because the client read
 	// too slowly.
@@ -6705,9 +6717,10 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\v2%.secgossip.v1.InfoSection.ValuesEntryR\x06values\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"/\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"I\n" +
 	"\x13StreamEventsRequest\x12\x18\n" +
-	"\afilters\x18\x01 \x03(\tR\afilters\"e\n" +
+	"\afilters\x18\x01 \x03(\tR\afilters\x12\x18\n" +
+	"\ahistory\x18\x02 \x01(\bR\ahistory\"e\n" +
 	"\x14StreamEventsResponse\x123\n" +
 	"\arecords\x18\x01 \x03(\v2\x19.secgossip.v1.EventRecordR\arecords\x12\x18\n" +
 	"\adropped\x18\x02 \x01(\x04R\adropped\"\x88\x02\n" +

@@ -4,7 +4,7 @@
 const $ = id => document.getElementById(id);
 
 function element(name, attributes = {}, ...children) {
-  const made = ['g', 'circle', 'text'].includes(name)
+  const made = ['svg', 'g', 'circle', 'rect', 'text', 'title'].includes(name)
     ? document.createElementNS('http://www.w3.org/2000/svg', name) : document.createElement(name);
   for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
   made.append(...children);
@@ -35,7 +35,7 @@ function show(parent, items, key, make) {
 }
 
 // showFirst shows the first items, and a button that shows more.
-const limits = {failing: 4, members: 50, events: 20};
+const limits = {failed: 8, timeline: 8, failing: 4, members: 50, events: 20};
 function showFirst(id, items, key, make) {
   show($(id), items.slice(0, limits[id]), key, make);
   $('more-' + id).hidden = items.length <= limits[id];
@@ -178,28 +178,6 @@ function showNear(groups) {
     .map(([far, name]) => name + ' ' + milliseconds(far)).join(', ');
 }
 
-function outcomeOf(id) {
-  const hosts = (view.outcomes ?? {})[id] ?? [];
-  const parts = [];
-  const say = (what, some, style) => {
-    if (!some.length) return;
-    const names = some.slice(0, 5).map(h => h.node).join(', ') + (some.length > 5 ? ` and ${count(some.length - 5)} more` : '');
-    parts.push(element('span', {class: style}, what + names + '. '));
-  };
-  say('Failed on ', hosts.filter(h => h.failures), 'bad');
-  say('Not done yet on ', hosts.filter(h => !h.failures && h.waiting), 'soft');
-  say('Dropped on ', hosts.filter(h => !h.failures && !h.waiting && (h.dropped || h.removed)), 'bad');
-  say('Ran on ', hosts.filter(h => !h.failures && !h.waiting && !h.dropped && !h.removed && h.runs), 'good');
-  return parts;
-}
-
-function showEvents() {
-  const items = view.events.map(event => ({...event, outcome: (view.outcomes ?? {})[event.event_id]}));
-  showFirst('events', items, e => e.seen + e.type + (e.event_id ?? e.action ?? ''), e =>
-    element('li', {}, element('time', {datetime: e.seen}, clock(e.seen)), ' ' + e.text + ' ', ...outcomeOf(e.event_id)));
-  $('missed').textContent = view.missed;
-}
-
 // showFailing shows the output of failed handlers until they succeed again.
 function showFailing() {
   const runs = view.failing ?? [];
@@ -218,13 +196,13 @@ function showAll() {
   $('cluster').textContent = document.title = h.cluster || 'secgossip';
   const members = Object.entries(h.members ?? {}).filter(([, n]) => n).map(([status, n]) => count(n) + ' ' + status).join(', ');
   $('summary').textContent = view.problem ? 'No answer from the agent: ' + view.problem
-    : `As ${h.node} sees it: ${members}. Gossip key ${h.epoch}, ${Math.round(h.age_s / 60)} min old. ${problems.length ? '' : 'All is well.'}`;
+    : `As ${h.node} sees it: ${members}. Gossip key ${h.epoch}, ${Math.round(h.age_s / 60)} min old. ${problems.length ? '' : 'No problems now.'}`;
   $('summary').className = view.problem ? 'bad' : '';
   show($('problems'), problems, p => p.what, p =>
     element('li', p.advice ? {class: 'advice'} : {}, element('strong', {}, ...withCode(p.what)), element('br'), ...withCode(p.next)));
   showFailing();
   showMembers();
-  showEvents();
+  showHistory();
   showMap();
   show($('authorities'), view.authorities, a => a.class + a.name + a.until, a => element('tr', {},
     element('th', {scope: 'row'}, a.name), element('td', {}, a.class), element('td', a.overdue ? {class: 'bad'} : {}, date(a.until))));

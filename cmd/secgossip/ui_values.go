@@ -1,0 +1,54 @@
+package main
+
+import (
+	"context"
+	"slices"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/retry"
+)
+
+// pollValues updates the values in the view, with the progress of each host, until ctx ends.
+func (w *watcher) pollValues(ctx context.Context) {
+	if w.session.operator == nil {
+		return // a query needs the signature of a client
+	}
+	for ; ctx.Err() == nil; retry.Sleep(ctx, watchOutcomes) {
+		listed, err := w.session.ListValues(ctx, new(secgossipv1.ListValuesRequest))
+		if exitCode(err) == exitForbidden {
+			return // the agent would refuse and audit every attempt
+		}
+		if err != nil {
+			continue // askStatus reports an unreachable agent
+		}
+		before := w.latestView()
+		var views []*valueView
+		for _, value := range listed.GetValues() {
+			view := newValueView(value)
+			if i := slices.IndexFunc(before.values, func(v *valueView) bool { return v.ID == view.ID }); i >= 0 {
+				view.Hosts = before.values[i].Hosts
+			}
+			// Every host answers the query, so a value that all hosts have completed is not asked for again.
+			if !isValueFinished(view, before.Members) {
+				if hosts, err := w.session.Progress(ctx, value); err == nil {
+					view.addHosts(hosts)
+				}
+			}
+			views = append(views, view)
+		}
+		w.updateView(func(now *clusterView) { now.values = views })
+	}
+}
+
+// isValueFinished reports whether each live member has completed a value or has no handler for it.
+func isValueFinished(value *valueView, members []watchedMember) bool {
+	if value.Hosts == nil {
+		return false
+	}
+	isFinished := make(map[string]bool)
+	for _, h := range *value.Hosts {
+		isFinished[h.Node] = h.State == completion.StateDone || h.State == completion.StateNoHandler
+	}
+	return !slices.ContainsFunc(members, func(m watchedMember) bool { return isLive(m.Status) && !isFinished[m.Name] })
+}

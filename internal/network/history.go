@@ -1,0 +1,52 @@
+package network
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/service"
+)
+
+// historyFile is the file in state/ with the events of the last day, which `secgossip ui` shows.
+const historyFile = "history"
+
+// historyInterval is the pause between two writes of historyFile. A crash loses the records of this time.
+const historyInterval = time.Minute
+
+// keepHistory restores the history of hub, and then stores each change until the agent stops. The history is only
+// displayed, so errors do not stop the agent.
+func (a *agent) keepHistory(hub *service.Hub) {
+	path := filepath.Join(a.stateDir.State(), historyFile)
+	encoded, err := os.ReadFile(path)
+	if err == nil {
+		err = hub.RestoreHistory(encoded)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		a.logger.Warn("cannot read the events of the last day", "file", historyFile, "error", err)
+	}
+	stored := hub.HistoryChanges()
+	a.goroutines.Go(func() {
+		for isRunning := true; isRunning; {
+			isRunning = retry.Sleep(a.ctx, historyInterval)
+			changes := hub.HistoryChanges()
+			if changes == stored {
+				continue
+			}
+			encoded, err := hub.EncodeHistory(time.Now())
+			if err == nil {
+				err = disk.Write(path, encoded)
+			}
+			if err != nil {
+				// The node reports a full or broken disk as a problem.
+				a.logger.Debug("cannot store the events of the last day", "file", historyFile, "error", err)
+				continue
+			}
+			stored = changes
+		}
+	})
+}

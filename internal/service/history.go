@@ -1,0 +1,123 @@
+package service
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+const (
+	// historyTime is how long a record stays in the history.
+	historyTime = 24 * time.Hour
+
+	// maxHistory limits the user events and, separately, the member records in the history. Both together fit
+	// into maxBatchSize.
+	maxHistory = 1000
+)
+
+// history holds shortened records of recent user events, and of members that failed, left or returned. The two lists
+// are separate, so that a burst of events does not remove the failure of a host. Each list is oldest first.
+type history struct {
+	events, members []*secgossipv1.EventRecord
+	changes         uint64 // number of records added so far
+}
+
+// add stores a shortened copy of a record, if the history has records of that kind.
+func (h *history) add(record *secgossipv1.EventRecord) {
+	push := func(list *[]*secgossipv1.EventRecord, short *secgossipv1.EventRecord) {
+		short.Seen = record.GetSeen()
+		if len(*list) == maxHistory {
+			(*list)[0] = nil // lets the garbage collector free the record
+			*list = (*list)[1:]
+		}
+		*list = append(*list, short)
+		h.changes++
+	}
+	if u := record.GetUser(); u != nil {
+		short := &secgossipv1.UserEvent{EventId: u.GetEventId(), Ltime: u.GetLtime(), Name: u.GetName(), Principal: u.GetPrincipal(), Origin: u.GetOrigin()}
+		if len(u.GetPayload()) <= rpcauth.MaxEventPayload {
+			short.Payload = slices.Clone(u.GetPayload()) // the payload may be part of a large batch
+		}
+		push(&h.events, &secgossipv1.EventRecord{Kind: &secgossipv1.EventRecord_User{User: short}})
+	}
+	kind := handler.Kind(record.GetMember().GetType())
+	for _, m := range record.GetMember().GetMembers() {
+		// Each run of the agent begins with a join of every member, which is not a return.
+		if kind == handler.KindMemberFailed || kind == handler.KindMemberLeave || kind == handler.KindMemberJoin && h.isAbsent(m.GetName()) {
+			short := &secgossipv1.MemberEvent{Type: string(kind), Members: []*secgossipv1.Member{{Name: m.GetName()}}}
+			push(&h.members, &secgossipv1.EventRecord{Kind: &secgossipv1.EventRecord_Member{Member: short}})
+		}
+	}
+}
+
+// isAbsent reports whether the latest record of a member is a failure or a leave.
+func (h *history) isAbsent(name string) bool {
+	for _, record := range slices.Backward(h.members) {
+		if e := record.GetMember(); e.GetMembers()[0].GetName() == name {
+			return e.GetType() != string(handler.KindMemberJoin)
+		}
+	}
+	return false
+}
+
+// list returns the records of the historyTime before now that match filters, oldest first.
+func (h *history) list(filters []handler.Filter, now time.Time) []*secgossipv1.EventRecord {
+	all := slices.DeleteFunc(slices.Concat(h.members, h.events), func(r *secgossipv1.EventRecord) bool {
+		e := handler.Event{Kind: handler.KindUser, Name: r.GetUser().GetName()}
+		if m := r.GetMember(); m != nil {
+			e.Kind = handler.Kind(m.GetType())
+		}
+		return now.Sub(r.GetSeen().AsTime()) > historyTime || !matchesFilters(filters, e)
+	})
+	slices.SortStableFunc(all, func(a, b *secgossipv1.EventRecord) int { return a.GetSeen().AsTime().Compare(b.GetSeen().AsTime()) })
+	return all
+}
+
+// noteEventForOthers records an event that a client of this agent has sent only to other hosts, such as a canary. Only
+// streams with the history receive it, because other clients expect only the events for this host.
+func (h *Hub) noteEventForOthers(seen time.Time, e secgossip.Event) {
+	record := userRecord(seen, e)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.history.add(record)
+	for s := range h.subscribers {
+		if s.hasHistory && matchesFilters(s.filters, handler.Event{Kind: handler.KindUser, Name: e.Name}) {
+			s.add(sizedRecord{record, proto.Size(record)})
+		}
+	}
+}
+
+// HistoryChanges returns a number that grows with each change of the history.
+func (h *Hub) HistoryChanges() uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.history.changes
+}
+
+// EncodeHistory returns the records of the last day for RestoreHistory.
+func (h *Hub) EncodeHistory(now time.Time) ([]byte, error) {
+	h.mu.Lock()
+	records := h.history.list(nil, now)
+	h.mu.Unlock()
+	return proto.Marshal(&secgossipv1.StreamEventsResponse{Records: records})
+}
+
+// RestoreHistory adds the records of an earlier run of the agent to the history.
+func (h *Hub) RestoreHistory(encoded []byte) error {
+	stored := new(secgossipv1.StreamEventsResponse)
+	if err := proto.Unmarshal(encoded, stored); err != nil {
+		return err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, record := range stored.GetRecords() {
+		h.history.add(record)
+	}
+	return nil
+}

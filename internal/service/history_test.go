@@ -1,0 +1,65 @@
+package service
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+func TestHistoryHasTheLastDayAlsoAfterARestart(t *testing.T) {
+	now, h := time.Now(), NewHub()
+	both := []secgossip.Member{{Name: "web-1"}, {Name: "web-2"}}
+	h.Event(now.Add(-25*time.Hour), secgossip.Event{Name: "too-old"})
+	h.Members(now.Add(-4*time.Hour), "member-join", both)
+	h.Members(now.Add(-3*time.Hour), "member-failed", both[1:])
+	h.Event(now.Add(-2*time.Hour), secgossip.Event{Name: "deploy", Payload: []byte("v1")})
+	h.Event(now.Add(-time.Hour), secgossip.Event{Name: "large", Payload: make([]byte, 513)})
+	encoded, err := h.EncodeHistory(now)
+	restarted := NewHub()
+	if err == nil {
+		err = restarted.RestoreHistory(encoded)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	restarted.Members(now, "member-join", both)
+	expect := func(filters []handler.Filter, want ...string) {
+		t.Helper()
+		s, _ := restarted.subscribe(filters, true)
+		var got []string
+		for _, r := range s.history {
+			text := r.GetUser().GetName() + string(r.GetUser().GetPayload()) + r.GetMember().GetType()
+			for _, m := range r.GetMember().GetMembers() {
+				text += " " + m.GetName()
+			}
+			got = append(got, text)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("filters %v: got %q, want %q", filters, got, want)
+		}
+	}
+	expect(nil, "member-failed web-2", "deployv1", "large", "member-join web-2")
+	expect([]handler.Filter{{Kind: handler.KindUser, Name: "deploy"}}, "deployv1")
+
+	for range 2 * maxHistory {
+		restarted.Event(now, secgossip.Event{Name: "burst"})
+	}
+	expect([]handler.Filter{{Kind: handler.KindMemberFailed}}, "member-failed web-2")
+	if got := len(restarted.history.events); got != maxHistory {
+		t.Errorf("got %d events after a burst, want %d", got, maxHistory)
+	}
+}
+
+func TestEventForOtherHostsReachesOnlyStreamsWithTheHistory(t *testing.T) {
+	h := NewHub()
+	plain, _ := h.subscribe(nil, false)
+	page, _ := h.subscribe(nil, true)
+	h.noteEventForOthers(time.Now(), secgossip.Event{Name: "canary"})
+	later, _ := h.subscribe(nil, true)
+	if got, want := []int{len(plain.pending), len(page.pending), len(later.history)}, []int{0, 1, 1}; !slices.Equal(got, want) {
+		t.Errorf("a plain stream, an open page and a later page have %v records, want %v", got, want)
+	}
+}
