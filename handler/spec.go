@@ -11,10 +11,10 @@ import (
 //
 //	[filter[,filter...]=]program
 //
-//	/etc/secgossip/handlers/all.sh               every event
+//	/usr/local/lib/secgossip/all.sh              every event
 //	user:deploy=/usr/local/bin/deploy            user events named deploy
 //	member-join,member-leave=./membership.py     two kinds of member events
-//	query:load=/etc/secgossip/handlers/load.sh   the output answers the query
+//	query:load=/usr/local/lib/secgossip/load.sh  the output answers the query
 //
 // The filters of Serf are member-join, member-leave, member-failed, member-update, member-reap, user,
 // user:NAME, query, query:NAME, set:NAME and *. secgossip adds member-evict, member-quarantine and epoch. A handler

@@ -63,6 +63,10 @@ stops it at once. The agent rejoins automatically when it starts again. After
 			// Report all mistakes at once, so that the user can fix them in one pass.
 			mistakes := errors.Join(badFile, doubts, badTags, badTheirs)
 			if check && readable {
+				_, ignored := all.FolderHandlers(settings.ListFolder(at))
+				for _, warning := range ignored {
+					e.warn(warning)
+				}
 				if err := agent.Check(at, all, mistakes); err != nil {
 					return err
 				}

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +16,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/settings"
-	"github.com/secgossip/secgossip/internal/shell"
 )
 
 func newBackupCmd(e *env) *cobra.Command {
@@ -165,11 +167,38 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 				safeText(strings.Join(advertised, ", ")), filepath.Join(string(at), "config.yaml"))
 		}
 		if restored.Node != "" {
+			writeRestoredSettings(w, at)
 			fmt.Fprint(w, "Evictions and bans since then are not in the backup: it learns them from the first member that it meets. If no other host is left,\n"+
 				"repeat them once its agent runs: `secgossip evict NAME`, also for clients.\n")
-			fmt.Fprintf(w, "Start node %s:\n  secgossip --home %s agent\n", restored.Node, shell.Quote(string(at)))
+			fmt.Fprint(w, new(agentSetup).startText(at))
 		}
 	}))
+}
+
+// writeRestoredSettings lists the settings that administrators usually add after the first backup. The command cannot
+// compare them with other hosts, because no agent runs yet.
+func writeRestoredSettings(w io.Writer, at home.Home) {
+	inFiles, err := settings.NewFiles(at, nil).Read()
+	if err != nil {
+		fmt.Fprintf(w, "Its settings cannot be read: %s\n", safeText(err.Error()))
+		return
+	}
+	handlers := slices.Clone(inFiles.EventHandlers)
+	for _, own := range inFiles.Handlers {
+		handlers = append(handlers, cmp.Or(own.Name, own.Run))
+	}
+	inFolder, _ := inFiles.FolderHandlers(settings.ListFolder(at))
+	for _, spec := range inFolder {
+		handlers = append(handlers, spec.Name)
+	}
+	var tags []string
+	for _, name := range slices.Sorted(maps.Keys(inFiles.Tags)) {
+		tags = append(tags, name+"="+inFiles.Tags[name])
+	}
+	list := func(items ...string) string { return cmp.Or(safeText(strings.Join(items, ", ")), "none") }
+	fmt.Fprintf(w, "Its settings have:\n  handlers: %s\n  tags: %s\n  rpc-addr: %s\n  metrics-addr: %s\n",
+		list(handlers...), list(tags...), list(cmp.Or(inFiles.RPCAddr, settings.Default().RPCAddr)), list(inFiles.MetricsAddr))
+	fmt.Fprint(w, "Later settings, and programs and folders outside the home, are missing. Compare with config.yaml, config.d and handlers of another host.\n")
 }
 
 func (e *env) restoreRoot(ctx context.Context, at home.Home, order home.RestoreOrder) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -20,14 +21,18 @@ const service = "secgossip.service"
 
 // agentSetup holds the flags with which init and enroll configure and start the agent of a new home.
 type agentSetup struct {
-	advertise string
-	handlers  []string
-	isService bool // start the agent as a systemd service (--start)
+	advertise  string
+	handlers   []string
+	writable   []string
+	hasNetwork bool
+	isService  bool // start the agent as a systemd service (--start)
 }
 
 func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&a.advertise, "advertise", "", "advertise the public `ADDRESS[:PORT]` to other members; saved in config.yaml")
 	flags.StringArrayVar(&a.handlers, "event-handler", nil, "run `[FILTER=]PROGRAM` on events; saved in config.yaml; repeatable")
+	flags.StringArrayVar(&a.writable, "handler-writable", nil, "allow handlers to write to `FOLDER`, and create it for them; saved in config.yaml; repeatable")
+	flags.BoolVar(&a.hasNetwork, "handler-network", false, "allow handlers to use the network; saved in config.yaml")
 	flags.BoolVar(&a.isService, "start", false, "start the agent now and at every boot, with systemctl enable --now secgossip")
 }
 
@@ -40,7 +45,32 @@ func (a *agentSetup) firstSettings() (settings.Settings, error) {
 	if _, err := settings.ConfigFor(runs); err != nil {
 		return runs, fmt.Errorf("%w: --event-handler: %w", errUsage, err)
 	}
+	for _, path := range a.writable {
+		if !filepath.IsAbs(path) {
+			return runs, fmt.Errorf("%w: --handler-writable: %q: use an absolute path", errUsage, path)
+		}
+	}
+	runs.HandlerWritable, runs.HandlerNetwork = a.writable, a.hasNetwork
 	return reached.Merge(runs), nil
+}
+
+// createWritable creates the folder path for the default user of handlers. It does not change an existing path.
+func createWritable(path string) error {
+	if _, err := os.Lstat(path); err == nil {
+		return nil
+	}
+	args := []string{"-d", path}
+	if os.Geteuid() == 0 {
+		args = append([]string{"-o", settings.DefaultHandlerUser}, args...)
+	}
+	// Unlike os.MkdirAll, install ignores the umask, so handlers can enter the folders above path.
+	if out, err := exec.Command("install", args...).CombinedOutput(); err != nil {
+		return &home.Problem{
+			Err:  fmt.Errorf("this host is set up, but %q was not created: %w: %s", path, err, strings.TrimSpace(string(out))),
+			Next: "create the folder, or correct handler-writable in config.yaml; then start the agent",
+		}
+	}
+	return nil
 }
 
 func advertisedAddresses(flag string) []string {
@@ -66,8 +96,14 @@ func hasService(at home.Home) bool {
 	return filepath.Clean(string(at)) == home.InstalledHome && exec.Command("systemctl", "cat", service).Run() == nil
 }
 
-// startService enables and starts the systemd service if --start is set, and waits until the agent runs.
+// startService creates the folders of --handler-writable. If --start is set, it then enables and starts the systemd
+// service, and waits until the agent runs.
 func (a *agentSetup) startService(ctx context.Context) error {
+	for _, path := range a.writable {
+		if err := createWritable(path); err != nil {
+			return err
+		}
+	}
 	if !a.isService {
 		return nil
 	}

@@ -117,6 +117,7 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 	if err := e.printResult(view, func(w io.Writer) { writeTable(w, view.hostRows()) }); err != nil {
 		return err
 	}
+	e.warnOfLoneHost(view.Name, len(hosts), nodesWhere(hosts, func(h client.HostProgress) (string, bool) { return h.Node, h.State == completion.StateNoHandler }))
 	if isReplaced {
 		return &home.Problem{
 			Err:  errors.New("another client has replaced the value before all hosts completed it"),

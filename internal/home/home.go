@@ -7,6 +7,7 @@
 //	issued/                 tokens that were issued here
 //	state/, runner/         state of the agent's network process and of its runner
 //	config.yaml, config.d/  optional settings
+//	handlers/               optional programs, which run for the events that have their names
 //
 // The agent may write state/, runner/ and the keyring to a separate [StateDir]. A keeper (a node that issues
 // certificates) also has an issuing key in node/. Keys in node/ are encrypted with node/unlock.key or the
@@ -51,6 +52,7 @@ const (
 	fileBundle          = "bundle.pem"
 	fileConfig          = "config.yaml"
 	folderConfig        = "config.d"
+	dirHandlers         = "handlers"
 	fileRootCert        = "ca/root.crt"
 	fileRootKey         = "ca/root.key.age"
 	fileNextRootKey     = "ca/next.key.age"
@@ -102,6 +104,9 @@ func (h Home) Config() string { return h.filePath(fileConfig) }
 
 // ConfigDir returns the path of config.d, which may not exist.
 func (h Home) ConfigDir() string { return h.filePath(folderConfig) }
+
+// Handlers returns the path of the folder of handlers, which may not exist.
+func (h Home) Handlers() string { return h.filePath(dirHandlers) }
 
 // privateFolders lists the subfolders that only the agent may read. Other files in the home, such as an
 // operator's scripts, are not private.

@@ -15,6 +15,7 @@ import (
 // Check reports all problems that would prevent the runner from starting the network process, a handler or a
 // provider. It changes nothing.
 func Check(at home.Home, chosen settings.Settings, plan settings.Plan) error {
+	plan.Handlers = withFolderHandlers(at, chosen, plan)
 	_, err := chooseAccount(at, chosen, plan)
 	problems := []error{err, checkStateDir(at, chosen.StateDir)}
 	r := &Runner{home: at, stateDir: at.StateDir(chosen.StateDir), settings: chosen, logger: slog.New(slog.DiscardHandler)}

@@ -47,12 +47,16 @@ func (r *Runner) queueReload(ask uint64) bool {
 	}
 }
 
-// serveReloads performs the queued reloads until ctx ends.
+// serveReloads performs the queued reloads and follows the folder of handlers until ctx ends.
 func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-r.folder.changed:
+			if err := r.updateFolder(l); err != nil && !errors.Is(err, link.ErrClosed) && !errors.Is(err, handler.ErrClosed) {
+				r.logger.Error("cannot use the changed folder of handlers", "error", err)
+			}
 		case ask := <-r.reloads:
 			r.manager.NotifyReloading()
 			done := recordReload()
@@ -119,6 +123,7 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 	if err != nil {
 		return unchanged("settings", err)
 	}
+	plan.Handlers = withFolderHandlers(r.home, settings, plan)
 	if err := errors.Join(r.host.CheckDescriptors(plan.RunsAtOnce()), r.account.checkDistinctFromHandlers(settings, plan)); err != nil {
 		return unchanged("settings", err)
 	}

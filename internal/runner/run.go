@@ -16,6 +16,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 
@@ -69,6 +70,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	if err != nil {
 		return fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
+	plan.Handlers = withFolderHandlers(at, settings, plan)
 	if err := host.CheckDescriptors(plan.RunsAtOnce()); err != nil {
 		return fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
@@ -165,6 +167,11 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 		final *link.ExitStatus
 		err   error
 	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var watching sync.WaitGroup
+	watching.Go(func() { watchFolder(ctx, r.home, r.folder.noteChange) })
+	defer watching.Wait()
+	defer cancel()
 	served := make(chan end, 1)
 	go func() {
 		final, err := r.Serve(l, func() { gate.Release("") })

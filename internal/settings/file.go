@@ -159,10 +159,10 @@ func formatMistakes(mistakes []mistake) string {
 }
 
 // ConfigFor returns the config.yaml for a new home. It validates and includes only advertise, retry-join,
-// rpc-addr, profile and event-handler. It returns nil if all of these are empty.
+// rpc-addr, profile, event-handler, handler-writable and handler-network. It returns nil if all of these are empty.
 func ConfigFor(s Settings) ([]byte, error) {
 	advertise, retryJoin, rpcAddr := s.Advertise, s.RetryJoin, s.RPCAddr
-	if len(advertise) == 0 && len(retryJoin) == 0 && rpcAddr == "" && s.Profile == "" && len(s.EventHandlers) == 0 {
+	if len(advertise) == 0 && len(retryJoin) == 0 && rpcAddr == "" && s.Profile == "" && len(s.EventHandlers)+len(s.HandlerWritable) == 0 && !s.HandlerNetwork {
 		return nil, nil
 	}
 	if s.Profile != "" {
@@ -198,7 +198,9 @@ func ConfigFor(s Settings) ([]byte, error) {
 		RPCAddr   string   `yaml:"rpc-addr,omitempty"`
 		Profile   string   `yaml:"profile,omitempty"`
 		Handlers  []string `yaml:"event-handler,omitempty"`
-	}{advertise, retryJoin, rpcAddr, s.Profile, s.EventHandlers})
+		Writable  []string `yaml:"handler-writable,omitempty"`
+		Network   bool     `yaml:"handler-network,omitempty"`
+	}{advertise, retryJoin, rpcAddr, s.Profile, s.EventHandlers, s.HandlerWritable, s.HandlerNetwork})
 }
 
 // ReadAdvertise returns the advertise setting of a home.

@@ -1,0 +1,95 @@
+package runner
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/settings"
+)
+
+// handlerFolder holds the state of the home's folder of handlers, whose programs need no setting and no reload.
+type handlerFolder struct {
+	changed chan struct{}          // holds a token if the folder may have changed
+	files   []settings.FolderEntry // content at the latest update; only serveReloads uses it
+
+	// updateMu is held during an update. Events wait for it, so that an event finds a program that was just copied.
+	updateMu sync.Mutex
+}
+
+// A file may be in the middle of a copy, or an editor may be replacing it. An update therefore waits until the folder
+// has been unchanged for folderStableTime.
+const (
+	folderStableTime      = 200 * time.Millisecond
+	maxFolderStableChecks = 10
+)
+
+// withFolderHandlers returns the handlers of the settings, followed by the handlers in the folder of the home.
+func withFolderHandlers(at home.Home, chosen settings.Settings, plan settings.Plan) []handler.Spec {
+	specs, _ := chosen.FolderHandlers(settings.ListFolder(at)) // updateFolder logs the warnings
+	return slices.Concat(plan.Handlers, specs)
+}
+
+func (f *handlerFolder) noteChange() {
+	select {
+	case f.changed <- struct{}{}:
+	default:
+	}
+}
+
+// awaitUpdate waits for the end of an update that is in progress.
+func (f *handlerFolder) awaitUpdate() {
+	f.updateMu.Lock()
+	defer f.updateMu.Unlock()
+}
+
+// updateFolder adds and removes handlers if the folder has changed. It does not read the settings files, because an
+// administrator may not have finished editing them. A program that cannot run becomes a degraded handler.
+func (r *Runner) updateFolder(l *link.Link) error {
+	files := settings.ListFolder(r.home)
+	if slices.Equal(files, r.folder.files) {
+		return nil
+	}
+	r.folder.updateMu.Lock()
+	defer r.folder.updateMu.Unlock()
+	// The network process must not discard an event for a new program meanwhile.
+	if err := l.Send(&link.EventFilter{All: true}); err != nil {
+		return err
+	}
+	for range maxFolderStableChecks {
+		time.Sleep(folderStableTime)
+		before := files
+		if files = settings.ListFolder(r.home); slices.Equal(files, before) {
+			return r.useFolder(l, files)
+		}
+	}
+	r.folder.files = nil // the next change or health report starts another update
+	return nil
+}
+
+// useFolder replaces the handlers of the folder with the programs in files.
+func (r *Runner) useFolder(l *link.Link, files []settings.FolderEntry) error {
+	r.folder.files = files
+	chosen := *r.currentSettings.Load()
+	plan, err := chosen.Plan()
+	if err != nil {
+		return err
+	}
+	specs, warnings := chosen.FolderHandlers(files)
+	for _, warning := range warnings {
+		r.logger.Warn("file in the folder of handlers ignored", "reason", warning)
+	}
+	plan.Handlers = append(plan.Handlers, specs...)
+	if err := r.host.CheckDescriptors(plan.RunsAtOnce()); err != nil {
+		return err
+	}
+	changes, err := r.handlers.Update(plan.Handlers, chosen.ForHandlers(plan.Timeout))
+	if err != nil {
+		return err
+	}
+	ReloadResult{Handlers: changes}.logChanges(r.logger)
+	return sendEventFilter(l, plan.Handlers)
+}
