@@ -139,7 +139,7 @@ func (w *worker) openActionSocket(r *Runner, e *Event, run *sandbox.Run) (a *act
 		return a, nil
 	}
 	a.socket, err = action.Open(w.config.SpillDir, func(ctx context.Context, name string) action.Outcome {
-		outcome := action.NotCompleted("its handler may not ask for it; fix: name it by actions in the handler's settings")
+		outcome := action.NotCompleted("its handler may not ask for it; fix: add it to actions in the handler's settings")
 		outcome.Forbidden = true
 		if c := w.actions[name]; c != nil {
 			asker := []any{"handler", w.number.Load(), "program", w.spec.Program, "event", e.filterText()}

@@ -64,7 +64,7 @@ func environment(e Event, home string) ([]string, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(vars)) {
 		if !isPrintableText(vars[name]) {
-			return nil, fmt.Errorf("%s would be %q: only printable text goes into the environment", name, vars[name])
+			return nil, fmt.Errorf("%s would be %q: only printable text is allowed in the environment", name, vars[name])
 		}
 	}
 	if err := addTags(vars, e.SelfTags); err != nil {
@@ -83,7 +83,7 @@ func environment(e Event, home string) ([]string, error) {
 func addTags(vars, tags map[string]string) error {
 	for _, tag := range slices.Sorted(maps.Keys(tags)) {
 		if !isValidTagValue(tags[tag]) {
-			return fmt.Errorf("tag %q is %q: control characters do not go into the environment", tag, tags[tag])
+			return fmt.Errorf("tag %q is %q: control characters are not allowed in the environment", tag, tags[tag])
 		}
 		name := "TAG_" + variableName(tag)
 		if _, taken := vars["SERF_"+name]; taken {

@@ -19,10 +19,10 @@ import (
 func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []string, undone bool) {
 	notes = fileNotes(r, omittedGroups)
 	if needsRoot().Match(r.Stderr.Bytes()) {
-		notes = append(notes, "refused: work as root; to have the agent do it, name the command in actions, and call `secgossip action NAME` in its place")
+		notes = append(notes, "refused: work as root; to let the agent do it, define the command under actions, and call `secgossip action NAME` instead")
 	}
 	if hiddenProcess().Match(r.Stderr.Bytes()) {
-		notes = append(notes, "refused: signals to processes that the run did not start; to have the agent send them, name the command in actions, and call `secgossip action NAME` in its place")
+		notes = append(notes, "refused: signals to processes that the run did not start; to let the agent send them, define the command under actions, and call `secgossip action NAME` instead")
 	}
 	if r.TriedNetwork || networkRefusal().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "refused: the network; to allow it, set network: yes in its entry of handlers, or handler-network: yes for all")
@@ -33,14 +33,14 @@ func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []stri
 		}
 	}
 	if left := r.Remains.Processes; len(left) > 0 {
-		notes = append(notes, fmt.Sprintf("ended with the run: %s, left in the background; a handler must wait for what it starts", quoteList(left)))
+		notes = append(notes, fmt.Sprintf("ended with the run: %s, left in the background; a handler must wait for the processes that it starts", quoteList(left)))
 	}
 	undone = len(notes) > 0
 	if missingCredentials().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "no credentials: if they are in the home of the handler's user, set home: yes in its entry of handlers, or handler-home: yes for all")
 	}
 	if left := r.Remains.Files; len(left) > 0 {
-		notes = append(notes, fmt.Sprintf("removed with the temporary folder: %s; what is to stay belongs into a path of writable (handler-writable)", quoteList(left)))
+		notes = append(notes, fmt.Sprintf("removed with the temporary folder: %s; to keep a file, write it to a path listed in writable (handler-writable)", quoteList(left)))
 	}
 	return notes, undone
 }

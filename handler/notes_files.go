@@ -18,7 +18,7 @@ var knownRefusals = []struct {
 		pattern.New(`(?im)^(?:.* )?(?:postdrop|sendmail|exim4?|mailx?): .*(?:permission denied|read-only file system|operation not permitted)|` +
 			`(?:create|open) spool file .*permission denied`),
 		"refused: the mail queue, because set-gid and set-uid programs gain no rights; " +
-			"to send mail, name the command in actions, and call `secgossip action NAME` in its place",
+			"to send mail, define the command under actions, and call `secgossip action NAME` instead",
 	},
 	{
 		pattern.New(`detected dubious ownership|unsafe repository`),
@@ -52,11 +52,11 @@ func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string)
 				"and groups: yes (handler-user, handler-groups)", path))
 			continue
 		}
-		notes = append(notes, fmt.Sprintf("refused: %q; to write there, name it or its folder in writable (handler-writable), "+
-			"and let it belong to the handler's user; to read or run it, let its mode allow that to this user", path))
+		notes = append(notes, fmt.Sprintf("refused: %q; to write there, add it or its folder to writable (handler-writable), "+
+			"and make the handler's user its owner; to read or run it, give this user permission in its mode", path))
 	}
 	if hasRefusalWithoutPath(r) {
-		notes = append(notes, "refused: a file that the program does not name by its whole path; to write there, name its folder in writable (handler-writable)")
+		notes = append(notes, "refused: a file whose full path the program did not print; to write there, add its folder to writable (handler-writable)")
 	}
 	if len(notes) == 0 {
 		return nil

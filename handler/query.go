@@ -123,7 +123,7 @@ func (q *queryRuns) noteResult(r Result) {
 		q.noteEndedRun(r.Event, "")
 		return
 	case r.answer == nil:
-		q.logger.Warn("output of a handler has more than 1 MiB and answers no query", "program", r.Program)
+		q.logger.Warn("handler output exceeds 1 MiB and is not sent as the answer to the query", "program", r.Program)
 		q.noteEndedRun(r.Event, "its output has more than 1 MiB")
 		return
 	}

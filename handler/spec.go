@@ -100,9 +100,9 @@ func ParseFilter(text string) (Filter, error) {
 		return filter, nil
 	}
 	if kind := Kind(strings.ToLower(string(filter.Kind))); kind.isKnownKind() {
-		return Filter{}, fmt.Errorf("%q is no filter: write %s in lower case", text, kind)
+		return Filter{}, fmt.Errorf("%q is not a filter: write %s in lower case", text, kind)
 	}
-	return Filter{}, fmt.Errorf("%q is no filter: %w", text, errFilter)
+	return Filter{}, fmt.Errorf("%q is not a filter: %w", text, errFilter)
 }
 
 // checkFilterNames returns an error for a filter name that no event can match. The check is not part of

@@ -188,7 +188,7 @@ Exit code 5 means that some members did not answer.`,
 			if err := e.printResult(view, func(w io.Writer) {
 				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.First, head.Number)
 				if len(view.Witnesses) > 0 {
-					fmt.Fprintf(w, "Other members have seen them, and say the same: %s.\n", safeText(strings.Join(view.Witnesses, ", ")))
+					fmt.Fprintf(w, "Other members have seen them, and confirm them: %s.\n", safeText(strings.Join(view.Witnesses, ", ")))
 				} else if asking == nil && len(missing) == 0 {
 					fmt.Fprintln(w, "No other member has seen them yet. The agent notifies some members every minute.")
 				}

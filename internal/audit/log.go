@@ -150,7 +150,7 @@ func (l *Log) Add(r Record) {
 		return
 	}
 	if l.lostRecords > 0 {
-		l.queue = append(l.queue, Record{Time: r.Time, Action: "audit", Result: "lost", Detail: fmt.Sprintf("%d records that the disk did not take", l.lostRecords)})
+		l.queue = append(l.queue, Record{Time: r.Time, Action: "audit", Result: "lost", Detail: fmt.Sprintf("%d records that could not be written to disk", l.lostRecords)})
 		l.lostRecords = 0
 	}
 	l.queue = append(l.queue, r)

@@ -22,7 +22,7 @@ func Remedy(err error) string {
 	case errors.Is(err, syscall.EDQUOT):
 		return "delete files there, or raise the quota of the agent's user"
 	case errors.Is(err, syscall.EROFS):
-		return "make the file system writable: `mount -o remount,rw`, or another volume for a container; after an error of the disk the kernel has made it read-only, and `dmesg` says so"
+		return "make the file system writable: `mount -o remount,rw`, or another volume for a container; after an error of the disk the kernel has made it read-only, as `dmesg` shows"
 	case errors.Is(err, fs.ErrPermission):
 		return "restart the agent as root, which gives its files to the right user"
 	}

@@ -39,7 +39,7 @@ var remedies = []remedy{
 	{keyring.ErrPermissions, Permissions, "the file was copied or changed by hand: keys must be for the agent's user alone, and nobody else may change whom it trusts", nil},
 	{keyring.ErrNewer, Home, "a later version of secgossip wrote the file", nil},
 	{keyring.ErrWrongKey, Home, mixedHomesCause + ", or its keys are encrypted with something else", (*host).newHomeHint},
-	{keyring.ErrDamaged, Home, "a copy was cut short, or the disk has damaged the file", (*host).newHomeHint},
+	{keyring.ErrDamaged, Home, "a copy was interrupted, or a disk error damaged the file", (*host).newHomeHint},
 	{home.ErrMissing, Home, "this host was not set up, or not all of its files were copied", (*host).missingHomeHint},
 }
 
@@ -49,11 +49,11 @@ const mixedHomesCause = "this home mixes files from several homes"
 var remediesByCheck = map[string][]remedy{
 	Addresses: {
 		{syscall.EADDRINUSE, "", "another program listens there", nil},
-		{syscall.EADDRNOTAVAIL, "", "its network is not up yet, the address is mistyped, or the settings are another host's", (*host).bindAddressHint},
-		{fs.ErrPermission, "", "ports below 1024 are for root, and the agent listens without root's rights", nil},
+		{syscall.EADDRNOTAVAIL, "", "its network is not up yet, the address is mistyped, or the settings belong to another host", (*host).bindAddressHint},
+		{fs.ErrPermission, "", "ports below 1024 need root privileges, and the agent drops them before it listens", nil},
 	},
-	Home:     {{fs.ErrPermission, Permissions, "the files are another user's", nil}},
-	Settings: {{nil, "", "the settings have a mistake", (*host).editSettingsHint}},
+	Home:     {{fs.ErrPermission, Permissions, "the files belong to another user", nil}},
+	Settings: {{nil, "", "the settings contain a mistake", (*host).editSettingsHint}},
 	Limits:   {{nil, "", "the service manager or the shell sets a limit that is too low", nil}},
 	Handlers: {
 		{fs.ErrNotExist, "", "the program does not exist at this path", (*host).editSettingsHint},
@@ -141,7 +141,7 @@ func (h *host) newIdentityHint() string {
 
 // enrollAgainHint explains how to enroll this host again and keep its settings.
 func (h *host) enrollAgainHint() string {
-	return fmt.Sprintf("on a keeper, run `keeper: secgossip invite %s`. Here, run `%s`, which asks for the line that it prints",
+	return fmt.Sprintf("on a keeper, run `keeper: secgossip invite %s`. Here, run `%s`, and paste the invitation",
 		h.nodeName(), h.replaceHomeHint(fmt.Sprintf("secgossip --home %s enroll", h.dir())))
 }
 
@@ -193,7 +193,7 @@ func (h *host) issueHomeHint() string {
 }
 
 func (h *host) bindAddressHint() string {
-	return fmt.Sprintf("`ip address` lists the addresses of this host: correct the setting in %s. The agent waits for an address that comes later", h.at.Config())
+	return fmt.Sprintf("`ip address` lists the addresses of this host: correct the setting in %s. If the address appears later, the agent waits for it", h.at.Config())
 }
 
 func (h *host) editSettingsHint() string {
@@ -222,7 +222,7 @@ func NoAnswerFinding(at home.Home, cause string, err error) Finding {
 		return f
 	}
 	return Finding{
-		Agent, fmt.Sprintf("the agent of this host runs and does not answer: %v", err), "it waits for something before it joins, or is stuck",
+		Agent, fmt.Sprintf("the agent of this host runs and does not answer: %v", err), "the agent is still waiting to start, or is stuck",
 		"`journalctl -u secgossip -n 20`, or the agent's log elsewhere, shows what it waits for",
 	}
 }

@@ -45,7 +45,7 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 		// Report the owner once, instead of an error for each file.
 		h.findings = append(h.findings, Finding{
 			Check: Permissions, What: fmt.Sprintf("%s belongs to user %s, and this is root", at, owner),
-			Cause: "the agent is started as that user; or the files were copied with the owner that they had elsewhere",
+			Cause: "the agent is started as that user; or the files kept their owner when they were copied from another host",
 			Next:  fmt.Sprintf("`sudo -u %s secgossip --home %s doctor` checks as that user. If root starts the agent, `chown -R 0:0 %s`", owner, h.dir(), h.dir()),
 		})
 		all = agent.Findings{Limits: all.Limits, Addresses: all.Addresses}

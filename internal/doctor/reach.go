@@ -64,7 +64,7 @@ func endpointFinding(at string, all []EndpointResult, seen []string) (Finding, b
 	case !stream && isPrivate(at) && observedAddressText(at, seen) != "":
 		return f, false // the members are in other networks, where a private address is unreachable
 	case short && !full:
-		f.What = fmt.Sprintf("short UDP packets of other members reach this host at %s, and those of 1,244 bytes do not", at)
+		f.What = fmt.Sprintf("short UDP packets of other members reach this host at %s, but packets of 1,244 bytes do not", at)
 		f.Cause = "a link on the way, such as a tunnel, has a smaller MTU, and the ICMP messages that report this are dropped"
 		f.Next = "`ip link` shows the MTU of each link: raise it to 1280 or more by `ip link set mtu 1280 dev DEVICE`, on both hosts and the routers between; or let ICMP through their firewalls"
 	case short && stream:
@@ -78,11 +78,11 @@ func endpointFinding(at string, all []EndpointResult, seen []string) (Finding, b
 		f.Cause = "a firewall, or port mapping that does not lead here"
 		f.Next = openPortHint(at, "tcp", "udp") + ". Behind port mapping, forward both, and set `advertise` to the public address" + observedAddressText(at, seen)
 	case !short:
-		f.What = fmt.Sprintf("no UDP packet of other members reaches this host at %s, and TCP does: the cluster works, but more slowly", at)
+		f.What = fmt.Sprintf("no UDP packet of other members reaches this host at %s, but TCP does: the cluster works, but more slowly", at)
 		f.Cause = "a firewall drops UDP, or port mapping forwards only TCP"
 		f.Next = openPortHint(at, "udp")
 	default:
-		f.What = fmt.Sprintf("no member can open a TCP connection to this host at %s, and UDP gets there", at)
+		f.What = fmt.Sprintf("no member can open a TCP connection to this host at %s, but UDP works", at)
 		f.Cause = "a firewall drops TCP, or port mapping forwards only UDP"
 		f.Next = openPortHint(at, "tcp")
 	}
@@ -124,8 +124,8 @@ func openPortHint(at string, protocols ...string) string {
 		for _, protocol := range protocols {
 			commands = append(commands, fmt.Sprintf("`"+f.open+"`", port, protocol))
 		}
-		return "open the port, here and in the firewalls before this host: " + strings.Join(commands, " and ")
+		return "open the port, here and in the firewalls in front of this host: " + strings.Join(commands, " and ")
 	}
-	return fmt.Sprintf("open port %s, %s, in the firewall of this host and those before it: `nft list ruleset` shows its rules",
+	return fmt.Sprintf("open port %s, %s, in the firewall of this host and the firewalls in front of it: `nft list ruleset` shows its rules",
 		port, strings.ToUpper(strings.Join(protocols, " and ")))
 }

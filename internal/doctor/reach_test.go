@@ -20,7 +20,7 @@ func TestProbeResultsIdentifyTheNetworkFault(t *testing.T) {
 		"a firewall":           {[]EndpointResult{{at, false, false, "silent"}}, at, "no member reaches this host", "7946"},
 		"UDP dropped":          {[]EndpointResult{{at, false, false, "yes"}}, "", "no UDP packet of other members", "7946"},
 		"TCP refused":          {[]EndpointResult{{at, true, true, "refused"}}, at, "no member can open a TCP connection", "7946"},
-		"a small MTU":          {[]EndpointResult{{at, true, false, "yes"}}, at, "those of 1,244 bytes do not", "ip link set mtu 1280"},
+		"a small MTU":          {[]EndpointResult{{at, true, false, "yes"}}, at, "packets of 1,244 bytes do not", "ip link set mtu 1280"},
 		"port mapping":         {[]EndpointResult{{at, false, false, "refused"}}, "198.51.100.7:40000", "no member reaches", "others see it at 198.51.100.7"},
 		"another host's":       {[]EndpointResult{{at, false, false, "stranger"}}, "203.0.113.9:7946", "another host answers at " + at, "others see it at 203.0.113.9"},
 		"an address of itself": {nil, at, "", ""},

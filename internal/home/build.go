@@ -166,7 +166,7 @@ func checkNotWorkingDir(target string) error {
 	if there, err := os.Stat(target); err == nil && os.SameFile(here, there) {
 		return &Problem{
 			Err:  fmt.Errorf("%s is the folder you are in, and making a home replaces it", target),
-			Next: "go to the folder above and name it from there",
+			Next: "change to the parent folder, and run the command again",
 		}
 	}
 	return nil

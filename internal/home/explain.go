@@ -18,7 +18,7 @@ import (
 // one.
 const (
 	enrollNodeHint    = "enroll this host again: `keeper: secgossip invite NAME` on a keeper, then `secgossip enroll` here once this home is moved away"
-	reissueKeeperHint = "issue this keeper again where the root is: `root: secgossip pki issue node NAME --role keeper --out DIR`"
+	reissueKeeperHint = "issue this keeper again on the host with the root key: `root: secgossip pki issue node NAME --role keeper --out DIR`"
 	enrollClientHint  = "make a client: `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
 	mixedHomeHint     = "this home was put together from several: copy one whole home here"
 )
@@ -65,7 +65,7 @@ func (h Home) explainFileError(name string, err error) error {
 	case errors.Is(err, keyring.ErrLockedMemory):
 		return err // the error already names the limit to raise
 	case errors.As(err, new(syscall.Errno)): // an I/O error; the file may be intact
-		next = "try again; if that goes on, look at the disk and at the limit of open files: `dmesg | tail`, `ulimit -n`"
+		next = "try again; if the error persists, check the disk and the limit of open files: `dmesg | tail`, `ulimit -n`"
 	case strings.HasPrefix(name, "ca/"):
 		next = h.recreateHint(name)
 	default:

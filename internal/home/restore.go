@@ -99,7 +99,7 @@ func (h Home) restoreRoot(order RestoreOrder, borrowed bool) error {
 		}
 	}
 	if len(root) < 2 {
-		return &Problem{Err: errors.New("this backup has no root"), Next: "the root is in a backup that was made where ca/ was"}
+		return &Problem{Err: errors.New("this backup has no root"), Next: "use a backup of the host that had the root key in ca/"}
 	}
 	defer os.RemoveAll(string(draft))
 	if err := draft.unpack(root); err != nil {
@@ -176,7 +176,7 @@ func openBackup(order RestoreOrder) (manifest, []backupEntry, error) {
 	plain, err := locker.OpenArchive(order.From)
 	switch {
 	case errors.Is(err, keyring.ErrWrongKey):
-		err = &Problem{Err: err, Next: "a backup opens with the passphrase that `other: secgossip backup` was given: where the root was, the root's"}
+		err = &Problem{Err: err, Next: "a backup opens with the passphrase that `other: secgossip backup` was given: on a host with the root key, that is the root key's passphrase"}
 	case errors.Is(err, keyring.ErrDamaged):
 		err = &Problem{Err: err, Next: "nothing was changed; copy the file here again from where it is kept, or use another backup"}
 	case errors.Is(err, keyring.ErrForeign):

@@ -141,7 +141,7 @@ func (a *agent) warnInvitationExhausted(guest link.Invitation, source net.Addr) 
 	id := rpcauth.InvitationName(guest.Host)
 	a.warnOfInvitation(string(id),
 		fmt.Sprintf("%s has served all its hosts, %d, and %s at %s got nothing", id, guest.Hosts, guest.Name, source),
-		"look through `secgossip members`, and evict what is not yours. Then invite this host. This warning ends after a day")
+		"check `secgossip members`, and evict the hosts that are not yours. Then invite this host. This warning ends after a day")
 }
 
 // warnInvitationReused reports that a second host has presented a single-use invitation, which means that the

@@ -29,7 +29,7 @@ type fileLayer struct {
 func (l fileLayer) isEnforced() bool { return l.mechanism != "" && l.problem == nil }
 
 func (l fileLayer) missingText() string {
-	const modes = "only the modes of files keep it from others"
+	const modes = "only file modes restrict its access"
 	if l.problem != nil {
 		return fmt.Sprintf("%s: %v", modes, l.problem)
 	}

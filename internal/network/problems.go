@@ -117,13 +117,13 @@ func handlerProblems(h *link.Handler, now time.Time) (all []secgossip.Problem) {
 		switch {
 		case found:
 		case strings.HasSuffix(what, "no such file or directory"):
-			next = "put it there, or name a program that exists; the handler is tried again by itself"
+			next = "put it there, or name a program that exists; the agent retries the handler automatically"
 		case strings.Contains(what, "time limit"):
 			next = "`secgossip handlers runs` shows its output; make it faster, or allow it more time: `timeout` in its settings"
 		case strings.Contains(what, "dropped"):
 			next = slowHandlerHint
 		default:
-			next = "`secgossip handlers runs` and the log of the agent say more"
+			next = "`secgossip handlers runs` and the log of the agent show details"
 		}
 		all = append(all, secgossip.Problem{
 			What: fmt.Sprintf("%s is degraded: %s", name, what), Next: next, Severity: secgossip.SeverityCritical,

@@ -93,7 +93,7 @@ func (r *Runner) runQuery(m *link.Query) error {
 	}
 	if err != nil {
 		r.countRefusal(err)
-		return r.link.Load().Send(&link.Answer{Query: m.Query, Failure: "refused by the agent, whose log says why"})
+		return r.link.Load().Send(&link.Answer{Query: m.Query, Failure: "refused by the agent; see its log for the reason"})
 	}
 	// The network process may shorten the deadline, because it saw the query arrive. It cannot exceed the
 	// timeout that the client signed.

@@ -88,7 +88,7 @@ func NameConflict(holder secgossip.Member, mayReplace bool) string {
 	case holder.Keeper:
 		return fmt.Sprintf("%s is a keeper, and an invited host cannot replace it: evict it first", holder.Name)
 	case !mayReplace:
-		return fmt.Sprintf("%s is a host that is away: to replace it takes the grant %q, and an invitation for this name alone that lasts 10 minutes", holder.Name, rpcauth.NodeEvict)
+		return fmt.Sprintf("%s is a host that is away: replacing it needs the grant %q, and an invitation for this name alone that lasts 10 minutes", holder.Name, rpcauth.NodeEvict)
 	}
 	return ""
 }

@@ -110,7 +110,7 @@ func TestEveryProblemOfAHandlerIsReportedAtOnce(t *testing.T) {
 	}
 	for _, want := range []string{
 		`actions: "reload": there is no such action`, `"a b": an action has a name`, `action "none": "" is not a command`,
-		`handlers: "a b": run: names no program`, `handlers: "a b": name: "a b"`, `handlers: "a b": on: "deploy" is no filter`,
+		`handlers: "a b": run: names no program`, `handlers: "a b": name: "a b"`, `handlers: "a b": on: "deploy" is not a filter`,
 		`network: "maybe": use yes or no`, `timeout: "5": want a time`, `concurrency: "0"`, "queue 2000000", `memory: "1": want`,
 		`processes: "-1"`, `file-size: "1TiB"`, `input "xml"`, `idempotent: "2"`, `sandbox "off"`, `open-files: "0"`, `scratch-size: "0"`,
 		`writable: "": an empty path`, `readable: " ": an empty path`,

@@ -48,7 +48,7 @@ func (c *Confinement) layers(breaches map[string][]string) []Layer {
 	add(layerFiles, c.landlock > 0 || c.isolation != noIsolation, c.describeFileLayer(), fmt.Sprintf("there is no Landlock, and %s", c.whyShared()))
 	add(layerSignals, c.confinesSignals(), "none to the outside, nor abstract sockets",
 		fmt.Sprintf("Landlock ABI %d, at least %d is needed here", c.landlock, signalLandlock))
-	add(layerCalls, c.filterCalls, "those to other processes, the host and the kernel's depths are refused",
+	add(layerCalls, c.filterCalls, "calls that affect other processes, the host or kernel internals are refused",
 		"seccomp filters are missing, or there is none for this architecture")
 	add(layerNetwork, !c.permissions.Network && (c.filterCalls || c.isolation != noIsolation), "none but Unix sockets", c.whyNetwork())
 	add(layerNamespaces, c.hasPIDNamespace(), c.describeNamespaceLayer(), c.whyShared())
@@ -63,7 +63,7 @@ func (c *Confinement) layers(breaches map[string][]string) []Layer {
 // describeFileLayer names the mechanism that protects files.
 func (c *Confinement) describeFileLayer() string {
 	if c.landlock == 0 {
-		return "a file system of the run's own, read-only but for what is writable"
+		return "a file system of the run's own, read-only except for the writable paths"
 	}
 	if c.landlock < truncateLandlock {
 		return fmt.Sprintf("Landlock ABI %d, and seccomp against truncation", c.landlock)
@@ -75,7 +75,7 @@ func (c *Confinement) describeLifetimeLayer() string {
 	if !c.hasPIDNamespace() {
 		return "nothing outlives a run: its cgroup is killed"
 	}
-	return "nothing outlives a run: its process 1 takes all others along"
+	return "nothing outlives a run: all its processes end with its process 1"
 }
 
 func (c *Confinement) whyNetwork() string {

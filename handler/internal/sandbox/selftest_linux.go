@@ -61,7 +61,7 @@ func (c *Confinement) SelfTest() ([]Layer, error) {
 		return nil, fmt.Errorf("handler %q: %w", c.name, err)
 	}
 	if missing := c.missingLayers(layers); len(missing) > 0 && !c.isReduced {
-		return nil, fmt.Errorf("handler %q: confinement does not hold: %s; fix: the cause, or --handler-sandbox reduced",
+		return nil, fmt.Errorf("handler %q: confinement does not hold: %s; fix: remove the cause, or use --handler-sandbox reduced",
 			c.name, strings.Join(missing, "; "))
 	}
 	return layers, nil

@@ -82,7 +82,7 @@ func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error)
 
 // runSteps runs the steps of the demo. Each step verifies the claims that it prints.
 func runSteps(ctx context.Context, n *narrator, c *cluster) error {
-	n.say("Three agents on this host, with all they have in %s.", c.Path)
+	n.say("Three agents run on this host. All their files are in %s.", c.Path)
 	steps := []func(context.Context, *narrator, *cluster) error{
 		startCluster, fireFirst, sendUnauthenticatedTraffic, callWithoutRights, fireUngranted, rotate, fireAgain,
 	}
@@ -105,8 +105,8 @@ func startCluster(ctx context.Context, n *narrator, c *cluster) error {
 	if err := c.AwaitAlive(ctx, memo, c.nodes); err != nil {
 		return err
 	}
-	n.step("One cluster. `init` made web-1, its keeper; `pki issue` made web-2, web-3 and the client memo,")
-	n.say("who is no node and may fire memresponse and list members. All three agents see all three alive:")
+	n.step("`init` created the cluster and its keeper web-1. `pki issue` created web-2, web-3 and the client memo,")
+	n.say("which may fire the event memresponse and list members. Each agent lists all three nodes as alive:")
 	for _, node := range c.nodes {
 		n.show("%s  gossip %s  rpc %s", node.Name, node.Gossip, node.RPC)
 	}
@@ -114,7 +114,7 @@ func startCluster(ctx context.Context, n *narrator, c *cluster) error {
 }
 
 func fireFirst(ctx context.Context, n *narrator, c *cluster) error {
-	n.step("memo fires an event: secgossip event memresponse xcxx. What the handler of each node says:")
+	n.step("memo fires an event: secgossip event memresponse xcxx. The handler on each node writes:")
 	if err := c.fire(ctx, "memresponse", "xcxx"); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func fireFirst(ctx context.Context, n *narrator, c *cluster) error {
 }
 
 func fireAgain(ctx context.Context, n *narrator, c *cluster) error {
-	n.step("memo fires again, now sealed in epoch 2: secgossip event memresponse still-here")
+	n.step("memo fires again, now encrypted with epoch 2: secgossip event memresponse still-here")
 	if err := c.fire(ctx, "memresponse", "still-here"); err != nil {
 		return err
 	}

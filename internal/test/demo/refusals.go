@@ -84,7 +84,7 @@ func (c *caller) listMembers(ctx context.Context, own *tls.Certificate, token st
 
 // callWithoutRights shows that calls without a certificate or without the right token are rejected.
 func callWithoutRights(ctx context.Context, n *narrator, c *cluster) error {
-	n.step("Calls to the RPC of web-1 that lack something:")
+	n.step("The RPC of web-1 refuses calls without valid credentials:")
 	call, err := c.newCaller(c.nodes[0])
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func callWithoutRights(ctx context.Context, n *narrator, c *cluster) error {
 	if refused, ok := errors.AsType[*net.OpError](err); !ok || refused.Op != "remote error" {
 		return fmt.Errorf("no client certificate: got %v, want a refusal in the handshake", err)
 	}
-	n.show("no client certificate: no HTTP at all, the handshake ends with %q", err)
+	n.show("no client certificate: the TLS handshake fails with %q", err)
 
 	// First make a valid call, to show that only the token causes the rejections below.
 	status, body, err := call.listMembers(ctx, &own, memoToken)
@@ -119,7 +119,7 @@ func callWithoutRights(ctx context.Context, n *narrator, c *cluster) error {
 	if err != nil || status != http.StatusUnauthorized || foreign != without {
 		return fmt.Errorf("another's token: got %d %q, %v, want 401 %q", status, foreign, err, without)
 	}
-	n.show("memo's certificate with the operator's token: HTTP %d, the same words; with its own: 200", status)
+	n.show("memo's certificate with the operator's token: HTTP %d with the same message; with memo's own token: HTTP 200", status)
 	return nil
 }
 

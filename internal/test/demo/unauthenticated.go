@@ -20,7 +20,7 @@ import (
 // sendUnauthenticatedTraffic sends one agent the kind of traffic that scanners and old tools send. The agent
 // must count all of it, but must not answer it or log single packets.
 func sendUnauthenticatedTraffic(ctx context.Context, n *narrator, c *cluster) error {
-	n.step("Packets from outside, for the gossip port of web-2. They cost counters and nothing else:")
+	n.step("An outsider sends packets to the gossip port of web-2. The agent only counts them:")
 	target := c.nodes[1]
 	before, err := c.Counters(ctx, memo, target)
 	if err != nil {
@@ -47,7 +47,7 @@ func sendUnauthenticatedTraffic(ctx context.Context, n *narrator, c *cluster) er
 			return fmt.Errorf("packets from outside made web-2 log %q", line)
 		}
 	}
-	n.show("the log of web-2 has no line for any of it")
+	n.show("web-2 logged none of these packets")
 	return nil
 }
 

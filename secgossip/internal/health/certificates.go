@@ -84,7 +84,7 @@ func (m *Monitor) expiringCertificates() []problem {
 			key: ownExpires, severity: problems.Warning,
 			summary: fmt.Sprintf("the certificate of this node ends at %s: then no member accepts it", minuteText(own.NotAfter)),
 			cause:   "this node has reached no keeper since the renewal became due",
-			next:    "let it reach a keeper, which renews it. Or, before that, " + reenrollHint(own),
+			next:    "make sure that this node reaches a keeper, which renews the certificate. Or, before it expires, " + reenrollHint(own),
 		})
 	}
 	var others []string
@@ -110,7 +110,7 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 			key: "two roots", severity: problems.Warning,
 			summary: "the root of the cluster is being replaced, and the old one is still trusted",
 			cause:   "`secgossip pki rotate` runs, was interrupted, or waits for hosts that are away",
-			next:    "if it does not run, type the same `other: secgossip pki rotate` again on the host where it began; with --status it shows how far each host is",
+			next:    "if it is not running, repeat `other: secgossip pki rotate` on the host where it began; --status shows the progress of each host",
 		})
 	}
 	var issuers []string
@@ -123,7 +123,7 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 				key: "root", severity: problems.Warning,
 				summary: fmt.Sprintf("the root of the cluster %s, and all its certificates with it", endsAt(one.NotAfter, now)),
 				cause:   "a root lasts for ten years",
-				next:    "where the root is, replace it: `root: secgossip pki rotate`",
+				next:    "on the host with the root key, replace it: `root: secgossip pki rotate`",
 			})
 		default:
 			issuers = append(issuers, fmt.Sprintf("that of %s %s", one.Name, endsAt(one.NotAfter, now)))
@@ -133,7 +133,7 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 		all = append(all, problem{
 			key: "issuers", severity: problems.Warning,
 			summary: "issuing CAs of keepers end: " + joinFirst(issuers),
-			cause:   "only the root can renew them",
+			cause:   "only the root key can renew them",
 			next:    "on each of them, run `other: secgossip pki renew --root-file FILE` with a backup that has the root, and restart the agent",
 		})
 	}
@@ -159,7 +159,7 @@ func joinFirst(all []string) string {
 // reenrollHint returns the instructions for giving this node a new identity.
 func reenrollHint(own *pki.Credential) string {
 	if own.HasRole(pki.RoleKeeper) {
-		return fmt.Sprintf("where the root is, `root: secgossip pki issue node %s --role keeper --out DIR`; then put DIR/node in the place of node/ in the home here", own.Name)
+		return fmt.Sprintf("on the host with the root key, `root: secgossip pki issue node %s --role keeper --out DIR`; then replace node/ in this home with DIR/node", own.Name)
 	}
 	return fmt.Sprintf("on a keeper, `keeper: secgossip invite %s`. Here, move the home away, run `secgossip enroll`, paste the line, and put config.yaml back", own.Name)
 }

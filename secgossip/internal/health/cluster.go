@@ -50,8 +50,8 @@ func (m *Monitor) hostProblems() (all []problem) {
 		all = append(all, problem{
 			key: "untimely", kind: problems.Clock, isDerived: true,
 			summary: fmt.Sprintf("members do not reach this host because clocks differ: theirs are %v ahead of it", ahead),
-			cause:   "the clock of this host is wrong, or those of the others are",
-			next:    "set the clock of this host: `timedatectl set-ntp true`. If it is right, set theirs",
+			cause:   "the clock of this host is wrong, or the clocks of the other hosts are",
+			next:    "set the clock of this host: `timedatectl set-ntp true`. If it is right, set the clocks of the other hosts",
 		})
 	}
 	if m.config.AgentProblems == nil {
@@ -74,7 +74,7 @@ func (m *Monitor) clusterProblems() (all []problem) {
 			key: "no epoch", kind: problems.Keys, isDerived: true,
 			summary: "this agent has no gossip key yet: it fetches one from the first member it meets",
 			cause:   "this agent has not reached a member yet",
-			next:    "name members in retry-join of its config.yaml, and read its log",
+			next:    "add members to retry-join in its config.yaml, and read its log",
 		})
 	}
 	all = append(all, m.missingKeeper()...)
@@ -83,7 +83,7 @@ func (m *Monitor) clusterProblems() (all []problem) {
 			key: "old epoch", kind: problems.Keys, isDerived: true,
 			summary: fmt.Sprintf("epoch %d should have been replaced", epoch),
 			cause:   "the keepers cannot write their keyrings, or do not reach most members",
-			next:    "on a keeper, see why in the log of its agent, and `keeper: secgossip keys rotate`",
+			next:    "on a keeper, find the cause in the agent's log, and run `keeper: secgossip keys rotate`",
 		})
 	}
 	if caught := slices.Sorted(maps.Keys(m.config.Members.ListQuarantined())); len(caught) > 0 {
@@ -110,7 +110,7 @@ func (m *Monitor) missingKeeper() []problem {
 		key: "keeper", kind: problems.Keys, isDerived: true,
 		summary: "no live keeper with a correct clock: gossip keys are not rotated",
 		cause:   "the agents of all keepers are off, or their clocks are wrong",
-		next:    "start the agent of a keeper; where the root is, `root: secgossip pki issue node NAME --role keeper --out DIR` makes another",
+		next:    "start the agent of a keeper; on the host with the root key, `root: secgossip pki issue node NAME --role keeper --out DIR` creates another keeper",
 	}}
 }
 
@@ -150,7 +150,7 @@ func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
 			key: "silent", kind: problems.Members, isUnanswered: true, isDerived: true,
 			summary: "no answer from " + strings.Join(silent, ", "),
 			cause:   "their agents are off, or a firewall is between them and this host",
-			next:    "`secgossip members --detailed` shows their addresses; look at their agents",
+			next:    "`secgossip members --detailed` shows their addresses; check their agents",
 		})
 	}
 	if len(flapping) > 0 {
@@ -158,7 +158,7 @@ func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
 			key: "flapping", kind: problems.Members, severity: problems.Advice, isDerived: true, // advice only: the members answer now
 			summary: "flapping: " + strings.Join(flapping, ", ") + " failed and came back within a minute, three times in an hour",
 			cause:   "their agents crash, or they or their networks are overloaded",
-			next:    "read the log of their agents, and look at their load. This ends an hour after the first of the three",
+			next:    "read the log of their agents, and check their load. This warning ends an hour after the first of the three failures",
 		})
 	}
 	if len(behind) > 0 {
@@ -166,7 +166,7 @@ func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
 			key: "behind", kind: problems.Keys, isUnanswered: true, isDerived: true,
 			summary: fmt.Sprintf("not known to use epoch %d: %s", epoch, strings.Join(behind, ", ")),
 			cause:   "they were away when it was distributed, or are busy",
-			next:    "they fetch it by themselves within seconds; `secgossip status --wait converged` waits for it",
+			next:    "they fetch it automatically within seconds; `secgossip status --wait converged` waits for it",
 		})
 	}
 	return all

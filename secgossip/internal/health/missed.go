@@ -35,7 +35,7 @@ func (m *Monitor) missedEvents() (all []problem) {
 			key: "lost events", severity: problems.Warning, isShared: true,
 			summary: fmt.Sprintf("%s missing that no member has any more, accepted by other hosts: %s", missedEventsText(lostCount), latestFirst(lost)),
 			cause:   "this host was cut off for longer than members keep events, or the host that accepted them was lost",
-			next:    "fire the events again that this host should have run. This warning ends after 3 days",
+			next:    "if this host should have run these events, fire them again. This warning ends after 3 days",
 		})
 	}
 	return all

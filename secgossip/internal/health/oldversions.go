@@ -51,7 +51,7 @@ func (m *Monitor) revokedIssuerProblems() []problem {
 	return []problem{{
 		key:     "revoked issuers",
 		summary: fmt.Sprintf("%s was evicted, and members go on to accept what its issuing CA signs: %s", strings.Join(keepers, ", "), strings.Join(by, ", ")),
-		cause:   "the first release does not know that a CA is revoked with its keeper: an attacker who has the key can add hosts through these members",
+		cause:   "the first release does not revoke a CA together with its keeper: an attacker who has the key can add hosts through these members",
 		next:    "upgrade secgossip on " + strings.Join(by, ", "),
 	}}
 }

@@ -78,7 +78,7 @@ func (m *Monitor) networkProblems() []problem {
 	var all []problem
 	transport, at := m.config.Transport, m.config.Self.Endpoint()
 	standing := transport.Acceptance()
-	open := fmt.Sprintf("open port %d, TCP and UDP, in the firewall of this host; behind port mapping, forward both and name the public address by --advertise", transport.Port())
+	open := fmt.Sprintf("open port %d, TCP and UDP, in the firewall of this host; behind port mapping, forward both and set the public address with --advertise", transport.Port())
 	if calls >= minCalls && time.Since(called) >= callTimeout && standing.LastStream.Before(called) && !m.isBehindRouter() {
 		all = append(all, problem{key: "tcp", summary: fmt.Sprintf("no member can open a TCP connection to this host at %s", at), cause: "a firewall, or port mapping that does not lead here", next: open, severity: problems.Warning, isShared: true})
 	}
@@ -99,17 +99,17 @@ func (m *Monitor) networkProblems() []problem {
 	// After this time, memberlist would have declared a silent member failed.
 	patience := m.config.Suspicion(m.config.Members.Count()) + 2*checkInterval
 	if time.Since(company) >= patience && time.Since(standing.LastDatagram) >= patience {
-		all = append(all, problem{key: "udp", summary: fmt.Sprintf("no UDP packet of the other members reaches this host at %s", at), cause: "a firewall, or port mapping that forwards TCP alone", next: open, severity: problems.Warning, isShared: true})
+		all = append(all, problem{key: "udp", summary: fmt.Sprintf("no UDP packet of the other members reaches this host at %s", at), cause: "a firewall, or port mapping that forwards only TCP", next: open, severity: problems.Warning, isShared: true})
 	}
 	if blocked {
 		p := problem{
 			key: "udp out", severity: problems.Warning, isShared: true,
-			summary: "no UDP packet of this host reaches another member: all goes by TCP, which is slower",
+			summary: "no UDP packet of this host reaches another member: all traffic uses TCP, which is slower",
 			cause:   "a firewall drops UDP, or a link on the path drops packets of 1,244 bytes",
 			next:    fmt.Sprintf("let UDP through the firewalls between this host and the others, from and to port %d", transport.Port()),
 		}
 		if own := m.config.Roster.Get(m.config.Name); own != nil && !shareFamily(own, m.config.Members.Peers()) {
-			p.cause = "this host and the others have no family of addresses in common, IPv4 or IPv6"
+			p.cause = "this host and the others have no address family in common, IPv4 or IPv6"
 			p.next = fmt.Sprintf("make the hosts that have IPv4 and IPv6 listen on both: `bind: \"[::]:%d\"` in their settings", transport.Port())
 		}
 		all = append(all, p)

@@ -42,7 +42,7 @@ func (s *ShutOut) causeText() string {
 	case errors.Is(s.cause, pki.ErrNotListed):
 		return "a keeper was stolen, and the root key has signed a list of the hosts that stay"
 	case errors.Is(s.cause, pki.ErrExpired):
-		return "this host was off, or reached no keeper, when its certificate was to be renewed"
+		return "this host was off, or reached no keeper, when its certificate was due for renewal"
 	case errors.Is(s.cause, pki.ErrNotYetValid):
 		return "the clock of this host is behind"
 	case errors.Is(s.cause, ErrReplaced):
@@ -132,7 +132,7 @@ func validityError(own *pki.Credential, now time.Time) *ShutOut {
 	case errors.Is(err, pki.ErrExpired):
 		return &ShutOut{
 			message: fmt.Sprintf("the certificate of this node has expired, at %s", minuteText(own.NotAfter)),
-			next:    fmt.Sprintf("let it reach a member: until %s a keeper renews it; after that, %s", minuteText(own.NotAfter.Add(pki.ReturnTime)), reenrollHint(own)), cause: err,
+			next:    fmt.Sprintf("make sure that this node reaches a member: until %s a keeper renews it; after that, %s", minuteText(own.NotAfter.Add(pki.ReturnTime)), reenrollHint(own)), cause: err,
 		}
 	case errors.Is(err, pki.ErrNotYetValid):
 		return &ShutOut{
@@ -160,13 +160,13 @@ func (m *Monitor) refusalError(s transport.Acceptance) *ShutOut {
 	if own := m.OwnCredential(); m.config.Trust.IssuerRevoked(own) {
 		return &ShutOut{
 			message: fmt.Sprintf("the keeper that issued this node was revoked, and members that had not met the node before refuse it, the last one was %s", s.RefusedBy),
-			next:    "let it reach a keeper, which renews its certificate within a minute; or " + reenrollHint(own),
+			next:    "make sure that this node reaches a keeper, which renews its certificate within a minute; or " + reenrollHint(own),
 			cause:   ErrRefused,
 		}
 	}
 	return &ShutOut{
 		message: fmt.Sprintf("members close the connections of this node when they see its certificate, the last one was %s: "+
-			"it was probably evicted, or its name was issued anew", s.RefusedBy),
+			"it was probably evicted, or its name was issued again", s.RefusedBy),
 		next: fmt.Sprintf("at another host, `other: secgossip evict --list` and `other: secgossip members --name %s` show the cause; for a new identity, %s",
 			m.config.Name, reenrollHint(m.OwnCredential())),
 		cause: ErrRefused,
