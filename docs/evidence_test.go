@@ -331,7 +331,7 @@ var defences = map[string]string{
 		"TestMissingConfinementIsDetected TestProcessesOfAnAgentHaveOnlyWhatTheyNeed " +
 		"TestKillingEitherProcessEndsBothAndRunsNothingTwice " +
 		"TestAgentUserCanAccessOnlyKeyringAndState TestRootAcceptsOnlyKeyringFromAgentUser " +
-		"TestHandingOverFollowsNoLinks TestRunnerChecksPayloadsAndTagsItself " +
+		"TestSetOwnersFollowsNoLinks TestRunnerChecksPayloadsAndTagsItself " +
 		"TestNetworkProcessCanAskProvidersOfTheSettingsAndNothingElse TestProvidersComeOnlyFromTheSettings " +
 		"TestProviderRunsOnlyIfFinderAllowsIt TestRootReadsKeyringOfDelegatedUser " +
 		"TestRunnerChecksUnsignedFields TestEventsOfTwoClientsWithOneIDStayDistinct " +

@@ -34,7 +34,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 		_, dir := foldersOf(order)
 		var files fileLayer
 		if order.SwitchUser {
-			if err := dir.HandOver(order.UID, order.GID); err != nil {
+			if err := dir.SetOwners(order.UID, order.GID); err != nil {
 				err = fmt.Errorf("changing the owner of %s to user %d: %w", dir, order.UID, err)
 				if errors.Is(err, fs.ErrPermission) {
 					err = &home.Problem{Err: err, Next: rootCapabilitiesHint}

@@ -16,11 +16,11 @@ import (
 // agentUser is a user ID without an account.
 const agentUser = 61184
 
-// newHandedOverHome returns a keeper's home after HandOver to agentUser.
-func newHandedOverHome(t *testing.T) Home {
+// newHomeWithAgentOwner returns a keeper's home after SetOwners for agentUser.
+func newHomeWithAgentOwner(t *testing.T) Home {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("only root hands over")
+		t.Skip("only root can change owners")
 	}
 	folder, err := os.MkdirTemp("/tmp", "secgossip-test-")
 	if err != nil {
@@ -44,7 +44,7 @@ func newHandedOverHome(t *testing.T) Home {
 			t.Fatal(err)
 		}
 	}
-	if err := h.Inside().HandOver(agentUser, agentUser); err != nil {
+	if err := h.Inside().SetOwners(agentUser, agentUser); err != nil {
 		t.Fatal(err)
 	}
 	return h
@@ -53,7 +53,7 @@ func newHandedOverHome(t *testing.T) Home {
 // Threat L12: the agent's user can write the keyring and state/, but cannot read other secrets or replace
 // other files.
 func TestAgentUserCanAccessOnlyKeyringAndState(t *testing.T) {
-	h := newHandedOverHome(t)
+	h := newHomeWithAgentOwner(t)
 	do := func(line string) error {
 		cmd := exec.Command("sh", "-c", line)
 		cmd.Dir = "/"
@@ -94,15 +94,15 @@ func TestAgentUserCanAccessOnlyKeyringAndState(t *testing.T) {
 	if _, err := h.Reseal(h.Inside(), Unlock{}, Unlock{}); err != nil {
 		t.Errorf("root cannot reseal it: %v", err)
 	}
-	if err := h.Inside().HandOver(agentUser+1, agentUser+1); err != nil {
+	if err := h.Inside().SetOwners(agentUser+1, agentUser+1); err != nil {
 		t.Errorf("it cannot be handed to another: %v", err)
 	}
 }
 
 // Root accepts only the keyring from the agent's user, and only in a folder with the owner and mode that
-// HandOver sets.
+// SetOwners sets.
 func TestRootAcceptsOnlyKeyringFromAgentUser(t *testing.T) {
-	h := newHandedOverHome(t)
+	h := newHomeWithAgentOwner(t)
 	chown := func(name string, uid, gid int) {
 		t.Helper()
 		if err := os.Lchown(h.filePath(name), uid, gid); err != nil {
@@ -140,8 +140,8 @@ func TestRootAcceptsOnlyKeyringFromAgentUser(t *testing.T) {
 }
 
 // Following a link would change the owner of an unrelated file.
-func TestHandingOverFollowsNoLinks(t *testing.T) {
-	h := newHandedOverHome(t)
+func TestSetOwnersFollowsNoLinks(t *testing.T) {
+	h := newHomeWithAgentOwner(t)
 	precious := filepath.Join(filepath.Dir(string(h)), "precious")
 	for what, plant := range map[string]func() error{
 		"symbolic link for the keyring": func() error { return os.Symlink(precious, h.filePath(fileKeyring)) },
@@ -165,11 +165,11 @@ func TestHandingOverFollowsNoLinks(t *testing.T) {
 		if err := plant(); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.Inside().HandOver(agentUser, agentUser); !errors.Is(err, keyring.ErrPermissions) {
+		if err := h.Inside().SetOwners(agentUser, agentUser); !errors.Is(err, keyring.ErrPermissions) {
 			t.Errorf("%s: got %v, want %v", what, err, keyring.ErrPermissions)
 		}
 		if info, err := os.Lstat(precious); err != nil || info.Sys().(*syscall.Stat_t).Uid != 0 {
-			t.Errorf("%s: it was handed over (%v)", what, err)
+			t.Errorf("%s: its owner was changed (%v)", what, err)
 		}
 	}
 }

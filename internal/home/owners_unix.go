@@ -13,13 +13,13 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 )
 
-// HandOver changes owners and modes, so that the agent's unprivileged user can write its state and nothing
+// SetOwners changes owners and modes, so that the agent's unprivileged user can write its state and nothing
 // else. That user becomes the owner of state/ and of the keyring files, and may traverse d. node/ stays owned
 // by root, but is group-writable and sticky. The user can therefore replace the keyring, but not the keys or
 // the certificate.
 //
-// The caller must hold Lock. HandOver does not follow symbolic links.
-func (d StateDir) HandOver(uid, gid int) error {
+// The caller must hold Lock. SetOwners does not follow symbolic links.
+func (d StateDir) SetOwners(uid, gid int) error {
 	top, err := os.OpenRoot(string(d))
 	if err != nil {
 		return err
