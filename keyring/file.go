@@ -33,7 +33,7 @@ type File struct {
 	isRecovered  bool
 	isMemoryOnly atomic.Bool // epochs are not written to disk; set while ring.change is locked
 
-	// ciphertext and saved are the ciphertext and the content of the latest good version on disk. ring.change
+	// ciphertext and savedState describe the latest good version on disk. ring.change
 	// guards them.
 	ciphertext []byte
 	savedState state

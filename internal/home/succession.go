@@ -30,7 +30,7 @@ type Succession struct {
 	root *pki.Authority // the new root authority
 }
 
-// SuccessionOrder holds the parameters of Succeed.
+// SuccessionOrder holds the parameters of ReplaceRoot.
 type SuccessionOrder struct {
 	Trust   *pki.Trust // from a client that has contacted an agent; may be newer than bundle.pem
 	Root    Passphrase // passphrase of the old root key, needed only to sign the new key
@@ -40,7 +40,7 @@ type SuccessionOrder struct {
 	Again      bool // start a new replacement even if one is complete or was begun elsewhere
 }
 
-// CheckSuccession returns an error if Succeed cannot start. It changes nothing and asks for no passphrase.
+// CheckSuccession returns an error if ReplaceRoot cannot start. It changes nothing and asks for no passphrase.
 func (h Home) CheckSuccession(order SuccessionOrder) error {
 	trust := order.Trust
 	switch {

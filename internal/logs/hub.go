@@ -30,7 +30,7 @@ type Reader struct {
 
 	hub          *Hub
 	level        slog.Level
-	pendingLines []string // pending and dropped are guarded by hub.mu
+	pendingLines []string // pendingLines and droppedLines are guarded by hub.mu
 	droppedLines uint64
 }
 

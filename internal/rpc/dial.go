@@ -123,7 +123,7 @@ func (c *peekConn) Read(b []byte) (int, error) {
 	return c.Conn.Read(b)
 }
 
-// awaitData waits for the header of the next TLS record and stores it in c.peeked.
+// awaitData waits for the header of the next TLS record and stores it in c.peekedBytes.
 func (c *peekConn) awaitData(ctx context.Context) error {
 	deadline, _ := ctx.Deadline()
 	if err := c.SetReadDeadline(deadline); err != nil {

@@ -31,10 +31,10 @@ func (q *Queue[K, V]) Add(from K, what V) bool {
 	return true
 }
 
-// Items returns the channel with the queued items. Pass each received item to Taken.
+// Items returns the channel with the queued items. Pass each received item to Release.
 func (q *Queue[K, V]) Items() <-chan Item[K, V] { return q.items }
 
-// Release frees the quota of an item that was received from Waiting, and returns its value.
+// Release frees the quota of an item that was received from Items, and returns its value.
 func (q *Queue[K, V]) Release(s Item[K, V]) V {
 	q.senders.GiveBack(s.From)
 	return s.Value

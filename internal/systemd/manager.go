@@ -20,7 +20,7 @@ type Manager struct {
 
 	mu       sync.Mutex
 	status   string        // last status sent
-	waitDone chan struct{} // closed to stop the watchdog pings of Waiting; nil if not waiting
+	waitDone chan struct{} // closed to stop the watchdog pings of NotifyWaiting; nil if not waiting
 }
 
 // notifySocket is the environment variable that holds the address of systemd's notification socket.
@@ -50,7 +50,7 @@ func (m *Manager) Ready(status string) {
 // aliveEvery is the interval between watchdog pings while the service waits.
 const aliveEvery = 10 * time.Second
 
-// NotifyWaiting reports that the service waits for a precondition, and pings the watchdog until Ready or Stopping
+// NotifyWaiting reports that the service waits for a precondition, and pings the watchdog until Ready or NotifyStopping
 // is called. It already sends READY=1, because a long startup would block the boot and fail after
 // TimeoutStartSec=. The blocked boot might even delay the precondition.
 func (m *Manager) NotifyWaiting(status string) {
@@ -94,7 +94,7 @@ func (m *Manager) endWait() {
 // Status sets the status line of the service. It sends nothing if the status is unchanged.
 func (m *Manager) Status(status string) { m.sendStates(status, false) }
 
-// NotifyReloading reports that the service is reloading its settings. Call Reloaded afterwards.
+// NotifyReloading reports that the service is reloading its settings. Call NotifyReloaded afterwards.
 func (m *Manager) NotifyReloading() {
 	if m != nil {
 		m.sendNotification("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", monotonicTime().Microseconds()))

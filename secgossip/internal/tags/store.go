@@ -25,7 +25,7 @@ type Store struct {
 	changes  changes
 }
 
-// Config holds the initial tags and the dependencies of Own.
+// Config holds the initial tags and the dependencies of a Store.
 type Config struct {
 	Settings map[string]string
 	State    persist.Folder
@@ -34,7 +34,7 @@ type Config struct {
 	Announce func(wait time.Duration) error
 }
 
-// New returns an Own with the tags of config.Settings. Call Load to restore the changes of clients.
+// New returns a Store with the tags of config.Settings. Call Load to restore the changes of clients.
 func New(config Config) *Store {
 	o := &Store{config: config, settings: config.Settings}
 	tags := changes{}.applyOver(config.Settings)

@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// newTestTags returns an Own that saves to folder and counts its announcements in announcements.
+// newTestTags returns a Store that saves to folder and counts its announcements in announcements.
 func newTestTags(folder string, settings map[string]string, announcements *int) *Store {
 	return New(Config{
 		Settings: settings, State: persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)}, Logger: slog.New(slog.DiscardHandler),
