@@ -159,7 +159,7 @@ func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 		name, _, _ := strings.Cut(cell, "{")
 		got = append(got, name)
 	}
-	compare(t, "metrics", got, allMatches(`(?:One\(|Name: )"(secgossip_[a-z_]+)"`, read(t, "../internal/network/metrics.go")))
+	compare(t, "metrics", got, allMatches(`(?:NewSingle\(|Name: )"(secgossip_[a-z_]+)"`, read(t, "../internal/network/metrics.go")))
 }
 
 func TestAlertsAreThoseOfTheRules(t *testing.T) {
