@@ -59,7 +59,7 @@ func TestEventForOtherHostsReachesOnlyStreamsWithTheHistory(t *testing.T) {
 	page, _ := h.subscribe(nil, true)
 	h.noteEventForOthers(time.Now(), secgossip.Event{Name: "canary"})
 	later, _ := h.subscribe(nil, true)
-	if got, want := []int{len(plain.pending), len(page.pending), len(later.history)}, []int{0, 1, 1}; !slices.Equal(got, want) {
+	if got, want := []int{len(plain.pendingRecords), len(page.pendingRecords), len(later.history)}, []int{0, 1, 1}; !slices.Equal(got, want) {
 		t.Errorf("a plain stream, an open page and a later page have %v records, want %v", got, want)
 	}
 }
