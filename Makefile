@@ -54,7 +54,7 @@ MODULES := $(dir $(wildcard go.mod */go.mod))
 LINTED := . bench compat tools/package
 
 # The packages that other programs may import.
-PUBLIC := secgossip client handler home keyring pki rpcauth
+PUBLIC := secgossip secgossiptest client handler home keyring pki rpcauth
 
 # Where the program must at least compile, beside this one; without the handler sandbox but on Linux.
 PLATFORMS := linux/arm64 darwin/arm64 freebsd/amd64 windows/amd64

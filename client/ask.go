@@ -19,7 +19,12 @@ import (
 // ErrQuery is returned if a query is invalid or cannot be signed. A retry would fail in the same way.
 var ErrQuery = errors.New("the query cannot be signed")
 
-// Reply is a node's signed reply to a query. Its main fields are Node, Kind and Payload.
+// Reply is a node's signed reply to a query. It has these fields:
+//
+//	Query   [16]byte  id of the query
+//	Node    string
+//	Kind              Ack, Answer or another constant of this package
+//	Payload []byte    the answer
 type Reply = reply.Reply
 
 // The kinds of replies. Ack confirms that the query has arrived, Answer carries a payload, and Nothing means
@@ -30,16 +35,16 @@ const (
 	Nothing = reply.Nothing
 )
 
-// The reasons why a node did not answer; see Asking.Unanswered.
+// The reasons why a node did not answer; see QueryCallbacks.Unanswered.
 const (
 	Running = reply.Running
 	Busy    = reply.Busy
 	Failed  = reply.Failed
 )
 
-// Asking holds the callbacks for the progress of a query. Ask calls them sequentially. Each callback may be
+// QueryCallbacks holds the callbacks for the progress of a query. Ask calls them sequentially. Each callback may be
 // nil.
-type Asking struct {
+type QueryCallbacks struct {
 	// Began is called when the agent has accepted the query.
 	Began func(id string, about *secgossipv1.PrepareQueryResponse)
 	// Replied is called for each verified reply.
@@ -64,7 +69,7 @@ type Asking struct {
 //
 // The error is ErrQuery for an invalid query, a *home.Problem for an invalid token, io.EOF if the agent stops
 // first, or an API error.
-func (c *Client) Ask(ctx context.Context, req rpcauth.QueryRequest, to Asking) (missing []string, err error) {
+func (c *Client) Ask(ctx context.Context, req rpcauth.QueryRequest, to QueryCallbacks) (missing []string, err error) {
 	if err := req.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrQuery, err)
 	}
@@ -72,7 +77,7 @@ func (c *Client) Ask(ctx context.Context, req rpcauth.QueryRequest, to Asking) (
 	return missing, c.orClosed(err)
 }
 
-func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Asking) (missing []string, err error) {
+func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to QueryCallbacks) (missing []string, err error) {
 	now := time.Now()
 	if _, err := c.signingToken(ctx, now); err != nil {
 		return nil, err
@@ -151,7 +156,7 @@ func hasStopped(err error) bool {
 
 // readReason returns the reason why a node did not answer. It ignores a reason without a valid signature of
 // that node.
-func (c *Client) readReason(said *secgossipv1.QueryReply, id rpcauth.QueryID, to Asking) Reply {
+func (c *Client) readReason(said *secgossipv1.QueryReply, id rpcauth.QueryID, to QueryCallbacks) Reply {
 	none := Reply{Query: id, Node: said.GetNode(), Kind: Ack}
 	if len(said.GetSigned()) == 0 {
 		return none

@@ -1,18 +1,28 @@
-// Package client calls a running secgossip agent to list members, fire events, send queries and manage the
-// cluster.
+// Package client calls a running secgossip agent to list members, fire events, send queries and manage the cluster.
+//
+//	agent, err := client.Open("./deployer", "192.0.2.7:7373")
+//	defer agent.Close()
+//	web, err := agent.Members(ctx, client.MemberFilter{Status: "alive", Tags: map[string]string{"role": "web"}})
+//	event, err := agent.Fire(ctx, rpcauth.EventRequest{Name: "deploy", Payload: []byte("v1.2.3")})
+//	hosts, err := agent.Wait(ctx, event) // the result of the handlers on each host
+//
+// An event goes to all hosts, unless Nodes or Tags in its request select some. Most programs need only these methods:
+//   - [Client.Members] and [Client.WatchMembers] list and follow the members.
+//   - [Client.Fire] and [Client.Wait] run handlers on the hosts.
+//   - [Client.Ask] collects answers from the hosts.
+//   - [Client.Set] and [Client.Progress] manage a value, which also reaches hosts that join later.
 //
 // A client needs an identity. Run the first command on a keeper (a node that issues certificates). Then paste
-// its output into the second command on the program's host:
+// its output into the second command on the program's host, or pass it to home.Enroll:
 //
 //	secgossip invite --client deployer --grant members:read --grant 'event:deploy'
 //	secgossip --home ./deployer enroll
 //
-// [Open] loads that folder and returns a [Client], which renews its certificate and token automatically:
+// # Errors
 //
-//	agent, err := client.Open("./deployer", "192.0.2.7:7373")
-//	defer agent.Close()
-//	answer, err := agent.ListMembers(ctx, &secgossipv1.ListMembersRequest{})
-//	event, err := agent.Fire(ctx, rpcauth.EventRequest{Name: "deploy", Payload: []byte("v1.2.3")})
+// If a context ends, errors.Is reports its error. After Close, all calls and streams return [ErrClosed]. If the agent
+// stops, a stream ends with an error that matches io.EOF. A Client reconnects at its next call. connect.CodeOf returns
+// the code of an error from the agent, and a *home.Problem contains the next step for an operator.
 package client
 
 import (
@@ -35,7 +45,7 @@ const DefaultAddr = "127.0.0.1:7373"
 // DefaultTimeout is the default for Client.Timeout.
 const DefaultTimeout = 10 * time.Second
 
-// Client calls one agent. It is safe for concurrent use.
+// Client calls one agent. Create it with Open. It is safe for concurrent use.
 //
 // Fire, Ask and Remove sign their requests with the client's key, because every host verifies the sender. All
 // other calls come from package api/secgossip/v1, which documents the grant (permission) that each call
@@ -48,7 +58,7 @@ type Client struct {
 	// connectrpc.com/connect/v2. IsRemote distinguishes an error of the agent from a failed connection.
 	secgossipv1connect.AgentServiceClient
 
-	// Timeout limits each request that Fire sends. Zero means DefaultTimeout. Set it before the first call.
+	// Timeout limits each request of Fire, Members and the other methods that this package adds. Zero means DefaultTimeout. Set it before the first call.
 	Timeout time.Duration
 
 	// Busy, if not nil, is called before Fire retries an event. It receives the agent's reason and the length
@@ -88,7 +98,7 @@ func Open(dir, addr string) (*Client, error) {
 // CheckAddr returns an error unless addr has the form "HOST:PORT" or "NODE@HOST:PORT".
 func CheckAddr(addr string) error {
 	_, err := files.ParseAgent(addr)
-	return err
+	return files.RemoveHostLabels(err)
 }
 
 // New is like Open, but takes an identity that is already loaded. Close destroys the key of that identity.
@@ -118,11 +128,11 @@ func (c *Client) orClosed(err error) error {
 	return err
 }
 
-// OfHost returns a Client that calls the local agent through its Unix socket. The socket is agent.sock in the
+// OpenSocket returns a Client that calls the local agent through its Unix socket. The socket is agent.sock in the
 // agent's state-dir, or in its home if state-dir is not set. The Client needs no identity, because only root
 // and the agent's local-group can open the socket. It can list members and handlers, read statistics and
 // reload the agent, but it cannot sign anything.
-func OfHost(socket string) *Client {
+func OpenSocket(socket string) *Client {
 	connection := rpc.NewHostClient(socket)
 	c := &Client{AgentServiceClient: connection.AgentServiceClient, Timeout: DefaultTimeout, connection: connection}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
@@ -137,6 +147,9 @@ func CheckSocket(socket string) error { return rpc.CheckHostSocket(context.Backg
 // client has learned of a new root certificate, Close stores it in the client's folder.
 func (c *Client) Close() {
 	c.renewals.tasks.stopTasks()
+	if c.connection == nil {
+		return // a Client that a test has built by hand
+	}
 	c.cancel()
 	c.renewals.stopTimer()
 	c.connection.Close()

@@ -1,7 +1,6 @@
 package client_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -9,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -36,11 +36,19 @@ func startAgent(t *testing.T) string {
 // startAgentCreatedAt is like startAgent, but creates the home as of the given time.
 func startAgentCreatedAt(t *testing.T, made time.Time) string {
 	t.Helper()
+	dir, addr := makeAgentHome(t, made)
+	runAgent(t, dir, addr)
+	return dir
+}
+
+// makeAgentHome creates the home of a new cluster, whose client calls a free address.
+func makeAgentHome(t *testing.T, made time.Time) (dir, addr string) {
+	t.Helper()
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr := free.Addr().String()
+	addr = free.Addr().String()
 	free.Close()
 	at := home.Home(filepath.Join(t.TempDir(), "home"))
 	if err := at.Init(t.Context(), home.InitRequest{
@@ -48,15 +56,23 @@ func startAgentCreatedAt(t *testing.T, made time.Time) string {
 	}, made); err != nil {
 		t.Fatal(err)
 	}
+	return string(at), addr
+}
+
+// runAgent runs the agent of a home until stop is called or the test ends.
+func runAgent(t *testing.T, dir, addr string) (stop func()) {
+	t.Helper()
+	at := home.Home(dir)
 	all := settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: addr, Profile: "local"})
 	signals, ended := make(chan os.Signal, 1), make(chan error, 1)
 	go func() { ended <- agent.Run("", at, all, nil, t.Output(), signals) }()
-	t.Cleanup(func() {
+	stop = sync.OnceFunc(func() {
 		signals <- os.Interrupt
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
 	})
+	t.Cleanup(stop)
 	agent, err := client.Open(string(at), "")
 	if err != nil {
 		t.Fatal(err)
@@ -64,43 +80,11 @@ func startAgentCreatedAt(t *testing.T, made time.Time) string {
 	defer agent.Close()
 	for begun := time.Now(); time.Since(begun) < time.Minute; time.Sleep(20 * time.Millisecond) {
 		if _, err = agent.ListMembers(t.Context(), new(secgossipv1.ListMembersRequest)); err == nil {
-			return string(at)
+			return stop
 		}
 	}
 	t.Fatalf("the agent does not answer: %v", err)
-	return ""
-}
-
-func TestTheExampleFiresAnEvent(t *testing.T) {
-	dir := startAgent(t)
-	agent, err := client.Open(dir, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer agent.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	stream, err := agent.StreamEvents(ctx, new(secgossipv1.StreamEventsRequest))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := stream.Receive(); err != nil { // the first response shows that the stream is open
-		t.Fatal(err)
-	}
-	if err := deploy(ctx, dir, "v1.2.3"); err != nil {
-		t.Fatal(err)
-	}
-	for {
-		batch, err := stream.Receive()
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, record := range batch.GetRecords() {
-			if event := record.GetUser(); event.GetName() == "deploy" && string(event.GetPayload()) == "v1.2.3" {
-				return
-			}
-		}
-	}
+	return nil
 }
 
 func TestInvalidEventIsNotSent(t *testing.T) {
@@ -175,7 +159,7 @@ func TestEachHostRepliesToAQuery(t *testing.T) {
 	}
 	defer agent.Close()
 	var said []string
-	missing, err := agent.Ask(t.Context(), rpcauth.QueryRequest{Name: "load", Ack: true, Timeout: time.Minute}, client.Asking{
+	missing, err := agent.Ask(t.Context(), rpcauth.QueryRequest{Name: "load", Ack: true, Timeout: time.Minute}, client.QueryCallbacks{
 		Began: func(id string, about *secgossipv1.PrepareQueryResponse) {
 			said = append(said, fmt.Sprintf("%d alive, an id of %d digits", about.GetAlive(), len(id)))
 		},
@@ -184,10 +168,10 @@ func TestEachHostRepliesToAQuery(t *testing.T) {
 	if want := []string{"1 alive, an id of 32 digits", "web-1: ack", "web-1: nothing"}; err != nil || len(missing) > 0 || !slices.Equal(said, want) {
 		t.Errorf("got %q, %q missing, %v; want %q", said, missing, err, want)
 	}
-	if _, err := agent.Ask(t.Context(), rpcauth.QueryRequest{Name: "load", Ack: true}, client.Asking{}); err != nil {
+	if _, err := agent.Ask(t.Context(), rpcauth.QueryRequest{Name: "load", Ack: true}, client.QueryCallbacks{}); err != nil {
 		t.Errorf("without functions that hear of it: %v", err)
 	}
-	if _, err := agent.Ask(t.Context(), rpcauth.QueryRequest{Name: "no name"}, client.Asking{}); !errors.Is(err, client.ErrQuery) {
+	if _, err := agent.Ask(t.Context(), rpcauth.QueryRequest{Name: "no name"}, client.QueryCallbacks{}); !errors.Is(err, client.ErrQuery) {
 		t.Errorf("got %v, want %v", err, client.ErrQuery)
 	}
 	if _, err := agent.Remove(t.Context(), "web-9", false); !errors.Is(err, client.ErrNoMember) {

@@ -47,7 +47,7 @@ func TestFireEndsWithItsContext(t *testing.T) {
 
 // For tests, programs may build a Client that has only the API calls and no identity.
 func TestClientWithoutAnIdentityFiresNothing(t *testing.T) {
-	for what, client := range map[string]*Client{"of a host": OfHost("agent.sock"), "made by hand": new(Client)} {
+	for what, client := range map[string]*Client{"of a host": OpenSocket("agent.sock"), "made by hand": new(Client)} {
 		if _, err := client.Fire(t.Context(), rpcauth.EventRequest{Name: "deploy"}); err == nil || errors.Is(err, ErrClosed) {
 			t.Errorf("%s: got %v, want that a client is missing", what, err)
 		}

@@ -3,31 +3,50 @@ package client_test
 import (
 	"context"
 	"fmt"
+	"log"
+	"os"
 
-	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// List the members of the cluster, and fire an event on all of them.
-func Example() {
-	err := deploy(context.Background(), "/etc/deployer", "v1.2.3")
-	fmt.Println("done:", err)
-}
-
-func deploy(ctx context.Context, dir, version string) error {
-	agent, err := client.Open(dir, "")
+// Fire an event, and print the result of each host.
+func ExampleClient_Wait() {
+	ctx := context.Background()
+	agent, err := client.Open(os.Getenv("SECGOSSIP_HOME"), "")
 	if err != nil {
-		return err
+		log.Fatal(err)
 	}
 	defer agent.Close()
-	answer, err := agent.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
+	event, err := agent.Fire(ctx, rpcauth.EventRequest{Name: "deploy", Payload: []byte("v1.2.3")})
 	if err != nil {
-		return err
+		log.Fatal(err)
 	}
-	for _, m := range answer.GetMembers() {
-		fmt.Println(m.GetName(), m.GetStatus())
+	hosts, err := agent.Wait(ctx, event)
+	if err != nil {
+		log.Fatal(err)
 	}
-	_, err = agent.Fire(ctx, rpcauth.EventRequest{Name: "deploy", Payload: []byte(version)})
-	return err
+	for _, host := range hosts {
+		fmt.Println(host.Node, host.State)
+	}
+}
+
+// Follow the live members, also across restarts of the agent. This example ends when db-1 is alive.
+func ExampleClient_WatchMembers() {
+	agent, err := client.Open(os.Getenv("SECGOSSIP_HOME"), "")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer agent.Close()
+	for members, err := range agent.WatchMembers(context.Background(), client.MemberFilter{Status: "alive"}) {
+		if err != nil {
+			log.Print(err) // the loop reconnects
+		}
+		for _, m := range members {
+			fmt.Println(m.Name, m.Addr)
+			if m.Name == "db-1" {
+				return
+			}
+		}
+	}
 }

@@ -21,7 +21,7 @@ var ErrEvent = errors.New("the event cannot be signed")
 type Event struct {
 	ID     string
 	LTime  uint64 // Lamport time of the event
-	Signed []byte // signed event; pass it to FollowEvent to learn which hosts received it
+	Signed []byte // signed event; Wait passes it to the agent
 
 	// DiffersFromValue is true if the cluster stores a value (see Set) under the event's name, and its text differs
 	// from the payload. Hosts that join later receive that value, not this event. The field is always false if the
@@ -31,7 +31,7 @@ type Event struct {
 
 // Fire signs an event and passes it to the agent, which sends it to all matching hosts. Fire sets Cluster and
 // LTime of the request. While the agent is busy, Fire sends the same event up to 7 times within 6.3 s. Hosts
-// accept the event only once.
+// accept the event only once. Fire does not wait for the hosts; see Wait.
 //
 // Concurrent calls without Coalesce share signatures and requests, which is about ten times as fast as
 // sequential calls.

@@ -96,9 +96,8 @@ func (c *Client) renewAtOnce() {
 	}
 }
 
-// AwaitRenewal waits for a renewal that the agent has requested, which happens if the client's keeper was
-// revoked. It reports whether such a renewal has succeeded since the last call of AwaitRenewal. If so, a
-// refused call may succeed when repeated.
+// AwaitRenewal waits for a new certificate if the agent requires one, which happens if the client's keeper was revoked.
+// If the result is true, repeat the refused call.
 func (c *Client) AwaitRenewal() bool { return c.awaitRenewal(context.Background()) }
 
 // awaitRenewal is like AwaitRenewal, but stops waiting when ctx ends.

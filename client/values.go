@@ -125,7 +125,7 @@ func (c *Client) Progress(ctx context.Context, value *secgossipv1.Value) ([]Host
 	var hosts []HostProgress
 	var silent []string
 	query := rpcauth.QueryRequest{Name: rpcauth.ValueQuery, Payload: []byte(value.GetName()), Timeout: min(c.timeout(), progressTimeout)}
-	missing, err := c.Ask(ctx, query, Asking{
+	missing, err := c.Ask(ctx, query, QueryCallbacks{
 		Replied: func(r Reply) {
 			p := new(secgossipv1.ValueProgress)
 			if r.Kind != Answer || proto.Unmarshal(r.Payload, p) != nil {

@@ -1,12 +1,11 @@
 package home_test
 
 import (
-	"context"
-	"crypto/ed25519"
 	"errors"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
+	"github.com/secgossip/secgossip/secgossiptest"
 )
 
 // makeHomes creates a cluster with two nodes and returns their homes. The certificate of the second node is
@@ -26,7 +26,7 @@ func makeHomes(t *testing.T) (first, second home.Home) {
 	passphrase, made := []byte("correct horse battery staple"), time.Now().Add(-pki.MinLife*4/5)
 	err := errors.Join(
 		files.Home(first).Init(t.Context(), files.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: passphrase, WorkFactor: 15}, made),
-		files.Home(first).IssueNode(t.Context(), files.Home(second), files.NodeOrder{Name: "web-2", Life: pki.MinLife}, nil, made),
+		files.Home(first).IssueNode(t.Context(), files.Home(second), files.NodeOrder{Name: "web-2", Life: pki.MinLife, Grants: []rpcauth.Grant{"event:*"}}, nil, made),
 	)
 	if err != nil {
 		t.Fatal(err)
@@ -52,118 +52,80 @@ func renewBy(t *testing.T, keeper home.Home, trust *pki.Trust) func(request []by
 	}
 }
 
-func TestTheExampleIsAMemberUntilItIsStopped(t *testing.T) {
+func TestStartRenewsTheCertificatesOfNodeAndClient(t *testing.T) {
 	first, second := makeHomes(t)
-	self, err := first.LoadNode(home.Unlock{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer self.Destroy()
-	before := readCredential(t, second)
-	node, err := secgossip.New(secgossip.Config{
-		Identity: self.Identity, Trust: self.Trust, Keyring: self.Keyring, StateDir: first.State(),
-		Bind: netip.MustParseAddrPort("127.0.0.1:0"), Profile: secgossip.ProfileLocal,
-		Renew: renewBy(t, first, self.Trust),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer node.Close()
-	ctx, stop := context.WithCancel(t.Context())
-	stopped := make(chan error, 1)
-	go func() { stopped <- run(ctx, string(second), "127.0.0.1:0", node.Members()[0].Endpoint.String()) }()
-	awaitStatus(t, node, "web-2", secgossip.StatusAlive)
-	if _, err := second.Lock(); err == nil {
-		t.Error("another process could run the same node")
-	}
-	for begun := time.Now(); readCredential(t, second) == before; time.Sleep(20 * time.Millisecond) {
-		if time.Since(begun) > 30*time.Second {
-			t.Fatal("its certificate is not renewed")
-		}
-	}
-	stop()
-	awaitStatus(t, node, "web-2", secgossip.StatusLeft)
-	if err := <-stopped; err != nil {
-		t.Error(err)
-	}
-}
-
-func TestTheExampleAnswersQueriesAndFiresEvents(t *testing.T) {
-	first, _ := makeHomes(t)
-	self, err := first.LoadNode(home.Unlock{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer self.Destroy()
-	obs := eventObserver{observer{make(chan secgossip.Query, 16)}, make(chan string, 1)}
-	defer close(obs.queries)
-	node, err := secgossip.New(secgossip.Config{
-		Identity: self.Identity, Trust: self.Trust, Keyring: self.Keyring, StateDir: first.State(),
-		Bind: netip.MustParseAddrPort("127.0.0.1:0"), Profile: secgossip.ProfileLocal, Observer: obs,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer node.Close()
-	go answer(node, obs.queries)
-	if err := fire(node, string(first), "deploy"); err != nil {
-		t.Fatal(err)
-	}
-	if got := <-obs.events; got != "deploy" {
-		t.Errorf("the observer was told of %q", got)
-	}
-
 	client, err := first.LoadClient()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Key.Destroy()
-	token, err := rpcauth.ParseTokenText(client.Token)
-	if err != nil {
-		t.Fatal(err)
+	config := secgossip.Config{Bind: netip.MustParseAddrPort("127.0.0.1:0"), Profile: secgossip.ProfileLocal}
+	keeperConfig := config
+	keeperConfig.Renew = renewBy(t, first, client.Trust)
+	credential, token := readFile(t, second, "node/node.cred"), readFile(t, second, "client/token")
+	start(t, string(second), config, start(t, string(first), keeperConfig).Endpoint().String())
+	if _, err := second.Lock(); err == nil {
+		t.Error("another process could run the same node")
 	}
-	raw, _, err := rpcauth.SignQuery(client.Key, token, rpcauth.QueryRequest{Cluster: self.Trust.Cluster(), Origin: "web-1", Name: "load", Timeout: time.Minute}, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	asked, err := node.Ask(raw, client.Key.Public().(ed25519.PublicKey))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer asked.Close()
-	if reply, ok := asked.Next(t.Context()); !ok || string(reply.Payload) != "0.42" {
-		t.Errorf("got %+v, %t", reply, ok)
+	for begun := time.Now(); readFile(t, second, "node/node.cred") == credential || readFile(t, second, "client/token") == token; time.Sleep(20 * time.Millisecond) {
+		if time.Since(begun) > 30*time.Second {
+			t.Fatal("the credential or the token is unchanged after 30 s, want both renewed")
+		}
 	}
 }
 
-// eventObserver extends the example's observer to forward event names to a channel.
-type eventObserver struct {
-	observer
-	events chan string
-}
-
-func (h eventObserver) UserEvent(e secgossip.Event) { h.events <- e.Name }
-
-func readCredential(t *testing.T, at home.Home) string {
+func start(t *testing.T, dir string, config secgossip.Config, seeds ...string) *home.RunningNode {
 	t.Helper()
-	raw, err := os.ReadFile(filepath.Join(string(at), "node", "node.cred"))
+	node, err := home.Start(t.Context(), dir, config, seeds...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { node.Close() })
+	return node
+}
+
+func TestTheExampleJoinsAndFiresAnEvent(t *testing.T) {
+	events := make(chan secgossip.Event, 1)
+	cluster := secgossiptest.NewCluster(t, 1, func(_ string, config *secgossip.Config) {
+		config.Observer = secgossip.Callbacks{OnEvent: func(e secgossip.Event) { events <- e }}
+	})
+	t.Setenv("BIND", "127.0.0.1:0")
+	t.Setenv("SECGOSSIP_HOME", cluster.NewHome("myapp-1"))
+	t.Setenv("SEED", cluster.Seed())
+	ExampleStart()
+	select {
+	case e := <-events:
+		if e.Name != "deploy" || string(e.Payload) != "v1.2.3" {
+			t.Errorf("got %s %q, want deploy v1.2.3", e.Name, e.Payload)
+		}
+	case <-time.After(30 * time.Second):
+		t.Error("got no event, want deploy")
+	}
+}
+
+func TestOnlyANewNodeNeedsItsSeed(t *testing.T) {
+	const deadSeed = "127.0.0.1:1"
+	cluster := secgossiptest.NewCluster(t, 1)
+	dir := cluster.NewHome("myapp-1")
+	if _, err := home.Start(t.Context(), dir, cluster.Config(), deadSeed); err == nil {
+		t.Fatal("a new node started without a seed, want an error")
+	}
+	first := start(t, dir, cluster.Config(), cluster.Seed())
+	if err := first.Close(); err != nil {
+		t.Fatal(err)
+	}
+	cluster.AwaitStatus("myapp-1", secgossip.StatusLeft)
+	start(t, dir, cluster.Config(), deadSeed)
+	cluster.AwaitStatus("myapp-1", secgossip.StatusAlive)
+}
+
+func readFile(t *testing.T, at home.Home, name string) string {
+	t.Helper()
+	raw, err := os.ReadFile(filepath.Join(string(at), name))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return string(raw)
-}
-
-// awaitStatus waits until node reports the status want for the named member.
-func awaitStatus(t *testing.T, node *secgossip.Node, name string, want secgossip.Status) {
-	t.Helper()
-	for begun := time.Now(); time.Since(begun) < 30*time.Second; time.Sleep(20 * time.Millisecond) {
-		for _, m := range node.Members() {
-			if m.Name == name && m.Status == want {
-				return
-			}
-		}
-	}
-	t.Fatalf("%s is not %s: %+v", name, want, node.Members())
 }
 
 func TestHomeErrorsIncludeTheNextStep(t *testing.T) {
@@ -172,8 +134,8 @@ func TestHomeErrorsIncludeTheNextStep(t *testing.T) {
 	_, client := empty.LoadClient()
 	_, lock := home.Home(filepath.Join(string(empty), "none")).Lock()
 	for _, err := range []error{node, client, lock} {
-		if problem := new(home.Problem); !errors.As(err, &problem) || problem.Next == "" {
-			t.Errorf("got %v, want a Problem with the next step", err)
+		if problem := new(home.Problem); !errors.As(err, &problem) || problem.Next == "" || strings.Contains(problem.Next, "`keeper: ") {
+			t.Errorf("got %v, next %q, want a Problem whose next step has no host label", err, problem.Next)
 		}
 	}
 }

@@ -133,7 +133,7 @@ func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 		c.settle()
 		ahead(30 * time.Minute)
 		time.Sleep(time.Minute) // until all nodes have compared their clocks again
-		must(k.node.rotator.Enact(Order{Verb: VerbEvict, Name: "x"}, time.Now().Add(30*time.Minute)))(t)
+		must(k.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: "x"}, time.Now().Add(30*time.Minute)))(t)
 		time.Sleep(time.Second)
 		k.crash()
 		ahead(0)
@@ -213,8 +213,8 @@ func TestRootReplacesARevocationThatIsDatedAhead(t *testing.T) {
 			t.Fatalf("a knows %d revocations, want that of the attacker", got)
 		}
 		a.node.rejoin.Save()
-		known := ReadKnown(a.state, c.trust(), time.Now())
-		signed, _, err := known.RevokeByRoot(c.root, Order{Verb: VerbEvict, Name: "k"}, time.Now())
+		known := ReadSavedState(a.state, c.trust(), time.Now())
+		signed, _, err := known.RevokeByRoot(c.root, RevocationRequest{Verb: VerbEvict, Name: "k"}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

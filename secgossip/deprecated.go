@@ -4,7 +4,44 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
 )
+
+// Asked is the former name of PendingQuery.
+//
+// Deprecated: use PendingQuery.
+type Asked = PendingQuery
+
+// Guest is the former name of EnrollHandler.
+//
+// Deprecated: use EnrollHandler.
+type Guest = EnrollHandler
+
+// Known is the former name of SavedState.
+//
+// Deprecated: use SavedState.
+type Known = SavedState
+
+// Order is the former name of RevocationRequest.
+//
+// Deprecated: use RevocationRequest.
+type Order = RevocationRequest
+
+// Found is the former name of NewClusterKeyring.
+//
+// Deprecated: use NewClusterKeyring.
+func Found(founder Identity, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) {
+	return NewClusterKeyring(founder, trust, now)
+}
+
+// ReadKnown is the former name of ReadSavedState.
+//
+// Deprecated: use ReadSavedState.
+func ReadKnown(stateDir string, trust *pki.Trust, now time.Time) *SavedState {
+	return ReadSavedState(stateDir, trust, now)
+}
 
 // memberlist used to call these methods on Node. They remain so that existing programs still compile.
 

@@ -3,6 +3,7 @@ package secgossip
 import (
 	"context"
 	"crypto/ed25519"
+	"slices"
 
 	"github.com/secgossip/secgossip/secgossip/internal/events"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -12,7 +13,7 @@ import (
 //
 //	ID        [16]byte  chosen by the client, unique among that client's events
 //	Name      string
-//	Payload   []byte    a large payload is nil until the event is delivered
+//	Payload   []byte    read-only; a large payload is nil until the event is delivered
 //	LTime     uint64    Lamport time; equal on all nodes
 //	Issued    time.Time
 //	Expires   time.Time
@@ -29,8 +30,10 @@ import (
 //	For       func(node string, tags map[string]string) bool
 //
 // For reports whether the event is addressed to a node with this name and these tags. If For is nil, only
-// Nodes decides. The method Each returns the single events of a batch, and Key returns the key for
-// Node.Acknowledge.
+// Nodes decides. Event has these methods:
+//
+//	Each() []Event  returns the single events of a batch, or else the event itself
+//	Key() [16]byte  returns the key for Node.Acknowledge
 type Event = events.Event
 
 // Fire and Follow return these errors.
@@ -64,23 +67,34 @@ var (
 	ErrDuplicate = events.ErrDuplicate
 )
 
-// Fire accepts an event that the client with the given key has signed with package rpcauth. It sends the
-// event to the members, and delivers it locally if this node is a target. On success, the event is on disk.
+// Fire sends a signed event to the members, and delivers it locally if this node is a target. raw is the result of
+// rpcauth.SignEvent, and client is the signer's public key. On success, the event is on disk. A node from home.Start
+// has a simpler Fire, which also signs the event.
+//
 // The error is ErrNotYours, ErrBusy, ErrDuplicate, ErrStale, ErrTooLarge, ErrTogether, ErrPunctuation, a
 // verification error or a disk error.
 func (n *Node) Fire(raw []byte, client ed25519.PublicKey) (Event, error) {
+	if n.isClosed() {
+		return Event{}, ErrClosed
+	}
 	return n.events.Fire(raw, nil, client)
 }
 
 // FireLarge is like Fire, for an event with a separate large payload. On success, the payload is on disk too.
 // It can also return ErrPayload.
 func (n *Node) FireLarge(raw, payload []byte, client ed25519.PublicKey) (Event, error) {
+	if n.isClosed() {
+		return Event{}, ErrClosed
+	}
 	return n.events.Fire(raw, payload, client)
 }
 
 // FireAll calls Fire for several events in order, and returns an error or nil for each. If the node is too
 // busy for an event, it also refuses all later events. The client can then fire them again in order.
 func (n *Node) FireAll(raws [][]byte, client ed25519.PublicKey) []error {
+	if n.isClosed() {
+		return slices.Repeat([]error{ErrClosed}, len(raws))
+	}
 	return n.events.FireAll(raws, client)
 }
 
@@ -94,6 +108,9 @@ func (n *Node) TakesTogether() bool { return n.members.Understand(wire.SignedBat
 // Follow returns early if ctx ends, onReceipt returns an error, the event expires or all remaining targets have
 // failed. The result is the sorted list of the targets that are absent or have not confirmed.
 func (n *Node) Follow(ctx context.Context, raw []byte, client ed25519.PublicKey, targets func([]string), onReceipt func(node string) error) (missing []string, err error) {
+	if n.isClosed() {
+		return nil, ErrClosed
+	}
 	return n.events.Follow(ctx, raw, client, targets, onReceipt)
 }
 

@@ -384,7 +384,7 @@ func TestEventOfARevokedClientIsNotDeliveredAfterARestart(t *testing.T) {
 			if got := len(a.seen.receivedEvents()); got != want {
 				t.Errorf("the event was delivered %d times, want %d", got, want)
 			}
-			must(a.node.Revoke(t.Context(), Order{Verb: VerbEvict, Client: true, Name: "memo"}))(t)
+			must(a.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Client: true, Name: "memo"}))(t)
 		}
 	})
 }

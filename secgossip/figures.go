@@ -39,7 +39,7 @@ func (n *Node) Figures() Figures {
 		Until:       n.health.OwnCredential().NotAfter,
 		Counters:    n.counters(),
 	}
-	for _, m := range n.Members() {
+	for _, m := range n.members.All() {
 		f.Members[m.Status]++
 		f.States[m.State]++
 		if !m.Status.IsLive() {

@@ -37,7 +37,7 @@ type deliveryStats struct {
 
 // timingObserver is an Observer that records the payload and arrival time of each event.
 type timingObserver struct {
-	noObserver
+	Callbacks
 	mu    sync.Mutex
 	names []string
 	times []time.Time

@@ -268,7 +268,7 @@ func (c *cluster) host(name string, roles ...pki.Role) *host {
 	}
 	h.locker = must(keyring.NewMachineLocker(filepath.Join(dir, "unlock.key")))(t)
 	if founder {
-		c.ring = must(Found(h.identity, c.trust(), time.Now()))(t)
+		c.ring = must(NewClusterKeyring(h.identity, c.trust(), time.Now()))(t)
 	}
 	must(keyring.CreateFile(h.keyring, h.locker, c.ring))(t)
 	c.hosts[name] = h

@@ -7,8 +7,12 @@ import (
 )
 
 // ShutOut is an error that explains why the cluster does not accept this node as a member. It wraps
-// pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn. Its
-// method Hint returns the next step for the operator.
+// pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn. It has these methods:
+//
+//	Error() string
+//	Unwrap() error
+//	Hint() string  returns the next step for the operator
+//	Step() string  is like Hint, but a label before each command names its host
 type ShutOut = health.ShutOut
 
 var (
@@ -30,8 +34,7 @@ func (n *Node) StillAccepted() (keepers, by []string) { return n.health.StillAcc
 // ShutOut returns the reason why the cluster rejects this node, or nil if no rejection is known.
 func (n *Node) ShutOut() *ShutOut { return n.health.ShutOut() }
 
-// Problem is a fault that an operator should fix. The method String describes the hosts and the problem. The
-// method Step describes the hosts and the next step.
+// Problem is a fault that an operator should fix. It has these fields and methods:
 //
 //	Nodes      []string    affected hosts; empty for the whole cluster or only this host
 //	What       string      description
@@ -41,6 +44,9 @@ func (n *Node) ShutOut() *ShutOut { return n.health.ShutOut() }
 //	Kind       ProblemKind
 //	Since      time.Time
 //	Unanswered bool        members do not answer, and no other fault is known
+//
+//	String() string  describes the hosts and the problem
+//	Step() string    describes the hosts and the next step
 type Problem = problems.Problem
 
 // Severity is the urgency of a problem.

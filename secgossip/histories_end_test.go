@@ -87,7 +87,7 @@ func (h *history) banBriefly(keeper *historyHost) {
 	var s *step
 	s = h.addStep(time.Since(h.begin), keeper.name+" bans s0, and is interrupted at once", func() {
 		h.call(s, keeper, time.Millisecond, func(ctx context.Context, node *Node) error {
-			_, err := node.Revoke(ctx, Order{Verb: VerbBan, Name: "s0"})
+			_, err := node.Revoke(ctx, RevocationRequest{Verb: VerbBan, Name: "s0"})
 			return err
 		})
 	})

@@ -112,7 +112,7 @@ func (h *history) evict(at time.Duration) {
 		run := keeper.run
 		h.call(s, keeper, limit, func(ctx context.Context, node *Node) error {
 			subject.isEvictionOrdered.Store(true)
-			done, err := node.Revoke(ctx, Order{Verb: VerbEvict, Name: subject.name})
+			done, err := node.Revoke(ctx, RevocationRequest{Verb: VerbEvict, Name: subject.name})
 			if len(done.Revocations) > 0 && !run.isKilled() {
 				subject.isEvicted.Store(true)
 			}
@@ -134,7 +134,7 @@ func (h *history) banSeveral(at time.Duration) {
 		h.call(s, keeper, time.Hour, func(ctx context.Context, node *Node) (last error) {
 			for _, name := range names {
 				ctx, cancel := context.WithTimeout(ctx, limit)
-				_, last = node.Revoke(ctx, Order{Verb: VerbBan, Name: name})
+				_, last = node.Revoke(ctx, RevocationRequest{Verb: VerbBan, Name: name})
 				cancel()
 			}
 			return last

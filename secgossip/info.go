@@ -14,7 +14,7 @@ import (
 // older versions.
 func (n *Node) Info() map[string]map[string]string {
 	count := make(map[Status]int)
-	all := n.Members()
+	all := n.members.All()
 	for _, m := range all {
 		count[m.Status]++
 	}

@@ -22,7 +22,7 @@ func TestInterruptedRotationsDoNotBlockLaterRotations(t *testing.T) {
 		disk.fill()
 		for _, name := range []string{"v", "w", "x", "y", "z"} {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-			if _, err := b.node.Revoke(ctx, Order{Verb: VerbBan, Name: name}); err == nil {
+			if _, err := b.node.Revoke(ctx, RevocationRequest{Verb: VerbBan, Name: name}); err == nil {
 				t.Errorf("the new epoch for %s is in use: the test setup is wrong", name)
 			}
 			cancel()

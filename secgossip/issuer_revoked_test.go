@@ -246,10 +246,10 @@ func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second) // until a has saved its state
 
-		if known := ReadKnown(a.state, c.trust(), time.Now()); known.NodeAt(a.addr.Addr()) != "a" || known.NodeAt(x.addr.Addr()) != "x" {
+		if known := ReadSavedState(a.state, c.trust(), time.Now()); known.NodeAt(a.addr.Addr()) != "a" || known.NodeAt(x.addr.Addr()) != "x" {
 			t.Errorf("by their addresses, a and x are %q and %q", known.NodeAt(a.addr.Addr()), known.NodeAt(x.addr.Addr()))
 		}
-		signed, valid, err := ReadKnown(a.state, c.trust(), time.Now()).RevokeByRoot(c.root, Order{Verb: VerbEvict, Name: "k"}, time.Now())
+		signed, valid, err := ReadSavedState(a.state, c.trust(), time.Now()).RevokeByRoot(c.root, RevocationRequest{Verb: VerbEvict, Name: "k"}, time.Now())
 		if err != nil || !slices.Equal(valid, []string{"b"}) {
 			t.Fatalf("valid again: %q (%v)", valid, err)
 		}
@@ -271,7 +271,7 @@ func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
 		if _, err := x.node.TakeRevocations(t.Context(), c.signRevocation(k, again)); !errors.Is(err, ErrRevoke) {
 			t.Errorf("what the attacker has signed is taken: %v", err)
 		}
-		if _, _, err := ReadKnown(a.state, c.trust(), time.Now()).RevokeByRoot(c.issuer("z"), Order{Verb: VerbEvict, Name: "b"}, time.Now()); !errors.Is(err, ErrRevoke) {
+		if _, _, err := ReadSavedState(a.state, c.trust(), time.Now()).RevokeByRoot(c.issuer("z"), RevocationRequest{Verb: VerbEvict, Name: "b"}, time.Now()); !errors.Is(err, ErrRevoke) {
 			t.Errorf("an issuer in the place of the root: %v", err)
 		}
 	})

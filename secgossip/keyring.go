@@ -9,9 +9,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 )
 
-// Found creates the keyring of a new cluster. It contains the secret for connection preambles, and epoch 1
+// NewClusterKeyring creates the keyring of a new cluster. It contains the secret for connection preambles, and epoch 1
 // with the signed statements of the founding keeper.
-func Found(founder Identity, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) {
+func NewClusterKeyring(founder Identity, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) {
 	return ledger.NewClusterKeyring(ledger.Founder{Name: founder.Name, Credential: founder.Credential, SigningKey: founder.Signing}, trust, now)
 }
 

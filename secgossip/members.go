@@ -1,8 +1,13 @@
 package secgossip
 
 import (
+	"context"
 	"crypto/ed25519"
+	"maps"
+	"slices"
+	"time"
 
+	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
@@ -27,8 +32,9 @@ import (
 //	Overdue  bool              the certificate should have been renewed by now
 type Member = members.Member
 
-// Status is the status of a member as this node sees it. Its method IsLive reports whether the status is
-// alive, suspect or leaving.
+// Status is the status of a member as this node sees it. It has this method:
+//
+//	IsLive() bool  reports whether the status is alive, suspect or leaving
 type Status = members.Status
 
 // These are the statuses of a member. Serf has only alive, leaving, left and failed.
@@ -96,15 +102,53 @@ var (
 	ErrChoosing = members.ErrChoosing
 )
 
-// Members returns all known members including this node, sorted by name.
-func (n *Node) Members() []Member { return n.members.All() }
+// Members returns all known members including this node, sorted by name. The list also contains members that have
+// failed or left; see Status. The caller may modify the result.
+func (n *Node) Members() []Member {
+	all := n.members.All()
+	for i, m := range all {
+		all[i] = cloneMember(m)
+	}
+	return all
+}
 
 // Member returns the member with this name, or false if there is none.
-func (n *Node) Member(name string) (Member, bool) { return n.members.Get(name) }
+func (n *Node) Member(name string) (Member, bool) {
+	m, ok := n.members.Get(name)
+	return cloneMember(m), ok
+}
 
 // Holder returns the node that owns a name, even if it has failed or is away. It returns false if the name is
 // free.
-func (n *Node) Holder(name string) (Member, bool) { return n.members.Holder(name) }
+func (n *Node) Holder(name string) (Member, bool) {
+	m, ok := n.members.Holder(name)
+	return cloneMember(m), ok
+}
+
+// cloneMember returns a copy of m that shares no memory with the node.
+func cloneMember(m Member) Member {
+	m.Tags = maps.Clone(m.Tags)
+	return m
+}
+
+const (
+	// rejoinGrace is how long after the start AwaitMembers waits. Live members answer within a few round trips.
+	rejoinGrace = time.Second
+
+	// rejoinPoll is the interval at which AwaitMembers checks the members.
+	rejoinPoll = 10 * time.Millisecond
+)
+
+// AwaitMembers waits until the node has contacted the members of its last run, so that Members lists them as alive.
+// It returns at the latest one second after New, or when ctx ends.
+func (n *Node) AwaitMembers(ctx context.Context) {
+	isUnseen := func(m Member) bool { return m.State == StateUnseen }
+	for time.Since(n.startedAt) < rejoinGrace && slices.ContainsFunc(n.members.All(), isUnseen) {
+		if !retry.Sleep(ctx, rejoinPoll) {
+			return
+		}
+	}
+}
 
 // Coordinate returns the coordinate that a member last reported. The error is ErrNoCoordinate or
 // ErrUnknownMember.
@@ -114,5 +158,8 @@ func (n *Node) Coordinate(name string) (*Coordinate, error) { return n.members.C
 // returns the member's new status, or "" if the member was forgotten. The error is ErrNotYours, ErrTooLarge,
 // ErrUnknownMember, ErrAlive or a verification error.
 func (n *Node) ForceLeave(raw []byte, client ed25519.PublicKey) (Status, error) {
+	if n.isClosed() {
+		return "", ErrClosed
+	}
 	return n.members.Remove(raw, client)
 }

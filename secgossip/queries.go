@@ -31,21 +31,27 @@ type QueryID = queries.ID
 //	Raw       []byte        the signed query
 //	For       func(node string, tags map[string]string) bool
 //	Deadline  time.Time     when this node stops sending or collecting replies
+//	Respond   func(payload []byte) error
+//	Decline   func() error
 //
+// An Observer calls Respond to answer, or Decline if it has no answer, before Deadline and from any goroutine.
 // For reports whether the query is addressed to a node with this name and these tags. The node sets Deadline.
 type Query = queries.Query
 
-// Asked collects the replies to a query of a local client. It yields at most one ack and one answer from each
+// PendingQuery collects the replies to a query of a local client. It yields at most one ack and one answer from each
 // node that was a live target when the query was asked. It has these fields:
 //
 //	Query   Query
 //	Targets []string sorted names of the nodes whose replies are expected
 //
-// Next(ctx) returns the next Reply, or false if there are no more or ctx ends. After the last reply,
-// Missing() returns the targets that sent no reply or were not alive. Unanswered() returns the nodes that
-// received the query but did not answer, with the reason in Kind. Close() ends the query, and leaves the
-// received replies readable. Call Discard() if you stop reading before the last reply.
-type Asked = queries.Asked
+// It has these methods:
+//
+//	Next(ctx) (Reply, bool)  returns the next reply, or false if there are no more or ctx ends
+//	Missing() []string       after the last reply: the targets that sent no reply or were not alive
+//	Unanswered() []Reply     the nodes that received the query but did not answer, with the reason in Kind
+//	Close()                  ends the query, and leaves the received replies readable
+//	Discard()                ends the query; call it if you stop reading before the last reply
+type PendingQuery = queries.Asked
 
 // Reply is a verified reply of one node to a query. It has these fields:
 //
@@ -71,28 +77,56 @@ var (
 // Ask accepts a query that the client with the given key has signed, gossips it and starts to collect
 // replies. On success, the query is in the journal. The error is ErrNotYours, ErrOrigin, ErrChoosing,
 // ErrBusy, ErrDuplicate, ErrStale, ErrTooLarge, ErrPunctuation or a verification error.
-func (n *Node) Ask(raw []byte, client ed25519.PublicKey) (*Asked, error) {
+func (n *Node) Ask(raw []byte, client ed25519.PublicKey) (*PendingQuery, error) {
+	if n.isClosed() {
+		return nil, ErrClosed
+	}
 	return n.queries.Ask(raw, client)
 }
 
 // Answer sends this node's answer to a query that Observer.Query has received. Only the first answer counts.
 // The error is ErrNoQuery or ErrTooLarge.
-func (n *Node) Answer(id QueryID, payload []byte) error { return n.queries.Answer(id, payload) }
+func (n *Node) Answer(id QueryID, payload []byte) error {
+	if n.isClosed() {
+		return ErrClosed
+	}
+	return n.queries.Answer(id, payload)
+}
 
 // NoAnswer replies that this node has no answer to a query, so that the asking node stops waiting. The error
 // is ErrNoQuery.
-func (n *Node) NoAnswer(id QueryID) error { return n.queries.NoAnswer(id) }
+func (n *Node) NoAnswer(id QueryID) error {
+	if n.isClosed() {
+		return ErrClosed
+	}
+	return n.queries.NoAnswer(id)
+}
 
 // FailQuery replies that this node has no answer to a query because a handler failed. how describes the
 // failure, and is cut to 128 bytes. The error is ErrNoQuery.
-func (n *Node) FailQuery(id QueryID, how string) error { return n.queries.Fail(id, how) }
+func (n *Node) FailQuery(id QueryID, how string) error {
+	if n.isClosed() {
+		return ErrClosed
+	}
+	return n.queries.Fail(id, how)
+}
 
 // DelayQuery replies that the handler of a query is still running or, if busy is true, is busy with earlier
 // events. The node may still answer later. The error is ErrNoQuery.
-func (n *Node) DelayQuery(id QueryID, busy bool) error { return n.queries.Delay(id, busy) }
+func (n *Node) DelayQuery(id QueryID, busy bool) error {
+	if n.isClosed() {
+		return ErrClosed
+	}
+	return n.queries.Delay(id, busy)
+}
 
 // OpenQuery returns a query that this node may still answer. The error is ErrNoQuery.
-func (n *Node) OpenQuery(id QueryID) (Query, error) { return n.queries.Open(id) }
+func (n *Node) OpenQuery(id QueryID) (Query, error) {
+	if n.isClosed() {
+		return Query{}, ErrClosed
+	}
+	return n.queries.Open(id)
+}
 
 // QueryTimeout returns the default time that a query waits for replies. As in Serf, it grows with the size of
 // the cluster.

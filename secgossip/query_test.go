@@ -35,18 +35,18 @@ func (c *client) signQuery(at *host, name string, change func(*rpcauth.QueryRequ
 	return raw
 }
 
-// outcome holds the sorted results of a query.
-type outcome struct {
+// queryOutcome holds the sorted results of a query.
+type queryOutcome struct {
 	acks, answers, nothing, missing []string
 	took                            time.Duration
 }
 
-func (o outcome) String() string {
+func (o queryOutcome) String() string {
 	return fmt.Sprintf("acks %v, answers %v, nothing %v, missing %v", o.acks, o.answers, o.nothing, o.missing)
 }
 
 // ask submits a query at a host and waits until it ends.
-func (c *client) ask(at *host, name string, change func(*rpcauth.QueryRequest)) outcome {
+func (c *client) ask(at *host, name string, change func(*rpcauth.QueryRequest)) queryOutcome {
 	c.c.t.Helper()
 	begin := time.Now()
 	asked, err := at.node.Ask(c.signQuery(at, name, change), c.public())
@@ -56,8 +56,8 @@ func (c *client) ask(at *host, name string, change func(*rpcauth.QueryRequest)) 
 	return collect(asked, begin)
 }
 
-func collect(asked *Asked, begin time.Time) outcome {
-	var o outcome
+func collect(asked *PendingQuery, begin time.Time) queryOutcome {
+	var o queryOutcome
 	for {
 		r, ok := asked.Next(context.Background())
 		switch {
@@ -294,7 +294,7 @@ func TestTwoQueriesAtOnceDoNotMix(t *testing.T) {
 		first := must(a.node.Ask(one.signQuery(a, "load", named("1")), one.public()))(t)
 		second := must(a.node.Ask(one.signQuery(a, "load", named("2")), one.public()))(t)
 		third := must(b.node.Ask(two.signQuery(b, "load", named("3")), two.public()))(t)
-		for number, asked := range map[string]*Asked{"1": first, "2": second, "3": third} {
+		for number, asked := range map[string]*PendingQuery{"1": first, "2": second, "3": third} {
 			got := collect(asked, begin)
 			want := fmt.Sprintf("[a:a says load %s b:b says load %s d:d says load %s]", number, number, number)
 			if fmt.Sprint(got.answers) != want {

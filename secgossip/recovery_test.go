@@ -215,7 +215,7 @@ func TestRootKeyLiftsItsBan(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _, d := c.startThree()
 		for _, verb := range []Verb{VerbBan, VerbUnban} {
-			signed, _, err := ReadKnown(a.state, c.trust(), time.Now()).RevokeByRoot(c.root, Order{Verb: verb, Name: "d"}, time.Now())
+			signed, _, err := ReadSavedState(a.state, c.trust(), time.Now()).RevokeByRoot(c.root, RevocationRequest{Verb: verb, Name: "d"}, time.Now())
 			must(a.node.TakeRevocations(t.Context(), must(signed, err)(t)))(t)
 			time.Sleep(5 * time.Second)
 		}
@@ -238,14 +238,14 @@ func TestOldEvictionsMakeRoomForANewEviction(t *testing.T) {
 		b.stop()
 		d.stop()
 		old := time.Now().Add(-121 * 24 * time.Hour)
-		orders := []Order{
+		orders := []RevocationRequest{
 			{Verb: VerbBan, Name: "banned"}, {Verb: VerbEvict, Name: "b"}, {Verb: VerbEvict, Name: "recent", Key: [32]byte{1}},
 			{Verb: VerbEvict, Name: "old", Key: [32]byte{2}, Before: old},
 		}
 		for i := len(orders); i < wire.MaxRevocations; i++ {
-			orders = append(orders, Order{Verb: VerbEvict, Name: fmt.Sprint("unused-", i)})
+			orders = append(orders, RevocationRequest{Verb: VerbEvict, Name: fmt.Sprint("unused-", i)})
 		}
-		for i, order := range append(orders, Order{Verb: VerbEvict, Name: "d"}, Order{Verb: VerbEvict, Name: "last", Client: true}) {
+		for i, order := range append(orders, RevocationRequest{Verb: VerbEvict, Name: "d"}, RevocationRequest{Verb: VerbEvict, Name: "last", Client: true}) {
 			must(a.node.rotator.Enact(order, time.Now().Add(time.Duration(i)*time.Millisecond)))(t)
 		}
 		var got []string

@@ -20,6 +20,9 @@ var ErrNoKeeper = errors.New("no live keeper can serve the request")
 // AskKeeper sends a request for a new certificate to Config.Renew, and then to the live keepers, until a keeper answers. The
 // caller must verify the answer.
 func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, err error) {
+	if n.isClosed() {
+		return nil, ErrClosed
+	}
 	problems := []error{ErrNoKeeper}
 	if n.config.Renew != nil {
 		answer, err := n.config.Renew(request)

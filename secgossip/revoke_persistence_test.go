@@ -188,7 +188,7 @@ func TestEvictionIsNeverEarlierThanTheOneBefore(t *testing.T) {
 		c.settle()
 		ahead := evictionOf(x, 60_000)
 		a.node.revocations.Learn(c.signRevocation(k, ahead))
-		said := must(a.node.rotator.Enact(Order{Verb: VerbEvict, Name: "x"}, time.Now()))(t)
+		said := must(a.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: "x"}, time.Now()))(t)
 		if !said[0].Issued.After(ahead.Issued) || said[0].Before.Before(ahead.Before.Truncate(time.Millisecond)) {
 			t.Errorf("got %+v, want it after %+v", said[0].Revocation, ahead)
 		}

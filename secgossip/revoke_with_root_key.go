@@ -23,7 +23,7 @@ import (
 // The revocations that an evicted keeper has signed become invalid, so RevokeByRoot signs them again. It
 // omits revocations of other keepers, because an attacker evicts these first. valid holds the names of these
 // keepers. After the theft of a keeper, use PlanRecovery instead.
-func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (signed [][]byte, valid []string, err error) {
+func (k *SavedState) RevokeByRoot(root *pki.Authority, order RevocationRequest, now time.Time) (signed [][]byte, valid []string, err error) {
 	refused := func(what string) ([][]byte, []string, error) { return nil, nil, fmt.Errorf("%w: %s", ErrRevoke, what) }
 	if !root.IsRoot() || order.Client || !slices.Contains([]Verb{VerbEvict, VerbBan, VerbUnban}, order.Verb) {
 		return refused("this needs the root key and an order to evict, ban or unban a node")
@@ -73,7 +73,7 @@ func (k *Known) RevokeByRoot(root *pki.Authority, order Order, now time.Time) (s
 }
 
 // unbanByRoot signs an unban for each ban of the node in template.
-func (k *Known) unbanByRoot(root *pki.Authority, template wire.Revocation, now time.Time) ([][]byte, error) {
+func (k *SavedState) unbanByRoot(root *pki.Authority, template wire.Revocation, now time.Time) ([][]byte, error) {
 	var all []wire.Revocation
 	for _, held := range k.revocations.ByName(wire.KindNode, template.Name) {
 		if held.Before.After(now) {
@@ -88,13 +88,13 @@ func (k *Known) unbanByRoot(root *pki.Authority, template wire.Revocation, now t
 }
 
 // knownAsKeeper reports whether a node of this name has, or had, an issuing CA.
-func (k *Known) knownAsKeeper(name string) bool {
+func (k *SavedState) knownAsKeeper(name string) bool {
 	return slices.ContainsFunc(k.trust.Authorities(), func(one pki.Description) bool { return one.Class == "issuer" && string(one.Name) == name })
 }
 
 // signWithOneTimeKeeper certifies a new keeper with the root key, signs revocations with it, and destroys its
 // key. It returns pairs of revocation and credential.
-func (k *Known) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revocation, now time.Time) (signed [][]byte, err error) {
+func (k *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revocation, now time.Time) (signed [][]byte, err error) {
 	key, err := keyring.NewSigningKey()
 	if err != nil {
 		return nil, err

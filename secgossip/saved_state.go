@@ -18,9 +18,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Known holds the nodes and revocations that a node has saved in its state folder. It serves programs that do
+// SavedState holds the nodes and revocations that a node has saved in its state folder. It serves programs that do
 // not run a node. The data is a few seconds old if the node runs, and otherwise dates from its last run.
-type Known struct {
+type SavedState struct {
 	trust       *pki.Trust
 	folder      persist.Folder
 	nodes       []wire.Record
@@ -28,11 +28,11 @@ type Known struct {
 	foreignErr  error // set if the folder holds the state of another cluster
 }
 
-// ReadKnown reads a state folder without changing it. It ignores missing and unreadable files. It adds the
+// ReadSavedState reads a state folder without changing it. It ignores missing and unreadable files. It adds the
 // saved issuer certificates to trust. After a change of the root key, only the certificates from the new root
 // key are valid, and a host's identity files lack them.
-func ReadKnown(stateDir string, trust *pki.Trust, now time.Time) *Known {
-	k := &Known{trust: trust, revocations: ledger.NewRevocations(ledger.RevocationsConfig{Trust: trust, Logger: slog.New(slog.DiscardHandler), Now: time.Now})}
+func ReadSavedState(stateDir string, trust *pki.Trust, now time.Time) *SavedState {
+	k := &SavedState{trust: trust, revocations: ledger.NewRevocations(ledger.RevocationsConfig{Trust: trust, Logger: slog.New(slog.DiscardHandler), Now: time.Now})}
 	folder := persist.Folder{Path: stateDir, Cluster: trust.Cluster()}
 	k.folder = folder
 	if body, err := folder.Read(rejoin.RecordsFile, wire.MaxRoster); err == nil {
@@ -61,7 +61,7 @@ func ReadKnown(stateDir string, trust *pki.Trust, now time.Time) *Known {
 
 // Refusal returns the reason why a node with this credential cannot run with this state, or nil if no reason
 // is known. The state may belong to another cluster, or a revocation or trust list may exclude the node.
-func (k *Known) Refusal(own *pki.Credential) error {
+func (k *SavedState) Refusal(own *pki.Credential) error {
 	if k.foreignErr != nil {
 		return k.foreignErr
 	}
@@ -84,11 +84,11 @@ func BackedUp() []string {
 }
 
 // Revoked returns a function that looks up the saved revocations, for pki.Trust.SetRevoked.
-func (k *Known) Revoked() pki.Revoked { return k.revocations.Revoked }
+func (k *SavedState) Revoked() pki.Revoked { return k.revocations.Revoked }
 
 // Holder returns the last known address of a node, and the time at which it signed its last record. It
 // returns false if the name is unknown or the node has left.
-func (k *Known) Holder(name pki.Name) (at netip.AddrPort, since time.Time, ok bool) {
+func (k *SavedState) Holder(name pki.Name) (at netip.AddrPort, since time.Time, ok bool) {
 	i := slices.IndexFunc(k.nodes, func(r wire.Record) bool { return r.Name == string(name) && !r.Leaving })
 	if i < 0 {
 		return netip.AddrPort{}, time.Time{}, false
@@ -98,7 +98,7 @@ func (k *Known) Holder(name pki.Name) (at netip.AddrPort, since time.Time, ok bo
 
 // NodeAt returns the name of the node that advertises an address. It returns "" for a loopback address, and
 // if no node or several nodes advertise the address.
-func (k *Known) NodeAt(at netip.Addr) (name string) {
+func (k *SavedState) NodeAt(at netip.Addr) (name string) {
 	for _, r := range k.nodes {
 		switch {
 		case at.IsLoopback() || r.Leaving || !slices.ContainsFunc(r.Endpoints, func(e netip.AddrPort) bool { return e.Addr() == at }):
@@ -112,7 +112,7 @@ func (k *Known) NodeAt(at netip.Addr) (name string) {
 }
 
 // Nodes returns the names of the nodes that have not left, and that no revocation or trust list excludes.
-func (k *Known) Nodes() (names []string) {
+func (k *SavedState) Nodes() (names []string) {
 	for _, r := range k.nodes {
 		own, err := k.trust.ReadVerified(r.Credential)
 		if err == nil && !r.Leaving && k.trust.CheckRevoked(own.Kind, own.Name, own.SigningKey, own.NotBefore) == nil && k.trust.CheckListed(own) == nil {
@@ -123,10 +123,10 @@ func (k *Known) Nodes() (names []string) {
 }
 
 // Addresses returns some addresses of known nodes for AskToReturn, keepers first.
-func (k *Known) Addresses() []string { return returnAddresses(k.nodes, k.trust) }
+func (k *SavedState) Addresses() []string { return returnAddresses(k.nodes, k.trust) }
 
 // Ban returns the ban of a name, or false if the name is not banned.
-func (k *Known) Ban(kind pki.Kind, name pki.Name) (Revocation, bool) {
+func (k *SavedState) Ban(kind pki.Kind, name pki.Name) (Revocation, bool) {
 	for _, one := range k.revocations.ByName(wire.Kind(kind), string(name)) {
 		if one.Verb == wire.VerbBan {
 			return epochs.DescribeRevocation(one), true

@@ -20,6 +20,9 @@ const rootChangeFanout = 3
 // sends them to the members. Each certificate is verified against the trusted roots, so the source need not
 // be trusted. The error lists the rejected certificates.
 func (n *Node) TakeRoots(certificates [][]byte) error {
+	if n.isClosed() {
+		return ErrClosed
+	}
 	var problems []error
 	for i, raw := range certificates {
 		if _, err := n.config.Trust.AddIssuer(raw, n.config.now()); err != nil {

@@ -11,17 +11,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 )
 
-// succession holds the state of a replacement of the root key.
-type succession struct {
+// rootChange holds the state of a replacement of the root key.
+type rootChange struct {
 	c     *cluster
 	key   *keyring.SigningKey
 	trust *pki.Trust // the Trust of the operator who has the root keys
 	all   [][]byte   // all certificates that were signed for the replacement
 }
 
-func (c *cluster) replaceRootKey(issuers ...*pki.Authority) *succession {
+func (c *cluster) replaceRootKey(issuers ...*pki.Authority) *rootChange {
 	t := c.t
-	s := &succession{c: c, key: must(keyring.NewSigningKey())(t), trust: c.trust()}
+	s := &rootChange{c: c, key: must(keyring.NewSigningKey())(t), trust: c.trust()}
 	s.learn(must(must(pki.NewRootAuthority(c.root.Signer(), s.trust))(t).Successor(s.key, time.Now()))(t)...)
 	for _, issuer := range issuers {
 		s.learn(must(s.next().Reissue(issuer.Certificate(time.Now()), time.Now()))(t))
@@ -29,7 +29,7 @@ func (c *cluster) replaceRootKey(issuers ...*pki.Authority) *succession {
 	return s
 }
 
-func (s *succession) learn(certs ...[]byte) {
+func (s *rootChange) learn(certs ...[]byte) {
 	s.c.t.Helper()
 	for _, raw := range certs {
 		must(s.trust.AddIssuer(raw, time.Now()))(s.c.t)
@@ -37,10 +37,10 @@ func (s *succession) learn(certs ...[]byte) {
 	s.all = append(s.all, certs...)
 }
 
-func (s *succession) next() *pki.Authority { return must(pki.NewRootAuthority(s.key, s.trust))(s.c.t) }
+func (s *rootChange) next() *pki.Authority { return must(pki.NewRootAuthority(s.key, s.trust))(s.c.t) }
 
 // sendTo passes all certificates of the replacement to a host.
-func (s *succession) sendTo(h *host) {
+func (s *rootChange) sendTo(h *host) {
 	s.c.t.Helper()
 	if err := h.node.TakeRoots(s.all); err != nil {
 		s.c.t.Fatal(err)

@@ -18,7 +18,7 @@ func (n *Node) Tags() map[string]string { return maps.Clone(n.tags.Current()) }
 // UpdateTags sets and deletes tags, saves them, and then announces them to the cluster. It returns the
 // resulting tags. The error is ErrTags, ErrClosed or a disk error.
 func (n *Node) UpdateTags(set map[string]string, deleted []string) (map[string]string, error) {
-	if n.ctx.Err() != nil {
+	if n.isClosed() {
 		return nil, ErrClosed
 	}
 	return n.tags.Update(set, deleted)
@@ -28,10 +28,10 @@ func (n *Node) UpdateTags(set map[string]string, deleted []string) (map[string]s
 // precedence. A member that misses the announcement learns the tags at its next sync. The error is ErrTags or
 // ErrClosed.
 func (n *Node) SetTags(all map[string]string) error {
-	if n.ctx.Err() != nil {
+	if n.isClosed() {
 		return ErrClosed
 	}
-	return n.tags.SetSettings(all)
+	return n.tags.SetSettings(maps.Clone(all))
 }
 
 // lookupByDigest returns the tags, long reply or large payload that a member requests by digest, or nil.

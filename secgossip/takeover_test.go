@@ -66,7 +66,7 @@ func TestEvictedNodesEpochGoesOutOfUseThoughAKeeperCannotWrite(t *testing.T) {
 		}
 		c.settle()
 		disk.fill()
-		must(b.node.rotator.Enact(Order{Verb: VerbEvict, Name: "d"}, time.Now()))(t)
+		must(b.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: "d"}, time.Now()))(t)
 		time.Sleep(time.Second)
 		b.crash()
 		time.Sleep(epochs.TakeoverDelay + time.Minute)
@@ -152,7 +152,7 @@ func TestRevocationsAreSignedAgainByAKeeperThatCanWrite(t *testing.T) {
 		}
 		c.settle()
 		k.revoke(VerbEvict, "x")
-		must(a.node.rotator.Enact(Order{Verb: VerbEvict, Name: "k"}, time.Now()))(t)
+		must(a.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: "k"}, time.Now()))(t)
 		if err := os.Rename(a.state, a.state+".gone"); err != nil {
 			t.Fatal(err)
 		}

@@ -255,7 +255,7 @@ func (w *theftWorld) evict(at, whom *actor, isAttacker bool) {
 	if w.authorize(at, isAttacker) == nil || w.verifies(at, whom) == nil {
 		return
 	}
-	said, err := at.host.node.rotator.Enact(Order{Verb: VerbEvict, Name: string(whom.name), Key: [32]byte(whom.public())}, time.Now())
+	said, err := at.host.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: string(whom.name), Key: [32]byte(whom.public())}, time.Now())
 	if err != nil {
 		return
 	}

@@ -98,7 +98,7 @@ func (n *Node) NodesWithoutValues() (names []string) {
 // SetValue passes a request, the result of rpcauth.SignValue, to a keeper. client is the public key of the signer.
 // The errors are ErrValueNotSet, ErrValueUnconfirmed, ErrNotYours, ErrClosed and those of rpcauth.Verifier.VerifyValue.
 func (n *Node) SetValue(ctx context.Context, request []byte, client ed25519.PublicKey) (ValueResult, error) {
-	if n.ctx.Err() != nil {
+	if n.isClosed() {
 		return ValueResult{}, ErrClosed
 	}
 	result, err := n.values.Set(ctx, request, client)
@@ -108,7 +108,7 @@ func (n *Node) SetValue(ctx context.Context, request []byte, client ed25519.Publ
 // SetValueFor sets a value without a signed request, for a client that the caller has authenticated. It returns
 // ErrNotKeeper unless this node is a keeper, because a keeper does not trust another node's word about a client.
 func (n *Node) SetValueFor(ctx context.Context, client *rpcauth.Token, req rpcauth.ValueRequest) (ValueResult, error) {
-	if n.ctx.Err() != nil {
+	if n.isClosed() {
 		return ValueResult{}, ErrClosed
 	}
 	if err := req.Check(); err != nil {

@@ -214,7 +214,7 @@ func (e *env) askWitnesses(ctx context.Context, node string) (witnessed map[stri
 		return nil, nil, s.explainCallError(err)
 	}
 	witnessed = make(map[string][]audit.Head)
-	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.timeout, outcomeTimeout)}, client.Asking{
+	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
 		Began: func(string, *secgossipv1.PrepareQueryResponse) {},
 		Replied: func(r client.Reply) {
 			if heads, err := audit.DecodeHeads(r.Payload); r.Kind == client.Answer && err == nil && r.Node != node {

@@ -105,7 +105,7 @@ func (e *env) connectWithSocket() (*session, error) {
 
 // connectToHost returns a session that calls the local agent through its socket.
 func (e *env) connectToHost(socket string) *session {
-	agent := client.OfHost(socket)
+	agent := client.OpenSocket(socket)
 	agent.Timeout = e.timeout
 	return &session{Client: agent, addr: socket, timeout: e.timeout}
 }

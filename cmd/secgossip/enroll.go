@@ -7,11 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
-	"net/netip"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +16,6 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/internal/shell"
-	"github.com/secgossip/secgossip/internal/sockets"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -91,10 +87,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 		return who, &home.Problem{Err: err, Next: "nothing was changed; paste the whole line that `keeper: secgossip invite NAME` prints on a keeper"}
 	}
 	if err == nil {
-		err = at.CheckCluster(invitation)
-	}
-	if err == nil && invitation.IsShared {
-		err = at.CheckVacant() // a shared invitation can only create a node, in an empty home
+		err = at.CheckInvitation(invitation)
 	}
 	if err != nil {
 		return who, err
@@ -103,29 +96,13 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 	if err != nil {
 		return who, err
 	}
-	guest := &enroll.Enrollee{
-		Invitation: invitation,
-		Now:        time.Now,
-		Dial: func(ctx context.Context, at netip.AddrPort) (net.Conn, error) {
-			return sockets.Dial(ctx, "tcp", at.String())
-		},
-		OnRetry: func(err error) { e.warn(fmt.Sprintf("asking the keeper again: %v", err)) },
-	}
-	err = at.Enroll(ctx, func(keys home.NewKeys) (*home.IssuedIdentity, error) {
-		want := enroll.KeyRequest{SigningKey: keys.Signing, Name: name}
-		if keys.Agreement != nil {
-			want.Agreement = keys.Agreement.Public()
-		}
-		got, err := guest.Enroll(ctx, want)
-		if err != nil {
-			return nil, err
-		}
+	onRetry := func(err error) { e.warn(fmt.Sprintf("asking the keeper again: %v", err)) }
+	_, err = at.Redeem(ctx, invitation, name, onRetry, func(got *enroll.Admission, admitted *home.IssuedIdentity) (err error) {
 		who = got.Identity
-		admitted := &home.IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, PreambleSecret: got.KnockSecret, Token: got.Token}
 		if who.Kind == pki.KindClient {
 			admitted.RPCAddr = cmp.Or(e.rpcAddr, defaultRPC)
 			if clientAlone {
-				return admitted, nil // the new client calls the local agent
+				return nil // the new client calls the local agent
 			}
 			if e.rpcAddr == "" && len(got.Join) == 1 {
 				admitted.RPCAddr = got.Keeper + "@" + got.Join[0]
@@ -133,11 +110,11 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 			if admitted.RPCAddr == defaultRPC {
 				e.warn("the keeper's agent accepts calls only from its own host. On another host, use --rpc-addr to select an agent that accepts remote calls")
 			}
-			return admitted, nil
+			return nil
 		}
 		first.RetryJoin, first.Profile = got.Join, got.Profile
 		admitted.Config, err = settings.ConfigFor(first)
-		return admitted, err
+		return err
 	})
 	return who, err
 }

@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/scalar"
@@ -25,7 +23,7 @@ type firedView struct {
 	Confirmed *[]string `json:"confirmed,omitempty"` // nodes that received the event; only with --wait
 	Missing   *[]string `json:"missing,omitempty"`
 
-	Hosts *[]hostResult `json:"hosts,omitempty"` // handler results; only with --wait=done
+	Hosts *[]client.HostResult `json:"hosts,omitempty"` // handler results; only with --wait=done
 }
 
 func newEventCmd(e *env) *cobra.Command {
@@ -165,16 +163,13 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 	if !e.json {
 		say(e.stdout)
 	}
-	deadline := time.Now().Add(wait.limit)
 	progress := newProgress(e.stderr, time.Now())
-	confirmed, missing, err := s.awaitReceipts(ctx, event.Signed, wait.limit, progress)
-	if err == nil {
+	hosts, confirmed, missing, err := s.awaitEvent(ctx, event, wait, progress)
+	if err == nil || len(confirmed)+len(missing) > 0 {
 		view.Confirmed, view.Missing = &confirmed, &missing
-	}
-	var hosts []hostResult
-	if err == nil && wait.isForHandlers {
-		hosts, err = s.awaitHandlers(ctx, event.ID, confirmed, missing, deadline, progress)
-		view.Hosts = &hosts
+		if wait.isForHandlers {
+			view.Hosts = &hosts
+		}
 	}
 	if printed := e.printResult(view, func(w io.Writer) {
 		switch {
@@ -194,7 +189,7 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		return fmt.Errorf("the event was fired, but its result is unknown: %w", err)
 	}
 	if wait.isForHandlers {
-		e.warnOfLoneHost(req.Name, len(hosts), nodesWhere(hosts, func(h hostResult) (string, bool) { return h.Node, h.State == eventUnhandled }))
+		e.warnOfLoneHost(req.Name, len(hosts), nodesWhere(hosts, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateNoHandler }))
 		return resultError(event.ID, hosts)
 	}
 	return silentNodesError(missing, "`secgossip members` shows their status; a host that is back before the event expires receives it then")
@@ -208,38 +203,6 @@ func explainUnanswered(event client.Event, err error) error {
 	return &home.Problem{
 		Err:  fmt.Errorf("%w; event %s may have been sent", err, event.ID),
 		Next: fmt.Sprintf("before you fire it again, see whether it has run: `secgossip handlers runs --event %s`", event.ID),
-	}
-}
-
-// awaitReceipts waits until every target node has confirmed the event, or until wait has passed.
-func (s *session) awaitReceipts(ctx context.Context, raw []byte, wait time.Duration, progress *progress) (confirmed, missing []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, wait+s.timeout)
-	defer cancel()
-	stream, err := s.FollowEvent(ctx, &secgossipv1.FollowEventRequest{Event: raw, TimeoutMs: uint64(wait / time.Millisecond)})
-	if err != nil {
-		return nil, nil, s.explainCallError(err)
-	}
-	confirmed, missing = []string{}, []string{}
-	for {
-		batch, err := stream.Receive()
-		if err != nil {
-			return nil, nil, s.streamEnd(err)
-		}
-		for _, name := range batch.GetTargets() {
-			progress.set(nodeProgress{name: safeText(name), state: "waiting"})
-		}
-		for _, name := range batch.GetConfirmed() {
-			confirmed = append(confirmed, name)
-			progress.showState(safeText(name), "has it", "", time.Now())
-		}
-		if summary := batch.GetSummary(); summary != nil {
-			missing = append(missing, summary.GetMissing()...)
-			for _, name := range missing {
-				progress.set(nodeProgress{name: safeText(name), state: "silent"})
-			}
-			slices.Sort(confirmed)
-			return confirmed, missing, nil
-		}
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/client"
 )
 
 func TestWaitFlagAcceptsADurationOrDone(t *testing.T) {
@@ -35,12 +37,12 @@ func TestHostResultsDetermineTheExitCode(t *testing.T) {
 		"done,not received,running":       {exitSilent, "handlers are not done on c; not received by b"},
 		"failed,not received,done":        {exitFailed, "handlers failed on a; not received by b"},
 		"not run,done":                    {exitFailed, "handlers never run on a"},
-		"unknown,done":                    {exitSilent, "not received by a"},
+		"unknown,done":                    {exitSilent, "received, but no result from a"},
 		"failed,not run,running,not sent": {exitFailed, "handlers failed on a; handlers never run on b; handlers are not done on c"},
 	} {
-		var hosts []hostResult
+		var hosts []client.HostResult
 		for i, state := range strings.FieldsFunc(states, func(r rune) bool { return r == ',' }) {
-			hosts = append(hosts, hostResult{Node: string(rune('a' + i)), State: state})
+			hosts = append(hosts, client.HostResult{Node: string(rune('a' + i)), State: state})
 		}
 		err := resultError("00", hosts)
 		code, text := exitDone, ""

@@ -131,7 +131,7 @@ func (s *session) runsOn(ctx context.Context, hosts []string, req *secgossipv1.L
 	if err != nil {
 		return nil, err
 	}
-	return s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.RunsQuery, Payload: question, Nodes: hosts, Timeout: min(s.timeout, outcomeTimeout)}, client.Asking{
+	return s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.RunsQuery, Payload: question, Nodes: hosts, Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
 		Replied: func(r client.Reply) {
 			answer := new(secgossipv1.ListRunsResponse)
 			if r.Kind == client.Answer && proto.Unmarshal(r.Payload, answer) == nil {

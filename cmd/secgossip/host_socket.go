@@ -42,7 +42,7 @@ func (s *session) useHostSocket(hostSocket func() string) {
 	if client.CheckSocket(socket) != nil {
 		return
 	}
-	s.host = client.OfHost(socket)
+	s.host = client.OpenSocket(socket)
 	s.AgentServiceClient = hostCalls{s.AgentServiceClient, s.host}
 }
 

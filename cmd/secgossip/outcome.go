@@ -109,7 +109,7 @@ func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (h
 // did not answer. All members must support the query; see checkVersions.
 func (s *session) outcomes(ctx context.Context, ids []outcome.ID) (all [][]hostOutcome, missing []string, err error) {
 	all = make([][]hostOutcome, len(ids))
-	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.OutcomeQuery, Payload: outcome.Question(ids), Timeout: min(s.timeout, outcomeTimeout)}, client.Asking{
+	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.OutcomeQuery, Payload: outcome.Question(ids), Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
 		Began: func(string, *secgossipv1.PrepareQueryResponse) {},
 		Replied: func(r client.Reply) {
 			said, err := outcome.Read(r.Payload, len(ids))

@@ -14,6 +14,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/outcome"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/internal/succession"
@@ -29,12 +30,13 @@ type rootRotation struct {
 	root                             home.Passphrase // passphrase of the old root key
 	isStatusOnly, isDryRun, isRepeat bool
 	skippedNodes                     []string
-	knownNodes                       []string // nodes in the agent's state files, even if not seen since its start
-	stageText                        string   // progress to report if the command is interrupted
+	knownNodes                       []string       // nodes in the agent's state files, even if not seen since its start
+	programs                         map[string]int // for each member that may be an older Go program, the queries that it has only acknowledged
+	stageText                        string         // progress to report if the command is interrupted
 }
 
 func newRotateRootCmd(e *env) *cobra.Command {
-	r := &rootRotation{e: e, stageText: "nothing was changed"}
+	r := &rootRotation{e: e, programs: make(map[string]int), stageText: "nothing was changed"}
 	cmd := &cobra.Command{
 		Use:   "rotate",
 		Short: "Replace the cluster's root key",
@@ -232,7 +234,7 @@ func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *home.S
 		var missing []string
 		for _, m := range members {
 			progress.updateNode(safeText(m.Node), m.State, detailSuffix(m.Problem))
-			if !slices.Contains(states, m.State) && !slices.Contains(r.skippedNodes, m.Node) {
+			if !slices.Contains(states, m.State) && !slices.Contains(r.skippedNodes, m.Node) && !r.isOlderProgram(m.Node) {
 				missing = append(missing, safeText(m.Node))
 			}
 		}
@@ -271,10 +273,18 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 			Next: "upgrade secgossip there; or, if they are gone for good, `secgossip evict` them. Nothing was changed",
 		}
 	}
+	mayBeProgram, isReached := make(map[string]bool), make(map[string]bool)
+	for _, m := range answer.GetMembers() {
+		// The new root key must sign the issuing key of a keeper, so a keeper has to answer.
+		if !m.GetKeeper() && outcome.MayBeOlderProgram(m.GetProtocol(), m.GetRelease()) {
+			mayBeProgram[m.GetName()] = true
+		}
+	}
 	newest, _ := s.operator.Trust.NewestRoot()
-	_, err = s.Ask(calling, rpcauth.QueryRequest{Name: rpcauth.RootQuery, Timeout: min(s.timeout, outcomeTimeout)}, client.Asking{
+	_, err = s.Ask(calling, rpcauth.QueryRequest{Name: rpcauth.RootQuery, Ack: len(mayBeProgram) > 0, Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
 		Began: func(string, *secgossipv1.PrepareQueryResponse) { newest, _ = s.operator.Trust.NewestRoot() },
 		Replied: func(reply client.Reply) {
+			isReached[reply.Node] = true
 			said, err := succession.Read(reply.Payload)
 			i := slices.IndexFunc(members, func(m rootMember) bool { return m.Node == reply.Node })
 			if reply.Kind != client.Answer || err != nil || i < 0 {
@@ -292,8 +302,20 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 			}
 		},
 	})
+	for i, m := range members {
+		if m.report != nil || !mayBeProgram[m.Node] || !isReached[m.Node] {
+			delete(r.programs, m.Node)
+			continue
+		}
+		if r.programs[m.Node]++; r.isOlderProgram(m.Node) {
+			members[i].Problem = "skipped: this Go program follows without a report; build it with this version, so that it can store its next certificate"
+		}
+	}
 	return members, err
 }
+
+// isOlderProgram reports whether a member is a Go program that will never report its progress.
+func (r *rootRotation) isOlderProgram(node string) bool { return r.programs[node] >= 2 }
 
 // checkWithout returns a usage error if --without names no member, because a typo would skip the wrong host.
 func (r *rootRotation) checkWithout(members []rootMember) error {

@@ -104,7 +104,7 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 			fmt.Fprintf(e.stdout, format+"\n", args...)
 		}
 	}
-	missing, err := e.askWithWarnings(ctx, req, client.Asking{
+	missing, err := e.askWithWarnings(ctx, req, client.QueryCallbacks{
 		Began: func(id string, _ *secgossipv1.PrepareQueryResponse) {
 			view.QueryID = id
 			e.recordChange("query %s was sent", id)
@@ -167,7 +167,7 @@ func queryError(missing []string, unanswered []unansweredView) error {
 }
 
 // askWithWarnings sends a query, and warns of ignored replies and of filters that match no member.
-func (e *env) askWithWarnings(ctx context.Context, req *rpcauth.QueryRequest, to client.Asking) (missing []string, err error) {
+func (e *env) askWithWarnings(ctx context.Context, req *rpcauth.QueryRequest, to client.QueryCallbacks) (missing []string, err error) {
 	if err := req.Check(); err != nil { // report a usage error before any connection error
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
 	}

@@ -49,7 +49,7 @@ func (e *env) reachability(ctx context.Context, verbose bool) error {
 	}
 	begin := time.Now()
 	last := begin
-	missing, err := e.askWithWarnings(ctx, &rpcauth.QueryRequest{Name: rpcauth.PingQuery, Ack: true}, client.Asking{
+	missing, err := e.askWithWarnings(ctx, &rpcauth.QueryRequest{Name: rpcauth.PingQuery, Ack: true}, client.QueryCallbacks{
 		Began: func(_ string, about *secgossipv1.PrepareQueryResponse) {
 			view.Members, view.Alive = about.GetMembers(), about.GetAlive()
 			say("Total members: %d, live members: %d", view.Members, view.Alive)

@@ -55,6 +55,7 @@ func TestMain(m *testing.M) {
 			e := &env{stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, workFactor: cheapWorkFactor}
 			os.Exit(runIn(e, os.Args[1:]))
 		},
+		"go-program":           goProgram,
 		"secgossip-unabridged": main, // the real main, with the real cost for passphrases
 		"serf":                 main, // main behaves like Serf under this name
 	})

@@ -37,7 +37,7 @@ func (h Home) CheckNode(stateDir string, unlock Unlock, inMemory bool, now time.
 	if inMemory {
 		problems = append(problems, checkInMemory(n.Credential))
 	}
-	return errors.Join(append(problems, secgossip.ReadKnown(dir.State(), n.Trust, now).Refusal(n.Credential))...)
+	return errors.Join(append(problems, secgossip.ReadSavedState(dir.State(), n.Trust, now).Refusal(n.Credential))...)
 }
 
 // checkFiles returns an error for the bundle and for each identity file in node/ that is missing or has

@@ -143,7 +143,7 @@ func (h Home) createNode(order NodeOrder, ring *keyring.Keyring, by *pki.Authori
 		return nil, err
 	}
 	if ring == nil {
-		ring, err = secgossip.Found(secgossip.Identity{
+		ring, err = secgossip.NewClusterKeyring(secgossip.Identity{
 			Name: order.Name, Credential: issued.Credential, Signing: signing, Agreement: agreement,
 		}, by.Trust(), now)
 		if err != nil {

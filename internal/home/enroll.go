@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/secgossip/secgossip/internal/enroll"
+	"github.com/secgossip/secgossip/internal/sockets"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -60,6 +64,44 @@ func (h Home) CheckCluster(invitation enroll.Invitation) error {
 		}
 	}
 	return nil
+}
+
+// CheckInvitation returns an error if the invitation cannot be used for this home.
+func (h Home) CheckInvitation(invitation enroll.Invitation) error {
+	err := h.CheckCluster(invitation)
+	if err == nil && invitation.IsShared {
+		err = h.CheckVacant() // a shared invitation can only create a node, in an empty home
+	}
+	return err
+}
+
+// Redeem calls Enroll with the keeper that has made the invitation. name is empty unless the invitation is shared.
+// onRetry, if not nil, receives the reason for each repeated request. complete may set RPCAddr and Config before the
+// files are written.
+func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki.Name, onRetry func(error),
+	complete func(*enroll.Admission, *IssuedIdentity) error,
+) (got *enroll.Admission, err error) {
+	if onRetry == nil {
+		onRetry = func(error) {}
+	}
+	enrollee := &enroll.Enrollee{
+		Invitation: invitation, Now: time.Now, OnRetry: onRetry,
+		Dial: func(ctx context.Context, at netip.AddrPort) (net.Conn, error) {
+			return sockets.Dial(ctx, "tcp", at.String())
+		},
+	}
+	err = h.Enroll(ctx, func(keys NewKeys) (_ *IssuedIdentity, err error) {
+		want := enroll.KeyRequest{SigningKey: keys.Signing, Name: name}
+		if keys.Agreement != nil {
+			want.Agreement = keys.Agreement.Public()
+		}
+		if got, err = enrollee.Enroll(ctx, want); err != nil {
+			return nil, err
+		}
+		issued := &IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, PreambleSecret: got.KnockSecret, Token: got.Token}
+		return issued, complete(got, issued)
+	})
+	return got, err
 }
 
 // Enroll creates a home with new keys, and calls ask to obtain their certificate. If the home has a node but

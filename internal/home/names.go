@@ -12,13 +12,13 @@ import (
 
 // readKnownCluster returns the members and revocations that this home's agent has stored. The result is empty
 // if no agent has run here.
-func (h Home) readKnownCluster(dir StateDir, trust *pki.Trust, now time.Time) *secgossip.Known {
-	return secgossip.ReadKnown(cmp.Or(dir, h.Inside()).State(), trust, now)
+func (h Home) readKnownCluster(dir StateDir, trust *pki.Trust, now time.Time) *secgossip.SavedState {
+	return secgossip.ReadSavedState(cmp.Or(dir, h.Inside()).State(), trust, now)
 }
 
 // checkBan returns an error if the name is banned, because no member would accept a new identity with that
 // name.
-func checkBan(known *secgossip.Known, kind pki.Kind, name pki.Name) error {
+func checkBan(known *secgossip.SavedState, kind pki.Kind, name pki.Name) error {
 	ban, banned := known.Ban(kind, name)
 	if !banned {
 		return nil

@@ -29,7 +29,7 @@ type Recovery struct {
 
 	home       Home
 	trust      *pki.Trust
-	savedState *secgossip.Known
+	savedState *secgossip.SavedState
 }
 
 // PlanRecovery decides which nodes stay trusted after a theft, based on the member records that this home's

@@ -60,7 +60,7 @@ type RevokeOrder struct {
 }
 
 // RevokeByRoot signs the revocation of a node with the root key in this home. The caller sends the result to
-// an agent. valid lists the keepers that the node had revoked. See secgossip.Known.RevokeByRoot.
+// an agent. valid lists the keepers that the node had revoked. See secgossip.SavedState.RevokeByRoot.
 func (h Home) RevokeByRoot(order RevokeOrder, ask Passphrase, now time.Time) (signed [][]byte, valid []string, err error) {
 	trust, err := h.loadTrust()
 	if err != nil {
@@ -71,7 +71,7 @@ func (h Home) RevokeByRoot(order RevokeOrder, ask Passphrase, now time.Time) (si
 		return nil, nil, err
 	}
 	defer root.Signer().(*keyring.SigningKey).Destroy()
-	return h.readKnownCluster(order.StateDir, trust, now).RevokeByRoot(root, secgossip.Order{
+	return h.readKnownCluster(order.StateDir, trust, now).RevokeByRoot(root, secgossip.RevocationRequest{
 		Verb: secgossip.Verb(order.Verb), Name: order.Name, Reason: order.Reason,
 	}, now)
 }

@@ -32,7 +32,7 @@ type enrollServer struct {
 // matchPreamble returns the function that serves a connection with this preamble. It returns nil if the
 // preamble is a replay or belongs to no unexpired invitation. Unauthenticated peers can trigger any number of
 // calls.
-func (g *enrollServer) matchPreamble(knock [enroll.PreambleSize]byte) secgossip.Guest {
+func (g *enrollServer) matchPreamble(knock [enroll.PreambleSize]byte) secgossip.EnrollHandler {
 	if !g.isReady.Load() {
 		return nil
 	}

@@ -144,7 +144,7 @@ func TestRunningNodeActsAsAKeeperAfterAReload(t *testing.T) {
 		return err == nil
 	})
 	awaitCondition(t, "web-4 uses the new gossip key", func() bool { _, primary := invited.node.EpochState(); return primary >= rotation.Epoch })
-	_, err = keeper.node.Revoke(t.Context(), secgossip.Order{Verb: secgossip.VerbEvict, Name: "web-4"})
+	_, err = keeper.node.Revoke(t.Context(), secgossip.RevocationRequest{Verb: secgossip.VerbEvict, Name: "web-4"})
 	check(t, err)
 	awaitCondition(t, "web-3 holds the eviction", func() bool { return len(other.node.Revocations()) == 1 })
 	issuing, err := homes[0].LoadIssuer(home.Unlock{}, root.Trust())

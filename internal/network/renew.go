@@ -91,7 +91,7 @@ func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {
 // issuer first. Then it tries the stored member addresses and the configured join addresses.
 func (a *agent) requestRenewalAfterExpiry(ctx context.Context, request []byte) ([]byte, error) {
 	// ReadKnown also loads the stored trust lists, which the issuer needs before it signs.
-	known := secgossip.ReadKnown(a.stateDir.State(), a.identity.Trust, time.Now()).Addresses()
+	known := secgossip.ReadSavedState(a.stateDir.State(), a.identity.Trust, time.Now()).Addresses()
 	var own error
 	if a.mayHaveIssuer() {
 		answer, err := a.runner.Renew(ctx, request)

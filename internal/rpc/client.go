@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -66,7 +67,24 @@ func (l switchingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 	}
+	if err == nil {
+		response.Body = responseBody{response.Body, &l.client.connections}
+	}
 	return response, err
+}
+
+// responseBody is the body of a response. Its reads fail with ErrClosed if Client.Close has interrupted them.
+type responseBody struct {
+	io.ReadCloser
+	connections *connectionSet
+}
+
+func (b responseBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err != nil && err != io.EOF && b.connections.isClosed() {
+		err = ErrClosed
+	}
+	return n, err
 }
 
 // NewClient returns a client for the agent at addr (HOST:PORT). config comes from pki.Trust.ClientTLS. The

@@ -59,7 +59,7 @@ func (a Agent) Query(ctx context.Context, q Query, began func(), said func(Query
 		// Serf matches a substring, but secgossip matches the whole value.
 		req.Tags = append(req.Tags, rpcauth.TagFilter{Tag: name, Expr: ".*(?:" + expression + ").*"})
 	}
-	_, err := a.client.Ask(ctx, req, client.Asking{
+	_, err := a.client.Ask(ctx, req, client.QueryCallbacks{
 		Began: func(string, *secgossipv1.PrepareQueryResponse) { began() },
 		Replied: func(r client.Reply) {
 			switch r.Kind {

@@ -5,6 +5,7 @@ package serf
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -121,7 +122,7 @@ func recordOf(one *secgossipv1.EventRecord, remember func(query string) uint64) 
 // read only 32 bits.
 func lamportSeconds(ltime uint64) uint64 { return ltime / 1000 }
 
-// ErrLevel provides the message for a log level that Serf does not have.
+// ErrLevel is returned if Serf does not have a log level. Serf's clients expect this text.
 var ErrLevel = errors.New("Unknown log level")
 
 // Monitor calls line for the recent lines of the agent's log, and then for each new line until ctx ends. It
@@ -129,7 +130,7 @@ var ErrLevel = errors.New("Unknown log level")
 func (a Agent) Monitor(ctx context.Context, level string, began func(), line func(string)) error {
 	ours := map[string]string{"TRACE": "debug", "DEBUG": "debug", "INFO": "info", "WARN": "warn", "ERR": "error"}[strings.ToUpper(level)]
 	if ours == "" {
-		return errors.New(ErrLevel.Error() + ": " + strings.ToUpper(level))
+		return fmt.Errorf("%w: %s", ErrLevel, strings.ToUpper(level))
 	}
 	stream, err := a.client.StreamLogs(ctx, &secgossipv1.StreamLogsRequest{Level: ours})
 	if err != nil {

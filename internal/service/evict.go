@@ -191,7 +191,7 @@ func (r *revocation) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked
 
 // orders returns the revocation orders for the name. They also revoke the keys of the node and the client, so
 // that these keys cannot be used under another name.
-func (r *revocation) orders() (orders []secgossip.Order) {
+func (r *revocation) orders() (orders []secgossip.RevocationRequest) {
 	if r.isNode {
 		orders = r.ordersFor(pki.KindNode)
 	}
@@ -201,10 +201,10 @@ func (r *revocation) orders() (orders []secgossip.Order) {
 	return orders
 }
 
-func (r *revocation) ordersFor(kind pki.Kind) []secgossip.Order {
+func (r *revocation) ordersFor(kind pki.Kind) []secgossip.RevocationRequest {
 	isNode := kind == pki.KindNode
-	byName := secgossip.Order{Verb: r.verb, Client: !isNode, Name: r.name, Reason: r.reason}
-	var byKey []secgossip.Order
+	byName := secgossip.RevocationRequest{Verb: r.verb, Client: !isNode, Name: r.name, Reason: r.reason}
+	var byKey []secgossip.RevocationRequest
 	for _, one := range r.enrollments.FindByName(kind, pki.Name(r.name)) {
 		if one.IsUsable(r.trust, r.now) && (!isNode || one.Key != r.nodeKey) && !r.isCaller(one) && r.verb != secgossip.VerbUnban {
 			order := byName
@@ -213,7 +213,7 @@ func (r *revocation) ordersFor(kind pki.Kind) []secgossip.Order {
 		}
 	}
 	if hasRecord := isNode && r.nodeKey != [32]byte{}; hasRecord || len(byKey) == 0 {
-		return append([]secgossip.Order{byName}, byKey...) // the order by name covers the key in the node's record
+		return append([]secgossip.RevocationRequest{byName}, byKey...) // the order by name covers the key in the node's record
 	}
 	return byKey
 }
@@ -234,12 +234,12 @@ func (r *revocation) filterValid(all enrollments.List) enrollments.List {
 
 // ordersForInvited returns eviction orders for the client's invitees. The orders do not affect identities
 // that received one of these names later.
-func (r *revocation) ordersForInvited() (orders []secgossip.Order) {
+func (r *revocation) ordersForInvited() (orders []secgossip.RevocationRequest) {
 	if !r.isClient || r.verb == secgossip.VerbUnban {
 		return nil
 	}
 	for _, one := range r.invitees() {
-		orders = append(orders, secgossip.Order{
+		orders = append(orders, secgossip.RevocationRequest{
 			Verb: secgossip.VerbEvict, Client: one.Kind == pki.KindClient, Name: string(one.Name), Key: one.Key, Before: one.IssuedBefore(), Reason: r.reason,
 		})
 	}

@@ -56,7 +56,7 @@ func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revoc
 }
 
 // formatOrders formats each order as "kind:name:key", where key is the name that was passed to keyOf.
-func formatOrders(orders []secgossip.Order) string {
+func formatOrders(orders []secgossip.RevocationRequest) string {
 	var all []string
 	for _, order := range orders {
 		kind, key := pki.KindNode, ""

@@ -144,6 +144,7 @@ func (s *service) ListMembers(ctx context.Context, req *secgossipv1.ListMembersR
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
 	}
+	s.Node.AwaitMembers(ctx) // just after a start, the list would show live members as absent
 	out := new(secgossipv1.ListMembersResponse)
 	chosen, err := chooser.apply(ctx, s.Node.Members())
 	if err != nil {

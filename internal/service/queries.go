@@ -72,7 +72,7 @@ func replyMessage(r secgossip.Reply) *secgossipv1.QueryReply {
 	return &secgossipv1.QueryReply{Node: r.Node, Kind: r.Kind, Payload: r.Payload, Signed: r.Raw, Credential: r.Credential}
 }
 
-func unansweredReplies(asked *secgossip.Asked) (all []*secgossipv1.QueryReply) {
+func unansweredReplies(asked *secgossip.PendingQuery) (all []*secgossipv1.QueryReply) {
 	for _, r := range asked.Unanswered() {
 		all = append(all, replyMessage(r))
 	}

@@ -83,6 +83,8 @@ func (s *service) rpcError(err error) error {
 	switch {
 	case errors.Is(err, rpcauth.ErrGrant), errors.Is(err, secgossip.ErrNotYours):
 		code = connect.CodePermissionDenied
+	case errors.Is(err, secgossip.ErrClosed):
+		code = connect.CodeUnavailable
 	case errors.Is(err, secgossip.ErrNoQuery):
 		code = connect.CodeNotFound
 	case errors.Is(err, secgossip.ErrDuplicate):

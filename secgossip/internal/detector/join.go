@@ -65,7 +65,11 @@ func (d *Detector) sortUnknownFirst(endpoints []netip.AddrPort) []netip.AddrPort
 func (d *Detector) joinBy(ctx context.Context, at netip.AddrPort) error {
 	end := d.config.Transport.RegisterSeed(ctx, at)
 	err := d.Reach(withoutZone(at).String())
-	if met := end(); err != nil {
+	met := end()
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("%s: %w", at, ctx.Err()) // the dial reports every end of ctx as a cancellation
+	}
+	if err != nil {
 		return fmt.Errorf("%w%.0w", joinError(at, err), errors.Join(err, met))
 	}
 	return nil

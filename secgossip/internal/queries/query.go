@@ -38,6 +38,10 @@ type Query struct {
 
 	// Deadline is the time at which this node stops sending or collecting replies. The node sets it.
 	Deadline time.Time
+
+	// Respond sends this node's answer, and Decline replies that it has none. The node sets both for its observer.
+	Respond func(payload []byte) error
+	Decline func() error
 }
 
 // ErrNoQuery is returned if a query is unknown, has passed its deadline, or was already answered by this

@@ -1,0 +1,130 @@
+package home
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/renewal"
+	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// rootCheckInterval is how often KeepRenewed checks whether the cluster has a new root key.
+const rootCheckInterval = time.Second
+
+// KeepRenewed renews the certificate of a running node before it expires, and blocks until ctx is cancelled
+// or the node is closed. It sends the requests to keepers, the nodes that issue certificates. The keys stay
+// the same.
+//
+// A new certificate is used immediately and written to the home, and so are the certificates of a new root key.
+// If writing fails, KeepRenewed retries. It logs renewals and failures to logger, which may be nil.
+func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *slog.Logger) {
+	ctx, stop := untilClosed(ctx, node)
+	var storing sync.WaitGroup
+	defer storing.Wait()
+	defer stop()
+	if logger == nil {
+		logger = slog.New(slog.DiscardHandler)
+	}
+	renewals := make(chan home.Files)
+	storing.Go(func() { n.store(ctx, renewals, logger) })
+	var inUse atomic.Pointer[[]byte]
+	inUse.Store(&n.Identity.Credential)
+	renewer := renewal.Renewer{
+		Trust: n.Trust, SigningKey: n.Identity.Signing, Current: func() []byte { return *inUse.Load() }, Ask: node.AskKeeper, Logger: logger,
+		Use: func(ctx context.Context, certificate, credential []byte) error {
+			renewed, err := n.loaded.VerifyRenewal(certificate, credential, time.Now())
+			if err != nil {
+				return err
+			}
+			select {
+			case renewals <- home.Files{Certificate: certificate, Credential: credential}:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+			if err := renewed.Use(); err != nil {
+				return err
+			}
+			inUse.Store(&renewed.Raw)
+			return node.Renew(renewed.Raw)
+		},
+	}
+	renewer.Run(ctx)
+}
+
+// untilClosed returns a context that also ends when the node is closed. stop ends it and waits for its goroutine.
+func untilClosed(parent context.Context, node *secgossip.Node) (ctx context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(parent)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		defer cancel()
+		select {
+		case <-node.Done():
+		case <-ctx.Done():
+		}
+	})
+	return ctx, func() { cancel(); watching.Wait() }
+}
+
+// store writes each renewed certificate and each new root certificate to the home, until ctx is cancelled. It retries
+// after errors.
+func (n *Node) store(ctx context.Context, renewals <-chan home.Files, logger *slog.Logger) {
+	again, tick := retry.NewTimer(time.Second, time.Minute), time.NewTicker(rootCheckInterval)
+	defer tick.Stop()
+	var reminder retry.Reminder
+	for latest := (home.Files{Credential: n.Identity.Credential}); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case latest = <-renewals:
+		case <-again.C:
+		case <-tick.C:
+			if !n.hasNewRoot() || bytes.Equal(latest.Bundle, n.Trust.Bundle()) {
+				continue
+			}
+		}
+		err := n.writeIdentity(&latest)
+		if reminder.IsDue(err, time.Now()) {
+			logger.Error("cannot store the certificate of this node: the node retries", "error", err)
+		}
+		if err != nil {
+			again.RecordFailure()
+			continue
+		}
+		again.RecordSuccess()
+	}
+}
+
+// hasNewRoot reports whether the root key of the cluster is being replaced or was replaced.
+func (n *Node) hasNewRoot() bool { return n.Trust.IsRootChanging() || n.Trust.IsRootReplaced() }
+
+// writeIdentity writes the certificate and credential of files to the home. If the cluster has a new root key, it first
+// updates the bundle and the issuer certificate in files, because the old bundle does not verify a later renewal.
+func (n *Node) writeIdentity(files *home.Files) error {
+	if n.hasNewRoot() {
+		files.Bundle = n.Trust.Bundle()
+		own, err := n.Identity.Certificate()
+		if err != nil {
+			return err
+		}
+		chain := own.Certificate
+		if files.Certificate != nil {
+			certs, err := pki.ParseCertificates(files.Certificate)
+			if err != nil {
+				return err
+			}
+			chain = nil
+			for _, cert := range certs {
+				chain = append(chain, cert.Raw)
+			}
+		}
+		files.Certificate = pki.EncodeCertificates(n.Trust.Rechained(chain))
+	}
+	return n.at.KeepRenewed(n.at.Inside(), *files, time.Now())
+}

@@ -1,0 +1,113 @@
+package secgossip
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/hex"
+	"log/slog"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/outcome"
+	"github.com/secgossip/secgossip/internal/succession"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// Commands such as `event --wait=done` send built-in queries to all members, and wait for each answer. A node
+// answers them like an agent without handlers. Protocol 5.6.
+
+// maxBuiltinQueries is the maximum number of built-in queries that wait for an answer. The node ignores further
+// queries, and commands ask again.
+const maxBuiltinQueries = 256
+
+// builtinAnswer returns the function that answers a built-in query, or nil for all other names.
+func (n *Node) builtinAnswer(name string) func(question []byte) ([]byte, error) {
+	switch name {
+	case rpcauth.OutcomeQuery:
+		return new(outcome.Book).Answer
+	case rpcauth.WitnessQuery:
+		return func([]byte) ([]byte, error) { return []byte("[]"), nil } // the node stores no audit heads
+	case rpcauth.RunsQuery:
+		return func([]byte) ([]byte, error) { return proto.Marshal(new(secgossipv1.ListRunsResponse)) }
+	case rpcauth.RootQuery:
+		return n.answerRootQuery
+	case rpcauth.ValueQuery:
+		return n.answerValueQuery
+	}
+	return nil
+}
+
+// dispatchQuery queues a query for the observer or for answerBuiltinQueries. It never waits. Built-in queries have
+// their own queue, so that a slow observer does not delay commands on other hosts.
+func (n *Node) dispatchQuery(q Query) {
+	if n.builtinAnswer(q.Name) != nil && !slices.Contains(n.config.ObservedBuiltins, q.Name) {
+		select {
+		case n.builtinQueries <- q:
+		default:
+		}
+		return
+	}
+	id := q.ID
+	q.Respond = func(payload []byte) error { return n.Answer(id, payload) }
+	q.Decline = func() error { return n.NoAnswer(id) }
+	n.notices.addQuery(func() { n.config.Observer.Query(q) })
+}
+
+// answerBuiltinQueries answers the queued built-in queries until ctx ends.
+func (n *Node) answerBuiltinQueries(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case q := <-n.builtinQueries:
+			answer, err := n.builtinAnswer(q.Name)(q.Payload)
+			if err == nil {
+				err = n.Answer(q.ID, answer)
+			}
+			if err != nil {
+				n.config.Logger.Debug("cannot answer a built-in query", slog.String("query", q.Name), slog.Any("error", err))
+				_ = n.NoAnswer(q.ID) // fails only if the query has ended
+			}
+		}
+	}
+}
+
+// answerValueQuery reports which value of a name the node stores.
+func (n *Node) answerValueQuery(name []byte) ([]byte, error) {
+	progress := &secgossipv1.ValueProgress{Name: string(name)}
+	if v, ok := n.Value(string(name)); ok {
+		progress.Id, progress.State = hex.EncodeToString(v.ID[:]), "no handler"
+	}
+	return proto.Marshal(progress)
+}
+
+// answerRootQuery reports the progress of this node in the replacement of the root key.
+func (n *Node) answerRootQuery([]byte) ([]byte, error) {
+	trust := n.config.Trust
+	own, err := n.config.Identity.Certificate()
+	if err != nil {
+		return nil, err
+	}
+	var chain []*x509.Certificate
+	for _, raw := range trust.Rechained(own.Certificate) {
+		cert, err := x509.ParseCertificate(raw)
+		if err != nil {
+			return nil, err
+		}
+		chain = append(chain, cert)
+	}
+	var state succession.State
+	state.Root, _ = trust.NewestRoot()
+	if n.health.OwnCredential().HasRole(pki.RoleKeeper) {
+		copy(state.Issuer[:], chain[0].AuthorityKeyId) // a keeper's issuing key signs its own certificate
+	}
+	if trust.IsRootChanging() || trust.IsRootReplaced() {
+		n.rejoin.Save() // after a restart, the node needs the certificates of the new root key
+		state.Ready = trust.ReadyToReplace(chain, n.config.now())
+		state.Replaced = !trust.IsRootChanging()
+	}
+	return state.Answer()
+}
