@@ -21,17 +21,6 @@ func Listen(at netip.AddrPort) (net.Listener, error) {
 	})
 }
 
-// ListenPacket opens a UDP socket. 0.0.0.0 and [::] have the same meaning as for Listen.
-func ListenPacket(at netip.AddrPort) (*net.UDPConn, error) {
-	return open(at, func(family, address string) (*net.UDPConn, error) {
-		conn, err := new(net.ListenConfig).ListenPacket(context.Background(), "udp"+family, address)
-		if err != nil {
-			return nil, err
-		}
-		return conn.(*net.UDPConn), nil
-	})
-}
-
 // open calls listen with the suffix for the network name: "4" for IPv4, or "" to let the address decide. If
 // the kernel has no IPv6, it falls back from [::] to 0.0.0.0.
 func open[Socket any](at netip.AddrPort, listen func(family, address string) (Socket, error)) (Socket, error) {

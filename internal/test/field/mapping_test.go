@@ -146,3 +146,34 @@ func TestHostBehindPortMappingThatDoesNotAdvertiseItIsNotJoined(t *testing.T) {
 		}
 	}
 }
+
+// a's firewall accepts only answers to its own packets, and a knows b by its second address.
+func TestHostAnswersFromTheAddressThatWasAsked(t *testing.T) {
+	skipIfShort(t)
+	f := newField(t, "b")
+	a, b := f.add("a", "203.0.113.1/24"), f.add("b", "203.0.113.2/24", "203.0.113.50/24")
+	f.filter(a, "input", "iifname eth0 ct state new drop")
+	f.start(b, allAddresses, "--advertise", "203.0.113.50")
+	f.start(a, allAddresses, "--retry-join", "203.0.113.50", "--retry-interval", "1s")
+	f.awaitAlive()
+	f.awaitPaths(a, map[string]string{"b": udp})
+	f.awaitPaths(b, map[string]string{"a": udp})
+}
+
+// a has met b at a floating address, which then moves to c.
+func TestHostStaysAMemberWhenItsFloatingAddressMoves(t *testing.T) {
+	skipIfShort(t)
+	f := newField(t, "b", "c")
+	a, b, c := f.add("a", "203.0.113.1/24"), f.add("b", "203.0.113.2/24", "203.0.113.50/24"), f.add("c", "203.0.113.3/24")
+	f.start(b, allAddresses)
+	f.start(a, allAddresses, "--retry-join", "203.0.113.50", "--retry-interval", "1s")
+	f.start(c, allAddresses, "--retry-join", a.gossipAddr(), "--retry-interval", "1s")
+	f.awaitAlive()
+	f.awaitPaths(a, map[string]string{"b": udp, "c": udp})
+	f.ip(b, "addr del 203.0.113.50/24 dev eth0")
+	f.ip(c, "addr add 203.0.113.50/24 dev eth0")
+	f.ip(a, "neigh flush dev eth0")
+	f.checkEventsArrive("after the move")
+	f.awaitPaths(a, map[string]string{"b": udp, "c": udp})
+	f.checkNoMemberFailed()
+}

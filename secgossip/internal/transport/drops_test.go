@@ -274,7 +274,7 @@ func TestDroppedDatagramCostsNoMemory(t *testing.T) {
 		for claim, data := range map[string][]byte{
 			"junk": make([]byte, 128), "an odd length": make([]byte, 100), "a replay": original, "a forgery with a valid header": forged,
 		} {
-			if allocations := testing.AllocsPerRun(100, func() { b.handleDatagram(data, foreignAddr) }); allocations != 0 {
+			if allocations := testing.AllocsPerRun(100, func() { b.handleDatagram(data, arrival{from: foreignAddr}) }); allocations != 0 {
 				t.Errorf("%s: %v allocations, want none", claim, allocations)
 			}
 		}

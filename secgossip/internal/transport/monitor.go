@@ -124,8 +124,11 @@ func (t *Transport) sendChallenge(p *session) bool {
 	var token [8]byte
 	rand.Read(token[:])
 	c, at := p.path.nextChallenge(t.now(), token, endpoints)
+	if c.Try == fallbackAnswerTry {
+		p.arrival.Store(nil) // the network may no longer carry packets from that local address
+	}
 	// A failed write is treated like packet loss.
-	_ = t.sealAndWrite(sender, at, wire.PacketPathChallenge, c.Append(nil))
+	_ = t.sealAndWrite(p, sender, at, wire.PacketPathChallenge, c.Append(nil))
 	return true
 }
 
@@ -144,7 +147,7 @@ func (t *Transport) RequestCallback(peer *guard.Peer) bool {
 	}
 	c := wire.Challenge{Try: fallbackAnswerTry} // not stored, so the response does not change the path
 	rand.Read(c.Token[:])
-	return t.sealAndWrite(sender, to, wire.PacketPathChallenge, c.Append(nil)) == nil
+	return t.sealAndWrite(p, sender, to, wire.PacketPathChallenge, c.Append(nil)) == nil
 }
 
 // answerChallenge sends the response to a path challenge.

@@ -203,7 +203,7 @@ func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 			for range 2 { // twice, in case a datagram is lost
 				for _, full := range []bool{false, true} {
 					echo := wire.Echo{Token: question.Token, Endpoint: uint8(i), IsFullSize: full}
-					_ = t.sealAndWrite(sender, at, wire.PacketEcho, echo.Append(nil)) // a missing echo is a valid result
+					_ = t.sealAndWrite(p, sender, at, wire.PacketEcho, echo.Append(nil)) // a missing echo is a valid result
 				}
 			}
 		}

@@ -3,7 +3,6 @@ package transport
 import (
 	"errors"
 	"net"
-	"net/netip"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -20,10 +19,10 @@ func (t *Transport) receiveDatagrams() {
 	// The extra byte reveals datagrams that are too long.
 	buffer := make([]byte, wire.MaxDatagram+1)
 	for {
-		n, from, err := t.packets.ReadFromUDPAddrPort(buffer)
+		n, ends, err := t.readDatagram(buffer)
 		switch {
 		case err == nil:
-			t.handleDatagram(buffer[:n], from)
+			t.handleDatagram(buffer[:n], ends)
 		case t.ctx.Err() != nil, errors.Is(err, net.ErrClosed):
 			return
 		default:
@@ -44,16 +43,17 @@ func (t *Transport) sleep(d time.Duration) {
 }
 
 // handleDatagram decrypts one datagram and passes its payload to the handler.
-func (t *Transport) handleDatagram(datagram []byte, from netip.AddrPort) {
+func (t *Transport) handleDatagram(datagram []byte, ends arrival) {
 	opened, drop := t.sessions.inbox.Open(datagram, nil)
 	if drop != seal.Accepted {
 		t.counters.addDrop(drop)
 		return
 	}
 	t.recordReceived(opened.Peer, opened.Type)
-	opened.Peer.recordDatagram(from, opened.Epoch)
+	opened.Peer.recordArrival(ends)
+	opened.Peer.recordDatagram(ends.from, opened.Epoch)
 	t.lastDatagram.Store(int64(t.now().Sub(t.startTime)))
-	t.sources.recordSource(opened.Peer.peer.Load().Name, slots.SourceOf(from.Addr()))
+	t.sources.recordSource(opened.Peer.peer.Load().Name, slots.SourceOf(ends.from.Addr()))
 	if err := t.dispatchPacket(opened.Peer.peer.Load(), opened.Type, opened.Payload); err != nil {
 		t.counters.add(dropForged)
 	}

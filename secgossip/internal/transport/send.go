@@ -157,7 +157,7 @@ func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byt
 		t.sendByFallback(p, kind, payload)
 		return nil
 	}
-	if err := t.sealAndWrite(sender, to, kind, payload); err != nil {
+	if err := t.sealAndWrite(p, sender, to, kind, payload); err != nil {
 		return t.sendElsewhere(p, sender, to, kind, payload, err)
 	}
 	return nil
@@ -167,7 +167,7 @@ func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byt
 // host may have no route for that address family. If all writes fail, it returns err.
 func (t *Transport) sendElsewhere(p *session, sender *seal.Sender, first netip.AddrPort, kind wire.PacketType, payload []byte, err error) error {
 	for _, at := range t.sessions.udpEndpoints(p) {
-		if at != first && t.sealAndWrite(sender, at, kind, payload) == nil {
+		if at != first && t.sealAndWrite(p, sender, at, kind, payload) == nil {
 			p.moveEndpoint(at)
 			return nil
 		}
@@ -175,11 +175,10 @@ func (t *Transport) sendElsewhere(p *session, sender *seal.Sender, first netip.A
 	return err
 }
 
-func (t *Transport) sealAndWrite(sender *seal.Sender, to netip.AddrPort, kind wire.PacketType, payload []byte) error {
+func (t *Transport) sealAndWrite(p *session, sender *seal.Sender, to netip.AddrPort, kind wire.PacketType, payload []byte) error {
 	datagram, err := sender.Seal(make([]byte, 0, wire.MaxDatagram), kind, payload)
 	if err != nil {
 		return err
 	}
-	_, err = t.packets.WriteToUDPAddrPort(datagram, to)
-	return err
+	return t.writeDatagram(p, datagram, to)
 }

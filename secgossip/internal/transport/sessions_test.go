@@ -57,7 +57,7 @@ func TestIPv4InIPv6IsIPv4(t *testing.T) {
 		if !mapped.Addr().Is4In6() {
 			t.Fatalf("%s is no mapped address", mapped)
 		}
-		b.handleDatagram(packet, mapped)
+		b.handleDatagram(packet, arrival{from: mapped})
 		if at := b.PeerStatus(b.peerOf(a)).Endpoint; at != netip.AddrPortFrom(a.addr.Addr(), 999) {
 			t.Errorf("b reaches a at %s", at)
 		}

@@ -55,7 +55,7 @@ func (t *Transport) sendSighting(p *session, preamble wire.Preamble, remote net.
 	payload := wire.Sighting{Millis: preamble.Millis, Random: preamble.Random, Source: source}.Append(nil)
 	// All endpoints get the report, because the attacker can redirect the current endpoint by a datagram.
 	for _, at := range t.sessions.udpEndpoints(p) {
-		_ = t.sealAndWrite(sender, at, wire.PacketSighting, payload) // the next stream is reported again
+		_ = t.sealAndWrite(p, sender, at, wire.PacketSighting, payload) // the next stream is reported again
 	}
 }
 
