@@ -185,7 +185,25 @@ func TestJoinFailsForInvalidOrSilentAddresses(t *testing.T) {
 	})
 }
 
-// Without the context, three unresponsive addresses would take 12 seconds.
+// Each dead address takes 4 seconds to fail.
+func TestDeadAddressesDoNotDelayAJoin(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a").start(), c.host("b").start()
+		var addresses []string
+		for _, name := range []string{"d", "e", "f", "g"} {
+			dead := c.host(name)
+			c.net.Block(b.addr.Addr(), dead.addr.Addr())
+			addresses = append(addresses, dead.addr.String())
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if n, err := b.node.Join(ctx, append(addresses, a.addr.String(), a.addr.String())); n != 2 || err != nil {
+			t.Errorf("got %d answers and error %v within a second, want 2 answers", n, err)
+		}
+	})
+}
+
+// Without the context, an unresponsive address would take 4 seconds.
 func TestJoinEndsWithItsContext(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, silent := c.host("a").start(), c.host("b")

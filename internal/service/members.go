@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -38,14 +39,22 @@ func (s *service) Join(ctx context.Context, req *secgossipv1.JoinRequest) (*secg
 			return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("address %.64q: %v", address, discover.ErrNoPrograms))
 		}
 	}
+	problems := make([]error, len(addresses))
+	var running sync.WaitGroup
+	for i, address := range addresses { // concurrently, so that dead addresses do not use up the client's timeout
+		running.Go(func() {
+			found, err := discover.Finder{}.Find(ctx, []string{address})
+			if len(found) > 0 {
+				_, err = s.Node.Join(ctx, found)
+			}
+			problems[i] = err
+		})
+	}
+	running.Wait()
 	out := new(secgossipv1.JoinResponse)
-	for _, address := range addresses {
-		found, err := discover.Finder{}.Find(ctx, []string{address})
-		if len(found) > 0 {
-			_, err = s.Node.Join(ctx, found)
-		}
+	for i, err := range problems {
 		if err != nil {
-			out.Failures = append(out.Failures, &secgossipv1.JoinFailure{Address: address, Reason: err.Error()})
+			out.Failures = append(out.Failures, &secgossipv1.JoinFailure{Address: addresses[i], Reason: err.Error()})
 			continue
 		}
 		out.Contacted++

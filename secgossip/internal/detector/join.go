@@ -10,37 +10,116 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-multierror"
 )
 
-// Join contacts each address until ctx ends, and returns the number of addresses that answered. An address is
-// HOST:PORT, or HOST for the default port. Join returns an error only if no address answered.
+const (
+	// maxJoinsAtOnce limits both the addresses that one Join works on and its open connections.
+	maxJoinsAtOnce = 16
+
+	// endpointDelay is the time after which the next endpoint of a name is tried, while the earlier endpoints
+	// have not answered yet.
+	endpointDelay = time.Second
+
+	// lookupTimeout limits the lookup of one name. A resolver waits 5 s for each name server (resolv.conf(5)),
+	// so the third server can still answer.
+	lookupTimeout = 12 * time.Second
+)
+
+// Join contacts the addresses concurrently until ctx ends, so that a dead address or name server delays no
+// other address. It returns the number of addresses that answered. An address is HOST:PORT, or HOST for the
+// default port. Join returns an error only if no address answered.
 func (d *Detector) Join(ctx context.Context, addresses []string) (joined int, err error) {
-	var problems []error
-	for _, address := range addresses {
-		if err := ctx.Err(); err != nil {
-			problems = append(problems, err)
-			break
-		}
-		endpoints, err := Resolve(ctx, address)
-		if err != nil {
-			problems = append(problems, err)
-			continue
-		}
-		for _, endpoint := range d.sortUnknownFirst(endpoints) {
-			if err := d.joinBy(ctx, endpoint); err != nil {
-				problems = append(problems, err)
-				continue
+	attempt := joinAttempt{detector: d, dials: make(chan struct{}, maxJoinsAtOnce)}
+	problems := make([]error, len(addresses))
+	slots := make(chan struct{}, maxJoinsAtOnce)
+	var running sync.WaitGroup
+	for i, address := range addresses {
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			if problems[i] = ctx.Err(); problems[i] == nil {
+				problems[i] = attempt.joinAddress(ctx, address)
 			}
+		})
+	}
+	running.Wait()
+	for _, err := range problems {
+		if err == nil {
 			joined++
-			break
 		}
 	}
-	if joined == 0 {
-		return 0, errors.Join(problems...)
+	if joined > 0 {
+		return joined, nil
 	}
-	return joined, nil
+	if err = errors.Join(problems...); err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("%w%.0w", err, ctx.Err()) // an interrupted dial does not wrap the error of ctx
+	}
+	return 0, err
+}
+
+// joinAttempt holds the state that the addresses of one Join share.
+type joinAttempt struct {
+	detector *Detector
+	dials    chan struct{} // holds a token for each open connection
+	results  sync.Map      // *joinResult by endpoint
+}
+
+// joinResult holds the result of contacting one endpoint. err is valid after done is closed.
+type joinResult struct {
+	done chan struct{}
+	err  error
+}
+
+// joinAddress resolves an address and tries its endpoints in order, until an endpoint answers.
+func (a *joinAttempt) joinAddress(ctx context.Context, address string) error {
+	endpoints, err := Resolve(ctx, address)
+	if err != nil {
+		return err
+	}
+	problems := make([]error, len(endpoints))
+	var hasJoined atomic.Bool
+	var running sync.WaitGroup
+	for i, at := range a.detector.sortUnknownFirst(endpoints) {
+		if hasJoined.Load() {
+			break
+		}
+		done := make(chan struct{})
+		running.Go(func() {
+			defer close(done)
+			if problems[i] = a.joinEndpoint(ctx, at); problems[i] == nil {
+				hasJoined.Store(true)
+			}
+		})
+		select {
+		case <-done:
+		case <-time.After(endpointDelay):
+		}
+	}
+	if running.Wait(); hasJoined.Load() {
+		return nil
+	}
+	return errors.Join(problems...)
+}
+
+// joinEndpoint contacts an endpoint. If several addresses have the same endpoint, they share one connection.
+func (a *joinAttempt) joinEndpoint(ctx context.Context, at netip.AddrPort) error {
+	own := &joinResult{done: make(chan struct{})}
+	stored, isShared := a.results.LoadOrStore(at, own)
+	if isShared {
+		first := stored.(*joinResult)
+		<-first.done
+		return first.err
+	}
+	defer close(own.done)
+	a.dials <- struct{}{}
+	defer func() { <-a.dials }()
+	own.err = a.detector.joinBy(ctx, at)
+	return own.err
 }
 
 // sortUnknownFirst returns the endpoints with unknown addresses first and this node's addresses last. A DNS
@@ -91,6 +170,8 @@ func Resolve(ctx context.Context, address string) ([]netip.AddrPort, error) {
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return []netip.AddrPort{netip.AddrPortFrom(addr.Unmap(), uint16(number))}, nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
 	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
 		return nil, err // the error already names the host
