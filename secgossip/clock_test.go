@@ -114,7 +114,13 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 			time.Sleep(time.Minute)
 			ahead.Store(int64(off))
 			d.start()
-			time.Sleep(3 * time.Minute) // one minute is not enough, because a paused host also sends old times
+			time.Sleep(45 * time.Second)
+			listed := d.node.ListProblems()
+			if !slices.ContainsFunc(listed, func(p Problem) bool { return strings.Contains(p.What, "clocks differ") }) ||
+				slices.ContainsFunc(listed, func(p Problem) bool { return strings.Contains(p.Next, "--role keeper") }) {
+				t.Errorf("%v off: d lists %+v, want the clock and no advice to make a keeper", off, listed)
+			}
+			time.Sleep(135 * time.Second) // the log waits for two minutes, because a paused host also sends old times
 			if got := b.statuses(); got != "a alive, b alive, d failed" {
 				t.Errorf("%v off: b sees %s", off, got)
 			}

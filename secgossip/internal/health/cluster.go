@@ -106,12 +106,22 @@ func (m *Monitor) missingKeeper() []problem {
 	if m.config.ActingKeeper() != "" || slices.ContainsFunc(m.config.Members.All(), isRestartingKeeper) {
 		return nil
 	}
-	return []problem{{
+	missing := problem{
 		key: "keeper", kind: problems.Keys, isDerived: true,
 		summary: "no live keeper with a correct clock: gossip keys are not rotated",
 		cause:   "the agents of all keepers are off, or their clocks are wrong",
 		next:    "start the agent of a keeper; on the host with the root key, `root: secgossip pki issue node NAME --role keeper --out DIR` creates another keeper",
-	}}
+	}
+	// Another keeper would not help if the cause is on this host.
+	switch isAlone := m.config.Members.Count() == 1; {
+	case m.config.Clock.View().IsOff(), isAlone && m.config.Transport.Acceptance().ClockOffset != 0:
+		missing.cause = "the clock of this host differs from the clocks of the members"
+		missing.next = "set the clock of this host: `timedatectl set-ntp true`"
+	case isAlone:
+		missing.cause = "this host reaches no member: their agents are off, a firewall blocks them, or the clock of this host is wrong"
+		missing.next = "start the agent of a keeper. If it runs, check the clock of this host with `timedatectl`, and its network with `secgossip doctor`"
+	}
+	return []problem{missing}
 }
 
 func isRestartingKeeper(member members.Member) bool {

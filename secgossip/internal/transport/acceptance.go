@@ -26,8 +26,8 @@ type Acceptance struct {
 	// whether this node's port is reachable. Zero means never.
 	LastDatagram, LastStream time.Time
 	// ClockOffset is the amount by which the latest untimely preamble was ahead of the local clock. It is
-	// zero unless such preambles arrived in each of the last two minutes. An attacker can cause an offset by
-	// replaying a recorded connection.
+	// zero unless such preambles arrived in each of the last two minutes, or no member has accepted this run
+	// yet. An attacker can cause an offset by replaying a recorded connection.
 	ClockOffset time.Duration
 	// Impostor is the latest stream that another host has opened in the name of this node.
 	Impostor Impostor
@@ -83,6 +83,9 @@ func (t *Transport) Acceptance() Acceptance {
 	t.acceptance.mu.Lock()
 	defer t.acceptance.mu.Unlock()
 	now := t.acceptance.current
+	if now.LastAccepted.IsZero() && now.LastStream.IsZero() {
+		now.ClockOffset = time.Duration(t.untimelyOffset.Load()).Round(time.Second)
+	}
 	if at := t.lastDatagram.Load(); at != 0 {
 		now.LastDatagram = t.startTime.Add(time.Duration(at))
 	}
