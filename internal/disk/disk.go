@@ -39,9 +39,29 @@ func Stage(path, temporary string, content []byte) (StagedFile, error) {
 // Replace renames the file to its final path, and overwrites an existing file.
 func (s StagedFile) Replace() error { return os.Rename(s.temporary, s.path) }
 
-// Create links the file to its final path. It atomically fails with fs.ErrExist if the path exists, even as a
+// Create gives the file its final path. It atomically fails with fs.ErrExist if the path exists, even as a
 // dangling symbolic link.
-func (s StagedFile) Create() error { return os.Link(s.temporary, s.path) }
+func (s StagedFile) Create() error { return s.createWith(os.Link, renameExclusive) }
+
+// createWith uses the first method that the file system supports. NFS has no exclusive rename. FAT and exFAT
+// have no hard links, and their FUSE drivers have neither.
+func (s StagedFile) createWith(link, rename func(from, to string) error) error {
+	err := link(s.temporary, s.path)
+	if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, errors.ErrUnsupported) { // link(2) returns EPERM on FAT
+		return err
+	}
+	if err := rename(s.temporary, s.path); !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	// An empty file reserves the name. A crash before the rename leaves that file.
+	if err := WriteNew(s.path, nil, 0o600); err != nil {
+		return err
+	}
+	if err = s.Replace(); err != nil {
+		os.Remove(s.path)
+	}
+	return err
+}
 
 // Discard removes the temporary name. It ignores errors, because the temporary file is never read.
 func (s StagedFile) Discard() { os.Remove(s.temporary) }

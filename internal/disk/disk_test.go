@@ -89,13 +89,25 @@ func TestFullDiskKeepsTheOldFile(t *testing.T) {
 
 // Another process may create the file between a check and the write.
 func TestStagedFileTakesOnlyAFreeName(t *testing.T) {
+	noLink := func(from, to string) error { return &os.LinkError{Op: "link", Old: from, New: to, Err: syscall.EPERM} }
+	noRename := func(_, _ string) error { return errors.ErrUnsupported }
+	for name, create := range map[string]func(StagedFile) error{
+		"hard links":  StagedFile.Create,
+		"FAT":         func(s StagedFile) error { return s.createWith(noLink, renameExclusive) },
+		"FAT by FUSE": func(s StagedFile) error { return s.createWith(noLink, noRename) },
+	} {
+		t.Run(name, func(t *testing.T) { checkCreatesOnce(t, create) })
+	}
+}
+
+func checkCreatesOnce(t *testing.T, create func(StagedFile) error) {
 	path := filepath.Join(t.TempDir(), "file")
 	for i, want := range []error{nil, fs.ErrExist} {
 		staged, err := Stage(path, path+".tmp", []byte{byte('1' + i)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := staged.Create(); !errors.Is(err, want) {
+		if err := create(staged); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 		staged.Discard()
