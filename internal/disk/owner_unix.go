@@ -22,11 +22,11 @@ func Owner(info fs.FileInfo) (user, group int, ok bool) {
 }
 
 // RemedyForRoot returns a hint for root about a file that belongs to another user. If that user also owns the
-// folder, the hint does not suggest chown, because the user's agent or client would lose access.
+// folder, the hint names the condition for chown, because that user's agent or client would lose access.
 func RemedyForRoot(path string, owner int) string {
 	if info, err := os.Stat(filepath.Dir(path)); err == nil {
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) == owner {
-			return fmt.Sprintf("fix: run this as that user, by `sudo -u '#%d'` before it", owner)
+			return fmt.Sprintf("fix: if that user needs the file, put `sudo -u '#%d'` before this command; otherwise `chown 0 %s`", owner, shell.Quote(path))
 		}
 	}
 	return "run this as that user, or: chown 0 " + shell.Quote(path)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestRemedyForRootAvoidsChownInAnotherUsersFolder(t *testing.T) {
+func TestRemedyForRootNamesBothWaysInAnotherUsersFolder(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to give files away")
 	}
@@ -18,8 +18,8 @@ func TestRemedyForRootAvoidsChownInAnotherUsersFolder(t *testing.T) {
 	if err := os.Chown(home, 1001, 1001); err != nil {
 		t.Fatal(err)
 	}
-	if got := RemedyForRoot(path, 1001); strings.Contains(got, "chown") || !strings.Contains(got, "#1001") {
-		t.Errorf("in a folder of that user: got %q", got)
+	if got := RemedyForRoot(path, 1001); !strings.Contains(got, "otherwise `chown 0 ") || !strings.Contains(got, "#1001") {
+		t.Errorf("in a folder of that user: got %q, want sudo and chown", got)
 	}
 	if got := RemedyForRoot(path, 1002); !strings.Contains(got, "chown 0") {
 		t.Errorf("in another folder: got %q", got)

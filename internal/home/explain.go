@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -59,9 +60,7 @@ func (h Home) explainFileError(name string, err error) error {
 		if errors.Is(err, fs.ErrPermission) {
 			next = "run this as the user the home belongs to"
 		}
-		if name, ok := h.OtherOwner(); ok {
-			next = fmt.Sprintf("run this as the user the home belongs to: sudo -u %s secgossip --home %s ...", name, shell.Quote(string(h)))
-		}
+		next = cmp.Or(h.OwnerHint(), next)
 	case errors.Is(err, keyring.ErrLockedMemory):
 		return err // the error already names the limit to raise
 	case errors.As(err, new(syscall.Errno)): // an I/O error; the file may be intact
@@ -149,4 +148,15 @@ func (h Home) missingFileError(name string) *Problem {
 		p.Next = "a part is missing: copy the whole home here again, or " + h.recreateHint(name)
 	}
 	return p
+}
+
+// OwnerHint returns the next step for root if the home belongs to another user, for example after a restore.
+// Otherwise it returns "".
+func (h Home) OwnerHint() string {
+	name, ok := h.OtherOwner()
+	if !ok {
+		return ""
+	}
+	return fmt.Sprintf("if root starts the agent, `chown -R 0:0 %[2]s` corrects all files at once. Otherwise run this as the owner: sudo -u %[1]s secgossip --home %[2]s ...",
+		name, shell.Quote(string(h)))
 }

@@ -151,12 +151,14 @@ func (d StateDir) checkRunner() error {
 	case !info.IsDir() || info.Mode().Perm()&0o077 != 0:
 		err = fmt.Errorf("%q: %w: it is not a private folder; run: chmod 0700 %s", path, keyring.ErrPermissions, shell.Quote(path))
 	default:
-		err = checkOwner(path)
+		if err = checkOwner(path); errors.Is(err, keyring.ErrPermissions) {
+			err = fmt.Errorf("%w; run: chown %d %s", err, os.Geteuid(), shell.Quote(path))
+		}
 	}
 	if err != nil {
 		return &Problem{
 			Err:  err,
-			Next: "give it to the user that starts the agent; or remove it: then no event from before the next start is run",
+			Next: fmt.Sprintf("give it and its files to the user that starts the agent: `chown -R %d %s`; or remove it: then no event from before the next start is run", os.Geteuid(), shell.Quote(path)),
 		}
 	}
 	return nil
