@@ -209,7 +209,7 @@ func enrollmentRows(all []enrollmentView) [][]string {
 			continue
 		}
 		delete(latest, who)
-		rows = append(rows, []string{one.Kind, safeText(one.Name), one.Since.Format("2006-01-02 15:04"), safeText(one.By), safeText(strings.Join(one.Grants, ","))})
+		rows = append(rows, []string{one.Kind, safeText(one.Name), formatDate(one.Since), safeText(one.By), safeText(strings.Join(one.Grants, ","))})
 	}
 	return rows
 }

@@ -92,7 +92,7 @@ func (e *env) listInvitations(ctx context.Context) error {
 		for _, one := range views {
 			rows = append(rows, []string{
 				safeText(one.ID), one.Kind, safeText(one.Name), strconv.Itoa(one.Hosts), strconv.Itoa(one.Used),
-				one.Expires.Local().Format("2006-01-02 15:04"), safeText(one.By),
+				formatDate(one.Expires), safeText(one.By),
 			})
 		}
 		writeTable(w, rows)

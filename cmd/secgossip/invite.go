@@ -167,9 +167,9 @@ func (e *env) printInvitations(ctx context.Context, order rpcauth.Invitation, na
 
 // printInvitationUsage explains on stderr how to use an invitation and when it expires.
 func (e *env) printInvitationUsage(view invitationView) {
-	ends := view.Expires.Local().Format("15:04")
+	ends := view.Expires.Local().Format("15:04 MST")
 	if time.Until(view.Expires) > 12*time.Hour {
-		ends = view.Expires.Local().Format("2006-01-02 15:04")
+		ends = view.Expires.Local().Format("2006-01-02 15:04 MST")
 	}
 	switch {
 	case view.Hosts > 1:

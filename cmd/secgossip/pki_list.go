@@ -145,7 +145,7 @@ func identityRows(views []identityView) [][]string {
 	for _, v := range views {
 		left, until := "", ""
 		if !v.Until.IsZero() {
-			left, until = remainingText(v), v.Until.Format("2006-01-02 15:04")
+			left, until = remainingText(v), formatDate(v.Until)
 		}
 		rows = append(rows, []string{
 			safeText(v.Kind), safeText(v.Name), safeText(v.rights()), left, until, safeText(v.Status), safeText(v.Fingerprint[:min(16, len(v.Fingerprint))]), v.Token,

@@ -317,7 +317,7 @@ func (e *Enrollee) explainSilence(ctx context.Context, at netip.AddrPort, err er
 	}
 	if ends := e.Invitation.Ends; e.Now().After(ends) {
 		return &hintedError{
-			fmt.Errorf("%w: the invitation has expired, at %s", ErrRefused, ends.Local().Format("15:04:05 on 2006-01-02")),
+			fmt.Errorf("%w: the invitation has expired, at %s", ErrRefused, ends.Local().Format("15:04:05 MST on 2006-01-02")),
 			inviteAgainHint,
 		}
 	}
