@@ -83,17 +83,31 @@ func advertisedAddresses(flag string) []string {
 // check returns an error if --start is set, but the home has no systemd service. Callers check this before
 // they create any file.
 func (a *agentSetup) check(at home.Home) error {
-	if !a.isService || hasService(at) {
+	isRoot := os.Geteuid() == 0
+	if !a.isService || isRoot && hasService(at) {
 		return nil
 	}
 	return &home.Problem{
-		Err:  fmt.Errorf("%w: --start: %s is not the home of a service on this host", errUsage, at),
-		Next: "nothing was created. The package installs the service for " + home.InstalledHome + "; without it leave out --start, and run `secgossip agent`",
+		Err:  fmt.Errorf("%w: --start: %s is not the home of a service that this user can start", errUsage, at),
+		Next: "nothing was created. " + startHint(isServiceInstalled(), isRoot),
 	}
 }
 
+// startHint returns the next step after --start was refused.
+func startHint(isInstalled, isRoot bool) string {
+	switch {
+	case !isInstalled:
+		return "The package installs the service for " + home.InstalledHome + "; without it leave out --start, and run `secgossip agent`"
+	case !isRoot:
+		return "The service needs root: put `sudo` before secgossip, and leave out --home"
+	}
+	return "The service uses " + home.InstalledHome + ": leave out --home and SECGOSSIP_HOME. For another home, leave out --start, and run `secgossip agent`"
+}
+
+func isServiceInstalled() bool { return exec.Command("systemctl", "cat", service).Run() == nil }
+
 func hasService(at home.Home) bool {
-	return filepath.Clean(string(at)) == home.InstalledHome && exec.Command("systemctl", "cat", service).Run() == nil
+	return filepath.Clean(string(at)) == home.InstalledHome && isServiceInstalled()
 }
 
 // startService creates the folders of --handler-writable. If --start is set, it then enables and starts the systemd
@@ -127,11 +141,17 @@ func (a *agentSetup) restartText() string {
 
 // startText returns instructions for starting the agent, or a note that the agent already runs.
 func (a *agentSetup) startText(at home.Home) string {
-	switch {
-	case a.isService:
+	if a.isService {
 		return "Its agent runs, and starts at every boot.\n"
-	case hasService(at):
-		return "Start its agent:\n  systemctl enable --now secgossip\n"
 	}
-	return fmt.Sprintf("Start its agent:\n  secgossip --home %s agent\n", shell.Quote(string(at)))
+	return "Start its agent:\n  " + startCommand(at) + "\n"
+}
+
+// startCommand returns the command that starts the agent of a home. It prefers the service, because an agent in
+// a terminal ends with that terminal.
+func startCommand(at home.Home) string {
+	if hasService(at) {
+		return "systemctl enable --now secgossip"
+	}
+	return fmt.Sprintf("secgossip --home %s agent", shell.Quote(string(at)))
 }
