@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/internal/logs"
 	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/keyring"
 )
 
 func newAgentCmd(e *env) *cobra.Command {
@@ -53,13 +54,21 @@ stops it at once. The agent rejoins automatically when it starts again. After
 			if partly, ok := errors.AsType[*settings.Mistakes](badFile); ok {
 				inFile, readable = partly.Rest, true
 			}
+			if hint := at.OwnerHint(); hint != "" && errors.Is(badFile, keyring.ErrPermissions) {
+				badFile = &home.Problem{Err: badFile, Next: hint}
+			}
+			e.warnOfCopies(file)
 			doubts := errors.Join(file.CheckNames(), inFile.CheckFilters())
 			if !check && doubts != nil { // only warn, because earlier releases accepted these settings
 				e.warn(doubts.Error())
 				doubts = nil
 			}
 			theirs, badTheirs := e.settingsOfSerf(at)
-			all := settings.Default().Merge(inFile).Merge(theirs).Merge(flags)
+			// Command-line flags override the files, also after a reload.
+			complete := func(inFile settings.Settings) settings.Settings {
+				return settings.Default().Merge(inFile).Merge(theirs).Merge(flags)
+			}
+			all := complete(inFile)
 			// Report all mistakes at once, so that the user can fix them in one pass.
 			mistakes := errors.Join(badFile, doubts, badTags, badTheirs)
 			if check && readable {
@@ -80,12 +89,12 @@ stops it at once. The agent rejoins automatically when it starts again. After
 			if err := errors.Join(mistakes, all.Check()); err != nil {
 				return fmt.Errorf("%w: %w", agent.ErrSetup, err)
 			}
-			// Command-line flags also override the files after a reload.
 			again := func() (settings.Settings, error) {
 				inFile, err := file.Reread()
-				return settings.Default().Merge(inFile).Merge(theirs).Merge(flags), errors.Join(err, inFile.CheckFilters())
+				e.warnOfCopies(file)
+				return complete(inFile), errors.Join(err, inFile.CheckFilters())
 			}
-			return e.runAgent(at, all, again)
+			return e.runAgent(at, all, agent.Source{Reread: again, Check: file.Watch(complete).Check})
 		},
 	}
 	defaults := settings.Default()
@@ -135,6 +144,13 @@ stops it at once. The agent rejoins automatically when it starts again. After
 	return cmd
 }
 
+// warnOfCopies prints a warning for each copy of a settings file.
+func (e *env) warnOfCopies(files *settings.Files) {
+	for _, path := range files.ListCopies() {
+		e.warn(safeText(path) + " is not read, because its name looks like a backup copy")
+	}
+}
+
 // parseTags parses NAME=VALUE flags. It returns an error if a tag occurs twice.
 func parseTags(flag string, list []string) (map[string]string, error) {
 	tags := make(map[string]string)
@@ -154,11 +170,11 @@ func parseTags(flag string, list []string) (map[string]string, error) {
 }
 
 // runAgent runs an agent until a signal or a client stops it.
-func (e *env) runAgent(at home.Home, all settings.Settings, again func() (settings.Settings, error)) error {
+func (e *env) runAgent(at home.Home, all settings.Settings, source agent.Source) error {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)
 	e.stderr = logs.NewFormatWriter(all.LogFormat, e.stderr) // the final error uses the log format, too
 	fmt.Fprintln(e.stderr, "==> Starting secgossip agent...")
-	return agent.Run(release(), at, all, again, e.stderr, signals)
+	return agent.Run(release(), at, all, source, e.stderr, signals)
 }

@@ -131,7 +131,8 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 		}
 	}()
 	fmt.Fprintln(log, "==> Starting secgossip agent...")
-	err = agent.Run(release(), at, all, func() (settings.Settings, error) { return merge(own.Reread()) }, log, signals)
+	reread := func() (settings.Settings, error) { return merge(own.Reread()) }
+	err = agent.Run(release(), at, all, agent.Source{Reread: reread}, log, signals)
 	if err != nil {
 		fmt.Fprintf(log, "==> %s\n", safeLines(errorText(err)))
 		if hint := hintOf(err); hint != "" {

@@ -34,10 +34,15 @@ func Become() {
 	networkMain()
 }
 
+// Source gives a running agent access to its settings files. With the zero value, the settings never change.
+type Source struct {
+	Reread func() (settings.Settings, error) // returns the settings for a reload
+	Check  func() error                      // returns the mistakes that would prevent the next start
+}
+
 // Run runs an agent until a signal, a client or an error stops it. This process becomes the runner and starts
-// the network process. Both write to log. release is the program version that other members see. reread
-// returns the settings for a reload. If reread is nil, the settings never change.
-func Run(release string, at home.Home, settings settings.Settings, reread func() (settings.Settings, error), log io.Writer, signals <-chan os.Signal) error {
+// the network process. Both write to log. release is the program version that other members see.
+func Run(release string, at home.Home, settings settings.Settings, source Source, log io.Writer, signals <-chan os.Signal) error {
 	stopTrim := func() {}
 	defer func() { stopTrim() }()
 	return runner.Run(runner.Host{
@@ -49,8 +54,9 @@ func Run(release string, at home.Home, settings settings.Settings, reread func()
 			return network, err
 		},
 		CheckDescriptors: checkDescriptors,
+		CheckSettings:    source.Check,
 		Release:          release,
-	}, at, settings, reread, log, signals)
+	}, at, settings, source.Reread, log, signals)
 }
 
 // Check reports all problems that would prevent an agent with these settings from starting, or from running a
@@ -58,7 +64,7 @@ func Run(release string, at home.Home, settings settings.Settings, reread func()
 // that the caller has already found in the settings. A non-nil error wraps ErrSetup.
 func Check(at home.Home, chosen settings.Settings, known error) error {
 	f := Find(at, chosen, known)
-	if err := errors.Join(f.Settings, f.Limits, f.Addresses, f.Home, f.Handlers); err != nil {
+	if err := errors.Join(f.Settings, f.Limits, chosen.Locate(f.Addresses), f.Home, chosen.Locate(f.Handlers)); err != nil {
 		return fmt.Errorf("%w: %w", ErrSetup, err)
 	}
 	return nil

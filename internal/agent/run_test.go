@@ -54,7 +54,7 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 				}
 			}
 		}()
-		if err := Run("", test.at, loopbackSettings().Merge(test.over), nil, log, signals); err != nil {
+		if err := Run("", test.at, loopbackSettings().Merge(test.over), Source{}, log, signals); err != nil {
 			t.Errorf("%s: %v", want, err)
 		}
 		log.Close()
@@ -69,7 +69,7 @@ func TestAHomeIsFreeWhenItsAgentWasRefused(t *testing.T) {
 		for i := range settings.Advertise { // more addresses than a node may advertise
 			settings.Advertise[i] = fmt.Sprintf("192.0.2.%d", i+1)
 		}
-		if err := Run("", at, settings, nil, os.Stderr, nil); !errors.Is(err, link.ErrSetup) {
+		if err := Run("", at, settings, Source{}, os.Stderr, nil); !errors.Is(err, link.ErrSetup) {
 			t.Errorf("got %v, want %v", err, link.ErrSetup)
 		}
 	}

@@ -66,6 +66,7 @@ func (a *agent) localProblems() []secgossip.Problem {
 	}
 	all = append(all, valueProblems(status.Report)...)
 	all = append(all, rootAdvice(status.Report)...)
+	all = append(all, settingsProblems(status.Report)...)
 	all = append(all, restartAdvice(status.Report)...)
 	for i, p := range all {
 		all[i].What, all[i].Next = a.options.paths.rewrite(p.What), a.options.paths.rewrite(p.Next)
@@ -88,6 +89,18 @@ func rootAdvice(report *link.Report) []secgossip.Problem {
 		return nil
 	}
 	return []secgossip.Problem{advice}
+}
+
+// settingsProblems returns a problem if the settings files have a mistake, or if a reload has refused them.
+func settingsProblems(report *link.Report) []secgossip.Problem {
+	if report.SettingsProblem == "" {
+		return nil
+	}
+	return []secgossip.Problem{{
+		What: report.SettingsProblem, Severity: secgossip.SeverityWarning,
+		Cause: "the settings were changed, and the agent still uses the old settings",
+		Next:  "`secgossip agent --check` explains each mistake; correct it, and run `secgossip reload`",
+	}}
 }
 
 // restartAdvice returns advice that lists the changed settings that a reload could not apply.

@@ -109,6 +109,9 @@ func (r *Runner) runDeferredReload() {
 // issuing key of a new keeper. If a process refuses any part, nothing changes.
 func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, error) {
 	unchanged := func(what string, err error) (ReloadResult, error) {
+		if what == "settings" {
+			r.refusedSettings.Store(&err)
+		}
 		r.logger.Error(what+" not reloaded: the agent goes on as before", "error", err)
 		return ReloadResult{}, fmt.Errorf("%w: %w", ErrUnchanged, err)
 	}
@@ -158,11 +161,12 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 	// This is the last step that can refuse the reload. Nothing has changed before it.
 	changes, err := r.handlers.Reload(plan.Handlers, settings.ForHandlers(plan.Timeout))
 	if err != nil {
-		return unchanged("settings", errors.Join(handlerError(err), l.Send(&link.ApplyReload{Number: number})))
+		return unchanged("settings", errors.Join(settings.Locate(handlerError(err)), l.Send(&link.ApplyReload{Number: number})))
 	}
 	out := ReloadResult{Handlers: changes, Restart: settingsNeedingRestart(r.settings, settings)}
 	r.level.Set(plan.Level)
 	r.currentSettings.Store(&settings)
+	r.refusedSettings.Store(nil)
 	problems := []error{use(), sendEventFilter(l, plan.Handlers)}
 	// If the reload makes this host a keeper, load the issuing key before the network process announces the role.
 	r.issuer.openIssuer()

@@ -44,6 +44,9 @@ type Host struct {
 	// handler and provider runs.
 	CheckDescriptors func(runs int) error
 
+	// CheckSettings returns the mistakes in the settings files that would prevent the next start. It may be nil.
+	CheckSettings func() error
+
 	Release string // the version of the program
 }
 

@@ -32,8 +32,9 @@ func (r *Runner) answerStatusRequest(l *link.Link, ask *link.StatusRequest) erro
 	end := &link.Report{
 		RequestID: ask.RequestID, Refused: r.refusedCount, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
 		Runs: totals.Runs, Failures: totals.Failures, Dropped: totals.Dropped,
-		Restart: settingsNeedingRestart(r.settings, *r.currentSettings.Load()),
-		Values:  r.listValueProgress(),
+		Restart:         settingsNeedingRestart(r.settings, *r.currentSettings.Load()),
+		SettingsProblem: r.settingsProblem(),
+		Values:          r.listValueProgress(),
 	}
 	for _, m := range append(messages, end) {
 		if err := l.Send(m); err != nil {

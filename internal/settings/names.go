@@ -39,12 +39,23 @@ func ConfigOf(at home.Home) string {
 		return at.Config()
 	}
 	entries, _ := os.ReadDir(string(at)) // an unreadable home falls back to config.yaml
-	for _, entry := range entries {
-		if isSettingsFile(entry.Name()) && isConfig(entry.Name()) && !entry.IsDir() {
-			return filepath.Join(string(at), entry.Name())
+	chosen := at.Config()
+	for _, entry := range slices.Backward(entries) {
+		name := entry.Name()
+		// A copy such as config.bak.yaml must not take the place of config.yml.
+		if isSettingsFile(name) && isConfig(name) && !entry.IsDir() && (chosen == at.Config() || !isCopyName(name) || isCopyName(filepath.Base(chosen))) {
+			chosen = filepath.Join(string(at), name)
 		}
 	}
-	return at.Config()
+	return chosen
+}
+
+// isCopyName reports whether name has further parts before or after its extension, as in config.old.yaml or
+// web.yaml.bak.20261223. A final .txt does not count, because editors append it unasked.
+func isCopyName(name string) bool {
+	return strings.Count(strings.TrimSuffix(strings.ToLower(name), ".txt"), ".") > 1 && slices.ContainsFunc(settingsExtensions, func(extension string) bool {
+		return strings.Contains(strings.ToLower(name)+".", extension+".")
+	})
 }
 
 // isConfig reports whether name is "config" without its extensions, ignoring case.
@@ -53,15 +64,32 @@ func isConfig(name string) bool {
 	return name == "config"
 }
 
-// CheckNames returns an error for each file that contains settings but is not read because of its name.
+// CheckNames returns an error for each file that contains settings but is not read because of its name. It
+// skips copies; see ListCopies.
 func (f *Files) CheckNames() error {
 	var problems []error
+	for _, path := range f.listUnread() {
+		if name := filepath.Base(path); !isCopyName(name) {
+			problems = append(problems, fmt.Errorf("%s holds settings and is not read, because of its name; fix: rename it to %s", path, f.suggestName(filepath.Dir(path), name)))
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// ListCopies returns the files with settings that are not read, and whose names look like copies. They deserve
+// only a warning, because they usually hold old settings.
+func (f *Files) ListCopies() []string {
+	return slices.DeleteFunc(f.listUnread(), func(path string) bool { return !isCopyName(filepath.Base(path)) })
+}
+
+// listUnread returns the files that contain settings but are not read because of their names.
+func (f *Files) listUnread() (paths []string) {
 	look := func(folder string, ignored func(name string) bool) {
 		entries, _ := os.ReadDir(folder) // Read reports unreadable folders
 		for _, entry := range entries[:min(len(entries), maxFiles)] {
 			name, path := entry.Name(), filepath.Join(folder, entry.Name())
 			if entry.Type().IsRegular() && !isIgnoredName(name) && ignored(name) && containsSettings(path) {
-				problems = append(problems, fmt.Errorf("%s holds settings and is not read, because of its name; fix: rename it to %s", path, f.suggestName(folder, name)))
+				paths = append(paths, path)
 			}
 		}
 	}
@@ -74,7 +102,7 @@ func (f *Files) CheckNames() error {
 			look(path, func(name string) bool { return !isSettingsFile(name) })
 		}
 	}
-	return errors.Join(problems...)
+	return paths
 }
 
 // suggestName returns a name under which an ignored file in folder would be read.
@@ -83,7 +111,7 @@ func (f *Files) suggestName(folder, name string) string {
 	if !isSettingsFile(name) {
 		name += ".yaml"
 	}
-	if folder == string(f.home) {
+	if f.home != "" && folder == filepath.Clean(string(f.home)) {
 		return filepath.Join(filepath.Base(f.home.ConfigDir()), name)
 	}
 	return name

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,6 +36,7 @@ func TestSettingsInFilesThatAreNotReadAreReported(t *testing.T) {
 		"config.d/a.yaml.dpkg-old": "", "config.d/a.yaml.rpmsave": "", "config.d/a.yaml.2026": "", "config.d/a.yaml.off": "", "config.d/a.yaml.swp": "",
 		"config.d/d.conf": "rename it to d.yaml", "config.d/e.yaml.txt": "rename it to e.yaml", "config.d/f": "rename it to f.yaml", "config.d/g.yalm": "rename it to g.yaml",
 		"config.json": "rename it to config.d/config.yaml", "other.yaml": "",
+		"config.yaml.bak.20261223": "", "config.old.yaml": "", "config.2026.12.23.yaml": "", "config.d/a.yaml.old.1": "",
 	} {
 		path := filepath.Join(string(at), name)
 		check(t, os.WriteFile(path, []byte(text), 0o600))
@@ -87,6 +89,61 @@ func TestProblemsNameFileAndLine(t *testing.T) {
 	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("got\n%v\nwant it to hold %q", err, want)
+		}
+	}
+}
+
+func TestCopyOfTheSettingsIsListedAndNeverRead(t *testing.T) {
+	at := home.Home(folder(t))
+	copied := filepath.Join(string(at), "config.bak.yaml")
+	check(t, os.WriteFile(copied, []byte("profile: lan\n"), 0o600))
+	check(t, os.WriteFile(filepath.Join(string(at), "config.yml"), []byte("profile: wan\n"), 0o600))
+	f := NewFiles(at, nil)
+	if s, err := f.Reread(); err != nil || s.Profile != "wan" {
+		t.Errorf("got profile %q and error %v, want wan", s.Profile, err)
+	}
+	if got := f.ListCopies(); len(got) != 1 || got[0] != copied {
+		t.Errorf("got copies %q, want %s", got, copied)
+	}
+}
+
+func TestWatcherNamesFileAndLineOfAMistakeWithoutItsValue(t *testing.T) {
+	at := home.Home(folder(t))
+	w := NewFiles(at, nil).Watch(Default().Merge)
+	for _, step := range []struct{ text, want string }{
+		{"profile: wan\n", ""},
+		{"profile: wan\nlog-level: secret\n", "line 2: log-level"},
+		{"secret: 1\n", "line 1: unknown key"},
+		{"tag:\n  a: b\nretry-max: secret\n", "line 3: retry-max"},
+		{"", ""},
+	} {
+		check(t, os.WriteFile(at.Config(), []byte(step.text), 0o600))
+		for range 2 { // the second result comes from the cache
+			got := ""
+			if err := w.Check(); err != nil {
+				got = strings.TrimPrefix(WithoutValue(err.Error()), at.Config()+": ")
+			}
+			if got != step.want {
+				t.Errorf("%q: got %q, want %q", step.text, got, step.want)
+			}
+		}
+	}
+}
+
+func TestProblemsOfTheHostGetFileAndLine(t *testing.T) {
+	at := home.Home(folder(t))
+	const text = "bind: 192.0.2.1\nevent-handler:\n- /a\n- user:x=/b\nhandlers:\n- run: /c\n  writable: /w\n  user: twice\n- run: /d\n  user: twice\n"
+	check(t, os.WriteFile(at.Config(), []byte(text), 0o600))
+	s, err := NewFiles(at, nil).Read()
+	check(t, err)
+	for problem, want := range map[string]string{
+		"bind: address is missing": "line 1: ", `handler "user:x=/b": missing`: "line 4: ", `handler "*=/c": missing`: "line 6: ",
+		`writable path "/w" is missing`: "line 7: ", `user "twice" is missing`: "", "no key": "",
+	} {
+		cause := errors.New(problem)
+		err := s.Locate(cause)
+		if got := strings.TrimPrefix(err.Error(), at.Config()+": "); got != want+problem || !errors.Is(err, cause) {
+			t.Errorf("got %q, want %q and the same cause", got, want+problem)
 		}
 	}
 }

@@ -1,0 +1,51 @@
+package settings
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/secgossip/secgossip/internal/pattern"
+)
+
+// Watcher finds mistakes in the settings files of a running agent, so that they are known before the next
+// restart. It is not safe for concurrent use.
+type Watcher struct {
+	files    Files
+	complete func(inFiles Settings) Settings
+	checked  []file // content at the last check
+	result   error  // result of the last check
+}
+
+// Watch returns a Watcher for the same files. complete adds the defaults and the flags to their settings.
+func (f *Files) Watch(complete func(inFiles Settings) Settings) *Watcher {
+	return &Watcher{files: Files{paths: f.paths, home: f.home}, complete: complete}
+}
+
+// Check returns the mistakes for which an agent would refuse to start. It parses the files only if their
+// content has changed.
+func (w *Watcher) Check() error {
+	all, err := w.files.contents()
+	if err != nil {
+		return err
+	}
+	if !slices.EqualFunc(all, w.checked, file.equal) {
+		var inFiles Settings
+		if inFiles, w.result = w.files.merge(all); w.result == nil {
+			w.result = w.complete(inFiles).Check()
+		}
+		w.checked = all
+	}
+	return w.result
+}
+
+// locatedPattern matches a mistake from its line number to the first sign that can begin a value.
+var locatedPattern = pattern.New("line [0-9]+: [^\"`';:]*")
+
+// WithoutValue shortens the text of a mistake to its file, line and key. It returns a text without a line
+// number unchanged.
+func WithoutValue(mistake string) string {
+	if found := locatedPattern().FindStringIndex(mistake); found != nil {
+		return strings.TrimRight(mistake[:found[1]], ": ")
+	}
+	return mistake
+}
