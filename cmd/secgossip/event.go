@@ -164,7 +164,9 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		say(e.stdout)
 	}
 	progress := newProgress(e.stderr, time.Now())
+	stopReports := e.reportBlockedHandlers(ctx, s, wait, progress)
 	hosts, confirmed, missing, err := s.awaitEvent(ctx, event, wait, progress)
+	stopReports()
 	if err == nil || len(confirmed)+len(missing) > 0 {
 		view.Confirmed, view.Missing = &confirmed, &missing
 		if wait.isForHandlers {

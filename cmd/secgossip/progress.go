@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"golang.org/x/term"
@@ -16,6 +18,9 @@ type progress struct {
 	out        io.Writer
 	isTerminal bool
 	startTime  time.Time
+
+	// mu guards the following fields against hasState and showNote, which another goroutine may call.
+	mu         sync.Mutex
 	nodes      []nodeProgress // in the order of their first update
 	drawnLines int            // number of lines currently on the terminal
 }
@@ -33,6 +38,8 @@ func newProgress(out io.Writer, begun time.Time) *progress {
 // showState records and displays the new state of a node.
 func (p *progress) showState(node, state, detail string, now time.Time) {
 	p.set(nodeProgress{node, state, now.Sub(p.startTime)})
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if !p.isTerminal {
 		fmt.Fprintf(p.out, "%s: %s%s\n", node, state, detail)
 		return
@@ -63,10 +70,27 @@ func (p *progress) showMissing(node string) {
 			return
 		}
 	}
-	p.nodes = append(p.nodes, nodeProgress{name: node, state: "not reached"})
+	p.set(nodeProgress{name: node, state: "not reached"})
+}
+
+// showNote prints a text. On a terminal, the next update draws the nodes below that text.
+func (p *progress) showNote(text string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	fmt.Fprintln(p.out, text)
+	p.drawnLines = 0
+}
+
+// hasState reports whether a node is in the given state.
+func (p *progress) hasState(node, state string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.nodes, func(n nodeProgress) bool { return n.name == node && n.state == state })
 }
 
 func (p *progress) set(now nodeProgress) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	for i, n := range p.nodes {
 		if n.name == now.name {
 			p.nodes[i] = now
