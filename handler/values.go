@@ -170,8 +170,13 @@ func (w *worker) noteValueResult(r *Runner, result Result) {
 		r.saveValues()
 	case e.Kind == KindValue:
 		w.endValueRun(e, cmp.Or(textOf(result.Err), fmt.Sprintf("exit code %d", result.ExitCode)))
-	case e.Kind == KindUser && result.Done() && w.values.NoteEvent(e.Name, e.Payload):
-		r.saveValues()
+	case e.Kind == KindUser && result.Started:
+		if !result.Done() {
+			e.Payload = nil // the run may have undone a part of the value
+		}
+		if w.values.NoteEvent(e.Name, e.Payload) {
+			r.saveValues()
+		}
 	}
 }
 

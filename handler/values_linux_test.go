@@ -63,3 +63,15 @@ func TestEventThatIsOlderThanTheValueIsSkipped(t *testing.T) {
 		t.Errorf("the earlier event: got %v, want ErrSuperseded", why)
 	}
 }
+
+func TestFailedEventHidesTheTextOfTheCompletedValue(t *testing.T) {
+	results := make(chan Result, 10)
+	r := launch(t, Config{Specs: []Spec{valueHandler(script(t, "grep -q v1"))}, OnResult: func(r Result) { results <- r }})
+	r.SetValues([]Event{deployValue("v1", 1)})
+	receive(t, results)
+	r.Dispatch(Event{Kind: KindUser, Name: "deploy", Payload: []byte("v2"), LTime: 2})
+	receive(t, results)
+	if got := r.ValueProgress(deployValue("v1", 1)); got.Completed != 1 || len(got.Text) != 0 {
+		t.Errorf("got %+v, want a completed value without a text", got)
+	}
+}

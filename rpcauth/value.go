@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
@@ -63,6 +64,9 @@ var valueKind = requestKind{
 
 // Check returns an error if the name or the text is invalid.
 func (r ValueRequest) Check() error {
+	if len(r.Text) > MaxValueText {
+		return fmt.Errorf("a value of %d bytes: the limit is %d", len(r.Text), MaxValueText)
+	}
 	r.LTime = 0
 	return valueKind.check(r.newBody(nil, time.UnixMilli(1)))
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"connectrpc.com/connect/v2"
 	"github.com/spf13/cobra"
@@ -24,7 +25,8 @@ var errValuesIgnored = errors.New("some hosts have an older version that ignores
 // valueView is a value as --json shows it.
 type valueView struct {
 	Name    string    `json:"name"`
-	Value   string    `json:"value"` // empty after unset
+	Value   string    `json:"value"`                  // empty after unset
+	Base64  []byte    `json:"value_base64,omitempty"` // only if the value is not UTF-8
 	ID      string    `json:"id"`
 	Number  uint64    `json:"number"`
 	SetBy   string    `json:"set_by"`
@@ -40,10 +42,14 @@ func newValueView(v *secgossipv1.Value) *valueView {
 	if v == nil {
 		return nil
 	}
-	return &valueView{
+	view := &valueView{
 		Name: v.GetName(), Value: string(v.GetText()), ID: v.GetId(), Number: v.GetNumber(),
 		SetBy: v.GetPrincipal(), SetAt: v.GetTime().AsTime(), Revoked: v.GetRevoked(),
 	}
+	if !utf8.Valid(v.GetText()) {
+		view.Base64 = v.GetText()
+	}
+	return view
 }
 
 // describe returns the text of the value with its client and its time.
@@ -51,13 +57,41 @@ func (v *valueView) describe() string {
 	return fmt.Sprintf("%s, set by %s at %s", safeText(v.Value), safeText(v.SetBy), v.SetAt.UTC().Format(time.RFC3339))
 }
 
-// setCommand returns the command that sets the value again.
+// setCommand returns the command that sets the value again. A text that a terminal or a hint cannot show is written in
+// the $'...' quotes of bash and zsh.
 func (v *valueView) setCommand() string {
-	text := shell.Quote(safeText(v.Value))
+	text := shell.Quote(v.Value)
+	if safeText(v.Value) != v.Value || strings.Contains(v.Value, "`") {
+		var escaped strings.Builder
+		for _, c := range []byte(v.Value) {
+			if c < ' ' || c > '~' || strings.IndexByte("'\\`", c) >= 0 {
+				fmt.Fprintf(&escaped, `\x%02x`, c)
+			} else {
+				escaped.WriteByte(c)
+			}
+		}
+		text = "$'" + escaped.String() + "'"
+	}
 	if strings.HasPrefix(v.Value, "-") {
 		text = "-- " + text
 	}
 	return fmt.Sprintf("secgossip set %s %s", safeText(v.Name), text)
+}
+
+// explainSetFlag adds a hint to an error about a flag that users expect from the command event.
+func explainSetFlag(cmd *cobra.Command, err error) error {
+	next := ""
+	switch text := err.Error(); {
+	case strings.Contains(text, "--node"), strings.Contains(text, "--tag"):
+		next = "a value is for all hosts. To try a release on some hosts, use `secgossip event --node NODE NAME VALUE`"
+	case strings.Contains(text, "--wait"):
+		next = "write --wait alone: it waits for the handlers, as long as --timeout"
+	case strings.Contains(text, "shorthand"):
+		next = "put -- before a value that begins with a dash. Flags have two dashes"
+	default:
+		return flagError(cmd, err)
+	}
+	return &home.Problem{Err: fmt.Errorf("%w: %w", errUsage, err), Next: next}
 }
 
 func newSetCmd(e *env) *cobra.Command {
@@ -76,6 +110,7 @@ that the value is set, but some hosts are off, still running, or too old for val
 		Example: "  secgossip set --wait deploy v1.2.4",
 		Args:    usageArgs(cobra.ExactArgs(2)),
 	}
+	cmd.SetFlagErrorFunc(explainSetFlag)
 	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "how long --wait waits for the handlers")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the handlers, and show the result on each host")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -163,8 +198,8 @@ func explainValueError(err error, name string) error {
 		return &home.Problem{Err: err, Next: fmt.Sprintf("`secgossip get` lists all values, and `secgossip set %s VALUE` sets this one", name)}
 	case code == connect.CodeUnimplemented:
 		return &home.Problem{Err: errors.New("this agent is too old for values"), Next: "upgrade it, and run `systemctl restart secgossip`"}
-	case code == connect.CodeFailedPrecondition && strings.Contains(err.Error(), "keeper that stores values"):
-		return &home.Problem{Err: err, Next: "start or upgrade a keeper, and run the command again. Events work without a keeper"}
+	case code == connect.CodeFailedPrecondition && strings.Contains(err.Error(), "keeper"):
+		return &home.Problem{Err: err, Next: "`secgossip status` shows whether a keeper is alive and up to date. Events work without a keeper"}
 	case code == connect.CodeAborted, code == connect.CodeDeadlineExceeded && name != "":
 		return &home.Problem{Err: err, Next: fmt.Sprintf("`secgossip get %s` shows the present value. You can safely run the command again", name)}
 	}
@@ -182,8 +217,8 @@ func (e *env) warnOfRevokedValues(ctx context.Context, s *session) {
 	}
 	for _, v := range listed.GetValues() {
 		if v.GetRevoked() {
-			fmt.Fprintf(e.stderr, "secgossip: no host starts this value of %s any more. If it is right, renew it: %s\n",
-				safeText(v.GetPrincipal()), newValueView(v).setCommand())
+			e.warn(fmt.Sprintf("no host starts this value of %s any more. If it is right, renew it: `%s`",
+				safeText(v.GetPrincipal()), newValueView(v).setCommand()))
 		}
 	}
 }

@@ -144,9 +144,11 @@ func (v *valueView) hostRows() [][]string {
 			state += fmt.Sprintf(": %s; next run in %s", h.Reason, scalar.FormatDuration(time.Until(h.NextRun).Truncate(time.Second)+time.Second))
 		case h.Reason != "":
 			state += ": " + h.Reason
+		case h.State == completion.StateDone && h.Value == "":
+			state += "; a later event failed or had no payload"
 		case h.State == completion.StateDone && h.Value != v.Value:
 			state += "; an event ran afterwards"
-		case h.State == client.StateOff:
+		case h.State == client.StateOff && !v.Revoked:
 			state += fmt.Sprintf("; runs %s when it returns", v.Value)
 		case h.State == client.StateOlder:
 			state += ", ignores values"
@@ -168,7 +170,7 @@ func (v *valueView) progressError() error {
 	}
 	var problems hostProblems
 	hasFailed := problems.add("handlers failed on %s", inState(completion.StateFailed, completion.StateNotRun),
-		fmt.Sprintf("`secgossip handlers runs --node NAME --event %s` shows their output. The hosts repeat the run by themselves", v.ID))
+		fmt.Sprintf("`secgossip handlers runs --node NAME --event %s` shows their output to a client with the grant monitor. The hosts repeat the run by themselves", v.ID))
 	problems.add("handlers are not done on %s", inState(completion.StateRunning, completion.StateStarting, client.StateOtherValue, client.StateNoAnswer),
 		fmt.Sprintf("`secgossip get %s` shows their progress; --timeout sets a longer wait", v.Name))
 	problems.add("these hosts are off: %s", inState(client.StateOff), "no action needed: a host runs the value when it returns")

@@ -141,8 +141,8 @@ func (t *Tracker) IsSuperseded(name string, ltime uint64, now time.Time) bool {
 	return p != nil && (isAfter(p.Number, ltime, now) || isAfter(p.Present.Number, ltime, now))
 }
 
-// NoteEvent stores the payload of a successfully handled event as Record.Text of the value with the same name. It
-// reports whether the text changed. It ignores names that the Tracker does not hold.
+// NoteEvent records a run for an event with the name of a value. payload is nil if the run failed. NoteEvent reports
+// whether a Record changed.
 func (t *Tracker) NoteEvent(name string, payload []byte) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -65,7 +65,7 @@ func valueProblems(report *link.Report) (all []secgossip.Problem) {
 			p.Next = "`secgossip handlers runs` shows the output. The agent repeats the run by itself, and at once after `secgossip reload`"
 		case completion.StateNotRun:
 			p.Severity, p.Cause = secgossip.SeverityWarning, "a host runs a value only while its client and its keeper are valid"
-			p.Next = fmt.Sprintf("check the value with `secgossip get %s`, and set it again", name)
+			p.Next = "nothing is to do on this host: if the value is still right, let any client set it again"
 		case completion.StateStarting:
 			reason = "the agent has started, and first compares its values with other hosts"
 			p.Next = "wait: this takes at most 2 minutes"
