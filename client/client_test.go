@@ -65,7 +65,7 @@ func runAgent(t *testing.T, dir, addr string) (stop func()) {
 	at := home.Home(dir)
 	all := settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: addr, Profile: "local"})
 	signals, ended := make(chan os.Signal, 1), make(chan error, 1)
-	go func() { ended <- agent.Run("", at, all, nil, t.Output(), signals) }()
+	go func() { ended <- agent.Run("", at, all, agent.Source{}, t.Output(), signals) }()
 	stop = sync.OnceFunc(func() {
 		signals <- os.Interrupt
 		if err := <-ended; err != nil {
