@@ -65,15 +65,15 @@ type Client struct {
 	// of the pause. Set it before the first call.
 	Busy func(reason string, pause time.Duration)
 
-	operator   *home.Client                // identity as loaded at first; its name and key never change
-	current    atomic.Pointer[home.Client] // identity with the newest certificate and token
-	renewals   renewalState
-	clock      eventClock
-	queue      sendQueue
-	ctx        context.Context // context for calls that several callers share; ends with Close
-	cancel     context.CancelFunc
-	sendTasks  taskGroup // goroutines that sign events or make shared calls
-	connection *rpc.Client
+	operator        *home.Client                // identity as loaded at first; its name and key never change
+	currentIdentity atomic.Pointer[home.Client] // identity with the newest certificate and token
+	renewals        renewalState
+	clock           eventClock
+	queue           sendQueue
+	ctx             context.Context // context for calls that several callers share; ends with Close
+	cancel          context.CancelFunc
+	sendTasks       taskGroup // goroutines that sign events or make shared calls
+	connection      *rpc.Client
 }
 
 // ErrClosed is returned by calls after Close, and by calls that Close interrupts.
@@ -105,9 +105,9 @@ func CheckAddr(addr string) error {
 func New(operator *home.Client, addr string) *Client {
 	c := &Client{Timeout: DefaultTimeout, operator: operator}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.current.Store(operator)
+	c.currentIdentity.Store(operator)
 	c.renewals.openedAt, c.renewals.nextAttempt = time.Now(), files.ClientRenewAt(operator, rand.Float64())
-	own := func() (*tls.Certificate, error) { return c.current.Load().Certificate, nil }
+	own := func() (*tls.Certificate, error) { return c.currentIdentity.Load().Certificate, nil }
 	pin := newAgentPin(operator, addr)
 	c.connection = rpc.NewClient(pin.tlsConfig(own), pin.expectedAgent.Addr, c.token)
 	c.connection.Renew, c.connection.CheckResponse, pin.fetch = c.renewAtOnce, pin.checkAnsweringNode, c.connection.FetchTrust

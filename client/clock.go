@@ -17,15 +17,15 @@ const clockRefreshInterval = 100 * time.Millisecond
 type eventClock struct {
 	mu        sync.Mutex
 	fetchedAt time.Time
-	next      uint64
+	nextTime  uint64
 	canBatch  bool          // the agent accepts one signature for several events
 	request   *clockRequest // request in progress, or nil
 }
 
 // clockRequest is a request for the agent's Lamport time that all waiting callers share.
 type clockRequest struct {
-	done chan struct{} // closed when the agent has answered or err is set
-	err  error
+	doneCh chan struct{} // closed when the agent has answered or err is set
+	err    error
 }
 
 // fetchTime fetches the agent's Lamport time, unless the last result is still fresh. It reports whether the
@@ -38,7 +38,7 @@ func (k *eventClock) fetchTime(ctx context.Context, c *Client) (together bool, e
 	}
 	request := k.request
 	if request == nil {
-		request = &clockRequest{done: make(chan struct{})}
+		request = &clockRequest{doneCh: make(chan struct{})}
 		if !c.sendTasks.runTask(func() { k.requestTime(request, c) }) {
 			k.mu.Unlock()
 			return false, ErrClosed
@@ -47,7 +47,7 @@ func (k *eventClock) fetchTime(ctx context.Context, c *Client) (together bool, e
 	}
 	k.mu.Unlock()
 	select {
-	case <-request.done:
+	case <-request.doneCh:
 	case <-ctx.Done():
 		return false, ctx.Err()
 	}
@@ -71,10 +71,10 @@ func (k *eventClock) requestTime(request *clockRequest, c *Client) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err == nil {
-		k.fetchedAt, k.next, k.canBatch = time.Now(), max(k.next, answer.GetLtime()), answer.GetTogether()
+		k.fetchedAt, k.nextTime, k.canBatch = time.Now(), max(k.nextTime, answer.GetLtime()), answer.GetTogether()
 	}
 	request.err, k.request = err, nil
-	close(request.done)
+	close(request.doneCh)
 }
 
 // reserveTimes reserves count consecutive Lamport times and returns the first. They are later than the
@@ -82,7 +82,7 @@ func (k *eventClock) requestTime(request *clockRequest, c *Client) {
 func (k *eventClock) reserveTimes(now time.Time, count int) uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	ltime := rpcauth.LamportTime(now, k.next)
-	k.next = ltime + uint64(count)
+	ltime := rpcauth.LamportTime(now, k.nextTime)
+	k.nextTime = ltime + uint64(count)
 	return ltime
 }

@@ -88,8 +88,8 @@ func TestQueuedEventFailsWithErrClosed(t *testing.T) {
 				closed++
 			}
 		}
-		if closed != 2 || len(agent.accepted) != 1 {
-			t.Errorf("got %v, and the agent took %d events; want ErrClosed for all but the one that it took", errs, len(agent.accepted))
+		if closed != 2 || len(agent.acceptedPayloads) != 1 {
+			t.Errorf("got %v, and the agent took %d events; want ErrClosed for all but the one that it took", errs, len(agent.acceptedPayloads))
 		}
 		if _, err := client.Fire(t.Context(), rpcauth.EventRequest{Name: "deploy"}); !errors.Is(err, ErrClosed) {
 			t.Errorf("after Close: got %v, want ErrClosed", err)

@@ -85,7 +85,7 @@ func TestRenewedClientIsSavedLater(t *testing.T) {
 			return c.Certificate.Leaf.NotAfter
 		}
 		time.Sleep(time.Until(home.ClientRenewAt(client.operator, 1)) + 24*time.Hour)
-		if got := client.current.Load().Certificate.Leaf.NotAfter; !got.After(end) || !saved().Equal(end) {
+		if got := client.currentIdentity.Load().Certificate.Leaf.NotAfter; !got.After(end) || !saved().Equal(end) {
 			t.Fatalf("the client in use ends at %v, that in the files at %v; want the renewed one in use alone", got, saved())
 		}
 		if err := os.RemoveAll(filepath.Dir(inTheWay)); err != nil {

@@ -47,7 +47,7 @@ func (c *Client) token() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.renewIfDueLocked()
-	return c.current.Load().Token
+	return c.currentIdentity.Load().Token
 }
 
 func (c *Client) renewIfDueLocked() {
@@ -126,7 +126,7 @@ func (c *Client) signingToken(ctx context.Context, now time.Time) ([]byte, error
 		return nil, ErrClosed
 	}
 	c.awaitRenewal(ctx)
-	return files.SigningToken(c.current.Load(), now)
+	return files.SigningToken(c.currentIdentity.Load(), now)
 }
 
 // renewLocked starts an attempt, unless an attempt is already running. The caller must hold renewals.mu.
@@ -140,7 +140,7 @@ func (c *Client) renewLocked() {
 func (c *Client) renewIdentity() {
 	ctx, cancel := context.WithTimeout(context.Background(), renewTime)
 	defer cancel()
-	own := c.current.Load()
+	own := c.currentIdentity.Load()
 	renewed, err := c.fetchRenewal(ctx, own, time.Now())
 	r := &c.renewals
 	r.mu.Lock()
@@ -156,7 +156,7 @@ func (c *Client) renewIdentity() {
 		}
 		return
 	}
-	c.current.Store(renewed)
+	c.currentIdentity.Store(renewed)
 	r.isRequested, r.isRenewed = false, r.isRequested
 	r.nextAttempt = files.ClientRenewAt(renewed, rand.Float64())
 	if r.isUnsaved && !r.nextAttempt.IsZero() {
@@ -182,7 +182,7 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 		if notKept != nil {
 			return nil, notKept
 		}
-		return own, c.saveRenewed(kept, own)
+		return own, c.saveRenewedIdentity(kept, own)
 	}
 	if notKept != nil && !asked && now.Sub(c.renewals.openedAt) < memoryRenewalDelay {
 		return nil, notKept
@@ -197,14 +197,14 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 	}
 	renewed, err := files.RenewedClient(own, response.GetAnswer(), now)
 	if err == nil && notKept == nil {
-		_ = c.saveRenewed(kept, renewed) // use the renewal even if it cannot be stored
+		_ = c.saveRenewedIdentity(kept, renewed) // use the renewal even if it cannot be stored
 	}
 	return renewed, err
 }
 
-// saveRenewed writes the certificate and token to the client's files. It records a failure, so that the write
+// saveRenewedIdentity writes the certificate and token to the client's files. It records a failure, so that the write
 // is retried. Otherwise a program that restarts after the old certificate has expired would be locked out.
-func (c *Client) saveRenewed(to *files.ClientFiles, renewed *home.Client) error {
+func (c *Client) saveRenewedIdentity(to *files.ClientFiles, renewed *home.Client) error {
 	err := to.Write(renewed)
 	c.renewals.mu.Lock()
 	defer c.renewals.mu.Unlock()

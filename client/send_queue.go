@@ -34,7 +34,7 @@ type pendingEvent struct {
 	ctx    context.Context
 	req    rpcauth.EventRequest
 	result Fired         // guarded by sendQueue.mu until done; ID is set after signing
-	done   chan struct{} // closed when result is final
+	doneCh chan struct{} // closed when result is final
 }
 
 // claimSender makes the caller the sender and returns true, unless a request is in progress. The sender must
@@ -53,7 +53,7 @@ func (v *sendQueue) claimSender() bool {
 func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []Fired {
 	events := make([]*pendingEvent, len(reqs))
 	for i, req := range reqs {
-		events[i] = &pendingEvent{ctx: ctx, req: req, done: make(chan struct{})}
+		events[i] = &pendingEvent{ctx: ctx, req: req, doneCh: make(chan struct{})}
 	}
 	c.queue.mu.Lock()
 	c.queue.pendingEvents = append(c.queue.pendingEvents, events...)
@@ -65,7 +65,7 @@ func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []
 	all := make([]Fired, len(reqs))
 	for i, s := range events {
 		select {
-		case <-s.done:
+		case <-s.doneCh:
 		case <-ctx.Done():
 		}
 		c.queue.mu.Lock()
@@ -80,7 +80,7 @@ func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []
 // isFinished reports whether the result of the event is final.
 func (s *pendingEvent) isFinished() bool {
 	select {
-	case <-s.done:
+	case <-s.doneCh:
 		return true
 	default:
 		return false
@@ -99,7 +99,7 @@ func finishLocked(events []*pendingEvent, err error) {
 		if s.result.Err = err; isRefused(err) {
 			s.result.Event = Event{}
 		}
-		close(s.done)
+		close(s.doneCh)
 	}
 }
 
@@ -165,14 +165,14 @@ func (c *Client) signBatches(events []*pendingEvent) (batches []signedBatch) {
 	req.Payload = nil
 	for _, s := range events {
 		if s.result.Err = s.ctx.Err(); s.result.Err != nil {
-			close(s.done)
+			close(s.doneCh)
 			continue
 		}
 		live, req.Payloads = append(live, s), append(req.Payloads, s.req.Payload)
 	}
 	now := time.Now()
 	req.Cluster, req.LTime = c.operator.Trust.Cluster(), c.clock.reserveTimes(now, len(live))
-	token, err := files.SigningToken(c.current.Load(), now)
+	token, err := files.SigningToken(c.currentIdentity.Load(), now)
 	if err == nil {
 		var all []rpcauth.Signed
 		if all, err = rpcauth.SignEvents(c.operator.Key, token, req, now); err != nil {

@@ -25,10 +25,10 @@ type eventAgent struct {
 	verifier *rpcauth.Verifier
 	respond  func(call, event int) (string, error) // returns the code for an event, or an error for the request
 
-	mu       sync.Mutex
-	calls    int
-	accepted []string // payloads of the accepted events
-	ids      []string
+	mu               sync.Mutex
+	calls            int
+	acceptedPayloads []string // payloads of the accepted events
+	ids              []string
 }
 
 func (*eventAgent) PrepareEvent(context.Context, *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) {
@@ -41,7 +41,7 @@ func (a *eventAgent) accept(raw []byte) {
 		panic(err)
 	}
 	for _, one := range e.Each() {
-		a.accepted, a.ids = append(a.accepted, string(one.Payload)), append(a.ids, one.IDText())
+		a.acceptedPayloads, a.ids = append(a.acceptedPayloads, string(one.Payload)), append(a.ids, one.IDText())
 	}
 }
 
@@ -132,12 +132,12 @@ func TestEventsFiredAtTheSameTimeShareCalls(t *testing.T) {
 	}
 	firing.Wait()
 	for i, text := range texts {
-		if at := slices.Index(agent.accepted, text); at < 0 || agent.ids[at] != ids[i] {
+		if at := slices.Index(agent.acceptedPayloads, text); at < 0 || agent.ids[at] != ids[i] {
 			t.Errorf("event %d was not taken in as %s", i, ids[i])
 		}
 	}
-	if len(agent.accepted) != count || agent.calls > count/4 {
-		t.Errorf("%d events were taken in by %d calls", len(agent.accepted), agent.calls)
+	if len(agent.acceptedPayloads) != count || agent.calls > count/4 {
+		t.Errorf("%d events were taken in by %d calls", len(agent.acceptedPayloads), agent.calls)
 	}
 }
 
@@ -167,8 +167,8 @@ func TestAllEventsAreFiredInOrder(t *testing.T) {
 					lost++
 				}
 			}
-			if !slices.Equal(agent.accepted, texts[lost:]) || (lost > 0) != test.lost {
-				t.Errorf("the agent took %q, and %d were refused", agent.accepted, lost)
+			if !slices.Equal(agent.acceptedPayloads, texts[lost:]) || (lost > 0) != test.lost {
+				t.Errorf("the agent took %q, and %d were refused", agent.acceptedPayloads, lost)
 			}
 		})
 	}

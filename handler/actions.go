@@ -28,14 +28,14 @@ type sharedAction struct {
 	action.Action
 	slot chan struct{} // holds a token while the next run may begin
 
-	mu   sync.Mutex
-	next *actionRun // requested run that has not begun, or nil
+	mu      sync.Mutex
+	nextRun *actionRun // requested run that has not begun, or nil
 }
 
 // actionRun is one run of a sharedAction. It serves all requests that arrived before it began.
 type actionRun struct {
 	limit   time.Duration // longest timeout among the requests
-	done    chan struct{} // closed when outcome is set
+	doneCh  chan struct{} // closed when outcome is set
 	outcome action.Outcome
 }
 
@@ -54,10 +54,10 @@ func newSharedAction(a action.Action) *sharedAction {
 // the requesting handler.
 func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit time.Duration, asker []any) action.Outcome {
 	c.mu.Lock()
-	run := c.next
+	run := c.nextRun
 	if run == nil {
-		run = &actionRun{done: make(chan struct{})}
-		c.next = run
+		run = &actionRun{doneCh: make(chan struct{})}
+		c.nextRun = run
 		// Adding to r.workers is safe here, because the handler's run is part of r.workers and waits for this
 		// call.
 		r.workers.Go(func() { c.run(r, run, asker) })
@@ -65,7 +65,7 @@ func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit t
 	run.limit = max(run.limit, limit)
 	c.mu.Unlock()
 	select {
-	case <-run.done:
+	case <-run.doneCh:
 		return run.outcome
 	case <-ctx.Done():
 		return action.NotCompleted("the requester stopped waiting")
@@ -75,7 +75,7 @@ func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit t
 // run waits for the slot and executes the action. The action runs even if all requesters have stopped
 // waiting, because their changes still need it.
 func (c *sharedAction) run(r *Runner, run *actionRun, asker []any) {
-	defer close(run.done)
+	defer close(run.doneCh)
 	select {
 	case <-c.slot:
 	case <-r.ctx.Done():
@@ -83,7 +83,7 @@ func (c *sharedAction) run(r *Runner, run *actionRun, asker []any) {
 		return
 	}
 	c.mu.Lock()
-	c.next = nil
+	c.nextRun = nil
 	limit := run.limit
 	c.mu.Unlock()
 	begin := time.Now()
@@ -92,7 +92,7 @@ func (c *sharedAction) run(r *Runner, run *actionRun, asker []any) {
 		run.outcome = action.NotCompleted("not run: " + err.Error())
 	} else {
 		var output []byte
-		run.outcome, output = c.Run(r.ctx, limit, r.stopping)
+		run.outcome, output = c.Run(r.ctx, limit, r.stopCh)
 		asker = append(asker, "stdout", forLog(string(output[max(0, len(output)-256):])))
 	}
 	level := slog.LevelInfo
@@ -205,7 +205,7 @@ func (c Config) checkRewritable(s Spec) error {
 	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
 		for _, program := range programsIn(s.Settings.Actions[name]) {
 			for _, other := range c.Specs {
-				i := slices.IndexFunc(other.Settings.Writable, func(path string) bool { return sandbox.Within(program, sandbox.Resolve(path)) })
+				i := slices.IndexFunc(other.Settings.Writable, func(path string) bool { return sandbox.IsWithin(program, sandbox.Resolve(path)) })
 				if i >= 0 {
 					problems = append(problems, fmt.Errorf("action %q: its program %q lies in the writable path %q: a handler could rewrite it",
 						name, program, other.Settings.Writable[i]))

@@ -39,7 +39,7 @@ func installAskProgram(t *testing.T) string {
 // Threat L14: the agent runs exactly the command line from the settings, and only for a handler that has this
 // action.
 func TestHandlerCanRequestOnlyItsOwnActions(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	out := filepath.Join(folder(t), "ran") // not writable for handlers
 	ask := installAskProgram(t)
 	line := fmt.Sprintf(`(id -u; cat; echo "$#" "$SERF_EVENT$SECGOSSIP_EVENT" 'a  b') >> %s; exit 3`, out)
@@ -84,7 +84,7 @@ func TestHandlerCanRequestOnlyItsOwnActions(t *testing.T) {
 
 // Requests that arrive while an action waits for its slot share the next run of the action.
 func TestSharedActionRunsAfterTheLastRequest(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	ask := installAskProgram(t)
 	spec := everyEvent(fmt.Sprintf("echo x >> %s/asked; %s reload", dir, ask))
@@ -168,7 +168,7 @@ func TestSharedActionGetsTheLongestTimeout(t *testing.T) {
 		waitUntil(t, "it has asked", func() bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			return c.next != nil && c.next.limit == limit
+			return c.nextRun != nil && c.nextRun.limit == limit
 		})
 	}
 	c.slot <- turn

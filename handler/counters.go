@@ -26,5 +26,5 @@ type Totals struct {
 
 // Totals returns the sums so far.
 func (r *Runner) Totals() Totals {
-	return Totals{r.runs.Load(), r.failures.Load(), r.dropped.Load()}
+	return Totals{r.runs.Load(), r.failures.Load(), r.dropCount.Load()}
 }

@@ -30,7 +30,7 @@ func (l *syncLog) count(text string) int {
 }
 
 func TestHandlerIsDegradedUntilARunEndsByItself(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	log := new(syncLog)
 	spec := everyEvent(script(t, `[ "$SERF_USER_EVENT" = hang ] && exec sleep 100000; exit 0`))
 	spec.Settings.Timeout = 3 * time.Second // long enough for a run that does not hang

@@ -36,8 +36,8 @@ const (
 	dropSaveDelay = time.Second
 )
 
-// saveDropsSoon schedules a write of the file. It does not wait, so the caller may hold the lock of a queue.
-func (r *Runner) saveDropsSoon() {
+// scheduleSave schedules a write of the file. It does not wait, so the caller may hold the lock of a queue.
+func (r *Runner) scheduleSave() {
 	if r.config.FailuresFile != "" && !r.failuresFile.isDropDue.Swap(true) {
 		time.AfterFunc(dropSaveDelay, r.saveDrops)
 	}

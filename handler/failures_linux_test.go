@@ -12,7 +12,7 @@ import (
 
 // The handler exits with 0, because it only requests the action.
 func TestFailedActionIsAFailureOfItsHandler(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	spec := everyEvent(installAskProgram(t) + " reload")
 	spec.Settings.Actions = map[string]string{"reload": "exit 3"}
 	results := make(chan Result, 1)

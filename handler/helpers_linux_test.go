@@ -18,10 +18,10 @@ var (
 	folder, writableFolder, giveToHandlerUser = fixture.Folder, fixture.WritableDir, fixture.Give
 	script, install                           = fixture.Script, fixture.Install
 	write, read                               = fixture.Write, fixture.Read
-	fileExists, isEmpty                       = fixture.Present, fixture.IsEmpty
+	fileExists, isEmpty                       = fixture.PathExists, fixture.IsEmpty
 	mkdir, symlink                            = fixture.Mkdir, fixture.Symlink
-	needRoot, waitUntil                       = fixture.NeedRoot, fixture.Until
-	countProcesses, skipIfShort               = fixture.CountRunning, fixture.Long
+	needRoot, waitUntil                       = fixture.NeedRoot, fixture.WaitUntil
+	countProcesses, skipIfShort               = fixture.CountRunning, fixture.SkipIfShort
 )
 
 func receive[T any](t testing.TB, from <-chan T) T {

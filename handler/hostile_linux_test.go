@@ -13,7 +13,7 @@ import (
 
 // Threat C12: real programs read hostile texts unchanged, and nothing in the texts is executed.
 func TestHostileTextsAreReadButNeverExecuted(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	canary := filepath.Join(dir, "canary")
 	texts := hostiletext.Texts(4, hostileTexts, canary)

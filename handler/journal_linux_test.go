@@ -79,7 +79,7 @@ var oneEvent = Event{Kind: KindUser, Name: "deploy", Payload: []byte("v1"), Prin
 // The test simulates a kill at each step of a run. It restarts from a snapshot of the disk at that step, and
 // dispatches the event again.
 func TestKillAtAnyStepRunsNothingTwice(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	for _, idempotent := range []bool{false, true} {
 		dir := writableFolder(t)
 		spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; until [ -e %[1]s/go ]; do sleep 0.01; done", dir)))
@@ -161,7 +161,7 @@ func TestNothingRunsWhenItsStartCannotBeWritten(t *testing.T) {
 
 // Two clients may choose the same id, and two handlers see the same event.
 func TestRunIsIdentifiedByHandlerClientAndEvent(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	d := newDisk(t)
 	results := make(chan Result, 10)
 	config := d.config(Spec{}, results)
@@ -190,7 +190,7 @@ func TestRunIsIdentifiedByHandlerClientAndEvent(t *testing.T) {
 }
 
 func TestIdempotentRunThatAStopCutShortIsRepeatedOnce(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	d, dir := newDisk(t), writableFolder(t)
 	spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; until [ -e %[1]s/go ]; do sleep 0.01; done", dir)))
 	spec.Settings = Settings{Idempotent: true, Writable: []string{dir}}

@@ -14,7 +14,7 @@ import (
 
 // Each of these runs exits with 0.
 func TestNotesDescribeRefusedWork(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	closed := write(t, filepath.Join(folder(t), "closed"), "", 0o444)
 	for name, row := range map[string]struct{ handler, want string }{
 		"write that is refused": {"echo x >> " + closed + "; true", `refused: "` + closed + `"`},

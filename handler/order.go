@@ -13,7 +13,7 @@ import (
 // all runs for queries, run concurrently.
 type runOrder struct {
 	mu           sync.Mutex
-	changed      *sync.Cond            // signaled when a waiting handler may be able to run
+	changeCond   *sync.Cond            // signaled when a waiting handler may be able to run
 	conflicts    map[*worker][]*worker // for each handler, the handlers that share a writable path
 	activeRuns   map[*worker]int       // number of active runs per handler, excluding queries
 	waiterCounts map[*worker]int       // number of blocked awaitOrder calls per handler
@@ -21,7 +21,7 @@ type runOrder struct {
 
 func newRunOrder() *runOrder {
 	o := &runOrder{activeRuns: make(map[*worker]int), waiterCounts: make(map[*worker]int)}
-	o.changed = sync.NewCond(&o.mu)
+	o.changeCond = sync.NewCond(&o.mu)
 	return o
 }
 
@@ -40,7 +40,7 @@ func (o *runOrder) setHandlers(all []*worker) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.conflicts = rivals
-	o.changed.Broadcast()
+	o.changeCond.Broadcast()
 }
 
 // awaitOrder waits until no handler that conflicts with w is running or has an earlier event pending. It
@@ -57,7 +57,7 @@ func (o *runOrder) awaitOrder(ctx context.Context, w *worker, e Event) bool {
 	for ctx.Err() == nil && slices.ContainsFunc(o.conflicts[w], func(rival *worker) bool {
 		return o.activeRuns[rival] > 0 || o.isBeforeLocked(rival, w, e.sequence)
 	}) {
-		o.changed.Wait()
+		o.changeCond.Wait()
 	}
 	if ctx.Err() != nil {
 		return false
@@ -74,14 +74,14 @@ func (o *runOrder) leaveOrder(w *worker, e Event) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	addCount(o.activeRuns, w, -1)
-	o.changed.Broadcast()
+	o.changeCond.Broadcast()
 }
 
 // wakeWaiting makes all blocked awaitOrder calls check their condition again.
 func (o *runOrder) wakeWaiting() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.changed.Broadcast()
+	o.changeCond.Broadcast()
 }
 
 // addCount adds n to the count of w, and deletes the entry if it becomes 0.
@@ -105,7 +105,7 @@ func (o *runOrder) isBeforeLocked(w, other *worker, turn uint64) bool {
 // waitsFor returns the numbers of the handlers that keep w from running for its next event.
 func (o *runOrder) waitsFor(w *worker) (numbers []int) {
 	turn, ok := w.queue.earliestSequence()
-	if !ok || w.running.Load() > 0 || w.currentProblem() != "" {
+	if !ok || w.activeRuns.Load() > 0 || w.currentProblem() != "" {
 		return nil
 	}
 	o.mu.Lock()
@@ -121,9 +121,9 @@ func (o *runOrder) waitsFor(w *worker) (numbers []int) {
 
 // sharesFiles reports whether two handlers may write to the same file.
 func (w *worker) sharesFiles(other *worker) bool {
-	return slices.ContainsFunc(w.writable, func(path string) bool {
-		return slices.ContainsFunc(other.writable, func(another string) bool {
-			return sandbox.Within(path, another) || sandbox.Within(another, path)
+	return slices.ContainsFunc(w.writablePaths, func(path string) bool {
+		return slices.ContainsFunc(other.writablePaths, func(another string) bool {
+			return sandbox.IsWithin(path, another) || sandbox.IsWithin(another, path)
 		})
 	})
 }

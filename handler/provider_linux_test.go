@@ -39,7 +39,7 @@ func TestProviderGetsItsArgumentsAndNoEvent(t *testing.T) {
 
 // The provider prints without end, but only a limited part of its output is kept.
 func TestProviderThatNeverEndsIsKilledInTime(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	p := newScriptProvider(t, "yes", Settings{Timeout: time.Second})
 	got := p.Run(t.Context(), "web-1", nil)
 	if !errors.Is(got.Err, ErrTimeout) || len(got.Stdout.Bytes()) > 2*sandbox.KeptOutput {

@@ -22,10 +22,10 @@ type queue struct {
 	takenSequences []uint64      // sequence numbers of the events in progress
 	payloadBytes   int           // total size of the queued payloads
 	memoryBytes    int           // size of the queued payloads that are in memory
-	dropped        uint64
+	dropCount      uint64
 	droppedAt      time.Time // time of the latest drop
 	isOverflowing  bool
-	ready          chan struct{} // holds a token when the queue may not be empty
+	readyCh        chan struct{} // holds a token when the queue may not be empty
 }
 
 // queuedEvent is an entry of a queue.
@@ -51,7 +51,7 @@ const (
 )
 
 func newQueue(most int) *queue {
-	return &queue{maxEvents: most, maxBytes: maxQueuedPayload, ready: make(chan struct{}, 1), inProgress: new(atomic.Int64)}
+	return &queue{maxEvents: most, maxBytes: maxQueuedPayload, readyCh: make(chan struct{}, 1), inProgress: new(atomic.Int64)}
 }
 
 // pushEvent appends e, and drops the oldest events if the queue is full. It reports whether an overflow has
@@ -74,7 +74,7 @@ func (q *queue) pushEvent(e Event) (overflowBegins bool) {
 		}
 		overflowBegins = overflowBegins || !q.isOverflowing
 		q.isOverflowing = true
-		q.dropped++
+		q.dropCount++
 		q.droppedAt = time.Now()
 	}
 	q.events = append(q.events, next)
@@ -110,7 +110,7 @@ func (q *queue) takeOver(old *queue, push func(Event)) {
 	at := old.lastDropped()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.dropped += dropped
+	q.dropCount += dropped
 	if q.droppedAt.IsZero() {
 		q.droppedAt = at
 	}
@@ -123,7 +123,7 @@ func (q *queue) idleFor(ctx context.Context, rest time.Duration) bool {
 	defer over.Stop()
 	for {
 		select {
-		case <-q.ready:
+		case <-q.readyCh:
 			if waiting, _, _ := q.counts(); waiting > 0 {
 				q.wakeWorker()
 				return false
@@ -138,7 +138,7 @@ func (q *queue) idleFor(ctx context.Context, rest time.Duration) bool {
 
 func (q *queue) wakeWorker() {
 	select {
-	case q.ready <- struct{}{}:
+	case q.readyCh <- struct{}{}:
 	default: // a wakeup is already pending
 	}
 }
@@ -154,7 +154,7 @@ func (q *queue) pop(ctx context.Context) (Event, bool) {
 			return e, true
 		}
 		select {
-		case <-q.ready:
+		case <-q.readyCh:
 		case <-ctx.Done():
 		}
 	}
@@ -175,7 +175,7 @@ func (q *queue) takeOldest() (Event, bool) {
 			var err error
 			next.event.Payload, err = next.onDisk.readSpilled()
 			if err != nil { // a disk error counts as a drop
-				q.dropped++
+				q.dropCount++
 				q.droppedAt = time.Now()
 				if q.onDrop != nil {
 					q.onDrop(next.event)
@@ -231,14 +231,14 @@ func (q *queue) removeLocked() queuedEvent {
 func (q *queue) counts() (waiting int, dropped uint64, overflowing bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.events), q.dropped, q.isOverflowing
+	return len(q.events), q.dropCount, q.isOverflowing
 }
 
 // restoreDropped sets how many events an earlier run of the agent has dropped, and the time of the latest drop.
 func (q *queue) restoreDropped(count uint64, at time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.dropped, q.droppedAt = count, at
+	q.dropCount, q.droppedAt = count, at
 }
 
 // lastDropped returns the time of the latest drop, or the zero time.

@@ -78,8 +78,8 @@ func TestPayloadsThatAreTooManyForMemoryWaitOnDisk(t *testing.T) {
 			t.Fatalf("got event %d with %d bytes, want event %d as it was", e.LTime, len(e.Payload), i)
 		}
 	}
-	if q.memoryBytes != 0 || q.payloadBytes != 0 || q.spill.current != nil {
-		t.Errorf("%d and %d bytes are counted, file %v; want none", q.memoryBytes, q.payloadBytes, q.spill.current)
+	if q.memoryBytes != 0 || q.payloadBytes != 0 || q.spill.currentFile != nil {
+		t.Errorf("%d and %d bytes are counted, file %v; want none", q.memoryBytes, q.payloadBytes, q.spill.currentFile)
 	}
 }
 
@@ -111,9 +111,9 @@ func TestTakingAnEventWakesTheNextWorker(t *testing.T) {
 	q := newQueue(2)
 	q.pushEvent(Event{})
 	q.pushEvent(Event{})
-	<-q.ready
+	<-q.readyCh
 	q.takeOldest()
-	if len(q.ready) != 1 {
+	if len(q.readyCh) != 1 {
 		t.Error("an event waits, but no wakeup is pending")
 	}
 }

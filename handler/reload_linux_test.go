@@ -40,7 +40,7 @@ func TestReloadThatIsRefusedChangesNothing(t *testing.T) {
 }
 
 func TestUnchangedHandlerKeepsItsCountersAndQueue(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	waits := everyEvent(script(t, "until [ -e "+dir+"/go ]; do sleep 0.01; done"))
 	waits.Name, waits.Settings.Writable = "waits", []string{dir}
@@ -77,7 +77,7 @@ func TestUnchangedHandlerKeepsItsCountersAndQueue(t *testing.T) {
 
 // The active run continues with the old settings. Queued events run afterwards with the new settings.
 func TestChangedHandlerTakesOverQueuedEvents(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	text := fmt.Sprintf("echo begin $SERF_USER_LTIME >> %s/order; until [ -e %[1]s/go ]; do sleep 0.01; done; echo end $SERF_USER_LTIME >> %[1]s/order", dir)
 	before := everyEvent(script(t, text))
@@ -133,7 +133,7 @@ func TestRunOfARemovedHandlerIsNotCutShort(t *testing.T) {
 
 // Two handlers write to one file, and a reload comes while the first one runs.
 func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	first := Spec{Name: "first", Filters: []Filter{{KindUser, "first"}}, Program: "until [ -e %[1]s/go ]; do sleep 0.01; done; echo first >> %[1]s/order"}
 	second := Spec{Name: "second", Filters: []Filter{{KindUser, "second"}}, Program: "echo second >> %[1]s/order"}
 	changed := first
@@ -176,7 +176,7 @@ func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
 }
 
 func TestHandlerThatIsAddedAgainWaitsForItsLastRun(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	spec := Spec{Name: "deploy", Filters: []Filter{{Kind: KindUser}}, Program: "touch " + dir + "/$SERF_USER_EVENT; until [ -e " + dir + "/go ]; do sleep 0.01; done"}
 	spec.Settings.Writable = []string{dir}

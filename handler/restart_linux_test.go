@@ -8,7 +8,7 @@ import (
 )
 
 func TestRunThatAStopKillsIsReportedAfterTheRestart(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; exec sleep 600", dir)))
 	spec.Settings = Settings{Writable: []string{dir}}
@@ -36,7 +36,7 @@ func TestRunThatAStopKillsIsReportedAfterTheRestart(t *testing.T) {
 }
 
 func TestDroppedEventsAreReportedAfterARestart(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	spec := everyEvent(script(t, "exec sleep 600"))
 	spec.Settings.Queue = 1
 	config := Config{Specs: []Spec{spec}, FailuresFile: t.TempDir() + "/failures"}

@@ -104,10 +104,10 @@ const historyLength = 64
 
 // history is a ring buffer of the latest results.
 type history struct {
-	mu      sync.Mutex
-	results [historyLength]Result
-	next    int
-	length  int
+	mu        sync.Mutex
+	results   [historyLength]Result
+	nextIndex int
+	length    int
 }
 
 // add stores r without its payload, members, tags and answer. Otherwise payloads of 1 MiB would add 64 MiB to
@@ -117,8 +117,8 @@ func (h *history) add(r Result) {
 	r.answer = nil
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.results[h.next] = r
-	h.next = (h.next + 1) % historyLength
+	h.results[h.nextIndex] = r
+	h.nextIndex = (h.nextIndex + 1) % historyLength
 	h.length = min(h.length+1, historyLength)
 }
 
@@ -128,7 +128,7 @@ func (h *history) listResults() []Result {
 	defer h.mu.Unlock()
 	list := make([]Result, 0, h.length)
 	for i := range h.length {
-		list = append(list, h.results[(h.next-h.length+i+historyLength)%historyLength])
+		list = append(list, h.results[(h.nextIndex-h.length+i+historyLength)%historyLength])
 	}
 	return list
 }

@@ -35,7 +35,7 @@ func (l *begunList) list() []uint64 {
 
 // The test fixes the handler's program while events wait. The events must then run in order.
 func TestEventsWaitForAHandlerThatCannotRun(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	program := filepath.Join(folder(t), "late.sh")
 	text := "#!/bin/sh\necho $SERF_USER_LTIME >> " + dir + "/order"
@@ -111,7 +111,7 @@ func TestDegradedHandlerDoesNotDelayAStop(t *testing.T) {
 // An event counts as begun only when its last handler has begun. An event that was still queued at a stop is
 // dispatched again after the restart, and only the remaining handlers run.
 func TestUnstartedRunsHappenAfterARestart(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	d, quicks, slows := newDisk(t), writableFolder(t), writableFolder(t)
 	quick := everyEvent(script(t, "echo $SERF_USER_LTIME >> "+quicks+"/runs"))
 	slow := everyEvent(script(t, "until [ -e "+slows+"/go ]; do sleep 0.01; done; echo $SERF_USER_LTIME >> "+slows+"/runs"))
@@ -164,7 +164,7 @@ func TestUnstartedRunsHappenAfterARestart(t *testing.T) {
 // A service manager may send its stop signal to handlers, too. They may exit before the agent notices the
 // signal.
 func TestRunThatAStopInterruptsIsRepeated(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	for _, told := range []bool{true, false} {
 		d, dir := newDisk(t), writableFolder(t)
 		spec := everyEvent(script(t, "echo run >> "+dir+"/runs; [ -e "+dir+"/go ] || kill -TERM $$"))
@@ -195,7 +195,7 @@ func TestRunThatAStopInterruptsIsRepeated(t *testing.T) {
 // One handler adds a host to a file and another removes it, as is usual for member-join and member-leave.
 // Handlers without a shared file, and runs for queries, must not wait for them.
 func TestHandlersThatShareAFileSeeEventsInOrder(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	write(t, dir+"/hosts", "", 0o666)
 	on := func(name, text string, writable ...string) Spec {
@@ -232,7 +232,7 @@ func TestHandlersThatShareAFileSeeEventsInOrder(t *testing.T) {
 // A handler that cannot run blocks no other handler. When it recovers, it must wait for a handler that is
 // writing to the same file.
 func TestRecoveredHandlerWaitsForAConflictingRun(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir, program := writableFolder(t), filepath.Join(folder(t), "late.sh")
 	late := Spec{Filters: []Filter{{KindUser, "late"}}, Program: program}
 	busy := Spec{Filters: []Filter{{KindUser, "busy"}}, Program: "touch " + dir + "/busy; until [ -e " + dir + "/go ]; do sleep 0.01; done; rm " + dir + "/busy"}
@@ -261,7 +261,7 @@ func TestRecoveredHandlerWaitsForAConflictingRun(t *testing.T) {
 
 // OnDispatch reports the number of handlers for each event, and OnResult or OnDrop follows for each handler.
 func TestHandlersThatWillNeverRunAreReported(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	on := func(name string) Spec {
 		spec := Spec{Name: name, Filters: []Filter{{KindUser, name}}, Program: "touch " + dir + "/" + name + "; until [ -e " + dir + "/go ]; do sleep 0.01; done"}

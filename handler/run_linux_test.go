@@ -76,7 +76,7 @@ func TestRunThatCannotStartReportsTheCause(t *testing.T) {
 }
 
 func TestHangingHandlerDelaysNoOtherHandler(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	results := make(chan Result, 1)
 	config := Config{
 		Specs: []Spec{
@@ -112,7 +112,7 @@ func TestHangingHandlerDelaysNoOtherHandler(t *testing.T) {
 }
 
 func TestRunsOfOneHandlerDoNotOverlap(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	program := script(t, "mkdir "+dir+"/busy || exit 9\nls /usr >/dev/null\nrmdir "+dir+"/busy")
 	const events = 8

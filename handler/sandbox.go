@@ -100,7 +100,7 @@ func (s Spec) checkClient(private []string) error {
 	if client == "" {
 		return nil
 	}
-	if slices.ContainsFunc(private, func(path string) bool { return sandbox.Within(client, path) || sandbox.Within(path, client) }) {
+	if slices.ContainsFunc(private, func(path string) bool { return sandbox.IsWithin(client, path) || sandbox.IsWithin(path, client) }) {
 		return fmt.Errorf("handler %q: client %q is the agent's own; fix: secgossip pki issue client NAME --out DIR, with a DIR that belongs to the handler's user",
 			s.title(), client)
 	}

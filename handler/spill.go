@@ -10,8 +10,8 @@ import (
 type spill struct {
 	folder string // empty selects os.TempDir()
 
-	mu      sync.Mutex
-	current *spillFile // file for the next payload; nil if a new file is needed
+	mu          sync.Mutex
+	currentFile *spillFile // file for the next payload; nil if a new file is needed
 }
 
 // spillFile receives payloads until it has spillSize bytes. It is closed when its last payload is freed.
@@ -35,7 +35,7 @@ type diskPayload struct {
 func (s *spill) spillPayload(payload []byte) *diskPayload {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.current == nil || s.current.end >= spillSize {
+	if s.currentFile == nil || s.currentFile.end >= spillSize {
 		file, err := os.CreateTemp(s.folder, "secgossip-payloads-*")
 		if err != nil {
 			return nil
@@ -44,9 +44,9 @@ func (s *spill) spillPayload(payload []byte) *diskPayload {
 			file.Close()
 			return nil
 		}
-		s.current = &spillFile{File: file}
+		s.currentFile = &spillFile{File: file}
 	}
-	file := s.current
+	file := s.currentFile
 	if _, err := file.WriteAt(payload, file.end); err != nil {
 		s.closeUnusedLocked(file)
 		return nil
@@ -81,7 +81,7 @@ func (s *spill) closeUnusedLocked(file *spillFile) {
 		return
 	}
 	file.Close() // the file is unlinked, so this frees its disk space
-	if s.current == file {
-		s.current = nil
+	if s.currentFile == file {
+		s.currentFile = nil
 	}
 }

@@ -29,7 +29,7 @@ func killedRun(t *testing.T, spec Spec, dir string) *testDisk {
 }
 
 func TestRunThatAKillCutShortIsReportedOnce(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	spec := everyEvent(script(t, fmt.Sprintf("echo run >> %s/runs; until [ -e %[1]s/go ]; do sleep 0.01; done", dir)))
 	spec.Name, spec.Settings = "slow", Settings{Writable: []string{dir}}

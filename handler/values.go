@@ -35,8 +35,8 @@ type ValueProgress struct {
 
 // valueSchedule holds the present values of a Runner.
 type valueSchedule struct {
-	present atomic.Pointer[[]Event]
-	wake    chan struct{} // holds a token if a run may be due
+	currentEvents atomic.Pointer[[]Event]
+	wake          chan struct{} // holds a token if a run may be due
 
 	fileMu    sync.Mutex  // held while Config.ValuesFile is written
 	isUnsaved atomic.Bool // the latest write failed
@@ -45,7 +45,7 @@ type valueSchedule struct {
 // SetValues replaces the present values. Each is an Event of KindValue, whose LTime is the number of the value and whose
 // EventID identifies the value. Each matching handler runs until it has completed the value, also after a Reload.
 func (r *Runner) SetValues(values []Event) {
-	r.values.present.Store(&values)
+	r.values.currentEvents.Store(&values)
 	r.values.wakeUp()
 }
 
@@ -78,7 +78,7 @@ func (s *valueSchedule) wakeUp() {
 }
 
 func (s *valueSchedule) list() []Event {
-	if values := s.present.Load(); values != nil {
+	if values := s.currentEvents.Load(); values != nil {
 		return *values
 	}
 	return nil
@@ -95,7 +95,7 @@ func (r *Runner) scheduleValues() {
 		select {
 		case <-r.startCtx.Done():
 			return
-		case <-r.stopping:
+		case <-r.stopCh:
 			return
 		case <-r.values.wake:
 		case <-due:

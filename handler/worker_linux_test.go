@@ -12,7 +12,7 @@ import (
 )
 
 func TestPreforkedShimRunsOneJobAndEnds(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	results := make(chan Result, 1)
 	r := launch(t, Config{Specs: []Spec{everyEvent(script(t, "echo ran"))}, OnResult: func(r Result) { results <- r }})
 	c := r.handlers[0].confine
@@ -32,7 +32,7 @@ func TestPreforkedShimRunsOneJobAndEnds(t *testing.T) {
 }
 
 func TestReloadAndCloseEndUnusedShims(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	root := folder(t)
 	altered, taken, kept := everyEvent(script(t, "exit 0")), everyEvent(script(t, "exit 0")), everyEvent(script(t, "exit 0"))
 	altered.Name, taken.Name, kept.Name = "altered", "taken", "kept"
@@ -60,7 +60,7 @@ func TestReloadAndCloseEndUnusedShims(t *testing.T) {
 
 // A killed agent cannot clean up, so the kernel must end the shim.
 func TestPreforkedShimEndsWithItsAgent(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	needConfinement(t)
 	dir, scratch := writableFolder(t), folder(t)
 	agent := exec.Command("/proc/self/exe")
@@ -93,7 +93,7 @@ func TestPreforkedShimEndsWithItsAgent(t *testing.T) {
 
 // In a burst, one run takes the pre-forked shim, and the other runs start their own shims without waiting.
 func TestBurstTakesThePreforkedShimAndStartsTheRest(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	const atOnce = 3
 	spec := everyEvent(script(t, fmt.Sprintf("touch %s/$SERF_USER_LTIME\nuntil [ -e %[1]s/go ]; do sleep 0.01; done", dir)))

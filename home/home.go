@@ -31,19 +31,19 @@ type Home string
 func (h Home) Lock() (io.Closer, error) {
 	lock, err := home.Home(h).Lock()
 	if errors.Is(err, fs.ErrNotExist) {
-		_, err = home.Home(h).ReadFiles(home.Home(h).Inside()) // returns an error with a hint
+		_, err = home.Home(h).ReadFiles(home.Home(h).DefaultStateDir()) // returns an error with a hint
 	}
 	if err != nil {
 		return nil, home.RemoveHostLabels(err) // a nil *os.File would be a non-nil io.Closer
 	}
-	if err := home.Home(h).Recover(home.Home(h).Inside()); err != nil {
+	if err := home.Home(h).Recover(home.Home(h).DefaultStateDir()); err != nil {
 		return nil, errors.Join(home.RemoveHostLabels(err), lock.Close())
 	}
 	return lock, nil
 }
 
 // State returns the folder to use as secgossip.Config.StateDir.
-func (h Home) State() string { return home.Home(h).Inside().State() }
+func (h Home) State() string { return home.Home(h).DefaultStateDir().State() }
 
 // Node holds the values for the Identity, Trust and Keyring fields of secgossip.Config.
 type Node struct {
@@ -51,8 +51,8 @@ type Node struct {
 	Trust    *pki.Trust
 	Keyring  *keyring.File
 
-	at     home.Home
-	loaded *home.Node
+	folder     home.Home
+	loadedNode *home.Node
 }
 
 // LoadNode loads the node of this home. It checks that the files belong together and are currently valid. It
@@ -63,11 +63,11 @@ func (h Home) LoadNode(unlock Unlock) (*Node, error) {
 	if err != nil {
 		return nil, home.RemoveHostLabels(err)
 	}
-	return &Node{Identity: n.Identity, Trust: n.Trust, Keyring: n.Keyring, at: home.Home(h), loaded: n}, nil
+	return &Node{Identity: n.Identity, Trust: n.Trust, Keyring: n.Keyring, folder: home.Home(h), loadedNode: n}, nil
 }
 
 // Destroy erases the node's secrets from memory. Using the keys afterwards returns an error.
-func (n *Node) Destroy() { n.loaded.Destroy() }
+func (n *Node) Destroy() { n.loadedNode.Destroy() }
 
 // Unlock names the file with the secret that decrypts the private keys of a node. Set at most one field. The
 // zero value selects the systemd credential secgossip.unlock if it exists, and otherwise node/unlock.key in

@@ -39,7 +39,7 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 	renewer := renewal.Renewer{
 		Trust: n.Trust, SigningKey: n.Identity.Signing, Current: func() []byte { return *inUse.Load() }, Ask: node.AskKeeper, Logger: logger,
 		Use: func(ctx context.Context, certificate, credential []byte) error {
-			renewed, err := n.loaded.VerifyRenewal(certificate, credential, time.Now())
+			renewed, err := n.loadedNode.VerifyRenewal(certificate, credential, time.Now())
 			if err != nil {
 				return err
 			}
@@ -126,5 +126,5 @@ func (n *Node) writeIdentity(files *home.Files) error {
 		}
 		files.Certificate = pki.EncodeCertificates(n.Trust.Rechained(chain))
 	}
-	return n.at.KeepRenewed(n.at.Inside(), *files, time.Now())
+	return n.folder.StoreRenewal(n.folder.DefaultStateDir(), *files, time.Now())
 }

@@ -10,8 +10,8 @@ import (
 // concurrent use. It prints as the fingerprint of its public key.
 type AgreementKey struct {
 	redactor
-	memory lockedBuffer
-	public [32]byte
+	memory    lockedBuffer
+	publicKey [32]byte
 }
 
 // NewAgreementKey generates a random key. The error is ErrLockedMemory.
@@ -35,10 +35,10 @@ func newAgreementKey(fill func(raw []byte) error) (*AgreementKey, error) {
 		withErasure(func() {
 			var private *ecdh.PrivateKey
 			if private, err = ecdh.X25519().NewPrivateKey(raw); err == nil {
-				k.public = [32]byte(private.PublicKey().Bytes())
+				k.publicKey = [32]byte(private.PublicKey().Bytes())
 			}
 		})
-		k.text = fingerprint("secgossip/1 agreement key", k.public[:])
+		k.text = fingerprint("secgossip/1 agreement key", k.publicKey[:])
 		return err
 	})
 	if err != nil {
@@ -48,7 +48,7 @@ func newAgreementKey(fill func(raw []byte) error) (*AgreementKey, error) {
 }
 
 // Public returns the public key.
-func (k *AgreementKey) Public() [32]byte { return k.public }
+func (k *AgreementKey) Public() [32]byte { return k.publicKey }
 
 // Agree returns the 32-byte X25519 shared secret with peer. The caller must wipe it. Agree returns
 // ErrDestroyed for a destroyed key. It also rejects a peer key of low order, because anyone could compute the

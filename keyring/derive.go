@@ -11,9 +11,9 @@ const maxDerived = 255 * sha256.Size
 // kdf implements HKDF with SHA-256 (RFC 5869) and can wipe its state. crypto/hkdf is not used, because it
 // leaves hash states that contain the secret to the garbage collector.
 type kdf struct {
-	inner, outer hash.Hash
-	pad          [sha256.BlockSize]byte
-	key, sum     [sha256.Size]byte
+	innerHash, outerHash hash.Hash
+	pad                  [sha256.BlockSize]byte
+	key, sum             [sha256.Size]byte
 }
 
 // deriveBytes returns size bytes of HKDF output, at most maxDerived. The secret is passed in parts, so that
@@ -22,7 +22,7 @@ type kdf struct {
 func deriveBytes(salt, info []byte, size int, secret ...[]byte) []byte {
 	out := make([]byte, 0, size)
 	withErasure(func() {
-		k := &kdf{inner: sha256.New(), outer: sha256.New()}
+		k := &kdf{innerHash: sha256.New(), outerHash: sha256.New()}
 		defer k.wipeHashes()
 
 		k.computeMAC(salt, secret...) // HKDF-Extract
@@ -41,15 +41,15 @@ func deriveBytes(salt, info []byte, size int, secret ...[]byte) []byte {
 // computeMAC sets k.sum to the HMAC (RFC 2104) of the parts. An empty key equals a key of zeros, as both HMAC
 // and HKDF specify.
 func (k *kdf) computeMAC(key []byte, parts ...[]byte) {
-	k.resetWithKey(k.inner, 0x36, key)
+	k.resetWithKey(k.innerHash, 0x36, key)
 	for _, part := range parts {
-		k.inner.Write(part)
+		k.innerHash.Write(part)
 	}
-	k.inner.Sum(k.sum[:0])
+	k.innerHash.Sum(k.sum[:0])
 
-	k.resetWithKey(k.outer, 0x5c, key)
-	k.outer.Write(k.sum[:])
-	k.outer.Sum(k.sum[:0])
+	k.resetWithKey(k.outerHash, 0x5c, key)
+	k.outerHash.Write(k.sum[:])
+	k.outerHash.Sum(k.sum[:0])
 }
 
 func (k *kdf) resetWithKey(h hash.Hash, pad byte, key []byte) {
@@ -68,7 +68,7 @@ func (k *kdf) resetWithKey(h hash.Hash, pad byte, key []byte) {
 func (k *kdf) wipeHashes() {
 	wipeBytes(k.key[:])
 	wipeBytes(k.pad[:])
-	for _, h := range []hash.Hash{k.inner, k.outer} {
+	for _, h := range []hash.Hash{k.innerHash, k.outerHash} {
 		h.Reset()
 		h.Write(k.pad[:sha256.BlockSize/2])
 		h.Write(k.pad[sha256.BlockSize/2:])

@@ -107,7 +107,7 @@ func TestDamagedFileFallsBackToItsPreviousVersion(t *testing.T) {
 		"not a keyring":         mustSeal(t, l, []byte("not a keyring")),
 		"a truncated keyring":   mustSeal(t, l, mustEncode(t, testImage())[:100]),
 		"a plaintext keyring":   mustEncode(t, testImage()),
-		"a keyring of nonsense": mustSeal(t, l, mustEncode(t, image{knockSecret: plainOf(1), primary: 9})),
+		"a keyring of nonsense": mustSeal(t, l, mustEncode(t, image{knockSecret: plainOf(1), primaryEpoch: 9})),
 	}
 	for n := 0; n < len(good); n += 64 {
 		damages["truncated to "+string(rune('0'+n/64))] = good[:n]

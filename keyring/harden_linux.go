@@ -36,20 +36,20 @@ func Harden(buffers int) error {
 		}
 	}
 	// A privileged process has no limit, and a container may forbid locking, so only an attempt is conclusive.
-	attempt := lockedNeed(buffers)
+	attempt := lockedMemoryNeeded(buffers)
 	if limit.Max >= uint64(attempt) {
 		// At a second call the secrets are locked already, and must not count twice.
-		attempt = lockedNeed(0)
+		attempt = lockedMemoryNeeded(0)
 	}
 	if err := tryLock(attempt); err != nil {
-		return memlockError(err, limit.Max, lockedNeed(buffers))
+		return memlockError(err, limit.Max, lockedMemoryNeeded(buffers))
 	}
 	return nil
 }
 
-// lockedNeed returns the maximum number of bytes that must be locked. That is one page for each secret, two
+// lockedMemoryNeeded returns the maximum number of bytes that must be locked. That is one page for each secret, two
 // plaintexts while a file is encrypted or decrypted, and sparePages. Guard pages are not locked.
-func lockedNeed(buffers int) int {
+func lockedMemoryNeeded(buffers int) int {
 	return (buffers+sparePages)*os.Getpagesize() + 2*roundToPages(maxPlaintext)
 }
 

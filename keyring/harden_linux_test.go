@@ -109,7 +109,7 @@ func TestMemlockErrorNamesTheSetting(t *testing.T) {
 		}
 	}
 	page := os.Getpagesize()
-	if got, want := lockedNeed(10)-lockedNeed(0), 10*page; got != want {
+	if got, want := lockedMemoryNeeded(10)-lockedMemoryNeeded(0), 10*page; got != want {
 		t.Errorf("ten buffers need %d bytes, want %d", got, want)
 	}
 	if got := roundToPages(1) + roundToPages(page) + roundToPages(page+1); got != 4*page {

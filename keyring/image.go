@@ -54,15 +54,15 @@ func (p plainSecret) appendTo(dst []byte) ([]byte, error) { return append(dst, p
 
 // image is the content of a keyring file.
 type image struct {
-	knockSecret secretSource
-	primary     uint64
-	epochs      []imageEpoch
+	knockSecret  secretSource
+	primaryEpoch uint64
+	epochs       []imageEpoch
 }
 
 type imageEpoch struct {
-	number, created uint64
-	statement       []byte
-	secret          secretSource
+	number, createdAt uint64
+	statement         []byte
+	secret            secretSource
 }
 
 // maxEncodedSize returns the maximum number of bytes that appendImage appends.
@@ -83,12 +83,12 @@ func (i image) appendImage(dst []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("knock secret: %w", err)
 	}
-	dst = appendHead(dst, cborUint, i.primary)
+	dst = appendHead(dst, cborUint, i.primaryEpoch)
 	dst = appendHead(dst, cborArray, uint64(len(i.epochs)))
 	for _, e := range i.epochs {
 		dst = appendHead(dst, cborArray, 4)
 		dst = appendHead(dst, cborUint, e.number)
-		dst = appendHead(dst, cborUint, e.created)
+		dst = appendHead(dst, cborUint, e.createdAt)
 		dst = append(appendHead(dst, cborBytes, uint64(len(e.statement))), e.statement...)
 		if dst, err = e.secret.appendTo(appendHead(dst, cborBytes, SecretSize)); err != nil {
 			return nil, fmt.Errorf("epoch %d: %w", e.number, err)
@@ -114,25 +114,25 @@ func parseImage(raw []byte) (image, error) {
 	case parts != 5:
 		return image{}, malformedError("shape")
 	}
-	i := image{knockSecret: r.secret(), primary: r.readHead(cborUint)}
+	i := image{knockSecret: r.secret(), primaryEpoch: r.readHead(cborUint)}
 	count := r.readHead(cborArray)
 	if r.hasFailed || count > MaxEpochs {
 		return image{}, malformedError("list of epochs")
 	}
-	primaryHeld := i.primary == 0
+	primaryHeld := i.primaryEpoch == 0
 	var last uint64
 	for range count {
 		if r.readHead(cborArray) != 4 {
 			return image{}, malformedError("epoch")
 		}
-		e := imageEpoch{number: r.readHead(cborUint), created: r.readHead(cborUint)}
+		e := imageEpoch{number: r.readHead(cborUint), createdAt: r.readHead(cborUint)}
 		e.statement = r.readBytes(cborBytes, MaxStatement)
 		e.secret = r.secret()
-		if r.hasFailed || e.number <= last || e.created > maxCreated {
+		if r.hasFailed || e.number <= last || e.createdAt > maxCreated {
 			return image{}, malformedError("epoch")
 		}
 		last = e.number
-		primaryHeld = primaryHeld || e.number == i.primary
+		primaryHeld = primaryHeld || e.number == i.primaryEpoch
 		i.epochs = append(i.epochs, e)
 	}
 	if !primaryHeld || len(r.rest) != 0 {

@@ -15,9 +15,9 @@ import (
 func plainOf(fill byte) plainSecret { return bytes.Repeat([]byte{fill}, SecretSize) }
 
 func testImage() image {
-	return image{knockSecret: plainOf(0xf0), primary: 7, epochs: []imageEpoch{
-		{number: 6, created: 1_790_000_000, statement: []byte("signed"), secret: plainOf(6)},
-		{number: 7, created: 0, statement: nil, secret: plainOf(7)},
+	return image{knockSecret: plainOf(0xf0), primaryEpoch: 7, epochs: []imageEpoch{
+		{number: 6, createdAt: 1_790_000_000, statement: []byte("signed"), secret: plainOf(6)},
+		{number: 7, createdAt: 0, statement: nil, secret: plainOf(7)},
 	}}
 }
 
@@ -59,7 +59,7 @@ func TestImageIsDeterministicCBOR(t *testing.T) {
 
 // fullImage returns an image with the maximum size in every field.
 func fullImage() image {
-	i := image{knockSecret: plainOf(1), primary: math.MaxUint64}
+	i := image{knockSecret: plainOf(1), primaryEpoch: math.MaxUint64}
 	for n := range uint64(MaxEpochs) {
 		i.epochs = append(i.epochs, imageEpoch{
 			math.MaxUint64 - MaxEpochs + 1 + n, maxCreated, make([]byte, MaxStatement), plainOf(byte(n)),
@@ -136,7 +136,7 @@ func TestMalformedImagesAreRefused(t *testing.T) {
 		{"length beyond the end", replace("\x58\x20"+knock, "\x5b\xff\xff\xff\xff\xff\xff\xff\xff"+knock), ErrDamaged},
 		{"reserved length", replace("\x58\x20"+knock, "\x5c"+knock), ErrDamaged},
 		{"indefinite length", replace("\x58\x20"+knock, "\x5f"+knock+"\xff"), ErrDamaged},
-		{"primary not held", edit(func(i *image) { i.primary = 5 }), ErrDamaged},
+		{"primary not held", edit(func(i *image) { i.primaryEpoch = 5 }), ErrDamaged},
 		{"primary without epochs", edit(func(i *image) { i.epochs = nil }), ErrDamaged},
 		{"epoch 0", edit(func(i *image) { i.epochs[0].number = 0 }), ErrDamaged},
 		{"numbers descending", edit(func(i *image) { i.epochs[0].number = 8 }), ErrDamaged},
@@ -148,8 +148,8 @@ func TestMalformedImagesAreRefused(t *testing.T) {
 		}), ErrDamaged},
 		{"many epochs", replace("\x07\x82\x84", "\x07\x9b\xff\xff\xff\xff\xff\xff\xff\xff\x84"), ErrDamaged},
 		{"statement too long", edit(func(i *image) { i.epochs[0].statement = make([]byte, MaxStatement+1) }), ErrDamaged},
-		{"created after 9999", edit(func(i *image) { i.epochs[0].created = maxCreated + 1 }), ErrDamaged},
-		{"created far after", edit(func(i *image) { i.epochs[0].created = math.MaxUint64 }), ErrDamaged},
+		{"created after 9999", edit(func(i *image) { i.epochs[0].createdAt = maxCreated + 1 }), ErrDamaged},
+		{"created far after", edit(func(i *image) { i.epochs[0].createdAt = math.MaxUint64 }), ErrDamaged},
 		{"short secret", edit(func(i *image) { i.epochs[1].secret = plainOf(7)[:31] }), ErrDamaged},
 		{"epoch of five parts", replace("\x82\x84\x06", "\x82\x85\x06"), ErrDamaged},
 		{"epoch as bytes", replace("\x82\x84\x06", "\x82\x44\x06"), ErrDamaged},

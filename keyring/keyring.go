@@ -49,10 +49,10 @@ type Keyring struct {
 // state is the mutable part of a keyring. epochs is sorted by number and is never modified in place, so a
 // copy of a state is a snapshot.
 type state struct {
-	epochs   []Epoch
-	primary  uint64 // number of the primary epoch; 0 if there is none yet
-	isDraft  bool   // a draft never destroys secrets; see File.Update
-	isClosed bool
+	epochs       []Epoch
+	primaryEpoch uint64 // number of the primary epoch; 0 if there is none yet
+	isDraft      bool   // a draft never destroys secrets; see File.Update
+	isClosed     bool
 }
 
 // New returns a keyring without epochs. The keyring takes ownership of knock, the cluster's knock secret.
@@ -149,7 +149,7 @@ func (k *Keyring) Use(n uint64) error {
 		return fmt.Errorf("epoch %d: %w", n, ErrUnknownEpoch)
 	}
 	next := k.state
-	next.primary = n
+	next.primaryEpoch = n
 	k.set(next)
 	return nil
 }
@@ -167,7 +167,7 @@ func (k *Keyring) Remove(n uint64) error {
 	if !ok {
 		return fmt.Errorf("epoch %d: %w", n, ErrUnknownEpoch)
 	}
-	if n == k.primary {
+	if n == k.primaryEpoch {
 		return fmt.Errorf("epoch %d: %w", n, ErrPrimary)
 	}
 	next := k.state
@@ -183,7 +183,7 @@ func (k *Keyring) Remove(n uint64) error {
 // returns ErrDestroyed from Derive.
 func (k *Keyring) Primary() Epoch {
 	s := k.snapshotState()
-	e, _ := s.copyEpoch(s.primary)
+	e, _ := s.copyEpoch(s.primaryEpoch)
 	return e
 }
 
@@ -197,7 +197,7 @@ func (k *Keyring) List() []EpochInfo {
 	for _, e := range s.epochs {
 		list = append(list, EpochInfo{
 			Number:      e.Number,
-			Primary:     e.Number == s.primary,
+			Primary:     e.Number == s.primaryEpoch,
 			Created:     e.Created,
 			Fingerprint: e.Secret.Fingerprint(),
 			Commitment:  e.Secret.Commitment(),
@@ -250,7 +250,7 @@ func (s state) copyEpoch(n uint64) (Epoch, bool) {
 
 // image returns the file content for this state.
 func (s state) image(knock *Secret) image {
-	i := image{knockSecret: knock, primary: s.primary}
+	i := image{knockSecret: knock, primaryEpoch: s.primaryEpoch}
 	for _, e := range s.epochs {
 		i.epochs = append(i.epochs, imageEpoch{e.Number, unixOf(e.Created), e.Statement, e.Secret})
 	}
@@ -273,9 +273,9 @@ func fromImage(i image) (_ *Keyring, err error) {
 		if err != nil {
 			return nil, err
 		}
-		k.epochs = append(k.epochs, Epoch{e.number, timeOf(e.created), statementOf(e.statement), secret})
+		k.epochs = append(k.epochs, Epoch{e.number, timeOf(e.createdAt), statementOf(e.statement), secret})
 	}
-	k.primary = i.primary
+	k.primaryEpoch = i.primaryEpoch
 	return k, nil
 }
 

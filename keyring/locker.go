@@ -36,7 +36,7 @@ const (
 type Locker struct {
 	redactor
 	memory     lockedBuffer  // the passphrase, or the text of the age identity
-	public     age.Recipient // public key of the age identity; nil for a passphrase
+	publicKey  age.Recipient // public key of the age identity; nil for a passphrase
 	workFactor int           // scrypt work factor; 0 for an age identity
 	spellings  []*spelling   // alternative spellings of the passphrase
 }
@@ -147,7 +147,7 @@ func (l *Locker) Destroy() {
 // SealOnly wipes the private key of an age identity, so that the Locker can only encrypt. It does nothing for
 // a passphrase, which is also needed to encrypt.
 func (l *Locker) SealOnly() {
-	if l.public != nil {
+	if l.publicKey != nil {
 		l.memory.wipeAndFree()
 	}
 }
@@ -193,8 +193,8 @@ func openWith[T any](l *Locker, open func(age.Identity, []byte) (T, error), seal
 }
 
 func (l *Locker) recipient() (age.Recipient, error) {
-	if l.public != nil {
-		return l.public, nil
+	if l.publicKey != nil {
+		return l.publicKey, nil
 	}
 	passphrase := l.memory
 	if i := slices.IndexFunc(l.spellings, func(other *spelling) bool { return other.seals.Load() }); i >= 0 {

@@ -218,8 +218,8 @@ func TestForeignFilesAreRefusedWithoutQuotingThem(t *testing.T) {
 		"age, MAC secret":     {ageIntro + "-> x y\n\n--- hunter2\n", ErrDamaged},
 		"age, no recipient":   {ageIntro + "--- " + strings.Repeat("A", 43) + "\n" + strings.Repeat("x", 100), ErrDamaged},
 		"zeros":               {string(make([]byte, 5000)), ErrForeign},
-		"more than one chunk": {string(encryptWithAge(t, make([]byte, maxPlaintext+1), l.public)), ErrTooLarge},
-		"empty plaintext":     {string(encryptWithAge(t, nil, l.public)), ErrDamaged},
+		"more than one chunk": {string(encryptWithAge(t, make([]byte, maxPlaintext+1), l.publicKey)), ErrTooLarge},
+		"empty plaintext":     {string(encryptWithAge(t, nil, l.publicKey)), ErrDamaged},
 		"endless":             {ageIntro + strings.Repeat("x", maxFileSize), ErrTooLarge},
 	} {
 		buffer, err := l.Open(strings.NewReader(test.raw))

@@ -8,7 +8,7 @@ func (s *Secret) MAC(data []byte) ([sha256.Size]byte, error) {
 	var sum [sha256.Size]byte
 	err := s.useBytes(func(raw []byte) error {
 		withErasure(func() {
-			k := &kdf{inner: sha256.New(), outer: sha256.New()}
+			k := &kdf{innerHash: sha256.New(), outerHash: sha256.New()}
 			defer k.wipeHashes()
 			k.computeMAC(raw, data)
 			sum = k.sum

@@ -51,14 +51,14 @@ func TestStandardLibraryReadsPEMKeys(t *testing.T) {
 	text := must(signing.pem())(t)
 	defer text.wipeAndFree()
 	block, _ := pem.Decode(text.buffer.Bytes())
-	if got := must(x509.ParsePKCS8PrivateKey(block.Bytes))(t).(ed25519.PrivateKey).Public(); !signing.public.Equal(got) {
-		t.Errorf("signing key: got %x, want %x", got, signing.public)
+	if got := must(x509.ParsePKCS8PrivateKey(block.Bytes))(t).(ed25519.PrivateKey).Public(); !signing.publicKey.Equal(got) {
+		t.Errorf("signing key: got %x, want %x", got, signing.publicKey)
 	}
 	text2 := must(agreement.pem())(t)
 	defer text2.wipeAndFree()
 	block, _ = pem.Decode(text2.buffer.Bytes())
-	if got := must(x509.ParsePKCS8PrivateKey(block.Bytes))(t).(*ecdh.PrivateKey).PublicKey().Bytes(); !bytes.Equal(got, agreement.public[:]) {
-		t.Errorf("agreement key: got %x, want %x", got, agreement.public)
+	if got := must(x509.ParsePKCS8PrivateKey(block.Bytes))(t).(*ecdh.PrivateKey).PublicKey().Bytes(); !bytes.Equal(got, agreement.publicKey[:]) {
+		t.Errorf("agreement key: got %x, want %x", got, agreement.publicKey)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestClientKeysReadHoweverTheyWereSaved(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "client.key")
 		write(t, path, []byte(text))
 		k, err := ReadClientKeyFile(path)
-		if err != nil || !k.public.Equal(want.public) {
+		if err != nil || !k.publicKey.Equal(want.publicKey) {
 			t.Errorf("%s: got %v, %v, want %v", name, k, err, want)
 		}
 		k.Destroy()
@@ -167,7 +167,7 @@ func TestStoredKeysComeBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		gotSigning, gotAgreement := must(LoadSigningKey(signingPath, locker))(t), must(LoadAgreementKey(agreementPath, locker))(t)
-		if !gotSigning.public.Equal(signing.Public()) || gotAgreement.Public() != agreement.Public() {
+		if !gotSigning.publicKey.Equal(signing.Public()) || gotAgreement.Public() != agreement.Public() {
 			t.Errorf("%s: another key came back", name)
 		}
 		if got := must(gotSigning.Sign(nil, []byte("m"), nil))(t); !bytes.Equal(got, must(signing.Sign(nil, []byte("m"), nil))(t)) {

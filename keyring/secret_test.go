@@ -49,7 +49,7 @@ func TestDeriveIsHKDF(t *testing.T) {
 }
 
 func TestDerivationWipesItsState(t *testing.T) {
-	k := &kdf{inner: sha256.New(), outer: sha256.New()}
+	k := &kdf{innerHash: sha256.New(), outerHash: sha256.New()}
 	k.computeMAC([]byte("key"), []byte("secret"))
 	k.key = k.sum
 	k.wipeHashes()
@@ -133,7 +133,7 @@ func TestWriteToWritesTheSecretOnce(t *testing.T) {
 	}
 	var kept retainingWriter
 	must(s.WriteTo(&kept))(t)
-	if !bytes.Equal(kept.last, make([]byte, SecretSize)) {
+	if !bytes.Equal(kept.lastWrite, make([]byte, SecretSize)) {
 		t.Error("a writer that keeps what it was given still has the secret")
 	}
 	broken := errors.New("broken")
@@ -142,9 +142,9 @@ func TestWriteToWritesTheSecretOnce(t *testing.T) {
 	}
 }
 
-type retainingWriter struct{ last []byte }
+type retainingWriter struct{ lastWrite []byte }
 
-func (k *retainingWriter) Write(p []byte) (int, error) { k.last = p; return len(p), nil }
+func (k *retainingWriter) Write(p []byte) (int, error) { k.lastWrite = p; return len(p), nil }
 
 type failingWriter struct{ err error }
 
@@ -198,17 +198,17 @@ func TestDestroyDoesNotWaitForABlockedWriter(t *testing.T) {
 		s := must(NewSecret())(t)
 		writer := blockingWriter{make(chan struct{}), make(chan struct{})}
 		go s.WriteTo(writer)
-		<-writer.entered
+		<-writer.enterCh
 		s.Destroy()
-		close(writer.released)
+		close(writer.releaseCh)
 	})
 }
 
-type blockingWriter struct{ entered, released chan struct{} }
+type blockingWriter struct{ enterCh, releaseCh chan struct{} }
 
 func (b blockingWriter) Write(p []byte) (int, error) {
-	close(b.entered)
-	<-b.released
+	close(b.enterCh)
+	<-b.releaseCh
 	return len(p), nil
 }
 

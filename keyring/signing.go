@@ -15,8 +15,8 @@ import (
 // It is safe for concurrent use. It prints as the fingerprint of its public key.
 type SigningKey struct {
 	redactor
-	memory lockedBuffer // seed || public key, the format of crypto/ed25519
-	public ed25519.PublicKey
+	memory    lockedBuffer // seed || public key, the format of crypto/ed25519
+	publicKey ed25519.PublicKey
 }
 
 // NewSigningKey generates a random key. The error is ErrLockedMemory.
@@ -42,8 +42,8 @@ func newSigningKey(fill func(seed []byte) error) (*SigningKey, error) {
 			copy(raw[ed25519.SeedSize:], expanded[ed25519.SeedSize:])
 			wipeBytes(expanded)
 		})
-		k.public = bytes.Clone(raw[ed25519.SeedSize:])
-		k.text = fingerprint("secgossip/1 signing key", k.public)
+		k.publicKey = bytes.Clone(raw[ed25519.SeedSize:])
+		k.text = fingerprint("secgossip/1 signing key", k.publicKey)
 		return nil
 	})
 	if err != nil {
@@ -53,7 +53,7 @@ func newSigningKey(fill func(seed []byte) error) (*SigningKey, error) {
 }
 
 // Public returns the public key, an ed25519.PublicKey.
-func (k *SigningKey) Public() crypto.PublicKey { return slices.Clone(k.public) }
+func (k *SigningKey) Public() crypto.PublicKey { return slices.Clone(k.publicKey) }
 
 // Sign signs message, which must not be hashed. It ignores the reader, because Ed25519 needs no randomness.
 // opts must be nil or crypto.Hash(0); Ed25519ph and Ed25519ctx return an error. A destroyed key returns

@@ -190,7 +190,7 @@ func lockerOf(line []byte, kind string) (*Locker, error) {
 	withErasure(func() {
 		err = memory.useLockedBytes(func(raw []byte) error {
 			_, recipient, err := parseIdentity(string(raw))
-			l.public, public = recipient, recipient
+			l.publicKey, public = recipient, recipient
 			return err
 		})
 	})

@@ -170,18 +170,18 @@ func TestOneIssuingKeyCannotFillTheListOfAcceptedIdentities(t *testing.T) {
 	}
 	var before, after Trust
 	for i := range maxAccepted {
-		before.accepted.add(key(stolen, i), end, testNow)
+		before.acceptedIdentities.add(key(stolen, i), end, testNow)
 	}
 	if err := after.Accept(before.Accepted(false), testNow); err != nil {
 		t.Fatal(err)
 	}
 	for i := range maxAccepted {
-		after.accepted.add(key(honest, i), end, testNow)
-		after.accepted.add(key(stolen, maxAccepted+i), end, testNow)
+		after.acceptedIdentities.add(key(honest, i), end, testNow)
+		after.acceptedIdentities.add(key(stolen, maxAccepted+i), end, testNow)
 	}
 	for _, signer := range []byte{stolen, honest} {
 		for i := range 2 * maxAccepted {
-			if got, want := after.accepted.has(key(signer, i), end), i < maxAccepted/2; got != want {
+			if got, want := after.acceptedIdentities.has(key(signer, i), end), i < maxAccepted/2; got != want {
 				t.Fatalf("identity %d of signer %d is accepted: %t, want %t", i, signer, got, want)
 			}
 		}

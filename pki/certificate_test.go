@@ -26,21 +26,21 @@ import (
 type certificateTemplate struct {
 	x509.Certificate
 	key       crypto.Signer // key of the subject
-	public    any           // overrides the public key of the subject
+	publicKey any           // overrides the public key of the subject
 	signer    *x509.Certificate
 	signerKey crypto.Signer
 }
 
 func (r *certificateTemplate) sign(t testing.TB) []byte {
 	t.Helper()
-	if r.public == nil {
-		r.public = r.key.Public()
+	if r.publicKey == nil {
+		r.publicKey = r.key.Public()
 	}
 	signer := r.signer
 	if signer == nil {
 		signer = &r.Certificate
 	}
-	raw, err := x509.CreateCertificate(rand.Reader, &r.Certificate, signer, r.public, r.signerKey)
+	raw, err := x509.CreateCertificate(rand.Reader, &r.Certificate, signer, r.publicKey, r.signerKey)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -276,11 +276,11 @@ func badLeaves() []badCertificate {
 		{"ends before it begins", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.NotBefore = r.NotAfter.Add(time.Second) }},
 		{"lives longer than its issuer", ErrProfile, func(_ testing.TB, r *certificateTemplate) { r.NotAfter = r.signer.NotAfter.Add(time.Second) }},
 		{"RSA key", ErrProfile, func(_ testing.TB, r *certificateTemplate) {
-			r.public = &rsa.PublicKey{N: new(big.Int).SetBit(big.NewInt(1), 2047, 1), E: 65537}
+			r.publicKey = &rsa.PublicKey{N: new(big.Int).SetBit(big.NewInt(1), 2047, 1), E: 65537}
 		}},
 		{"ECDSA key", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.key = ecdsaKey(t) }},
 		{"weak Ed25519 key", ErrProfile, func(t testing.TB, r *certificateTemplate) {
-			r.public = ed25519.PublicKey(unhex(t, weakSigningKeys[0]))
+			r.publicKey = ed25519.PublicKey(unhex(t, weakSigningKeys[0]))
 		}},
 		{"signed by a key that is not the issuer's", ErrForeign, func(_ testing.TB, r *certificateTemplate) {
 			r.signerKey = testKey(seedSpare)
@@ -355,7 +355,7 @@ func badChains(t testing.TB, c *cluster) (chains []badChain) {
 		leaf := leafTemplate(t, mustParse(t, issuer), testKey(seedIssuer))
 		row.corrupt(t, leaf)
 		key := leaf.key
-		if leaf.public != nil {
+		if leaf.publicKey != nil {
 			key = nil
 		}
 		chains = append(chains, badChain{"leaf: " + row.name, row.want, [][]byte{leaf.sign(t), issuer}, key})

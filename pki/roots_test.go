@@ -16,7 +16,7 @@ import (
 // succession is a cluster during a root key replacement, with the certificates of each step.
 type succession struct {
 	*cluster
-	next             *Authority // new root CA
+	nextRoot         *Authority // new root CA
 	link, selfSigned []byte
 	reissuedIssuer   []byte // issuer certificate from the new root key
 	retirement       []byte
@@ -40,12 +40,12 @@ func newSuccession(t testing.TB) *succession {
 	}
 	s.link, s.selfSigned = certs[0], certs[1]
 	s.addCertificates(t, s.trust, s.issuerDER, s.link, s.selfSigned)
-	if s.next, err = NewRootAuthority(testKey(seedOther), s.trust); err != nil {
+	if s.nextRoot, err = NewRootAuthority(testKey(seedOther), s.trust); err != nil {
 		t.Fatal(err)
 	}
-	s.reissuedIssuer = must(s.next.Reissue(mustParse(t, s.issuerDER), testNow))
+	s.reissuedIssuer = must(s.nextRoot.Reissue(mustParse(t, s.issuerDER), testNow))
 	s.addCertificates(t, s.trust, s.reissuedIssuer)
-	s.retirement = must(s.next.Retire(testNow.Add(time.Hour)))
+	s.retirement = must(s.nextRoot.Retire(testNow.Add(time.Hour)))
 	return s
 }
 
@@ -160,7 +160,7 @@ func TestOnlyRootsReplaceRoots(t *testing.T) {
 		"a retirement by a node":                   forged(seedNode, seedOther, seedRoot),
 		"a root that signs itself":                 newCluster(t, "prod", seedSpare).rootDER,
 		"a successor of another cluster's root":    mustSuccessor(t, newCluster(t, "prod", seedSpare), seedNode)[0],
-		"a successor of the successor":             sign(s.next, seedSpare),
+		"a successor of the successor":             sign(s.nextRoot, seedSpare),
 		"one in a cluster of another name":         mustSuccessor(t, newCluster(t, "other", seedRoot), seedSpare)[0],
 	} {
 		trust := s.newOutdatedTrust(t)
@@ -186,7 +186,7 @@ func mustSuccessor(t testing.TB, c *cluster, key byte) [][]byte {
 func TestRootThatWasReplacedDoesNotComeBack(t *testing.T) {
 	s := newSuccession(t)
 	s.addCertificates(t, s.trust, s.retirement)
-	s.addCertificates(t, s.trust, mustSuccessor(t, &cluster{root: s.next}, seedSpare)...)
+	s.addCertificates(t, s.trust, mustSuccessor(t, &cluster{root: s.nextRoot}, seedSpare)...)
 	last, err := NewRootAuthority(testKey(seedSpare), s.trust)
 	if err != nil {
 		t.Fatal(err)
@@ -258,7 +258,7 @@ func TestSuccessorOfAWrongClockIsReplaced(t *testing.T) {
 func TestOutdatedHostFollowsRootReplacements(t *testing.T) {
 	s := newSuccession(t)
 	s.addCertificates(t, s.trust, s.retirement)
-	s.addCertificates(t, s.trust, mustSuccessor(t, &cluster{root: s.next}, seedSpare)...)
+	s.addCertificates(t, s.trust, mustSuccessor(t, &cluster{root: s.nextRoot}, seedSpare)...)
 	last, err := NewRootAuthority(testKey(seedSpare), s.trust)
 	if err != nil {
 		t.Fatal(err)

@@ -61,24 +61,24 @@ func socketPair() (a, b net.Conn) {
 
 type socket struct {
 	net.Conn
-	in, out *stream
+	input, output *stream
 }
 
-func (s *socket) Read(p []byte) (int, error)  { return s.in.read(p) }
-func (s *socket) Write(p []byte) (int, error) { return s.out.write(p) }
-func (s *socket) Close() error                { s.out.end(); return nil }
+func (s *socket) Read(p []byte) (int, error)  { return s.input.read(p) }
+func (s *socket) Write(p []byte) (int, error) { return s.output.write(p) }
+func (s *socket) Close() error                { s.output.end(); return nil }
 
 // stream is one direction of a socket pair. Buffered data stays readable after the close.
 type stream struct {
-	mu       sync.Mutex
-	changed  *sync.Cond
-	bytes    bytes.Buffer
-	isClosed bool
+	mu         sync.Mutex
+	changeCond *sync.Cond
+	bytes      bytes.Buffer
+	isClosed   bool
 }
 
 func newStream() *stream {
 	s := &stream{}
-	s.changed = sync.NewCond(&s.mu)
+	s.changeCond = sync.NewCond(&s.mu)
 	return s
 }
 
@@ -86,7 +86,7 @@ func (s *stream) read(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.bytes.Len() == 0 && !s.isClosed {
-		s.changed.Wait()
+		s.changeCond.Wait()
 	}
 	return s.bytes.Read(p) // io.EOF when nothing is left
 }
@@ -94,7 +94,7 @@ func (s *stream) read(p []byte) (int, error) {
 func (s *stream) write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.changed.Broadcast()
+	s.changeCond.Broadcast()
 	return s.bytes.Write(p)
 }
 
@@ -102,7 +102,7 @@ func (s *stream) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.isClosed = true
-	s.changed.Broadcast()
+	s.changeCond.Broadcast()
 }
 
 func TestNodesAndClientsCompleteHandshake(t *testing.T) {

@@ -229,7 +229,7 @@ func TestTrustIsSafeForConcurrentUse(t *testing.T) {
 func TestIssuersReturnsAtMostMaxIssuers(t *testing.T) {
 	s := newSuccession(t) // so that Issuers also returns root certificates
 	for i := range maxIssuers {
-		raw, err := s.next.Issuer(Name(fmt.Sprintf("keeper-%d", 100+i)), publicOf(testKey(byte(100+i))), testNow)
+		raw, err := s.nextRoot.Issuer(Name(fmt.Sprintf("keeper-%d", 100+i)), publicOf(testKey(byte(100+i))), testNow)
 		if err != nil {
 			t.Fatal(err)
 		}

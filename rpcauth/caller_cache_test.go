@@ -43,11 +43,11 @@ func TestCachedCallerIsRefusedAfterExpiryOrRevocation(t *testing.T) {
 	}
 	c := newCluster(t, "prod")
 	cert, raw := c.clientCert(t, "ops"), c.token(t, "ops", "admin")
-	_, later, err := Mint(c.root, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}}, start.Add(time.Hour))
+	_, later, err := Mint(c.root, TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"admin"}}, start.Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, short, err := Mint(c.root, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}, Life: time.Hour}, start)
+	_, short, err := Mint(c.root, TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"admin"}, Life: time.Hour}, start)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestCachedCallerWithoutAcceptedEntryEndsWithItsKeeper(t *testing.T) {
 	if err := c.trust.Accept(full, start); err != nil {
 		t.Fatal(err)
 	}
-	_, raw, err := Mint(issuer, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"members:read"}}, start)
+	_, raw, err := Mint(issuer, TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"members:read"}}, start)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ func testKey(name string) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(seed[:])
 }
 
-func public(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public().(ed25519.PublicKey) }
+func publicKeyOf(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public().(ed25519.PublicKey) }
 
 // testCluster holds a root CA and the trust store of a node.
 type testCluster struct {
@@ -43,7 +43,7 @@ func newCluster(t testing.TB, name string) *testCluster {
 func (c *testCluster) issuer(t testing.TB, name string) *pki.Authority {
 	t.Helper()
 	key := testKey("issuer " + name)
-	der := must(c.root.Issuer(pki.Name(name), public(key), start))
+	der := must(c.root.Issuer(pki.Name(name), publicKeyOf(key), start))
 	must(c.trust.AddIssuer(der, start))
 	return must(pki.NewAuthority(must(x509.ParseCertificate(der)), key, c.trust))
 }
@@ -51,7 +51,7 @@ func (c *testCluster) issuer(t testing.TB, name string) *pki.Authority {
 // token issues a token for the client with the key testKey(name).
 func (c *testCluster) token(t testing.TB, name string, grants ...Grant) []byte {
 	t.Helper()
-	_, raw, err := Mint(c.root, TokenRequest{Subject: pki.Name(name), Key: public(testKey(name)), Grants: grants}, start)
+	_, raw, err := Mint(c.root, TokenRequest{Subject: pki.Name(name), Key: publicKeyOf(testKey(name)), Grants: grants}, start)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,12 +71,12 @@ func (c *testCluster) event(t testing.TB, name string, token []byte, event strin
 // clientCert returns a client certificate for the key testKey(name).
 func (c *testCluster) clientCert(t testing.TB, name string) *tls.Certificate {
 	t.Helper()
-	return certificate(name, must(c.root.Client(pki.ClientRequest{Name: pki.Name(name), SigningKey: public(testKey(name))}, start)))
+	return certificate(name, must(c.root.Client(pki.ClientRequest{Name: pki.Name(name), SigningKey: publicKeyOf(testKey(name))}, start)))
 }
 
 func (c *testCluster) nodeCert(t testing.TB, name string) *tls.Certificate {
 	t.Helper()
-	return certificate(name, must(c.root.Node(pki.NodeRequest{Name: pki.Name(name), SigningKey: public(testKey(name)), AgreementKey: [32]byte{9}}, start)))
+	return certificate(name, must(c.root.Node(pki.NodeRequest{Name: pki.Name(name), SigningKey: publicKeyOf(testKey(name)), AgreementKey: [32]byte{9}}, start)))
 }
 
 func certificate(name string, issued *pki.Issued) *tls.Certificate {

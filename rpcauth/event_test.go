@@ -218,7 +218,7 @@ func TestEventWithAnExpiredTokenIsRefused(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
 	minted := start.Add(24 * time.Hour)
-	_, token, err := Mint(c.root, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}}, minted)
+	_, token, err := Mint(c.root, TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"admin"}}, minted)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -454,7 +454,7 @@ func TestCachedTokenIsCheckedForExpiryAndSigner(t *testing.T) {
 	issuer := c.issuer(t, "keeper-1")
 	v := NewVerifier(c.trust)
 	late := start.Add(pki.IssuerLife - 2*time.Hour)
-	_, token, err := Mint(issuer, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}}, late)
+	_, token, err := Mint(issuer, TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"admin"}}, late)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -112,7 +112,7 @@ func TestBadCertificateOrTokenGetsIdenticalRefusal(t *testing.T) {
 	flipped := bytes.Clone(good)
 	flipped[len(flipped)-1] ^= 1
 	mint := func(subject string, key string) []byte {
-		_, raw, err := Mint(c.root, TokenRequest{Subject: pki.Name(subject), Key: public(testKey(key)), Grants: []Grant{"admin"}}, start)
+		_, raw, err := Mint(c.root, TokenRequest{Subject: pki.Name(subject), Key: publicKeyOf(testKey(key)), Grants: []Grant{"admin"}}, start)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -191,7 +191,7 @@ func newSelfSignedCert(t *testing.T, cluster, name string) *tls.Certificate {
 		URIs:     []*url.URL{must(url.Parse("spiffe://" + cluster + "/client/" + name))},
 		DNSNames: []string{name}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
-	der := must(x509.CreateCertificate(rand.Reader, template, template, public(key), key))
+	der := must(x509.CreateCertificate(rand.Reader, template, template, publicKeyOf(key), key))
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
@@ -306,7 +306,7 @@ func TestExpiredCertificateOrTokenIsRefused(t *testing.T) {
 	c := newCluster(t, "prod")
 	cert := c.clientCert(t, "ops")
 	mint := func(now time.Time) string {
-		_, raw, err := Mint(c.root, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}}, now)
+		_, raw, err := Mint(c.root, TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"admin"}}, now)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -55,12 +55,12 @@ type requestBody struct {
 
 // signedBody is an eventBody or a queryBody.
 type signedBody interface {
-	common() *requestBody
+	commonFields() *requestBody
 	// checkSpecific validates the fields that are not in requestBody.
 	checkSpecific() error
 }
 
-func (b *requestBody) common() *requestBody { return b }
+func (b *requestBody) commonFields() *requestBody { return b }
 
 // newRequest returns a requestBody with a random id, and with the node names in canonical order.
 func newRequest(rawToken []byte, nodes []string, now, expires time.Time) requestBody {
@@ -78,7 +78,7 @@ func newRequest(rawToken []byte, nodes []string, now, expires time.Time) request
 // signRequest signs a body with the client's key. It refuses a malformed body. The nodes check the grants and
 // the token.
 func (k *requestKind) signRequest(key crypto.Signer, cluster pki.ClusterID, body signedBody) ([]byte, error) {
-	if err := checkBound(key, body.common().Token); err != nil {
+	if err := checkBound(key, body.commonFields().Token); err != nil {
 		return nil, err
 	}
 	if err := k.check(body); err != nil {
@@ -102,7 +102,7 @@ func (v *Verifier) verifySigned(k *requestKind, context, raw []byte, body signed
 	if err != nil {
 		return nil, err
 	}
-	common := body.common()
+	common := body.commonFields()
 	token, err := v.signerOf(m, context, common.Token, now)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", k.noun, err)
@@ -133,7 +133,7 @@ func (k *requestKind) parseRequest(raw []byte, body signedBody) (cose.Message, e
 
 // check returns an error if the body is malformed or exceeds a limit.
 func (k *requestKind) check(body signedBody) error {
-	b := body.common()
+	b := body.commonFields()
 	if len(b.ID) != 16 {
 		return fmt.Errorf("id of %d bytes", len(b.ID))
 	}

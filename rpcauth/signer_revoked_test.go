@@ -18,7 +18,7 @@ func TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal(t *testing.T) {
 	issuer, g := c.issuer(t, "k"), newGate(t, c)
 	g.config.Rules["/test.Service/Renew"] = Rule{Anyone: true}
 	mint := func(name string, grants ...Grant) []byte {
-		_, raw, err := Mint(issuer, TokenRequest{Subject: pki.Name(name), Key: public(testKey(name)), Grants: grants}, start)
+		_, raw, err := Mint(issuer, TokenRequest{Subject: pki.Name(name), Key: publicKeyOf(testKey(name)), Grants: grants}, start)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,7 +66,7 @@ func TestUnknownTokenOfRevokedKeeperAllowsOnlyRenewal(t *testing.T) {
 func TestRevokedKeeperCannotAlterAcceptedToken(t *testing.T) {
 	c := newCluster(t, "prod")
 	issuer, v := c.issuer(t, "k"), NewVerifier(c.trust)
-	_, raw, err := Mint(issuer, TokenRequest{Subject: "alice", Key: public(testKey("alice")), Grants: []Grant{"members:read"}}, start)
+	_, raw, err := Mint(issuer, TokenRequest{Subject: "alice", Key: publicKeyOf(testKey("alice")), Grants: []Grant{"members:read"}}, start)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestRevokedKeeperCannotAlterAcceptedToken(t *testing.T) {
 		"with more grants":      {func(t *Token) { t.Grants = []Grant{"admin"} }, pki.ErrSignerRevoked},
 		"for longer":            {func(t *Token) { t.NotAfter = t.NotAfter.Add(time.Hour) }, pki.ErrSignerRevoked},
 		"with another begin":    {func(t *Token) { t.NotBefore = t.NotBefore.Add(time.Second) }, pki.ErrSignerRevoked},
-		"for another key":       {func(t *Token) { t.Key = public(testKey("mallory")) }, pki.ErrSignerRevoked},
+		"for another key":       {func(t *Token) { t.Key = publicKeyOf(testKey("mallory")) }, pki.ErrSignerRevoked},
 		"for another client":    {func(t *Token) { t.Subject = "mallory" }, pki.ErrSignerRevoked},
 		"with an id of its own": {func(t *Token) { t.ID[0]++ }, pki.ErrSignerRevoked},
 	} {

@@ -18,7 +18,7 @@ func TestMintedTokenVerifies(t *testing.T) {
 	c := newCluster(t, "prod")
 	for _, signer := range []*pki.Authority{c.root, c.issuer(t, "keeper-1")} {
 		text, raw, err := Mint(signer, TokenRequest{
-			Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"monitor", "event:deploy", "monitor"}, Life: time.Hour,
+			Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"monitor", "event:deploy", "monitor"}, Life: time.Hour,
 		}, start)
 		if err != nil {
 			t.Fatal(err)
@@ -31,7 +31,7 @@ func TestMintedTokenVerifies(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if token.Subject != "ops" || !token.Key.Equal(public(testKey("ops"))) || !slices.Equal(token.Grants, []Grant{"event:deploy", "monitor"}) {
+		if token.Subject != "ops" || !token.Key.Equal(publicKeyOf(testKey("ops"))) || !slices.Equal(token.Grants, []Grant{"event:deploy", "monitor"}) {
 			t.Errorf("got %+v", token)
 		}
 		if !token.NotAfter.Equal(start.Add(time.Hour)) || token.NotBefore.After(start) {
@@ -47,7 +47,7 @@ func TestTokenLivesAsLongAsAClientButNotLongerThanItsSigner(t *testing.T) {
 	c := newCluster(t, "prod")
 	life := func(signer *pki.Authority, life time.Duration, now time.Time) time.Time {
 		t.Helper()
-		_, raw, err := Mint(signer, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}, Life: life}, now)
+		_, raw, err := Mint(signer, TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"admin"}, Life: life}, now)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,7 +61,7 @@ func TestTokenLivesAsLongAsAClientButNotLongerThanItsSigner(t *testing.T) {
 	if got, want := life(issuer, 0, late), start.Add(pki.IssuerLife); got.After(want) {
 		t.Errorf("until %v, after its signer's end at %v", got, want)
 	}
-	_, _, err := Mint(issuer, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}}, start.Add(2*pki.IssuerLife))
+	_, _, err := Mint(issuer, TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"admin"}}, start.Add(2*pki.IssuerLife))
 	wantError(t, "minting with an expired issuer", err, ErrExpired)
 }
 
@@ -86,7 +86,7 @@ func TestMintRefusesInvalidRequests(t *testing.T) {
 		"a key of 31 bytes": {Subject: "ops", Grants: []Grant{"admin"}, Key: make([]byte, 31)},
 	} {
 		if req.Key == nil {
-			req.Key = public(testKey("ops"))
+			req.Key = publicKeyOf(testKey("ops"))
 		}
 		if text, _, err := Mint(c.root, req, start); err == nil {
 			t.Errorf("%s: minted a token of %d characters", name, len(text))
@@ -129,7 +129,7 @@ func TestTokenOfAnotherSignerIsRefused(t *testing.T) {
 
 func TestTokenOfUnknownIssuerIsRefused(t *testing.T) {
 	there, here := newCluster(t, "prod"), newCluster(t, "prod") // one root, two hosts
-	_, raw, err := Mint(there.issuer(t, "keeper-1"), TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}}, start)
+	_, raw, err := Mint(there.issuer(t, "keeper-1"), TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"admin"}}, start)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +147,7 @@ func TestTokenOfUnknownIssuerIsRefused(t *testing.T) {
 func TestTokenValidityToleratesTwoMinutesOfClockSkew(t *testing.T) {
 	c := newCluster(t, "prod")
 	v := NewVerifier(c.trust)
-	_, raw, err := Mint(c.root, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"admin"}, Life: time.Hour}, start.Add(24*time.Hour))
+	_, raw, err := Mint(c.root, TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"admin"}, Life: time.Hour}, start.Add(24*time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +177,7 @@ func TestSignedClaimsOutsideTheProfileAreRefused(t *testing.T) {
 	good := func() claims {
 		return claims{
 			Subject: "ops", Expires: uint64(start.Unix()) + 3600, NotBefore: uint64(start.Unix()), ID: make([]byte, 16),
-			Confirm: confirmation{okpKey{keyTypeOKP, curveEd25519, public(testKey("ops"))}}, Grants: []Grant{"event:a", "monitor"},
+			Confirm: confirmation{okpKey{keyTypeOKP, curveEd25519, publicKeyOf(testKey("ops"))}}, Grants: []Grant{"event:a", "monitor"},
 		}
 	}
 	sign := func(payload []byte) []byte {
@@ -373,7 +373,7 @@ func TestTokenOfARevokedClientIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.trust.SetRevoked(func(kind pki.Kind, name pki.Name, key ed25519.PublicKey, issued time.Time) bool {
-		return kind == pki.KindClient && name == "ops" && key.Equal(public(testKey("ops"))) && issued.Before(start.Add(time.Minute))
+		return kind == pki.KindClient && name == "ops" && key.Equal(publicKeyOf(testKey("ops"))) && issued.Before(start.Add(time.Minute))
 	})
 	if _, err := v.VerifyToken(token, start); !errors.Is(err, pki.ErrRevoked) {
 		t.Errorf("its token: got %v, want ErrRevoked", err)
@@ -382,7 +382,7 @@ func TestTokenOfARevokedClientIsRefused(t *testing.T) {
 		t.Errorf("an event that was verified before: got %v, want ErrRevoked", err)
 	}
 	later := start.Add(time.Minute)
-	_, raw, err := Mint(c.root, TokenRequest{Subject: "ops", Key: public(testKey("ops")), Grants: []Grant{"monitor"}}, later)
+	_, raw, err := Mint(c.root, TokenRequest{Subject: "ops", Key: publicKeyOf(testKey("ops")), Grants: []Grant{"monitor"}}, later)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -432,7 +432,7 @@ func TestTokensAreRevokedOneByOne(t *testing.T) {
 // Threat K07: the verification of the decoy must not end at one of the checks that precede the curve arithmetic.
 func TestDecoyNeedsAFullVerification(t *testing.T) {
 	v := NewVerifier(newCluster(t, "prod").trust)
-	if want := public(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))); !v.decoyKey.Equal(want) {
+	if want := publicKeyOf(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))); !v.decoyKey.Equal(want) {
 		t.Errorf("key %x, want the point %x", v.decoyKey, want)
 	}
 	if got, want := v.decoy.KeyID, cose.KeyIDOf(v.decoyKey); got != want {

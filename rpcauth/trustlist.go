@@ -32,10 +32,10 @@ func TokenMark(id [16]byte) pki.ListMark {
 	return mark
 }
 
-// CheckListKnown returns pki.ErrNotListed if a trust list has invalidated the token, and ErrUnknownList if the token
+// CheckTrustListMark returns pki.ErrNotListed if a trust list has invalidated the token, and ErrUnknownList if the token
 // has the mark of a list that trust lacks. A keeper signs nothing for such a client, because its signature would not
 // count.
-func (t *Token) CheckListKnown(trust *pki.Trust) error {
+func (t *Token) CheckTrustListMark(trust *pki.Trust) error {
 	mark := TokenMark(t.ID)
 	if _, err := trust.CheckList(pki.KindClient, t.Subject, t.Key, t.signer, mark); err != nil {
 		return err

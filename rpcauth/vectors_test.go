@@ -21,7 +21,7 @@ func TestEventVectorsInProtocolDocumentMatchCode(t *testing.T) {
 	seconds, ms := uint64(start.Unix()), uint64(start.UnixMilli())
 	token := must(cose.Sign(testKey("root of prod"), cose.Context(tokenLabel, c.trust.Cluster()), must(cose.Marshal(claims{
 		Subject: "ops", NotBefore: seconds, Expires: seconds + 3600, ID: id, Grants: []Grant{"event:deploy"},
-		Confirm: confirmation{Key: okpKey{Type: keyTypeOKP, Curve: curveEd25519, X: public(key)}},
+		Confirm: confirmation{Key: okpKey{Type: keyTypeOKP, Curve: curveEd25519, X: publicKeyOf(key)}},
 	}))))
 	large := bytes.Repeat([]byte("x"), 1000)
 	digest := sha256.Sum256(large)
@@ -35,7 +35,7 @@ func TestEventVectorsInProtocolDocumentMatchCode(t *testing.T) {
 	if len(blocks) != 3 {
 		t.Fatalf("the document has %d blocks there, want 3", len(blocks))
 	}
-	given := "cluster    " + hex.EncodeToString(sliceOf(c.trust.Cluster())) + "\nclient     " + hex.EncodeToString(public(key)) + "\n"
+	given := "cluster    " + hex.EncodeToString(sliceOf(c.trust.Cluster())) + "\nclient     " + hex.EncodeToString(publicKeyOf(key)) + "\n"
 	if blocks[0][1] != given {
 		t.Errorf("the document has\n%s, want\n%s", blocks[0][1], given)
 	}

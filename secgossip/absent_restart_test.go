@@ -10,7 +10,7 @@ import (
 // A host is down, and its certificate has expired. Then an upgrade restarts all other agents. They must still list the host,
 // and `event --wait` must report that it lacks the event.
 func TestDeadHostIsStillListedAfterARestart(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		c.issueFor(d, "d", time.Hour)
@@ -36,7 +36,7 @@ func TestDeadHostIsStillListedAfterARestart(t *testing.T) {
 		}
 		client := c.client("memo", "event:*")
 		raw := client.sign("deploy", "v1")
-		must(a.node.Fire(raw, client.public()))(t)
+		must(a.node.Fire(raw, client.publicKey()))(t)
 		if _, confirmed, missing, err := client.follow(a, raw, time.Minute); len(missing) != 1 || err != nil {
 			t.Errorf("%q have the event and %q are missing, want d; %v", confirmed, missing, err)
 		}
@@ -45,7 +45,7 @@ func TestDeadHostIsStillListedAfterARestart(t *testing.T) {
 
 // An agent that restarts more often than ReconnectTimeout must still forget a failed host.
 func TestRestartsDoNotKeepAFailedHost(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		for _, h := range []*host{a, b, d} {
@@ -71,7 +71,7 @@ func TestRestartsDoNotKeepAFailedHost(t *testing.T) {
 // One host is off while another host leaves for good. The other members then forget the host that left, and restart. The
 // host that was off must still learn that this host is gone.
 func TestHostThatLeftForGoodIsNotMissedAfterRestarts(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d, off := c.host("a"), c.host("b"), c.host("d"), c.host("off")
 		for _, h := range []*host{a, b, d, off} {
@@ -118,10 +118,10 @@ func TestHostThatWasOffReportsAMemberThatWentMeanwhile(t *testing.T) {
 				}
 				d.stop()
 				time.Sleep(time.Minute)
-				before := len(off.seen.memberEvents())
+				before := len(off.observations.memberEvents())
 				off.start()
 				time.Sleep(2 * time.Minute)
-				got := slices.DeleteFunc(off.seen.memberEvents()[before:], func(event string) bool { return !strings.HasSuffix(event, " d") })
+				got := slices.DeleteFunc(off.observations.memberEvents()[before:], func(event string) bool { return !strings.HasSuffix(event, " d") })
 				if !slices.Equal(got, want) {
 					t.Errorf("got the events %q, want %q", got, want)
 				}

@@ -18,7 +18,7 @@ func (c *cluster) wantRejoined(hosts ...*host) {
 
 // Key rotation must not lock out a host that was down, which is a common problem of encrypted gossip.
 func TestHostThatWasAwayForTenRotationsComesBack(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		d.crash()
@@ -34,7 +34,7 @@ func TestHostThatWasAwayForTenRotationsComesBack(t *testing.T) {
 
 // The host's keyring and all its state files are ten rotations old.
 func TestHostThatIsRestoredFromAnOldImageComesBack(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, running := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.startThree()
@@ -64,7 +64,7 @@ func TestHostThatIsRestoredFromAnOldImageComesBack(t *testing.T) {
 
 // The host keeps running while a partition separates it from the rotating members.
 func TestHostThatWasCutOffForTenRotationsComesBack(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		for _, other := range []*host{a, b} {

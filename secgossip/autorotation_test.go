@@ -23,7 +23,7 @@ func (h *host) setRotateEvery(every time.Duration) *logBuffer {
 }
 
 func TestEpochsAreRotatedByAge(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")
 		logs := []*logBuffer{a.setRotateEvery(10 * time.Minute), b.setRotateEvery(10 * time.Minute), d.setRotateEvery(10 * time.Minute)}
@@ -55,7 +55,7 @@ func TestEpochsAreRotatedByAge(t *testing.T) {
 // keeper resumes the rotation when it detects the failure, or the same keeper does after its restart. Neither
 // waits for the full timeout.
 func TestRotationThatWasCutShortIsResumed(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, another := range []bool{true, false} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, d := c.host("a"), c.host("d")
@@ -99,7 +99,7 @@ func TestRotationThatWasCutShortIsResumed(t *testing.T) {
 // The old epoch stays while a live member cannot save the new epoch. It is removed automatically after that
 // member follows.
 func TestOldEpochIsRemovedOnceTheLastMemberFollows(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		if err := os.Rename(d.state, d.state+".gone"); err != nil {
@@ -124,7 +124,7 @@ func TestOldEpochIsRemovedOnceTheLastMemberFollows(t *testing.T) {
 
 // Without a live keeper the cluster keeps working, and logs a warning once an hour.
 func TestClusterWithoutAKeeperWorksAndWarns(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		log := d.setRotateEvery(10 * time.Minute)
@@ -145,7 +145,7 @@ func TestClusterWithoutAKeeperWorksAndWarns(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.settle()
-		if got := len(d.seen.names()); got != 1 {
+		if got := len(d.observations.names()); got != 1 {
 			t.Errorf("d received %d events, want 1", got)
 		}
 	})

@@ -37,12 +37,12 @@ func TestEventsUnderOneSignatureAreDeliveredEach(t *testing.T) {
 		if len(raws) > 10 {
 			t.Fatalf("%d signatures for 100 events", len(raws))
 		}
-		for i, err := range a.node.FireAll(raws, client.public()) {
+		for i, err := range a.node.FireAll(raws, client.publicKey()) {
 			if err != nil {
 				t.Errorf("event %d: %v", i, err)
 			}
 		}
-		for i, err := range a.node.FireAll(raws, client.public()) {
+		for i, err := range a.node.FireAll(raws, client.publicKey()) {
 			if !errors.Is(err, ErrDuplicate) {
 				t.Errorf("event %d again: got %v, want %v", i, err, ErrDuplicate)
 			}
@@ -50,7 +50,7 @@ func TestEventsUnderOneSignatureAreDeliveredEach(t *testing.T) {
 		d.start().join(a)
 		c.settle()
 		for _, h := range []*host{a, b, d} {
-			if got := h.seen.names(); !slices.Equal(got, want) {
+			if got := h.observations.names(); !slices.Equal(got, want) {
 				t.Errorf("%s got %d events %.10q, want %d in order", h.name, len(got), got, len(want))
 			}
 		}
@@ -69,7 +69,7 @@ func TestEventsUnderOneSignatureWaitForTheLastMember(t *testing.T) {
 		refused := func(when string) {
 			t.Helper()
 			time.Sleep(2 * time.Second)
-			if errs := a.node.FireAll(raws, client.public()); !errors.Is(errs[0], ErrTogether) || a.node.TakesTogether() {
+			if errs := a.node.FireAll(raws, client.publicKey()); !errors.Is(errs[0], ErrTogether) || a.node.TakesTogether() {
 				t.Errorf("%s: got %v, want %v", when, errs[0], ErrTogether)
 			}
 		}
@@ -82,7 +82,7 @@ func TestEventsUnderOneSignatureWaitForTheLastMember(t *testing.T) {
 		b.setVersion(3)
 		b.start().join(a)
 		time.Sleep(2 * time.Second)
-		if errs := a.node.FireAll(raws, client.public()); errs[0] != nil {
+		if errs := a.node.FireAll(raws, client.publicKey()); errs[0] != nil {
 			t.Errorf("it was upgraded: got %v", errs[0])
 		}
 	})

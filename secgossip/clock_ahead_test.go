@@ -28,7 +28,7 @@ func shareSkewedClock(hosts ...*host) (ahead func(time.Duration)) {
 // All clocks are ahead for two hours, during which epochs are created. After the correction, rotation must
 // still work, exclude an evicted node and include a new node.
 func TestRotationsContinueAfterAllClocksWereAhead(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, wrong := range []time.Duration{time.Hour, 48 * time.Hour} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d, x := c.host("a"), c.host("b"), c.host("d"), c.host("x")

@@ -41,7 +41,7 @@ func TestNodeReturnsAfterItsClockJumped(t *testing.T) {
 // The clock of a host was ahead and is corrected. After a restart, its records have lower sequence numbers
 // than before. Members must not conclude that two hosts share one identity.
 func TestHostWhoseClockWasSetBackIsNotReportedAsCopied(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startHosts(5)
 		d := c.host("d")
@@ -90,7 +90,7 @@ func TestEventsSurviveAClockThatWasBrieflyAhead(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		b.start()
 		time.Sleep(30 * time.Second)
-		if got := b.seen.names(); !slices.Contains(got, "deploy:small") || !slices.Contains(got, "deploy:"+string(payload)) {
+		if got := b.observations.names(); !slices.Contains(got, "deploy:small") || !slices.Contains(got, "deploy:"+string(payload)) {
 			t.Errorf("b got %d events, want two", len(got))
 		}
 	})

@@ -31,7 +31,7 @@ func (h *host) skewClock() (ahead *atomic.Int64, log *logBuffer) {
 // Threat N16: the clock of a keeper is off by an hour. The keeper stays a member, logs the fault once, and
 // starts no epoch. It still follows the epochs of another keeper.
 func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, off := range []time.Duration{time.Hour, -time.Hour} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")
@@ -72,7 +72,7 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 			}
 			for _, text := range []string{"member-failed a", "member-failed b", "member-failed d"} {
 				for _, h := range []*host{a, b, d} {
-					if strings.Contains(strings.Join(h.seen.memberEvents(), ","), text) {
+					if strings.Contains(strings.Join(h.observations.memberEvents(), ","), text) {
 						t.Errorf("%v off: %s saw %s", off, h.name, text)
 					}
 				}
@@ -98,7 +98,7 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 // A node that starts with a wrong clock has not compared clocks with any member, so members reject it. Both
 // sides log the reason. After the correction, the node rejoins by itself.
 func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, off := range []time.Duration{time.Hour, -time.Hour} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.host("a"), c.host("b"), c.host("d")
@@ -165,7 +165,7 @@ func TestEventRunsOnceThoughTheClockWasAheadAtARestart(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.settle()
-		if got, want := b.seen.names(), []string{"restart:", "deploy:"}; !slices.Equal(got, want) {
+		if got, want := b.observations.names(), []string{"restart:", "deploy:"}; !slices.Equal(got, want) {
 			t.Errorf("b got %q, want %q", got, want)
 		}
 	})
@@ -193,7 +193,7 @@ func TestEventsRunOnceTheClockIsNoLongerAhead(t *testing.T) {
 		ahead.Store(0)
 		fire("at once")
 		time.Sleep(30 * time.Second)
-		if got := b.seen.names(); len(got) != 2 {
+		if got := b.observations.names(); len(got) != 2 {
 			t.Errorf("half a minute after the clock is right b got %q, want both events", got)
 		}
 	})
@@ -218,7 +218,7 @@ func TestNodeTakesEventsThoughTheClockWasAheadAtItsFirstStart(t *testing.T) {
 // With only two clocks, neither node can know which is right. No keeper rotates automatically, and both log a
 // warning. An operator can still rotate.
 func TestNoKeeperActsByItselfWhileTwoClocksDiffer(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b", pki.RoleKeeper)
 		var logs []*logBuffer

@@ -12,12 +12,12 @@ import (
 // firewalledNetwork is a network on which connections to one address time out while closed is true.
 type firewalledNetwork struct {
 	Network
-	to     netip.AddrPort
-	closed *atomic.Bool
+	target   netip.AddrPort
+	isClosed *atomic.Bool
 }
 
 func (w firewalledNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
-	if w.closed.Load() && addr == w.to {
+	if w.isClosed.Load() && addr == w.target {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -27,7 +27,7 @@ func (w firewalledNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.C
 // A host's port is closed for TCP, UDP or both. The host stays a member through its outgoing connections.
 // Every host reports the problem until the port is open.
 func TestClosedPortIsReported(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	const tcp, udp = "no member can open a TCP connection to this host at 203.0.113.3:7946", "no UDP packet of the other members reaches this host at 203.0.113.3:7946"
 	for _, test := range []struct{ tcp, udp bool }{{true, false}, {false, true}, {true, true}} {
 		inBubble(t, func(t *testing.T, c *cluster) {

@@ -43,8 +43,8 @@ func TestCrashedNodeIsDeclaredFailed(t *testing.T) {
 			if got, want := h.statuses(), "a alive, b alive, d failed"; got != want {
 				t.Errorf("%s sees %q, want %q", h.name, got, want)
 			}
-			if !slices.Contains(h.seen.memberEvents(), "member-failed d") {
-				t.Errorf("%s received %v", h.name, h.seen.memberEvents())
+			if !slices.Contains(h.observations.memberEvents(), "member-failed d") {
+				t.Errorf("%s received %v", h.name, h.observations.memberEvents())
 			}
 		}
 	})
@@ -63,8 +63,8 @@ func TestNodeThatLeavesIsNotCalledFailed(t *testing.T) {
 			if got, want := h.statuses(), "a alive, b alive, d left"; got != want {
 				t.Errorf("%s sees %q, want %q", h.name, got, want)
 			}
-			if slices.Contains(h.seen.memberEvents(), "member-failed d") {
-				t.Errorf("%s received %v", h.name, h.seen.memberEvents())
+			if slices.Contains(h.observations.memberEvents(), "member-failed d") {
+				t.Errorf("%s received %v", h.name, h.observations.memberEvents())
 			}
 		}
 	})
@@ -117,8 +117,8 @@ func TestRestartedNodeIsAliveAtOnce(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Minute)
-		if slices.Contains(b.seen.memberEvents(), "member-failed d") {
-			t.Errorf("b received %v: the packets of the new start were not understood", b.seen.memberEvents())
+		if slices.Contains(b.observations.memberEvents(), "member-failed d") {
+			t.Errorf("b received %v: the packets of the new start were not understood", b.observations.memberEvents())
 		}
 	})
 }
@@ -141,7 +141,7 @@ func TestNodeWithItsClockSetBackCanRejoin(t *testing.T) {
 		if got, want := b.statuses(), "a alive, b alive, d alive"; got != want {
 			t.Errorf("b sees %q, want %q", got, want)
 		}
-		if peer := b.node.roster.Get("d"); peer.Record.Boot != d.node.self.Boot() {
+		if peer := b.node.roster.Get("d"); peer.Record.Boot != d.node.localRecord.Boot() {
 			t.Error("b still holds the record of d's earlier life")
 		}
 	})
@@ -238,13 +238,13 @@ func TestClosedNodeReturnsErrClosed(t *testing.T) {
 }
 
 func TestLossOfOnePacketInFiveFailsNobody(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		c.net.Loss(0.2)
 		time.Sleep(10 * time.Minute)
 		for _, h := range []*host{a, b, d} {
-			for _, event := range h.seen.memberEvents() {
+			for _, event := range h.observations.memberEvents() {
 				if event[:len("member-failed")] == "member-failed" {
 					t.Errorf("%s received %q", h.name, event)
 				}
@@ -308,7 +308,7 @@ func TestNewNameAtAnOldAddressIsASeparateMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.settle()
-		if got := e.seen.names(); len(got) != 1 {
+		if got := e.observations.names(); len(got) != 1 {
 			t.Errorf("e got %d events, want 1", len(got))
 		}
 	})

@@ -64,7 +64,7 @@ func TestVerifierInAConfigDecidesInsteadOfTheNode(t *testing.T) {
 		a.settings = func(config *Config) { config.Verifier = rejectingVerifier{config.Verifier} }
 		a.start()
 		client := c.client("deployer", "event:*")
-		if _, err := a.node.Fire(client.sign("deploy", "v1"), client.public()); !errors.Is(err, errRefused) {
+		if _, err := a.node.Fire(client.sign("deploy", "v1"), client.publicKey()); !errors.Is(err, errRefused) {
 			t.Errorf("got %v, want the error of the verifier", err)
 		}
 	})

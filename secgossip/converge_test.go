@@ -46,7 +46,7 @@ func (c *cluster) wantConverged(hosts ...*host) {
 	c.settle()
 	for _, h := range hosts {
 		for _, from := range hosts {
-			if !slices.Contains(h.seen.names(), "from-"+from.name+":") {
+			if !slices.Contains(h.observations.names(), "from-"+from.name+":") {
 				c.t.Errorf("%s did not get the event of %s", h.name, from.name)
 			}
 		}
@@ -55,7 +55,7 @@ func (c *cluster) wantConverged(hosts ...*host) {
 
 // Both keepers choose the same epoch number, and the members receive the two epochs in different orders.
 func TestTwoKeepersThatRotateAtOnceEndWithOneEpoch(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for seed := range 4 {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			c.net.Delay(time.Millisecond, time.Duration(5+seed)*time.Millisecond)
@@ -82,7 +82,7 @@ func TestTwoKeepersThatRotateAtOnceEndWithOneEpoch(t *testing.T) {
 // The network splits in two, and a keeper in each part rotates. After the split heals, the cluster must
 // converge, whichever part rotated more often.
 func TestPartitionsThatRotatedSeparatelyConverge(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, rotations := range [][2]int{{1, 1}, {1, 3}, {4, 1}} {
 		t.Run(fmt.Sprint(rotations), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
@@ -112,7 +112,7 @@ func TestPartitionsThatRotatedSeparatelyConverge(t *testing.T) {
 // A partitioned keeper installs an epoch but never activates it. The other nodes use a different epoch with
 // the same number. After the partition heals, all nodes must use the same one of the two.
 func TestUnusedAndUsedEpochsOfOneNumberConverge(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	var counted [2]int // how often each of the two epochs won
 	for range 5 {
 		inBubble(t, func(t *testing.T, c *cluster) {

@@ -6,7 +6,7 @@ import (
 )
 
 func TestMembersKnowTheirRoundTrips(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.net.Delay(30*time.Millisecond, 30*time.Millisecond)
 		a, b, d := c.startThree()

@@ -7,11 +7,11 @@ import (
 
 // After the copy of a host stops, UDP to the original must work again with the next epoch, without a restart.
 func TestOriginalIsReachedByUDPAgainWithoutItsCopy(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startHosts(3)
 		copied, original := c.host("z"), all[2]
-		copied.identity, copied.issued = original.identity, original.issued
+		copied.identity, copied.issuedIdentity = original.identity, original.issuedIdentity
 		copied.start().join(all[0])
 		time.Sleep(time.Minute)
 		copied.crash()

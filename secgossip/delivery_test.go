@@ -38,13 +38,13 @@ func TestEventsOutliveAPowerCutOfTheWholeCluster(t *testing.T) {
 			}
 		}
 		c.settle()
-		for _, e := range b.seen.receivedEvents()[:2] {
+		for _, e := range b.observations.receivedEvents()[:2] {
 			b.node.Acknowledge(e.Key())
 		}
 		a.crash()
 		b.crash()
 		for _, h := range []*host{a, b, d} {
-			h.seen = new(recorder)
+			h.observations = new(recorder)
 		}
 		d.start()
 		b.start()
@@ -58,7 +58,7 @@ func TestEventsOutliveAPowerCutOfTheWholeCluster(t *testing.T) {
 			{b, []string{"deploy:2", "deploy:3", "deploy:4", "deploy:5"}},
 			{d, []string{"deploy:0", "deploy:1", "deploy:2", "deploy:3", "deploy:4", "deploy:5"}},
 		} {
-			if got := test.h.seen.names(); !slices.Equal(got, test.want) {
+			if got := test.h.observations.names(); !slices.Equal(got, test.want) {
 				t.Errorf("%s got %q after the power cut, want %q", test.h.name, got, test.want)
 			}
 		}
@@ -84,7 +84,7 @@ func TestLargeEventsThatWaitForHandlersOutliveACrash(t *testing.T) {
 			time.Sleep(events.PayloadAge)
 		}
 		a.crash()
-		a.seen = new(recorder)
+		a.observations = new(recorder)
 		a.start()
 		c.settle()
 		wantEventDigests(t, want, a)
@@ -127,7 +127,7 @@ func TestOnlyEventsThatMayVerifyLaterWaitAfterARestart(t *testing.T) {
 				}
 			}
 			a.crash()
-			a.seen = new(recorder)
+			a.observations = new(recorder)
 			verifier.err.Store(&wrong)
 			verifier.calls.Store(0)
 			a.start()
@@ -137,7 +137,7 @@ func TestOnlyEventsThatMayVerifyLaterWaitAfterARestart(t *testing.T) {
 			}
 			verifier.err.Store(nil)
 			time.Sleep(time.Minute)
-			if got := len(a.seen.names()); (got == 3) != waits || (got == 0) == waits {
+			if got := len(a.observations.names()); (got == 3) != waits || (got == 0) == waits {
 				t.Errorf("%v: %d events were delivered in the end, want all: %t", wrong, got, waits)
 			}
 			if got := lines(log, "no longer valid", "count=3", wrong.Error()); (len(got) == 1) == waits {
@@ -154,12 +154,12 @@ func TestOnlyEventsThatMayVerifyLaterWaitAfterARestart(t *testing.T) {
 // revokingVerifier is a Verifier that rejects one client, as if this node had received its revocation first.
 type revokingVerifier struct {
 	Verifier
-	revoked string
+	revokedName string
 }
 
 func (v revokingVerifier) VerifyEvent(raw []byte, now time.Time) (Event, error) {
 	e, err := v.Verifier.VerifyEvent(raw, now)
-	if err == nil && e.Principal == v.revoked {
+	if err == nil && e.Principal == v.revokedName {
 		return Event{}, pki.ErrRevoked
 	}
 	return e, err
@@ -184,7 +184,7 @@ func TestNoEventWaitsForOneOfARevokedClient(t *testing.T) {
 			}
 		}
 		time.Sleep(events.OrderWait / 2)
-		if got := b.seen.names(); len(got) != 2 {
+		if got := b.observations.names(); len(got) != 2 {
 			t.Errorf("after %v b got %q, want both events of the other client", events.OrderWait/2, got)
 		}
 		time.Sleep(2 * events.MissingAfter)
@@ -213,14 +213,14 @@ func TestEventsFromMembersAreRetriedAfterAWriteErrorOnABusyHost(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range 20 {
-			for _, err := range b.node.FireAll([][]byte{client.sign("tick", fmt.Sprint(i))}, client.public()) {
+			for _, err := range b.node.FireAll([][]byte{client.sign("tick", fmt.Sprint(i))}, client.publicKey()) {
 				if err != nil {
 					t.Fatal(err)
 				}
 			}
 			time.Sleep(500 * time.Millisecond)
 		}
-		if got := b.seen.names(); !slices.Contains(got, "deploy:while the disk of b is full") {
+		if got := b.observations.names(); !slices.Contains(got, "deploy:while the disk of b is full") {
 			t.Errorf("ten seconds after its disk had room b has delivered %q, want the event of a too", got)
 		}
 	})
@@ -251,7 +251,7 @@ func TestEventsThatExpireWhileTheDiskIsFullAreLogged(t *testing.T) {
 // Events that were waiting for handlers and expire while the host is down must not run. Each run of the node
 // reports them once.
 func TestEventsThatExpireWhileAHostIsDownAreReported(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		log := new(logBuffer)
@@ -266,10 +266,10 @@ func TestEventsThatExpireWhileAHostIsDownAreReported(t *testing.T) {
 			}
 		}
 		c.settle()
-		b.node.Acknowledge(b.seen.receivedEvents()[0].Key())
+		b.node.Acknowledge(b.observations.receivedEvents()[0].Key())
 		b.crash()
 		time.Sleep(time.Hour)
-		b.seen = new(recorder)
+		b.observations = new(recorder)
 		const what = "2 events expired while this host was down or cut off: 2 of deploy, the last by memo at "
 		for range 2 {
 			b.start()
@@ -279,15 +279,15 @@ func TestEventsThatExpireWhileAHostIsDownAreReported(t *testing.T) {
 			}
 			b.crash()
 		}
-		if got := lines(log, what); len(got) != 2 || len(b.seen.names()) > 0 {
-			t.Errorf("it logged %q and ran %q", got, b.seen.names())
+		if got := lines(log, what); len(got) != 2 || len(b.observations.names()) > 0 {
+			t.Errorf("it logged %q and ran %q", got, b.observations.names())
 		}
 	})
 }
 
 // A node without live members must not wait for its send queues to drain.
 func TestLoneNodeKeepsAcceptingEvents(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a").start(), c.host("b").start()
 		b.join(a)
@@ -302,12 +302,12 @@ func TestLoneNodeKeepsAcceptingEvents(t *testing.T) {
 			}
 		}
 		c.settle()
-		if got := len(a.seen.names()); got != count {
+		if got := len(a.observations.names()); got != count {
 			t.Errorf("%d events were delivered, want %d", got, count)
 		}
 		b.start()
 		time.Sleep(30 * time.Second)
-		if got := len(b.seen.names()); got != count {
+		if got := len(b.observations.names()); got != count {
 			t.Errorf("the returning node got %d events, want all %d", got, count)
 		}
 	})

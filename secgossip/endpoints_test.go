@@ -93,7 +93,7 @@ func TestEventsReachAHostWhoseUDPIsBlocked(t *testing.T) {
 		}
 		c.settle()
 		for _, h := range []*host{a, b, d} {
-			if got := len(h.seen.names()); got != 20 {
+			if got := len(h.observations.names()); got != 20 {
 				t.Errorf("%s received %d events, want 20", h.name, got)
 			}
 			if got := h.statuses(); got != "a alive, b alive, d alive" {

@@ -21,7 +21,7 @@ func (n *Node) AskEnrollments(ctx context.Context, digest [32]byte) (lists [][]b
 		}
 		asked.Go(func() {
 			var list []byte
-			live, _ := n.members.Live(p.Name)
+			live, _ := n.members.LivePeer(p.Name)
 			answered := live != nil && live.Record.Version().Understands(wire.Enrollments)
 			if answered {
 				var err error

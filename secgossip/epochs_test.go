@@ -60,7 +60,7 @@ func TestRotationReachesEveryNode(t *testing.T) {
 }
 
 func TestNoEventIsLostInRotations(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
@@ -81,7 +81,7 @@ func TestNoEventIsLostInRotations(t *testing.T) {
 		<-done
 		c.settle()
 		for _, h := range []*host{a, b, d} {
-			if got := len(h.seen.names()); got != 100 {
+			if got := len(h.observations.names()); got != 100 {
 				t.Errorf("%s got %d events, want 100", h.name, got)
 			}
 		}
@@ -108,7 +108,7 @@ func TestNodeThatMissedRotationsComesBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.settle()
-		if got := d.seen.names(); !slices.Equal(got, []string{"deploy:v1"}) {
+		if got := d.observations.names(); !slices.Equal(got, []string{"deploy:v1"}) {
 			t.Errorf("d got %q, want the event", got)
 		}
 	})
@@ -154,7 +154,7 @@ func TestNewcomerWithAnOldKeyringJoins(t *testing.T) {
 // d is alive but cannot save the new epoch, as with a full disk. All nodes keep the old epoch until d can
 // follow.
 func TestRotationNamesLiveNodesThatDidNotFollow(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		if err := os.Rename(d.state, d.state+".gone"); err != nil {

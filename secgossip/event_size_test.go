@@ -29,10 +29,10 @@ func TestPayloadOfAnySizeArrivesWithALongToken(t *testing.T) {
 		for _, size := range []int{100, 300, 400, 500, 512, 513, 600, 100_000} {
 			payload := []byte(strings.Repeat("x", size))
 			raw, separate := client.signEvent("deploy-service-1", func(r *rpcauth.EventRequest) { r.Payload = payload })
-			if _, err := a.node.FireLarge(raw, separate, client.public()); err != nil {
+			if _, err := a.node.FireLarge(raw, separate, client.publicKey()); err != nil {
 				t.Fatalf("a payload of %d bytes: %v", size, err)
 			}
-			missing, err := a.node.Follow(t.Context(), raw, client.public(), nil, func(string) error { return nil })
+			missing, err := a.node.Follow(t.Context(), raw, client.publicKey(), nil, func(string) error { return nil })
 			if err != nil || len(missing) > 0 {
 				t.Errorf("a payload of %d bytes: missing on %q (%v), want it on all hosts", size, missing, err)
 			}
@@ -40,7 +40,7 @@ func TestPayloadOfAnySizeArrivesWithALongToken(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		for _, h := range []*host{a, b} {
-			if got := h.seen.eventDigests(); !slices.Equal(got, want) {
+			if got := h.observations.eventDigests(); !slices.Equal(got, want) {
 				t.Errorf("got %.40q, want %.40q", got, want)
 			}
 		}
@@ -59,7 +59,7 @@ func TestClientWithALongTokenCanAskForTheOutcome(t *testing.T) {
 				Cluster: c.root.Trust().Cluster(), Name: rpcauth.OutcomeQuery, Payload: make([]byte, 16), Timeout: time.Second, Ack: true, Origin: a.identity.Name,
 			}, time.Now())
 			if err == nil {
-				_, err = a.node.Ask(raw, client.public())
+				_, err = a.node.Ask(raw, client.publicKey())
 			}
 			if err != nil {
 				t.Errorf("%d grants: the event was accepted, and the query for its result was refused: %v", count, err)

@@ -31,12 +31,12 @@ func TestEventReachesEveryNodeOnce(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		for _, h := range []*host{a, b, d} {
-			if got, want := h.seen.names(), []string{"memresponse:xcxx"}; !slices.Equal(got, want) {
+			if got, want := h.observations.names(), []string{"memresponse:xcxx"}; !slices.Equal(got, want) {
 				t.Errorf("%s got %q, want %q", h.name, got, want)
 			}
 		}
-		if a.seen.receivedEvents()[0].Principal != "memo" {
-			t.Errorf("a reports the client %q", a.seen.receivedEvents()[0].Principal)
+		if a.observations.receivedEvents()[0].Principal != "memo" {
+			t.Errorf("a reports the client %q", a.observations.receivedEvents()[0].Principal)
 		}
 	})
 }
@@ -48,10 +48,10 @@ func TestEventForOneNodeIsDeliveredThereOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.settle()
-		if got := d.seen.names(); !slices.Equal(got, []string{"deploy:v1"}) {
+		if got := d.observations.names(); !slices.Equal(got, []string{"deploy:v1"}) {
 			t.Errorf("d got %q", got)
 		}
-		if got := slices.Concat(a.seen.names(), b.seen.names()); len(got) > 0 {
+		if got := slices.Concat(a.observations.names(), b.observations.names()); len(got) > 0 {
 			t.Errorf("a and b got %q", got)
 		}
 	})
@@ -66,7 +66,7 @@ func TestEventOutsideTheGrantIsRefusedByTheFirstNode(t *testing.T) {
 		}
 		c.settle()
 		for _, h := range []*host{a, b, d} {
-			if got := h.seen.names(); len(got) > 0 {
+			if got := h.observations.names(); len(got) > 0 {
 				t.Errorf("%s got %q", h.name, got)
 			}
 		}
@@ -75,7 +75,7 @@ func TestEventOutsideTheGrantIsRefusedByTheFirstNode(t *testing.T) {
 
 // Threat K03, C04: a compromised member injects invalid events into gossip. No other node may deliver them.
 func TestMemberCannotMakeOthersRunAnything(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		limited := c.client("memo", "event:mem*")
@@ -94,7 +94,7 @@ func TestMemberCannotMakeOthersRunAnything(t *testing.T) {
 			"expired":                        expired,
 			"signed by the member itself":    resign(t, c, a.identity.Signing, genuine),
 			"not an event":                   []byte("memresponse xcxx"),
-			"a node record for an event":     a.node.self.Current(),
+			"a node record for an event":     a.node.localRecord.Current(),
 			"the token alone":                limited.token,
 			"an event with a byte after it":  append(bytes.Clone(genuine), 0),
 			"an event without its last byte": genuine[:len(genuine)-1],
@@ -103,7 +103,7 @@ func TestMemberCannotMakeOthersRunAnything(t *testing.T) {
 			a.spread(raw)
 			c.settle()
 			for _, h := range []*host{b, d} {
-				if got := h.seen.names(); len(got) > 0 {
+				if got := h.observations.names(); len(got) > 0 {
 					t.Errorf("%s: %s ran %q", name, h.name, got)
 				}
 			}
@@ -138,7 +138,7 @@ func TestGenuineEventRunsOnceForEver(t *testing.T) {
 			a.spread(raw)
 		}
 		c.settle()
-		if got, want := b.seen.names(), []string{"deploy:v1"}; !slices.Equal(got, want) {
+		if got, want := b.observations.names(), []string{"deploy:v1"}; !slices.Equal(got, want) {
 			t.Errorf("b got %q, want %q", got, want)
 		}
 	})
@@ -147,7 +147,7 @@ func TestGenuineEventRunsOnceForEver(t *testing.T) {
 // Threat C05: a node without its journal cannot know which events it has run. So it rejects events from
 // before its start, apart from the tolerance for clock skew.
 func TestEventFromBeforeTheStartIsRefusedWhenTheJournalIsLost(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for name, lose := range map[string]func(path string) error{
 		"gone":    os.Remove,
 		"emptied": func(path string) error { return os.Truncate(path, 0) },
@@ -180,17 +180,17 @@ func TestEventFromBeforeTheStartIsRefusedWhenTheJournalIsLost(t *testing.T) {
 					t.Fatal(err)
 				}
 				c.settle()
-				if got, want := b.seen.names(), []string{"deploy:v1", "deploy:v2"}; !slices.Equal(got, want) {
+				if got, want := b.observations.names(), []string{"deploy:v1", "deploy:v2"}; !slices.Equal(got, want) {
 					t.Errorf("b got %q, want %q", got, want)
 				}
-				if _, err := b.node.Fire(raw, client.public()); !errors.Is(err, ErrStale) {
+				if _, err := b.node.Fire(raw, client.publicKey()); !errors.Is(err, ErrStale) {
 					t.Errorf("fired at b: got %v, want ErrStale", err)
 				}
 				b.crash() // the rejection must outlast another restart
 				b.start().join(a)
 				a.spread(raw)
 				c.settle()
-				if got, want := b.seen.names(), []string{"deploy:v1", "deploy:v2"}; !slices.Equal(got, want) {
+				if got, want := b.observations.names(), []string{"deploy:v1", "deploy:v2"}; !slices.Equal(got, want) {
 					t.Errorf("after another start b got %q, want %q", got, want)
 				}
 			})
@@ -202,10 +202,10 @@ func TestClientCannotHandInWhatAnotherSigned(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		raw := c.client("memo", "event:*").sign("deploy", "v1")
-		if _, err := a.node.Fire(raw, c.client("other", "event:*").public()); !errors.Is(err, ErrNotYours) {
+		if _, err := a.node.Fire(raw, c.client("other", "event:*").publicKey()); !errors.Is(err, ErrNotYours) {
 			t.Errorf("got %v, want ErrNotYours", err)
 		}
-		if got := a.seen.names(); len(got) > 0 {
+		if got := a.observations.names(); len(got) > 0 {
 			t.Errorf("a got %q", got)
 		}
 	})
@@ -216,12 +216,12 @@ func TestSameEventFiredTwiceIsADuplicate(t *testing.T) {
 		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
 		raw := client.sign("deploy", "v1")
-		if _, err := a.node.Fire(raw, client.public()); err != nil {
+		if _, err := a.node.Fire(raw, client.publicKey()); err != nil {
 			t.Fatal(err)
 		}
 		c.settle()
 		for _, h := range []*host{a, b} {
-			if _, err := h.node.Fire(raw, client.public()); !errors.Is(err, ErrDuplicate) {
+			if _, err := h.node.Fire(raw, client.publicKey()); !errors.Is(err, ErrDuplicate) {
 				t.Errorf("%s: got %v, want ErrDuplicate", h.name, err)
 			}
 		}
@@ -288,7 +288,7 @@ func TestRecordedTrafficIsNeverAcceptedAgain(t *testing.T) {
 		c.settle()
 		check("both sides restarted")
 		for _, h := range []*host{a, b, d} {
-			if got := h.seen.names(); !slices.Equal(got, []string{"deploy:v1"}) {
+			if got := h.observations.names(); !slices.Equal(got, []string{"deploy:v1"}) {
 				t.Errorf("%s got %q", h.name, got)
 			}
 		}
@@ -311,7 +311,7 @@ func (c *cluster) packetCounts() (accepted, dropped uint64) {
 }
 
 func TestEventsInQuickSuccessionAllArrive(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
@@ -323,7 +323,7 @@ func TestEventsInQuickSuccessionAllArrive(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		for _, h := range []*host{a, b, d} {
-			if got := len(h.seen.names()); got != 200 {
+			if got := len(h.observations.names()); got != 200 {
 				t.Errorf("%s got %d events, want 200", h.name, got)
 			}
 		}
@@ -353,7 +353,7 @@ func TestEventThatTheJournalLostIsNotAcceptedAgain(t *testing.T) {
 		a := c.host("a").start()
 		client := c.client("memo", "event:*")
 		raw := client.sign("deploy", "v1")
-		if _, err := a.node.Fire(raw, client.public()); err != nil {
+		if _, err := a.node.Fire(raw, client.publicKey()); err != nil {
 			t.Fatal(err)
 		}
 		a.crash()
@@ -362,7 +362,7 @@ func TestEventThatTheJournalLostIsNotAcceptedAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.start()
-		if _, err := a.node.Fire(raw, client.public()); !errors.Is(err, ErrDuplicate) {
+		if _, err := a.node.Fire(raw, client.publicKey()); !errors.Is(err, ErrDuplicate) {
 			t.Errorf("after the power cut: got %v, want ErrDuplicate", err)
 		}
 	})
@@ -381,7 +381,7 @@ func TestEventOfARevokedClientIsNotDeliveredAfterARestart(t *testing.T) {
 			a.crash()
 			a.start()
 			time.Sleep(time.Second)
-			if got := len(a.seen.receivedEvents()); got != want {
+			if got := len(a.observations.receivedEvents()); got != want {
 				t.Errorf("the event was delivered %d times, want %d", got, want)
 			}
 			must(a.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Client: true, Name: "memo"}))(t)

@@ -27,12 +27,12 @@ const (
 
 // deliveryStats holds the parameters and results of a delivery measurement, summed over all nodes.
 type deliveryStats struct {
-	nodes, events int
-	loss          float64
-	missed        int
-	duplicates    int
-	unordered     int // number of nodes that received events out of order
-	latencies     []time.Duration
+	nodes, events  int
+	loss           float64
+	missedCount    int
+	duplicates     int
+	unorderedCount int // number of nodes that received events out of order
+	latencies      []time.Duration
 }
 
 // timingObserver is an Observer that records the payload and arrival time of each event.
@@ -106,9 +106,9 @@ func (f *deliveryStats) measure(c *cluster, first *host, ears []*timingObserver,
 			heard[name] = true
 			f.latencies = append(f.latencies, ear.times[i].Sub(fired[name]))
 		}
-		f.missed += f.events - len(heard)
+		f.missedCount += f.events - len(heard)
 		if !slices.IsSorted(ear.names) {
-			f.unordered++
+			f.unorderedCount++
 		}
 		ear.mu.Unlock()
 	}
@@ -119,8 +119,8 @@ func (f *deliveryStats) measure(c *cluster, first *host, ears []*timingObserver,
 // latency reaches most.
 func (f deliveryStats) check(t *testing.T, most time.Duration) {
 	t.Helper()
-	if f.missed > 0 || f.duplicates > 0 || f.unordered > 0 {
-		t.Errorf("%d nodes: %d missed, %d doubled, on %d nodes out of order", f.nodes, f.missed, f.duplicates, f.unordered)
+	if f.missedCount > 0 || f.duplicates > 0 || f.unorderedCount > 0 {
+		t.Errorf("%d nodes: %d missed, %d doubled, on %d nodes out of order", f.nodes, f.missedCount, f.duplicates, f.unorderedCount)
 	}
 	if p99 := f.percentile(99); p99 >= most {
 		t.Errorf("%d nodes: 99 of 100 within %v, want less than %v", f.nodes, p99, most)
@@ -137,12 +137,12 @@ func (f deliveryStats) percentile(p int) time.Duration {
 // At 100 events per second, every node gets each event once and in order, even with 10 % packet loss and
 // reordering.
 func TestEventsAtARateReachEverybodyOnceInOrder(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	countEvents(t, deliveryStats{nodes: 3, events: 300, loss: 0.1}, 10*time.Millisecond).check(t, maxLatencyUnderLoad)
 }
 
 func TestEventsAtARateReachThirtyNodesOnceInOrder(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	countEvents(t, deliveryStats{nodes: 30, events: 30, loss: 0.1}, 10*time.Millisecond).check(t, maxLatencyUnderLoad)
 }
 

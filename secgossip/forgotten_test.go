@@ -45,7 +45,7 @@ func TestForgottenHostIsNotMentionedAgain(t *testing.T) {
 
 // The roster is full of hosts that were killed recently. A new host must still be able to join.
 func TestNewHostJoinsARosterFullOfDeadHosts(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		a.start()

@@ -40,7 +40,7 @@ func TestMembersForwardPacketsBetweenBlockedHosts(t *testing.T) {
 		ops := c.client("ops", "event:*", "query:*")
 		for _, payload := range [][]byte{[]byte("v1"), testPayload(1, 5_000), testPayload(2, 300_000)} {
 			raw, beside := ops.signEvent("deploy", func(r *rpcauth.EventRequest) { r.Payload = payload })
-			must(a.node.FireLarge(raw, beside, ops.public()))(t)
+			must(a.node.FireLarge(raw, beside, ops.publicKey()))(t)
 			begun := time.Now()
 			_, confirmed, missing, err := ops.follow(a, raw, 20*time.Second)
 			if err != nil || strings.Join(confirmed, " ") != "a b d e" || len(missing) > 0 {
@@ -60,8 +60,8 @@ func TestMembersForwardPacketsBetweenBlockedHosts(t *testing.T) {
 			answer := strings.Repeat("x", size)
 			answerQueries(func(*host, Query) string { return answer }, a, b, d, e)
 			got := ops.ask(a, "load", func(r *rpcauth.QueryRequest) { r.Timeout = 20 * time.Second })
-			if len(got.acks) != 4 || len(got.answers) != 4 || len(got.missing) > 0 {
-				t.Errorf("answers of %d bytes: %d acks, %d answers, missing %q", size, len(got.acks), len(got.answers), got.missing)
+			if len(got.acks) != 4 || len(got.answers) != 4 || len(got.missingNodes) > 0 {
+				t.Errorf("answers of %d bytes: %d acks, %d answers, missing %q", size, len(got.acks), len(got.answers), got.missingNodes)
 			}
 		}
 		for _, h := range []*host{a, b, d, e} {

@@ -48,7 +48,7 @@ func (d *testDisk) rename(from, to string) {
 // A node that cannot write its keyring stays a member with its old epoch, and catches up when the disk has
 // space. It logs the error only once an hour, although every stream offers it the new epoch.
 func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		disk, log := d.useKeyringDisk()
@@ -74,7 +74,7 @@ func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.settle()
-		if got := d.seen.names(); len(got) != 1 {
+		if got := d.observations.names(); len(got) != 1 {
 			t.Errorf("d got the events %q, want the one", got)
 		}
 		if n := len(lines(log, "level=ERROR", "keyring cannot be written", "keyring.age")); n != 1 || len(lines(log, "level=ERROR")) != n {
@@ -99,7 +99,7 @@ func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 // A keeper that cannot write its keyring announces no epoch, and reports the reason. It rotates as soon as
 // the disk has space.
 func TestKeeperWithAFullDiskStartsNoEpoch(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		disk, log := a.useKeyringDisk()
@@ -134,7 +134,7 @@ func TestKeeperWithAFullDiskStartsNoEpoch(t *testing.T) {
 // The keeper's disk fills up after one step of a rotation. The keeper must resume the rotation by itself,
 // even after a restart.
 func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, step := range []Step{StepInstalled, StepUsing} {
 		for _, restart := range []bool{false, true} {
 			inBubble(t, func(t *testing.T, c *cluster) {
@@ -179,7 +179,7 @@ func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
 // A node starts from a disk image that is ten rotations old. It must catch up within five seconds, without an
 // operator's help.
 func TestNodeFromAnOldImageCatchesUp(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		c.rotate(a)

@@ -61,19 +61,19 @@ type cluster struct {
 
 // host is one simulated machine: its persistent identity and files, and the node that runs on it.
 type host struct {
-	c           *cluster
-	name        string
-	addr        netip.AddrPort
-	identity    Identity
-	issued      *pki.Issued
-	keyring     string // path of the keyring file
-	locker      *keyring.Locker
-	state       string
-	seen        *recorder
-	node        *Node
-	file        *keyring.File
-	settings    func(*Config) // modifies the Config at each start; may be nil
-	spreadCount uint32        // sequence number of the last call of spread
+	c              *cluster
+	name           string
+	addr           netip.AddrPort
+	identity       Identity
+	issuedIdentity *pki.Issued
+	keyring        string // path of the keyring file
+	locker         *keyring.Locker
+	state          string
+	observations   *recorder
+	node           *Node
+	file           *keyring.File
+	settings       func(*Config) // modifies the Config at each start; may be nil
+	spreadCount    uint32        // sequence number of the last call of spread
 }
 
 // recorder is an Observer that records all calls.
@@ -157,9 +157,9 @@ func (r *recorder) epochEvents() []string {
 	return slices.Clone(r.epochs)
 }
 
-// long skips a test in short mode, so that `make test` ends within a minute. `make full` and `make check` run
+// skipIfShort skips a test in short mode, so that `make test` ends within a minute. `make full` and `make check` run
 // it.
-func long(t *testing.T) {
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
@@ -261,10 +261,10 @@ func (c *cluster) host(name string, roles ...pki.Role) *host {
 			Signing:     signing,
 			Agreement:   agreement,
 		},
-		issued:  issued,
-		keyring: filepath.Join(dir, "keyring.age"),
-		state:   dir,
-		seen:    new(recorder),
+		issuedIdentity: issued,
+		keyring:        filepath.Join(dir, "keyring.age"),
+		state:          dir,
+		observations:   new(recorder),
 	}
 	h.locker = must(keyring.NewMachineLocker(filepath.Join(dir, "unlock.key")))(t)
 	if founder {
@@ -310,7 +310,7 @@ func (h *host) config(tags ...string) Config {
 		Identity: h.identity,
 		Trust:    trust,
 		Keyring:  h.file,
-		Observer: h.seen,
+		Observer: h.observations,
 		Bind:     h.addr,
 		Profile:  ProfileLAN,
 		Tags:     all,
@@ -393,7 +393,7 @@ func (c *cluster) client(name string, grants ...rpcauth.Grant) *client {
 	return &client{c: c, key: key, token: token}
 }
 
-func (c *client) public() ed25519.PublicKey { return c.key.Public().(ed25519.PublicKey) }
+func (c *client) publicKey() ed25519.PublicKey { return c.key.Public().(ed25519.PublicKey) }
 
 // signEvent signs an event after change has filled in the request. It also returns the payload if that is too
 // large for the event.
@@ -416,7 +416,7 @@ func (c *client) sign(name, payload string, nodes ...string) []byte {
 
 // fire signs an event and fires it at a host.
 func (c *client) fire(at *host, name, payload string, nodes ...string) error {
-	_, err := at.node.Fire(c.sign(name, payload, nodes...), c.public())
+	_, err := at.node.Fire(c.sign(name, payload, nodes...), c.publicKey())
 	return err
 }
 
@@ -460,13 +460,13 @@ func (h *host) storePayload(content, payload []byte) {
 
 // origin returns the identifier of the node's current run in origin signatures.
 func (h *host) origin() wire.Origin {
-	return wire.Origin{Node: wire.OriginHint(h.node.self.Key()), RunID: wire.RunID(h.node.self.Boot())}
+	return wire.Origin{Node: wire.OriginHint(h.node.localRecord.Key()), RunID: wire.RunID(h.node.localRecord.Boot())}
 }
 
 // record returns the host's current record, signed with another sequence number.
 func (h *host) record(sequence uint64) []byte {
 	h.c.t.Helper()
-	said := must(wire.ParseRecord(h.node.self.Current()))(h.c.t).Record
+	said := must(wire.ParseRecord(h.node.localRecord.Current()))(h.c.t).Record
 	said.Sequence = sequence
 	return must(wire.SignRecord(h.identity.Signing, h.c.root.Trust().Cluster(), said))(h.c.t)
 }

@@ -39,10 +39,10 @@ func (h *history) wantRecovery() time.Duration {
 		}
 	}()
 	full, busy := h.keeper(), h.anyHost()
-	if h.random.IntN(2) == 0 {
+	if h.rng.IntN(2) == 0 {
 		busy = full
 	}
-	late := h.random.IntN(3) == 0 // adds a revocation whose epoch the acting keeper cannot write
+	late := h.rng.IntN(3) == 0 // adds a revocation whose epoch the acting keeper cannot write
 	if late {
 		full = h.hosts[0]
 	}
@@ -50,7 +50,7 @@ func (h *history) wantRecovery() time.Duration {
 	for _, m := range h.hosts {
 		h.start(m)
 	}
-	for at := last.at; at < last.at+10*time.Minute; at += loopPause {
+	for at := last.offset; at < last.offset+10*time.Minute; at += loopPause {
 		h.addBackground(at, func() { h.clients.fireTwo(busy) })
 	}
 	full.fillDisk(0)
@@ -97,7 +97,7 @@ func (h *history) banBriefly(keeper *historyHost) {
 // members returns the hosts that must be members at the end, and those that were evicted.
 func (h *history) members() (hosts, evicted []*historyHost) {
 	for _, m := range h.reserve {
-		if m.joined.Load() != nil {
+		if m.joinedAt.Load() != nil {
 			h.hosts = append(h.hosts, m)
 		} else {
 			m.kill()

@@ -25,18 +25,18 @@ type historyClients struct {
 	h      *history
 	client *client
 
-	mu    sync.Mutex
-	fired []*firedEvent
+	mu          sync.Mutex
+	firedEvents []*firedEvent
 }
 
 // firedEvent holds an event and the result that its client got.
 type firedEvent struct {
-	name     string
-	size     int // length of the payload
-	at       time.Time
-	by       *historyHost
-	accepted bool
-	refused  error // the error of Fire; nil if accepted, or if the client got no result
+	name       string
+	size       int // length of the payload
+	firedAt    time.Time
+	origin     *historyHost
+	isAccepted bool
+	refusal    error // the error of Fire; nil if accepted, or if the client got no result
 }
 
 func newHistoryClients(h *history) *historyClients {
@@ -45,7 +45,7 @@ func newHistoryClients(h *history) *historyClients {
 
 // plan schedules events at random times. Some have a large payload.
 func (c *historyClients) plan() {
-	random := c.h.random
+	random := c.h.rng
 	for at := c.h.randomDuration(time.Second); at < historyLength; at += c.h.randomDuration(3 * time.Second) {
 		host, size, limit := c.h.anyHost(), random.IntN(200), c.h.randomDuration(3*time.Second)
 		c.h.addBackground(at, func() { c.fire(host, size, limit) })
@@ -60,10 +60,10 @@ func (c *historyClients) plan() {
 func (c *historyClients) add(by *historyHost, size int) (*firedEvent, []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	number := len(c.fired) + 1
+	number := len(c.firedEvents) + 1
 	payload := testPayload(number, max(size, 8))
-	e := &firedEvent{name: fmt.Sprintf("e%d", number), size: len(payload), at: time.Now(), by: by}
-	c.fired = append(c.fired, e)
+	e := &firedEvent{name: fmt.Sprintf("e%d", number), size: len(payload), firedAt: time.Now(), origin: by}
+	c.firedEvents = append(c.firedEvents, e)
 	return e, payload
 }
 
@@ -76,11 +76,11 @@ func (c *historyClients) fire(at *historyHost, size int, limit time.Duration) {
 	e, payload := c.add(at, size)
 	raw, beside := c.client.signEvent(e.name, func(r *rpcauth.EventRequest) { r.Payload = payload })
 	c.h.calls.Go(func() {
-		_, err := node.FireLarge(raw, beside, c.client.public())
+		_, err := node.FireLarge(raw, beside, c.client.publicKey())
 		c.recordResult(e, run, err)
 		ctx, cancel := context.WithTimeout(c.h.context, limit)
 		defer cancel()
-		_, _ = node.Follow(ctx, raw, c.client.public(), nil, func(string) error { return nil })
+		_, _ = node.Follow(ctx, raw, c.client.publicKey(), nil, func(string) error { return nil })
 	})
 }
 
@@ -97,7 +97,7 @@ func (c *historyClients) fireTwo(at *historyHost) {
 		events, raws = append(events, e), append(raws, c.client.sign(e.name, string(payload)))
 	}
 	c.h.calls.Go(func() {
-		for i, err := range node.FireAll(raws, c.client.public()) {
+		for i, err := range node.FireAll(raws, c.client.publicKey()) {
 			c.recordResult(events[i], run, err)
 		}
 	})
@@ -110,7 +110,7 @@ func (c *historyClients) recordResult(e *firedEvent, run *run, err error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e.accepted, e.refused = err == nil, err
+	e.isAccepted, e.refusal = err == nil, err
 }
 
 // deliveryProblems describes the accepted events that did not run exactly once, and the refused events that
@@ -119,25 +119,25 @@ func (c *historyClients) recordResult(e *firedEvent, run *run, err error) {
 func (c *historyClients) deliveryProblems(hosts []*historyHost, end time.Time, longest int) (problems []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, e := range c.fired {
-		if e.at.After(end) {
+	for _, e := range c.firedEvents {
+		if e.firedAt.After(end) {
 			break
 		}
 		for _, m := range hosts {
 			ran, twice := m.handlers.runStatus(e.name)
 			var problem string
 			switch {
-			case ran && e.refused != nil:
-				problem = fmt.Sprintf("was refused (%v), and ran on %s", e.refused, m.name)
+			case ran && e.refusal != nil:
+				problem = fmt.Sprintf("was refused (%v), and ran on %s", e.refusal, m.name)
 			case twice && m.mustRun(e):
 				problem = "came twice to the handlers of " + m.name
-			case !ran && e.accepted && e.size <= longest && m.mustRun(e):
+			case !ran && e.isAccepted && e.size <= longest && m.mustRun(e):
 				problem = "was accepted, and did not run on " + m.name
 			default:
 				continue
 			}
 			problems = append(problems, fmt.Sprintf("event %s of %d bytes, fired at %s after %.2f s, %s",
-				e.name, e.size, e.by.name, e.at.Sub(c.h.begin).Seconds(), problem))
+				e.name, e.size, e.origin.name, e.firedAt.Sub(c.h.begin).Seconds(), problem))
 		}
 	}
 	return problems
@@ -146,31 +146,31 @@ func (c *historyClients) deliveryProblems(hosts []*historyHost, end time.Time, l
 // mustRun reports whether a host must run an accepted event. That is the case if it was a member, and if the
 // clocks of the host and the origin have been correct since.
 func (m *historyHost) mustRun(e *firedEvent) bool {
-	return m.joined.Load().Add(2*time.Second).Before(e.at) && !e.at.Before(m.clockCorrectSince) && !e.at.Before(e.by.clockCorrectSince)
+	return m.joinedAt.Load().Add(2*time.Second).Before(e.firedAt) && !e.firedAt.Before(m.clockCorrectSince) && !e.firedAt.Before(e.origin.clockCorrectSince)
 }
 
 // handlers simulates the handlers of one host. It remembers the started events, even if the node is killed.
 type handlers struct {
 	host *historyHost
 
-	mu      sync.Mutex
-	busy    bool
-	node    *Node   // nil while the node starts
-	waiting []Event // events of the current run that have not started
-	ran     map[string]bool
-	twice   map[string]bool // events that one run of the node delivered twice
+	mu            sync.Mutex
+	isBusy        bool
+	node          *Node   // nil while the node starts
+	waitingEvents []Event // events of the current run that have not started
+	handledEvents map[string]bool
+	duplicates    map[string]bool // events that one run of the node delivered twice
 }
 
 func newHandlers(m *historyHost) *handlers {
-	return &handlers{host: m, ran: make(map[string]bool), twice: make(map[string]bool)}
+	return &handlers{host: m, handledEvents: make(map[string]bool), duplicates: make(map[string]bool)}
 }
 
 // handlerObserver passes user events to handlers, and all other calls to the recorder.
 type handlerObserver struct {
 	*recorder
-	handlers  *handlers
-	run       *run
-	delivered map[string]bool
+	handlers        *handlers
+	run             *run
+	deliveredEvents map[string]bool
 }
 
 // observe returns the observer for a new run of the node. It drops the waiting events, which the node must
@@ -178,8 +178,8 @@ type handlerObserver struct {
 func (r *handlers) observe(run *run) *handlerObserver {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.node, r.waiting = nil, nil
-	return &handlerObserver{r.host.seen, r, run, make(map[string]bool)}
+	r.node, r.waitingEvents = nil, nil
+	return &handlerObserver{r.host.observations, r, run, make(map[string]bool)}
 }
 
 func (r *handlers) connect(n *Node) {
@@ -196,41 +196,41 @@ func (o *handlerObserver) UserEvent(e Event) {
 	r := o.handlers
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if o.delivered[e.Name] {
-		r.twice[e.Name] = true
+	if o.deliveredEvents[e.Name] {
+		r.duplicates[e.Name] = true
 	}
-	o.delivered[e.Name] = true
-	r.waiting = append(r.waiting, e)
+	o.deliveredEvents[e.Name] = true
+	r.waitingEvents = append(r.waitingEvents, e)
 	r.beginLocked()
 }
 
 // beginLocked starts the waiting events and acknowledges them, unless the handlers are busy.
 func (r *handlers) beginLocked() {
-	if r.busy || r.node == nil {
+	if r.isBusy || r.node == nil {
 		return
 	}
-	for _, e := range r.waiting {
-		r.ran[e.Name] = true
+	for _, e := range r.waitingEvents {
+		r.handledEvents[e.Name] = true
 		r.node.Acknowledge(e.Key())
 	}
-	r.waiting = nil
+	r.waitingEvents = nil
 }
 
 func (r *handlers) stop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.busy = true
+	r.isBusy = true
 }
 
 func (r *handlers) resume() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.busy = false
+	r.isBusy = false
 	r.beginLocked()
 }
 
 func (r *handlers) runStatus(event string) (ran, twice bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.ran[event], r.twice[event]
+	return r.handledEvents[event], r.duplicates[event]
 }

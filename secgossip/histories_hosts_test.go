@@ -24,7 +24,7 @@ type historyHost struct {
 	clockOffset       atomic.Int64 // how far the clock is ahead, in nanoseconds
 	clockCorrectSince time.Time    // since when the clock has been within tolerance; zero means always
 
-	joined            atomic.Pointer[time.Time] // when the host joined; nil if it has not
+	joinedAt          atomic.Pointer[time.Time] // when the host joined; nil if it has not
 	isEvictionOrdered atomic.Bool               // a keeper has received the order to evict the host
 	isEvicted         atomic.Bool               // a keeper has confirmed the eviction
 }
@@ -74,7 +74,7 @@ func skewedNow(ahead time.Duration) time.Time {
 
 func (m *historyHost) noteJoin() {
 	now := time.Now()
-	m.joined.Store(&now)
+	m.joinedAt.Store(&now)
 }
 
 // run is one run of a node. After the simulated kill the node keeps running until it is closed, but its
@@ -82,10 +82,10 @@ func (m *historyHost) noteJoin() {
 type run struct {
 	host *historyHost
 
-	mu     sync.Mutex
-	files  int               // number of file writes until the kill; 0 means no limit
-	image  map[string][]byte // content of the state folder at the time of the kill
-	killed bool
+	mu        sync.Mutex
+	files     int               // number of file writes until the kill; 0 means no limit
+	image     map[string][]byte // content of the state folder at the time of the kill
+	wasKilled bool
 }
 
 // runs maps each state folder to the current run of its node.
@@ -110,16 +110,16 @@ func noteWrite(path string) {
 func (r *run) isKilled() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.killed
+	return r.wasKilled
 }
 
 // killLocked disconnects the node from the network and its handlers, and takes a snapshot of its state
 // folder.
 func (r *run) killLocked() {
-	if r.killed {
+	if r.wasKilled {
 		return
 	}
-	r.killed = true
+	r.wasKilled = true
 	r.host.c.net.Host(r.host.addr.Addr()).Kill()
 	r.image = make(map[string][]byte)
 	names, _ := filepath.Glob(filepath.Join(r.host.state, "*"))

@@ -12,7 +12,7 @@ import (
 
 // plan chooses the random steps of the history.
 func (h *history) plan() {
-	h.planState.punctual = h.random.IntN(2) == 0
+	h.planState.punctual = h.rng.IntN(2) == 0
 	h.killBusyHost()
 	var draw []func(at time.Duration)
 	for _, kind := range []struct {
@@ -37,19 +37,19 @@ func (h *history) plan() {
 		}
 	}
 	for at := h.randomDuration(4 * time.Second); at < historyLength; at += h.randomDuration(7 * time.Second) {
-		draw[h.random.IntN(len(draw))](at)
+		draw[h.rng.IntN(len(draw))](at)
 	}
 	h.clients.plan()
 }
 
-func (h *history) keeper() *historyHost { return h.hosts[h.random.IntN(3)] }
+func (h *history) keeper() *historyHost { return h.hosts[h.rng.IntN(3)] }
 
 // anyHost returns a random host that is never evicted.
-func (h *history) anyHost() *historyHost { return h.hosts[h.random.IntN(historyHosts-2)] }
+func (h *history) anyHost() *historyHost { return h.hosts[h.rng.IntN(historyHosts-2)] }
 
 // weakHost returns one of the two hosts that may be killed or partitioned.
 func (h *history) weakHost() *historyHost {
-	return h.hosts[(h.planState.first+3*h.random.IntN(2))%(historyHosts-2)]
+	return h.hosts[(h.planState.first+3*h.rng.IntN(2))%(historyHosts-2)]
 }
 
 // reserveFault picks the end time of a fault that starts at the given time. It returns false if another fault
@@ -66,7 +66,7 @@ func (h *history) reserveFault(at, most time.Duration, kind, host string) (end t
 // pickCallTimeout returns a random timeout for a call, and a description for the history. Half of all calls
 // are interrupted.
 func (h *history) pickCallTimeout() (limit time.Duration, text string) {
-	if h.random.IntN(2) == 0 {
+	if h.rng.IntN(2) == 0 {
 		return time.Hour, ""
 	}
 	limit = h.randomDuration(3 * time.Second)
@@ -125,7 +125,7 @@ func (h *history) evict(at time.Duration) {
 func (h *history) banSeveral(at time.Duration) {
 	keeper, limit := h.keeper(), h.randomDuration(2*time.Second)
 	var names []string
-	for range 2 + h.random.IntN(4) {
+	for range 2 + h.rng.IntN(4) {
 		h.planState.bans++
 		names = append(names, fmt.Sprintf("s%d", h.planState.bans))
 	}
@@ -166,7 +166,7 @@ func (h *history) killBusyHost() {
 
 // killBetweenWrites kills a host directly after a random number of further file writes.
 func (h *history) killBetweenWrites(at time.Duration) {
-	host, files := h.weakHost(), 1+h.random.IntN(12)
+	host, files := h.weakHost(), 1+h.rng.IntN(12)
 	end, free := h.reserveFault(at, 20*time.Second, "run", host.name)
 	if !free {
 		return
@@ -198,8 +198,8 @@ func (h *history) cutNetwork(at time.Duration) {
 
 // fillDisk leaves only a few pages free, so that a write is truncated or a later write fails.
 func (h *history) fillDisk(at time.Duration) {
-	host, pages := h.anyHost(), h.random.IntN(6)
-	if h.random.IntN(2) == 0 {
+	host, pages := h.anyHost(), h.rng.IntN(6)
+	if h.rng.IntN(2) == 0 {
 		host = h.keeper()
 	}
 	end, free := h.reserveFault(at, 30*time.Second, "disk", host.name)
@@ -217,7 +217,7 @@ func (h *history) pickClockOffset() time.Duration {
 	if h.planState.punctual {
 		all = all[:2]
 	}
-	return all[h.random.IntN(len(all))]
+	return all[h.rng.IntN(len(all))]
 }
 
 func (h *history) setClock(at time.Duration) {

@@ -32,7 +32,7 @@ const (
 // The test injects full disks, wrong clocks, crashes, partitions and interrupted calls. Meanwhile keepers
 // rotate and evict, and clients fire events. After the faults end, the cluster must recover by itself.
 func TestRandomHistoriesEndWell(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	seeds := []uint64{*historySeed}
 	if *historySeed == 0 {
 		seeds = nil
@@ -61,7 +61,7 @@ func TestRandomHistoriesEndWell(t *testing.T) {
 
 // All hosts lose power in the middle of a rotation, and restart one by one.
 func TestPowerCutInTheMiddleOfARotationLeavesOneEpoch(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for seed := range uint64(3) {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			h := newHistory(c, seed)
@@ -72,7 +72,7 @@ func TestPowerCutInTheMiddleOfARotationLeavesOneEpoch(t *testing.T) {
 					host.kill()
 				}
 			})
-			for _, i := range h.random.Perm(len(h.hosts)) {
+			for _, i := range h.rng.Perm(len(h.hosts)) {
 				at += h.randomDuration(time.Second)
 				h.addAction(at, func() { h.start(h.hosts[i]) })
 			}
@@ -85,7 +85,7 @@ func TestPowerCutInTheMiddleOfARotationLeavesOneEpoch(t *testing.T) {
 // history is a sequence of faults and operations on a cluster. A seed determines all steps in advance.
 type history struct {
 	c       *cluster
-	random  *rand.Rand
+	rng     *rand.Rand
 	begin   time.Time
 	hosts   []*historyHost  // members and evicted hosts; the first three are keepers
 	reserve [2]*historyHost // hosts that may join later
@@ -109,9 +109,9 @@ type history struct {
 
 // step is one fault or operation, shown as one line of the history.
 type step struct {
-	number int
-	at     time.Duration
-	what   string
+	number      int
+	offset      time.Duration
+	description string
 
 	mu     sync.Mutex
 	result string // result of the step's call, if any
@@ -120,13 +120,13 @@ type step struct {
 // action is a function that runs at a given time. A step has one or more actions, such as the start and the
 // end of a fault.
 type action struct {
-	at   time.Duration
-	step *step // nil for a background action
-	do   func()
+	offset time.Duration
+	step   *step // nil for a background action
+	do     func()
 }
 
 func newHistory(c *cluster, seed uint64) *history {
-	h := &history{c: c, random: rand.New(rand.NewPCG(seed, 1)), context: c.t.Context()}
+	h := &history{c: c, rng: rand.New(rand.NewPCG(seed, 1)), context: c.t.Context()}
 	if !*nodeLog {
 		c.logger = slog.New(slog.NewTextHandler(&h.log, &slog.HandlerOptions{Level: slog.LevelError}))
 	}
@@ -160,13 +160,13 @@ func newHistory(c *cluster, seed uint64) *history {
 	c.settle()
 	h.clients = newHistoryClients(h)
 	h.begin = time.Now()
-	h.planState.first, h.planState.until = h.random.IntN(historyHosts), make(map[string]time.Duration)
+	h.planState.first, h.planState.until = h.rng.IntN(historyHosts), make(map[string]time.Duration)
 	return h
 }
 
 // addStep adds a step and its first action to the history.
 func (h *history) addStep(at time.Duration, what string, do func()) *step {
-	s := &step{number: len(h.steps) + 1, at: at, what: what}
+	s := &step{number: len(h.steps) + 1, offset: at, description: what}
 	h.steps = append(h.steps, s)
 	h.addAction(at, do)
 	return s
@@ -184,7 +184,7 @@ func (h *history) addBackground(at time.Duration, do func()) {
 
 // randomDuration returns a random duration of up to most, rounded to 10 ms.
 func (h *history) randomDuration(most time.Duration) time.Duration {
-	return time.Duration(h.random.Int64N(int64(most))).Round(10 * time.Millisecond)
+	return time.Duration(h.rng.Int64N(int64(most))).Round(10 * time.Millisecond)
 }
 
 // run runs all actions at their times.
@@ -200,8 +200,8 @@ func (h *history) runFor(d time.Duration) {
 func (h *history) runUntil(end time.Duration) {
 	only := strings.Split(*historySteps, ",")
 	for {
-		slices.SortStableFunc(h.actions, func(a, b action) int { return cmp.Compare(a.at, b.at) })
-		if len(h.actions) == 0 || h.actions[0].at > end {
+		slices.SortStableFunc(h.actions, func(a, b action) int { return cmp.Compare(a.offset, b.offset) })
+		if len(h.actions) == 0 || h.actions[0].offset > end {
 			return
 		}
 		next := h.actions[0]
@@ -209,7 +209,7 @@ func (h *history) runUntil(end time.Duration) {
 		if next.step != nil && *historySteps != "" && !slices.Contains(only, fmt.Sprint(next.step.number)) {
 			continue
 		}
-		time.Sleep(time.Until(h.begin.Add(next.at)))
+		time.Sleep(time.Until(h.begin.Add(next.offset)))
 		next.do()
 	}
 }
@@ -227,9 +227,9 @@ func (s *step) end(err error) {
 func (h *history) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "what happened to %d hosts, of which n0, n1 and n2 are keepers:\n", historyHosts)
-	for _, s := range slices.SortedStableFunc(slices.Values(h.steps), func(a, b *step) int { return cmp.Compare(a.at, b.at) }) {
+	for _, s := range slices.SortedStableFunc(slices.Values(h.steps), func(a, b *step) int { return cmp.Compare(a.offset, b.offset) }) {
 		s.mu.Lock()
-		fmt.Fprintf(&b, "%3d. %6.2f s  %s", s.number, s.at.Seconds(), s.what)
+		fmt.Fprintf(&b, "%3d. %6.2f s  %s", s.number, s.offset.Seconds(), s.description)
 		if s.result != "" {
 			fmt.Fprintf(&b, " -> %s", s.result)
 		}

@@ -11,7 +11,7 @@ import (
 // A script bans several nodes with a short timeout each, while a live member cannot save epochs. So all these
 // rotations are interrupted. Later rotations must still complete.
 func TestInterruptedRotationsDoNotBlockLaterRotations(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")
 		disk, _ := d.useKeyringDisk()
@@ -42,7 +42,7 @@ func TestInterruptedRotationsDoNotBlockLaterRotations(t *testing.T) {
 // A rotation reuses an epoch that an operator has installed. After a delayed member follows, the old epoch is
 // removed as usual.
 func TestRotationCompletesAManuallyInstalledEpoch(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		disk, _ := d.useKeyringDisk()

@@ -55,11 +55,11 @@ func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
 		// The attacker issues a node with the keeper role.
 		thief := c.host("thief")
 		c.issuedBy(by, thief, pki.RoleKeeper)
-		thief.issued = must(by.Node(pki.NodeRequest{
+		thief.issuedIdentity = must(by.Node(pki.NodeRequest{
 			Name: "thief", SigningKey: thief.identity.Signing.Public().(ed25519.PublicKey), AgreementKey: thief.identity.Agreement.Public(),
 			Roles: []pki.Role{pki.RoleKeeper},
 		}, early))(t)
-		thief.identity.Credential = thief.issued.Credential
+		thief.identity.Credential = thief.issuedIdentity.Credential
 		thief.start()
 		thief.wantRefused("with an identity of the evicted keeper's", a, b, x)
 		ban := evictionOf(a, -200_000)
@@ -96,7 +96,7 @@ func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
 				}
 			}
 		}
-		if got := x.seen.names(); len(got) < 2 {
+		if got := x.observations.names(); len(got) < 2 {
 			t.Errorf("x heard %q", got)
 		}
 		// The state of the previous version has no list of accepted identities.
@@ -116,7 +116,7 @@ func (h *host) recordWithLifetime(by *pki.Authority, now time.Time, life time.Du
 	issued := must(by.Node(pki.NodeRequest{
 		Name: pki.Name(h.name), SigningKey: h.identity.Signing.Public().(ed25519.PublicKey), AgreementKey: h.identity.Agreement.Public(), Life: life,
 	}, now))(h.c.t)
-	said := must(wire.ParseRecord(h.node.self.Current()))(h.c.t).Record
+	said := must(wire.ParseRecord(h.node.localRecord.Current()))(h.c.t).Record
 	said.Sequence, said.Credential = said.Sequence+1, issued.Credential
 	return must(wire.SignRecord(h.identity.Signing, h.c.root.Trust().Cluster(), said))(h.c.t)
 }
@@ -142,7 +142,7 @@ func (h *host) renewHandler(root *pki.Authority) func(request []byte) ([]byte, e
 // old certificates. A node that was down learns of the eviction from a new member, which forwards its renewal
 // request.
 func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k := c.host("a"), c.host("k")
 		by := c.issuer("k")
@@ -150,12 +150,12 @@ func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
 		b, away := c.lease(c.host("b"), certificateLifetime, nil), c.lease(c.host("d"), certificateLifetime, nil)
 		for _, l := range []*lease{b, away} {
 			c.issuedBy(by, l.h)
-			l.take(l.h.issued.Chain, l.h.issued.Credential)
+			l.take(l.h.issuedIdentity.Chain, l.h.issuedIdentity.Credential)
 			l.h.identity.Certificate = func() (*tls.Certificate, error) { return l.certificate.Load(), nil }
 			state := l.h.state
 			l.h.settings = func(config *Config) {
 				config.Identity.Credential, config.StateDir, config.ReconnectTimeout = *l.credential.Load(), state, 10*time.Minute
-				must(config.Trust.AddIssuer(l.h.issued.Chain[1], time.Now()))(t)
+				must(config.Trust.AddIssuer(l.h.issuedIdentity.Chain[1], time.Now()))(t)
 			}
 		}
 		renew := a.renewHandler(c.root)
@@ -170,7 +170,7 @@ func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
 
 		a.revoke(VerbEvict, "k")
 		time.Sleep(2 * time.Minute)
-		if got := b.renewed.Load(); got != 1 {
+		if got := b.renewalCount.Load(); got != 1 {
 			t.Errorf("b was renewed %d times, want once", got)
 		}
 		n := c.host("n")
@@ -198,7 +198,7 @@ func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
 		away.Trust, away.Ask = away.h.node.config.Trust, func(ctx context.Context, request []byte) ([]byte, error) {
 			return AskToReturn(ctx, config, []string{n.addr.String()}, request)
 		}
-		if !away.Retry(t.Context()) || away.renewed.Load() != 1 {
+		if !away.Retry(t.Context()) || away.renewalCount.Load() != 1 {
 			t.Error("d gets no certificate by way of the newcomer")
 		}
 		config.Keyring.Keyring().Destroy()
@@ -220,7 +220,7 @@ func TestCertificatesFromAnEvictedKeeperAreRenewedAtOnce(t *testing.T) {
 // keeper that evicted it. A revocation by the root key overrules that permanently, and keeps the other
 // revocations valid.
 func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k, x, y := c.host("a"), c.host("b"), c.host("k"), c.host("x"), c.host("y")
 		for _, keeper := range []*host{b, k} {

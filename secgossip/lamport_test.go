@@ -25,7 +25,7 @@ func (c *client) fireWithSkew(at *host, ahead time.Duration, ltime uint64) {
 	raw := must(rpcauth.SignEvent(c.key, c.token, rpcauth.EventRequest{
 		Cluster: c.c.root.Trust().Cluster(), Name: "deploy", LTime: ltime,
 	}, now))(c.c.t)
-	must(at.node.Fire(raw, c.public()))(c.c.t)
+	must(at.node.Fire(raw, c.publicKey()))(c.c.t)
 }
 
 // A new event gets a later Lamport time than all events that the node has seen. This also holds if an earlier
@@ -90,7 +90,7 @@ func TestMembersAndQueriesMoveTheirClocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		asked := uint64(time.Now().UnixMilli())
-		must(a.node.Ask(raw, memo.public()))(t).Discard()
+		must(a.node.Ask(raw, memo.publicKey()))(t).Discard()
 		c.settle()
 		for _, h := range []*host{a, b} {
 			if got := h.node.QueryTime(); got != asked+1 {

@@ -20,7 +20,7 @@ import (
 
 // fireLarge fires an event with a separate large payload at a host.
 func (c *client) fireLarge(at *host, name string, payload []byte, nodes ...string) error {
-	_, err := at.node.FireLarge(c.sign(name, string(payload), nodes...), payload, c.public())
+	_, err := at.node.FireLarge(c.sign(name, string(payload), nodes...), payload, c.publicKey())
 	return err
 }
 
@@ -46,7 +46,7 @@ func eventDigest(name string, payload []byte) string {
 func wantEventDigests(t *testing.T, want []string, hosts ...*host) {
 	t.Helper()
 	for _, h := range hosts {
-		if got := h.seen.eventDigests(); !slices.Equal(got, want) {
+		if got := h.observations.eventDigests(); !slices.Equal(got, want) {
 			t.Errorf("%s got %q, want %q", h.name, got, want)
 		}
 	}
@@ -72,9 +72,9 @@ func TestLargePayloadReachesEveryNodeOnceAndInOrder(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		want := []string{"before:1", eventDigest("deploy", large), "after:2"}
 		wantEventDigests(t, want, a, b)
-		got := d.seen.eventDigests()
+		got := d.observations.eventDigests()
 		if i := slices.Index(got, eventDigest("small", large[:513])); i < 0 || !slices.Equal(slices.Delete(got, i, i+1), want) {
-			t.Errorf("d got %q, want %q and another", d.seen.eventDigests(), want)
+			t.Errorf("d got %q, want %q and another", d.observations.eventDigests(), want)
 		}
 		if n := a.node.events.Counters()["payloads_pulled"]; n != 0 {
 			t.Errorf("a pulled %d payloads that are not for it", n)
@@ -83,7 +83,7 @@ func TestLargePayloadReachesEveryNodeOnceAndInOrder(t *testing.T) {
 }
 
 func TestLargePayloadReachesTwelveNodesThroughLoss(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.net.Loss(0.1)
 		c.net.Delay(5*time.Millisecond, 50*time.Millisecond)
@@ -105,7 +105,7 @@ func TestLargePayloadReachesTwelveNodesThroughLoss(t *testing.T) {
 
 // The origin is down. Any member that has the payload must serve it, even after its own restart.
 func TestMissedLargePayloadIsFetchedOnceFromAnyMember(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		e := c.host("e").start().join(a)
@@ -184,7 +184,7 @@ func TestPayloadThatItsClientDidNotSignIsNotDelivered(t *testing.T) {
 // Threat C10: a node pulls no payload for an event that is forged, unauthorized or addressed to other nodes.
 // Pending and active pulls are limited.
 func TestOnlyPayloadsOfDeliverableEventsArePulled(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		c.host("e").start().join(a)
@@ -226,7 +226,7 @@ func TestOnlyPayloadsOfDeliverableEventsArePulled(t *testing.T) {
 }
 
 func TestUnavailablePayloadIsLoggedWhenItsEventExpires(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
 		a, b := c.host("a"), c.host("b")
@@ -251,19 +251,19 @@ func TestPayloadMustBeTheOneThatTheEventAnnounces(t *testing.T) {
 		large := testPayload(1, 1000)
 		raw := client.sign("deploy", string(large))
 		for what, payload := range map[string][]byte{"none": nil, "another": testPayload(2, 1000), "less": large[:999]} {
-			if _, err := a.node.FireLarge(raw, payload, client.public()); !errors.Is(err, ErrPayload) {
+			if _, err := a.node.FireLarge(raw, payload, client.publicKey()); !errors.Is(err, ErrPayload) {
 				t.Errorf("%s: got %v, want ErrPayload", what, err)
 			}
 		}
-		if _, err := a.node.FireLarge(client.sign("deploy", "v1"), large, client.public()); !errors.Is(err, ErrPayload) {
+		if _, err := a.node.FireLarge(client.sign("deploy", "v1"), large, client.publicKey()); !errors.Is(err, ErrPayload) {
 			t.Errorf("with a payload that the event does not announce: got %v, want ErrPayload", err)
 		}
-		if _, err := a.node.FireLarge(raw, large, client.public()); err != nil {
+		if _, err := a.node.FireLarge(raw, large, client.publicKey()); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Second)
 		for _, h := range []*host{a, b} {
-			if _, err := h.node.FireLarge(raw, large, client.public()); !errors.Is(err, ErrDuplicate) {
+			if _, err := h.node.FireLarge(raw, large, client.publicKey()); !errors.Is(err, ErrDuplicate) {
 				t.Errorf("%s: got %v, want ErrDuplicate", h.name, err)
 			}
 		}
@@ -321,7 +321,7 @@ func TestEventIsDeliveredOnlyWhereItsFiltersMatch(t *testing.T) {
 		fire := func(name string, payload []byte, tags ...rpcauth.TagFilter) {
 			t.Helper()
 			raw, beside := client.signEvent(name, func(r *rpcauth.EventRequest) { r.Payload, r.Tags = payload, tags })
-			if _, err := a.node.FireLarge(raw, beside, client.public()); err != nil {
+			if _, err := a.node.FireLarge(raw, beside, client.publicKey()); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(3 * time.Second)

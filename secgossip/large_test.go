@@ -15,7 +15,7 @@ var large = flag.Bool("large", false, "run tests of hundreds of nodes as well")
 // With 30 nodes and 10 % packet loss, membership converges, and an event, a rotation and queries reach all
 // nodes.
 func TestThirtyNodesOverALossyNetwork(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	const size = 30
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.net.Loss(0.1)
@@ -45,7 +45,7 @@ func TestThirtyNodesOverALossyNetwork(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		for _, h := range c.hosts {
-			if got := len(h.seen.names()); got != 1 {
+			if got := len(h.observations.names()); got != 1 {
 				t.Errorf("%s got %d events, want 1", h.name, got)
 			}
 		}
@@ -67,8 +67,8 @@ func everybodyAnswers(t *testing.T, c *cluster, first *host) {
 	client := c.client("memo", "query:*")
 	for i, relay := range []int{0, 0, 3, 0} {
 		got := client.ask(first, fmt.Sprintf("load-%d", i), func(r *rpcauth.QueryRequest) { r.Relay = relay })
-		if len(got.acks) != size || len(got.answers) != size || len(got.missing) != 0 {
-			t.Errorf("query %d: %d acks, %d answers, missing %v", i, len(got.acks), len(got.answers), got.missing)
+		if len(got.acks) != size || len(got.answers) != size || len(got.missingNodes) != 0 {
+			t.Errorf("query %d: %d acks, %d answers, missing %v", i, len(got.acks), len(got.answers), got.missingNodes)
 		}
 	}
 	var relayed uint64

@@ -16,7 +16,7 @@ func (c *client) fireInOrder(at *host, name, payload string) {
 	raw, _ := c.signEvent(name, func(r *rpcauth.EventRequest) {
 		r.Payload, r.LTime = []byte(payload), rpcauth.LamportTime(time.Now(), at.node.EventTime())
 	})
-	must(at.node.Fire(raw, c.public()))(c.c.t)
+	must(at.node.Fire(raw, c.publicKey()))(c.c.t)
 }
 
 func TestReturningHostRunsMissedEventsInTheOrderOfFiring(t *testing.T) {
@@ -42,7 +42,7 @@ func TestReturningHostRunsMissedEventsInTheOrderOfFiring(t *testing.T) {
 				}
 				absence.rejoin(c, b)
 				time.Sleep(time.Minute)
-				if got := b.seen.names(); !slices.Equal(got, want) {
+				if got := b.observations.names(); !slices.Equal(got, want) {
 					t.Errorf("the host ran %q, want %q", got, want)
 				}
 			})
@@ -75,7 +75,7 @@ func TestNewHostListsMembersThatAreDown(t *testing.T) {
 			n.crash()
 			n.start()
 		}
-		if got := n.seen.memberEvents(); slices.Contains(got, "member-failed gone") {
+		if got := n.observations.memberEvents(); slices.Contains(got, "member-failed gone") {
 			t.Errorf("the new host reported %q, want no failure of the host that left", got)
 		}
 	})

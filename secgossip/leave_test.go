@@ -28,20 +28,20 @@ func TestNodeLeavesEvenIfItCannotSignItsLastRecord(t *testing.T) {
 
 // logBuffer collects log output. It is safe for concurrent use.
 type logBuffer struct {
-	mu  sync.Mutex
-	out bytes.Buffer
+	mu     sync.Mutex
+	buffer bytes.Buffer
 }
 
 func (b *logBuffer) Write(line []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.out.Write(line)
+	return b.buffer.Write(line)
 }
 
 func (b *logBuffer) count(text string) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return strings.Count(b.out.String(), text)
+	return strings.Count(b.buffer.String(), text)
 }
 
 func TestNodeThatLeftLooksForNobody(t *testing.T) {
@@ -72,7 +72,7 @@ func lines(b *logBuffer, texts ...string) []string {
 	defer b.mu.Unlock()
 	var found []string
 next:
-	for line := range strings.Lines(b.out.String()) {
+	for line := range strings.Lines(b.buffer.String()) {
 		for _, text := range texts {
 			if !strings.Contains(line, text) {
 				continue next

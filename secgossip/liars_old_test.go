@@ -31,7 +31,7 @@ func TestUnsignedReportsCountUntilASettingEndsIt(t *testing.T) {
 			c.settle()
 			liar.sendRawGossip(a, aliveMessage(a.peer(old), 50, "1"))
 			c.settle()
-			if got := slices.Contains(a.seen.memberEvents(), "member-update b"); got == signedOnly {
+			if got := slices.Contains(a.observations.memberEvents(), "member-update b"); got == signedOnly {
 				t.Errorf("signed reports only: %t. The tags of b were changed by another: %t", signedOnly, got)
 			}
 			// The liar runs real code, which correctly reports b as dead. Quarantine it, so that a ignores

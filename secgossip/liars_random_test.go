@@ -12,7 +12,7 @@ import (
 
 // Random false reports of one member must not change the member lists or the events of the other members.
 func TestRandomLiesChangeNobodysView(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	seeds := uint64(4)
 	if *liarsDuration > 0 {
 		seeds = uint64(*liarsDuration / (2 * time.Minute)) // one seed takes about two minutes

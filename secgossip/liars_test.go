@@ -92,7 +92,7 @@ func (h *host) wantQuarantined(liars ...string) {
 
 // failures returns the member-failed events that a host has received.
 func (h *host) failures() string {
-	return strings.Join(slices.DeleteFunc(h.seen.memberEvents(), func(e string) bool { return !strings.HasPrefix(e, "member-failed") }), ", ")
+	return strings.Join(slices.DeleteFunc(h.observations.memberEvents(), func(e string) bool { return !strings.HasPrefix(e, "member-failed") }), ", ")
 }
 
 // startHosts starts a cluster of hosts that are named n0, n1 and so on.
@@ -179,7 +179,7 @@ func TestNobodyChangesTheTagsOfAnother(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		for _, h := range others {
-			if m, _ := h.node.members.Get(victim.name); len(m.Tags) > 0 || slices.Contains(h.seen.memberEvents(), "member-update "+victim.name) {
+			if m, _ := h.node.members.Get(victim.name); len(m.Tags) > 0 || slices.Contains(h.observations.memberEvents(), "member-update "+victim.name) {
 				t.Errorf("%s accepts that %s has the tags %v", h.name, victim.name, m.Tags)
 			}
 		}

@@ -125,7 +125,7 @@ func (h *host) sendState(to *host, count uint32, entries string) {
 
 // changes returns the member events of a host, except member-join and member-quarantine.
 func (h *host) changes() (all []string) {
-	for _, e := range h.seen.memberEvents() {
+	for _, e := range h.observations.memberEvents() {
 		if !strings.HasPrefix(e, "member-join ") && !strings.HasPrefix(e, "member-quarantine ") {
 			all = append(all, e)
 		}

@@ -127,7 +127,7 @@ func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 		b.start()
 		// b may already have fetched the epoch, so check in the log that it started without one.
 		if log.count("no gossip key yet: waiting for a member") != 1 {
-			t.Fatalf("b did not log that it waits, once:\n%s", log.out.String())
+			t.Fatalf("b did not log that it waits, once:\n%s", log.buffer.String())
 		}
 		time.Sleep(5 * time.Second)
 		if got := b.epochs(); got != "2*" {
@@ -135,7 +135,7 @@ func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 		}
 		c.wantConverged(a, b, d)
 		if n := len(lines(log, "level=ERROR")) + len(lines(log, "level=WARN")); n > 0 {
-			t.Errorf("b complained about what is normal:\n%s", log.out.String())
+			t.Errorf("b complained about what is normal:\n%s", log.buffer.String())
 		}
 	})
 }
@@ -143,7 +143,7 @@ func TestNodeInMemoryFetchesItsEpochAtBoot(t *testing.T) {
 // The whole cluster was down. The nodes without saved epochs find each other by stream, and send no datagram.
 // The keeper supplies the epoch when it returns.
 func TestClusterInMemoryComesBackWithItsKeeper(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startMixedStorage()
 		time.Sleep(time.Minute)
@@ -204,7 +204,7 @@ func TestEpochsAreSavedAgainWithoutMemoryOnly(t *testing.T) {
 
 // A keeper that has lost its epochs must not create a second first epoch. It waits for a member instead.
 func TestKeeperWithoutAnEpochBeginsNone(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b", pki.RoleKeeper)
 		knock := must(keyring.OpenFile(b.keyring, b.locker))(t)

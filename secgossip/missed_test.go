@@ -38,7 +38,7 @@ func (h *host) wantMissed(when, want string) {
 func (c *client) fireFor(at *host, name string, life time.Duration, nodes ...string) {
 	c.c.t.Helper()
 	raw, _ := c.signEvent(name, func(r *rpcauth.EventRequest) { r.Nodes, r.Life = nodes, life })
-	must(at.node.Fire(raw, c.public()))(c.c.t)
+	must(at.node.Fire(raw, c.publicKey()))(c.c.t)
 }
 
 // fireAroundAbsence fires events at a around an absence of b, and checks that b gets all of them in order.
@@ -53,7 +53,7 @@ func (c *cluster) fireAroundAbsence(a, b *host, during int, leave, rejoin func()
 	rejoin()
 	want = client.fireTicks(a, want, 20, 10*time.Millisecond) // these arrive while repair is still running
 	time.Sleep(10 * time.Second)
-	if got := b.seen.names(); !slices.Equal(got, want) {
+	if got := b.observations.names(); !slices.Equal(got, want) {
 		c.t.Errorf("%s got %d events %q, want %d in order", b.name, len(got), got, len(want))
 	}
 }
@@ -113,7 +113,7 @@ func TestNodeReportsEventsThatExpiredWhileItWasAway(t *testing.T) {
 			time.Sleep(time.Minute)
 			want := "1 event expired while this host was down or cut off: deploy by alice at " + at
 			b.wantMissed("back after it was "+away, want)
-			if got, want := b.seen.names(), []string{"before:", "long:"}; !slices.Equal(got, want) {
+			if got, want := b.observations.names(), []string{"before:", "long:"}; !slices.Equal(got, want) {
 				t.Errorf("b got %q, want %q", got, want)
 			}
 			if n := b.node.Figures().Counters["events_missed"]; n != 1 {
@@ -151,7 +151,7 @@ func TestNewcomerAndNodeWithoutAHandlerMissNothing(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		for _, h := range []*host{b, newcomer} {
 			h.wantMissed("then", "")
-			if got := h.seen.names(); !slices.Equal(got[len(got)-1:], []string{"next:"}) {
+			if got := h.observations.names(); !slices.Equal(got[len(got)-1:], []string{"next:"}) {
 				t.Errorf("%s got %q", h.name, got)
 			}
 		}
@@ -215,7 +215,7 @@ func TestAbsentNodeGetsEventsFromMembersWithoutADisk(t *testing.T) {
 		c.settle()
 		b.start().join(a)
 		time.Sleep(2 * time.Second)
-		if got := b.seen.names(); !slices.Equal(got, want) {
+		if got := b.observations.names(); !slices.Equal(got, want) {
 			t.Errorf("b got %d events, want %d in order", len(got), len(want))
 		}
 	})
@@ -231,7 +231,7 @@ func TestMissedEventsUnderOneSignatureAreCountedEach(t *testing.T) {
 		b.start()
 		client := c.client("memo", "event:*")
 		fire := func() {
-			for i, err := range a.node.FireAll(client.signAll("tick", "1", "2", "3", "4", "5", "6", "7"), client.public()) {
+			for i, err := range a.node.FireAll(client.signAll("tick", "1", "2", "3", "4", "5", "6", "7"), client.publicKey()) {
 				if err != nil {
 					t.Errorf("event %d: %v", i, err)
 				}
@@ -271,7 +271,7 @@ func TestEventsThatWaitForRoomSurviveACrash(t *testing.T) {
 		b.crash()
 		b.start()
 		time.Sleep(2 * events.PayloadAge)
-		got := b.seen.names()
+		got := b.observations.names()
 		if slices.Sort(got); !slices.Equal(slices.Compact(got), want) {
 			t.Errorf("b got %d events, want %d", len(got), len(want))
 		}

@@ -19,10 +19,10 @@ func (o slowObserver) UserEvent(e Event) {
 
 // A host fails during a flood of events. A handler must remove it from a load balancer, so member-failed must not be dropped.
 func TestHostThatFailsDuringAFloodOfEventsIsReported(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
-		b.settings = func(config *Config) { config.Observer = slowObserver{b.seen} }
+		b.settings = func(config *Config) { config.Observer = slowObserver{b.observations} }
 		a.start()
 		b.start().join(a)
 		d.start().join(a)
@@ -38,10 +38,10 @@ func TestHostThatFailsDuringAFloodOfEventsIsReported(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		time.Sleep(2 * time.Minute)
-		if got := len(b.seen.receivedEvents()); got != 5000 {
+		if got := len(b.observations.receivedEvents()); got != 5000 {
 			t.Errorf("b received %d events, want 5000", got)
 		}
-		if got := b.seen.memberEvents(); b.statuses() != "a alive, b alive, d failed" || !slices.Contains(got, "member-failed d") {
+		if got := b.observations.memberEvents(); b.statuses() != "a alive, b alive, d failed" || !slices.Contains(got, "member-failed d") {
 			t.Errorf("b sees %q and its observer received %q, want member-failed d", b.statuses(), got)
 		}
 	})
@@ -82,7 +82,7 @@ func TestAcceptedEventIsReportedBeforeTheObserverIsReady(t *testing.T) {
 		a, release := c.host("a"), make(chan struct{})
 		var accepted []string
 		a.settings = func(config *Config) {
-			config.Observer = blockedObserver{a.seen, release}
+			config.Observer = blockedObserver{a.observations, release}
 			config.Accepted = func(e Event) { accepted = append(accepted, string(e.Payload)) }
 		}
 		a.start()
@@ -105,7 +105,7 @@ func TestEventThatExpiresInTheQueueIsMissed(t *testing.T) {
 		a, release := c.host("a"), make(chan struct{})
 		missed := make(map[[16]byte]string)
 		a.settings = func(config *Config) {
-			config.Observer = blockedObserver{a.seen, release}
+			config.Observer = blockedObserver{a.observations, release}
 			config.Missed = func(e Event) bool { missed[e.ID] = e.Name; return true }
 		}
 		a.start()

@@ -18,7 +18,7 @@ func TestEvictionOfAFailedMemberReportsNoSecondFailure(t *testing.T) {
 		a.revoke(VerbEvict, "d")
 		c.settle()
 		for _, h := range []*host{a, b} {
-			got := slices.DeleteFunc(h.seen.memberEvents(), func(e string) bool { return e[len(e)-1] != 'd' })
+			got := slices.DeleteFunc(h.observations.memberEvents(), func(e string) bool { return e[len(e)-1] != 'd' })
 			if want := []string{"member-join d", "member-failed d", "member-evict d"}; !slices.Equal(got, want) {
 				t.Errorf("%s received %q, want %q", h.name, got, want)
 			}
@@ -38,15 +38,15 @@ func TestObserverReceivesEveryEpochStep(t *testing.T) {
 			`install 3 by "a" for "revocation"`, `use 3 by "a" for "revocation"`, `remove 2 by "a" for "operator"`,
 		}
 		for _, h := range []*host{a, b} {
-			if got := h.seen.epochEvents(); !slices.Equal(got, want) {
+			if got := h.observations.epochEvents(); !slices.Equal(got, want) {
 				t.Errorf("%s received %q, want %q", h.name, got, want)
 			}
 		}
 		b.stop()
-		b.seen.epochs = nil
+		b.observations.epochs = nil
 		b.start().join(a)
 		c.settle()
-		if got := b.seen.epochEvents(); len(got) > 0 {
+		if got := b.observations.epochEvents(); len(got) > 0 {
 			t.Errorf("after a restart b received %q again", got)
 		}
 	})
@@ -67,7 +67,7 @@ func (s gatedObserver) UserEvent(e Event) {
 func TestAcceptedEventsAreDeliveredDuringClose(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, hold := c.host("a"), make(chan struct{})
-		a.settings = func(config *Config) { config.Observer = gatedObserver{a.seen, hold} }
+		a.settings = func(config *Config) { config.Observer = gatedObserver{a.observations, hold} }
 		a.start()
 		memo := c.client("memo", "event:*")
 		for i := range 10 {
@@ -77,7 +77,7 @@ func TestAcceptedEventsAreDeliveredDuringClose(t *testing.T) {
 		}
 		time.AfterFunc(time.Second, func() { close(hold) })
 		a.stop()
-		if got := len(a.seen.names()); got != 10 {
+		if got := len(a.observations.names()); got != 10 {
 			t.Errorf("%d of 10 events were delivered", got)
 		}
 	})
@@ -133,7 +133,7 @@ func TestWronglySuspectedMemberBecomesAliveAgain(t *testing.T) {
 		if !a.awaitStatus("d", StatusAlive) {
 			t.Errorf("a sees %q, and never that d is alive", a.statuses())
 		}
-		if got := slices.Index(a.seen.memberEvents(), "member-failed d"); got >= 0 {
+		if got := slices.Index(a.observations.memberEvents(), "member-failed d"); got >= 0 {
 			t.Error("a received member-failed for d")
 		}
 	})
@@ -142,7 +142,7 @@ func TestWronglySuspectedMemberBecomesAliveAgain(t *testing.T) {
 func TestMemberIsLeavingUntilItHasLeft(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _, d := c.startThree()
-		if err := d.node.self.Leave(); err != nil {
+		if err := d.node.localRecord.Leave(); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := a.node.transport.Sync(t.Context(), memberlist.Address{Name: "d"}); err != nil {

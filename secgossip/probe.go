@@ -45,7 +45,7 @@ var ErrTooOld = errors.New("it runs an older version")
 func (n *Node) Probes(ctx context.Context) []Probe {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	peers := n.members.Random(maxProbed)
+	peers := n.members.RandomPeers(maxProbed)
 	slices.SortFunc(peers, func(a, b *guard.Peer) int { return cmp.Compare(a.Name, b.Name) })
 	all := make([]Probe, 1+len(peers))
 	var asking sync.WaitGroup

@@ -47,7 +47,7 @@ func TestNodeAnswersBuiltinQueriesWhileItsObserverIsBusy(t *testing.T) {
 		if text := got.String(); !strings.Contains(text, "[]") || !strings.Contains(text, "0.42") {
 			t.Errorf("got %v, want [] from a, and 0.42 from the observer of b", got)
 		}
-		if seen := a.seen.receivedQueries(); len(seen) > 0 {
+		if seen := a.observations.receivedQueries(); len(seen) > 0 {
 			t.Errorf("the observer received %s, want no query", seen[0].Name)
 		}
 	})
@@ -66,8 +66,8 @@ func TestClosedNodeReturnsErrClosedAndWritesNothing(t *testing.T) {
 		for call, err := range map[string]error{
 			"Rotate": last(n.Rotate(ctx, nil)), "Install": last(n.Install(ctx, nil)),
 			"Revoke": last(n.Revoke(ctx, RevocationRequest{Verb: VerbBan, Name: "x"})),
-			"Fire":   last(n.Fire(ops.sign("deploy", ""), ops.public())), "Ask": last(n.Ask(query, ops.public())),
-			"FireAll": n.FireAll([][]byte{ops.sign("deploy", "")}, ops.public())[0],
+			"Fire":   last(n.Fire(ops.sign("deploy", ""), ops.publicKey())), "Ask": last(n.Ask(query, ops.publicKey())),
+			"FireAll": n.FireAll([][]byte{ops.sign("deploy", "")}, ops.publicKey())[0],
 			"Leave":   n.Leave(), "LeaveToReturn": n.LeaveToReturn(), "Answer": n.Answer(QueryID{}, nil),
 		} {
 			if !errors.Is(err, ErrClosed) {

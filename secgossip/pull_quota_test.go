@@ -9,7 +9,7 @@ import (
 
 // Threat C10: one client cannot use all pull slots.
 func TestUnavailablePayloadsOfOneClientDelayNoOtherClient(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		flood, other := c.client("flood", "event:*"), c.client("other", "event:*")

@@ -19,7 +19,7 @@ func TestNamesWithPunctuationWaitForTheLastMember(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		plain, granted := c.client("plain", "event:*"), c.client("granted", rpcauth.Grant("event:deploy"), rpcauth.Grant("event:mamiya:*"))
 		fire := func(client *client, name string) error {
-			_, err := a.node.Fire(client.sign(name, ""), client.public())
+			_, err := a.node.Fire(client.sign(name, ""), client.publicKey())
 			return err
 		}
 		if err := fire(plain, "deploy"); err != nil {

@@ -45,7 +45,7 @@ func TestReportsOfAQuarantinedMemberAreIgnored(t *testing.T) {
 		d.start().join(a)
 		c.settle()
 		heard := func() (times int) {
-			for _, event := range a.seen.memberEvents() {
+			for _, event := range a.observations.memberEvents() {
 				if event == "member-update b" {
 					times++
 				}
@@ -71,7 +71,7 @@ func TestReportsOfAQuarantinedMemberAreIgnored(t *testing.T) {
 		if got, want := a.statuses(), "a alive, b alive, d alive"; got != want {
 			t.Errorf("a sees %q, want %q", got, want)
 		}
-		if got := slices.DeleteFunc(a.seen.memberEvents(), func(e string) bool { return !strings.HasPrefix(e, "member-quarantine") }); !slices.Equal(got, []string{"member-quarantine d"}) {
+		if got := slices.DeleteFunc(a.observations.memberEvents(), func(e string) bool { return !strings.HasPrefix(e, "member-quarantine") }); !slices.Equal(got, []string{"member-quarantine d"}) {
 			t.Errorf("a received %q", got)
 		}
 		if got := a.node.Info()["gossip"]; got["quarantined"] != "1" || got["convictions"] != "1" {

@@ -37,19 +37,19 @@ func (c *client) signQuery(at *host, name string, change func(*rpcauth.QueryRequ
 
 // queryOutcome holds the sorted results of a query.
 type queryOutcome struct {
-	acks, answers, nothing, missing []string
-	took                            time.Duration
+	acks, answers, noAnswers, missingNodes []string
+	duration                               time.Duration
 }
 
 func (o queryOutcome) String() string {
-	return fmt.Sprintf("acks %v, answers %v, nothing %v, missing %v", o.acks, o.answers, o.nothing, o.missing)
+	return fmt.Sprintf("acks %v, answers %v, nothing %v, missing %v", o.acks, o.answers, o.noAnswers, o.missingNodes)
 }
 
 // ask submits a query at a host and waits until it ends.
 func (c *client) ask(at *host, name string, change func(*rpcauth.QueryRequest)) queryOutcome {
 	c.c.t.Helper()
 	begin := time.Now()
-	asked, err := at.node.Ask(c.signQuery(at, name, change), c.public())
+	asked, err := at.node.Ask(c.signQuery(at, name, change), c.publicKey())
 	if err != nil {
 		c.c.t.Fatal(err)
 	}
@@ -62,17 +62,17 @@ func collect(asked *PendingQuery, begin time.Time) queryOutcome {
 		r, ok := asked.Next(context.Background())
 		switch {
 		case !ok:
-			for _, list := range [][]string{o.acks, o.answers, o.nothing} {
+			for _, list := range [][]string{o.acks, o.answers, o.noAnswers} {
 				slices.Sort(list)
 			}
-			o.missing, o.took = asked.Missing(), time.Since(begin)
+			o.missingNodes, o.duration = asked.Missing(), time.Since(begin)
 			return o
 		case r.Ack:
 			o.acks = append(o.acks, r.Node)
 		case r.Answer:
 			o.answers = append(o.answers, r.Node+":"+string(r.Payload))
 		default:
-			o.nothing = append(o.nothing, r.Node)
+			o.noAnswers = append(o.noAnswers, r.Node)
 		}
 	}
 }
@@ -100,7 +100,7 @@ func TestExpiredQueryIsNotSentToLaterMembers(t *testing.T) {
 // answerQueries makes the hosts answer every query with the result of f. For "", they call NoAnswer.
 func answerQueries(f func(h *host, q Query) string, hosts ...*host) {
 	for _, h := range hosts {
-		h.seen.answer = func(q Query) {
+		h.observations.answer = func(q Query) {
 			if text := f(h, q); text != "" {
 				h.node.Answer(q.ID, []byte(text))
 			} else {
@@ -134,10 +134,10 @@ func TestEveryNodeAnswersAQuery(t *testing.T) {
 			t.Errorf("got  %v\nwant %s", got, want)
 		}
 		// Unlike in Serf, a query ends as soon as all nodes have answered.
-		if got.took >= b.node.QueryTimeout() {
-			t.Errorf("it took %v although all had answered", got.took)
+		if got.duration >= b.node.QueryTimeout() {
+			t.Errorf("it took %v although all had answered", got.duration)
 		}
-		if q := d.seen.receivedQueries()[0]; q.Principal != "memo" || q.Origin != "b" {
+		if q := d.observations.receivedQueries()[0]; q.Principal != "memo" || q.Origin != "b" {
 			t.Errorf("d reports the client %q and the origin %q", q.Principal, q.Origin)
 		}
 	})
@@ -148,7 +148,7 @@ func TestWithoutAckNobodyAcknowledges(t *testing.T) {
 		a, b, d := c.startThree()
 		answerQueries(answerWithName, a, b, d)
 		got := c.client("memo", "query:*").ask(a, "load", func(r *rpcauth.QueryRequest) { r.Ack = false })
-		if len(got.acks) != 0 || len(got.answers) != 3 || len(got.missing) != 0 {
+		if len(got.acks) != 0 || len(got.answers) != 3 || len(got.missingNodes) != 0 {
 			t.Errorf("got %v", got)
 		}
 	})
@@ -178,15 +178,15 @@ func TestQueryIsDeliveredOnlyWhereItsFiltersMatch(t *testing.T) {
 			{func(r *rpcauth.QueryRequest) { r.Tags = []rpcauth.TagFilter{{Tag: "role", Expr: "db"}} }, "[]"},
 		} {
 			for _, h := range []*host{a, b, d} {
-				h.seen.clearQueries()
+				h.observations.clearQueries()
 			}
-			if got := client.ask(b, "load", test.change); fmt.Sprint(got.acks) != test.acks || len(got.missing) > 0 || len(got.answers) != len(got.acks) {
+			if got := client.ask(b, "load", test.change); fmt.Sprint(got.acks) != test.acks || len(got.missingNodes) > 0 || len(got.answers) != len(got.acks) {
 				t.Errorf("got %v, want the acks of %s", got, test.acks)
 			}
 			c.settle()
 			var told []string
 			for _, h := range []*host{a, b, d} {
-				if len(h.seen.receivedQueries()) > 0 {
+				if len(h.observations.receivedQueries()) > 0 {
 					told = append(told, h.name)
 				}
 			}
@@ -205,8 +205,8 @@ func TestANodeThatWasNamedAndIsNotAliveIsMissing(t *testing.T) {
 		d.crash()
 		time.Sleep(time.Minute)
 		got := c.client("memo", "query:*").ask(a, "load", func(r *rpcauth.QueryRequest) { r.Nodes = []string{"b", "d", "nobody"} })
-		if want := "acks [b], answers [b:b says load ], nothing [], missing [d nobody]"; got.String() != want || got.took >= a.node.QueryTimeout() {
-			t.Errorf("got %v after %v, want %s at once", got, got.took, want)
+		if want := "acks [b], answers [b:b says load ], nothing [], missing [d nobody]"; got.String() != want || got.duration >= a.node.QueryTimeout() {
+			t.Errorf("got %v after %v, want %s at once", got, got.duration, want)
 		}
 	})
 }
@@ -217,8 +217,8 @@ func TestNodeWithoutAnAnswerDoesNotDelayAQuery(t *testing.T) {
 		answerQueries(answerWithName, a)
 		answerQueries(func(*host, Query) string { return "" }, b, d)
 		got := c.client("memo", "query:*").ask(a, "load", nil)
-		if want := "acks [a b d], answers [a:a says load ], nothing [b d], missing []"; got.String() != want || got.took >= a.node.QueryTimeout() {
-			t.Errorf("got %v after %v, want %s at once", got, got.took, want)
+		if want := "acks [a b d], answers [a:a says load ], nothing [b d], missing []"; got.String() != want || got.duration >= a.node.QueryTimeout() {
+			t.Errorf("got %v after %v, want %s at once", got, got.duration, want)
 		}
 	})
 }
@@ -232,8 +232,8 @@ func TestASilentNodeIsNamedAtTheDeadline(t *testing.T) {
 		if want := "acks [a b], answers [a:a says load  b:b says load ], nothing [], missing [d]"; got.String() != want {
 			t.Errorf("got  %v\nwant %s", got, want)
 		}
-		if timeout := a.node.QueryTimeout(); got.took != timeout {
-			t.Errorf("it took %v, want %v", got.took, timeout)
+		if timeout := a.node.QueryTimeout(); got.duration != timeout {
+			t.Errorf("it took %v, want %v", got.duration, timeout)
 		}
 	})
 }
@@ -242,10 +242,10 @@ func TestReachabilityNeedsNothingButAcks(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		got := c.client("memo", "query:_ping").ask(a, rpcauth.PingQuery, nil)
-		if want := "acks [a b d], answers [], nothing [], missing []"; got.String() != want || got.took >= a.node.QueryTimeout() {
-			t.Errorf("got %v after %v, want %s at once", got, got.took, want)
+		if want := "acks [a b d], answers [], nothing [], missing []"; got.String() != want || got.duration >= a.node.QueryTimeout() {
+			t.Errorf("got %v after %v, want %s at once", got, got.duration, want)
 		}
-		if n := len(a.seen.receivedQueries()) + len(b.seen.receivedQueries()) + len(d.seen.receivedQueries()); n != 0 {
+		if n := len(a.observations.receivedQueries()) + len(b.observations.receivedQueries()) + len(d.observations.receivedQueries()); n != 0 {
 			t.Errorf("handlers received %d queries that are none for them", n)
 		}
 	})
@@ -268,8 +268,8 @@ func TestALongAnswerComesWhole(t *testing.T) {
 		answerQueries(func(h *host, q Query) string { return strings.Repeat(h.name, sizes[h.name]) }, a, b, d)
 		client := c.client("ops", "query:*")
 		got := client.ask(a, "logs", nil)
-		if len(got.answers) != 3 || len(got.missing) != 0 {
-			t.Fatalf("%d answers, missing %v", len(got.answers), got.missing)
+		if len(got.answers) != 3 || len(got.missingNodes) != 0 {
+			t.Fatalf("%d answers, missing %v", len(got.answers), got.missingNodes)
 		}
 		for _, answer := range got.answers {
 			if name, text, _ := strings.Cut(answer, ":"); text != strings.Repeat(name, sizes[name]) {
@@ -291,9 +291,9 @@ func TestTwoQueriesAtOnceDoNotMix(t *testing.T) {
 		named := func(payload string) func(*rpcauth.QueryRequest) {
 			return func(r *rpcauth.QueryRequest) { r.Payload = []byte(payload) }
 		}
-		first := must(a.node.Ask(one.signQuery(a, "load", named("1")), one.public()))(t)
-		second := must(a.node.Ask(one.signQuery(a, "load", named("2")), one.public()))(t)
-		third := must(b.node.Ask(two.signQuery(b, "load", named("3")), two.public()))(t)
+		first := must(a.node.Ask(one.signQuery(a, "load", named("1")), one.publicKey()))(t)
+		second := must(a.node.Ask(one.signQuery(a, "load", named("2")), one.publicKey()))(t)
+		third := must(b.node.Ask(two.signQuery(b, "load", named("3")), two.publicKey()))(t)
 		for number, asked := range map[string]*PendingQuery{"1": first, "2": second, "3": third} {
 			got := collect(asked, begin)
 			want := fmt.Sprintf("[a:a says load %s b:b says load %s d:d says load %s]", number, number, number)
@@ -308,12 +308,12 @@ func TestAReplyAfterTheDeadlineIsCountedAsLate(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		answerQueries(answerWithName, a, b)
-		d.seen.answer = func(q Query) {
+		d.observations.answer = func(q Query) {
 			c.net.Delay(100*time.Millisecond, 100*time.Millisecond)
 			time.AfterFunc(time.Until(q.Deadline)-10*time.Millisecond, func() { d.node.Answer(q.ID, []byte("late")) })
 		}
 		got := c.client("memo", "query:*").ask(a, "load", nil)
-		if len(got.answers) != 2 || len(got.missing) != 0 { // the ack of d arrived in time
+		if len(got.answers) != 2 || len(got.missingNodes) != 0 { // the ack of d arrived in time
 			t.Errorf("got %v", got)
 		}
 		c.settle()
@@ -353,7 +353,7 @@ func TestMemberCannotMakeOthersAnswer(t *testing.T) {
 			a.spreadQuery(raw)
 			c.settle()
 			for _, h := range []*host{b, d} {
-				if len(h.seen.receivedQueries()) > 0 || len(h.seen.names()) > 0 {
+				if len(h.observations.receivedQueries()) > 0 || len(h.observations.names()) > 0 {
 					t.Errorf("%s: %s received it", name, h.name)
 				}
 			}
@@ -397,7 +397,7 @@ func TestGenuineQueryIsAnsweredOnceForEver(t *testing.T) {
 		again()
 		time.Sleep(5 * time.Minute)
 		again()
-		if n := len(b.seen.receivedQueries()); n != 1 {
+		if n := len(b.observations.receivedQueries()); n != 1 {
 			t.Errorf("b received it %d times, want once", n)
 		}
 	})
@@ -411,11 +411,11 @@ func TestWithheldQueryIsRejectedAfterItExpires(t *testing.T) {
 		time.Sleep(a.node.QueryTimeout() + pki.Tolerance)
 		a.spreadQuery(raw)
 		c.settle()
-		if n := len(b.seen.receivedQueries()) + len(d.seen.receivedQueries()); n != 0 {
+		if n := len(b.observations.receivedQueries()) + len(d.observations.receivedQueries()); n != 0 {
 			t.Errorf("it was delivered %d times", n)
 		}
 		client := c.client("memo", "query:*")
-		if _, err := a.node.Ask(raw, client.public()); !errors.Is(err, rpcauth.ErrExpired) {
+		if _, err := a.node.Ask(raw, client.publicKey()); !errors.Is(err, rpcauth.ErrExpired) {
 			t.Errorf("submitted by a client: got %v, want ErrExpired", err)
 		}
 	})
@@ -429,7 +429,7 @@ func TestNobodyCanReplyForAnother(t *testing.T) {
 		answerQueries(answerWithName, a, b)
 		client := c.client("memo", "query:*")
 		begin := time.Now()
-		asked := must(a.node.Ask(client.signQuery(a, "load", func(r *rpcauth.QueryRequest) { r.Nodes, r.Relay = []string{"d"}, 1 }), client.public()))(t)
+		asked := must(a.node.Ask(client.signQuery(a, "load", func(r *rpcauth.QueryRequest) { r.Nodes, r.Relay = []string{"d"}, 1 }), client.publicKey()))(t)
 		time.Sleep(200 * time.Millisecond)
 		sign := func(key *host, query QueryID, node string, label bool) []byte {
 			cluster := c.root.Trust().Cluster()
@@ -474,16 +474,16 @@ func TestAskRefusesAWrongClientOrOrigin(t *testing.T) {
 		a, b, _ := c.startThree()
 		client, other := c.client("memo", "query:*"), c.client("other", "query:*")
 		raw := client.signQuery(a, "load", nil)
-		if _, err := a.node.Ask(raw, other.public()); !errors.Is(err, ErrNotYours) || strings.Contains(err.Error(), "event") {
+		if _, err := a.node.Ask(raw, other.publicKey()); !errors.Is(err, ErrNotYours) || strings.Contains(err.Error(), "event") {
 			t.Errorf("another client's: got %v, want ErrNotYours", err)
 		}
-		if _, err := b.node.Ask(raw, client.public()); !errors.Is(err, ErrOrigin) {
+		if _, err := b.node.Ask(raw, client.publicKey()); !errors.Is(err, ErrOrigin) {
 			t.Errorf("another node's: got %v, want ErrOrigin", err)
 		}
-		if _, err := a.node.Ask(raw, client.public()); err != nil {
+		if _, err := a.node.Ask(raw, client.publicKey()); err != nil {
 			t.Errorf("its own: %v", err)
 		}
-		if _, err := a.node.Ask(raw, client.public()); !errors.Is(err, ErrDuplicate) {
+		if _, err := a.node.Ask(raw, client.publicKey()); !errors.Is(err, ErrDuplicate) {
 			t.Errorf("again: got %v, want ErrDuplicate", err)
 		}
 	})
@@ -495,12 +495,12 @@ func TestLateReasonOfAHostDoesNotEndAQuery(t *testing.T) {
 		a, b, d := c.startThree()
 		answerQueries(answerWithName, a)
 		client := c.client("memo", "query:*")
-		asked := must(a.node.Ask(client.signQuery(a, "load", func(r *rpcauth.QueryRequest) { r.Timeout = 10 * time.Second }), client.public()))(t)
+		asked := must(a.node.Ask(client.signQuery(a, "load", func(r *rpcauth.QueryRequest) { r.Timeout = 10 * time.Second }), client.publicKey()))(t)
 		time.Sleep(100 * time.Millisecond)
-		if len(b.seen.receivedQueries()) != 1 || len(d.seen.receivedQueries()) != 1 {
+		if len(b.observations.receivedQueries()) != 1 || len(d.observations.receivedQueries()) != 1 {
 			t.Fatal("the query has not arrived")
 		}
-		id := b.seen.receivedQueries()[0].ID
+		id := b.observations.receivedQueries()[0].ID
 		c.net.Partition([]netip.Addr{b.addr.Addr()})
 		if err := b.node.DelayQuery(id, false); err != nil {
 			t.Fatal(err)

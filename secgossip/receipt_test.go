@@ -19,7 +19,7 @@ import (
 func (c *client) follow(at *host, raw []byte, limit time.Duration) (targets, confirmed, missing []string, err error) {
 	ctx, cancel := context.WithTimeout(c.c.t.Context(), limit)
 	defer cancel()
-	missing, err = at.node.Follow(ctx, raw, c.public(), func(names []string) { targets = names }, func(name string) error {
+	missing, err = at.node.Follow(ctx, raw, c.publicKey(), func(names []string) { targets = names }, func(name string) error {
 		confirmed = append(confirmed, name)
 		return nil
 	})
@@ -45,7 +45,7 @@ func TestFollowReportsTheNodesThatHaveAnEvent(t *testing.T) {
 			{[]byte("v2"), []string{"b", "gone"}, "b", "gone"},
 		} {
 			raw, beside := client.signEvent("deploy", func(r *rpcauth.EventRequest) { r.Payload, r.Nodes = test.payload, test.nodes })
-			if _, err := a.node.FireLarge(raw, beside, client.public()); err != nil {
+			if _, err := a.node.FireLarge(raw, beside, client.publicKey()); err != nil {
 				t.Fatal(err)
 			}
 			begun := time.Now()
@@ -64,7 +64,7 @@ func TestFollowReportsTheNodesThatHaveAnEvent(t *testing.T) {
 		}
 		// Follow also works at a node other than the origin.
 		raw := client.sign("deploy", "v3")
-		if _, err := a.node.Fire(raw, client.public()); err != nil {
+		if _, err := a.node.Fire(raw, client.publicKey()); err != nil {
 			t.Fatal(err)
 		}
 		if _, confirmed, missing, err := client.follow(d, raw, time.Minute); len(confirmed) != 3 || len(missing) != 0 || err != nil {
@@ -102,7 +102,7 @@ func TestMemberCannotSendAReceiptForAnother(t *testing.T) {
 		raw := client.sign("deploy", "v1")
 		event := must(a.node.config.Verifier.VerifyEvent(raw, time.Now()))(t)
 		b.crash()
-		if _, err := a.node.Fire(raw, client.public()); err != nil {
+		if _, err := a.node.Fire(raw, client.publicKey()); err != nil {
 			t.Fatal(err)
 		}
 		stop := make(chan struct{})
@@ -131,7 +131,7 @@ func TestReceiptsHaveBounds(t *testing.T) {
 		client := c.client("memo", "event:*")
 		raw := client.sign("deploy", "v1")
 		event := must(a.node.config.Verifier.VerifyEvent(raw, time.Now()))(t)
-		if _, err := a.node.Fire(raw, client.public()); err != nil {
+		if _, err := a.node.Fire(raw, client.publicKey()); err != nil {
 			t.Fatal(err)
 		}
 		c.settle()
@@ -160,7 +160,7 @@ func TestFollowingEndsWhenTheOthersHaveFailed(t *testing.T) {
 		client := c.client("memo", "event:*")
 		b.crash()
 		raw := client.sign("deploy", "v1")
-		if _, err := a.node.Fire(raw, client.public()); err != nil {
+		if _, err := a.node.Fire(raw, client.publicKey()); err != nil {
 			t.Fatal(err)
 		}
 		begun := time.Now()
@@ -181,7 +181,7 @@ func TestFollowingEndsWhenTheEventExpires(t *testing.T) {
 		client := c.client("memo", "event:*")
 		b.crash()
 		raw, _ := client.signEvent("deploy", func(r *rpcauth.EventRequest) { r.Payload, r.Life = []byte("v1"), 2*time.Second })
-		if _, err := a.node.Fire(raw, client.public()); err != nil {
+		if _, err := a.node.Fire(raw, client.publicKey()); err != nil {
 			t.Fatal(err)
 		}
 		begun := time.Now()
@@ -203,13 +203,13 @@ func TestSlowClientReceivesEachConfirmation(t *testing.T) {
 		client := c.client("memo", "event:*")
 		for i, limit := range []time.Duration{time.Minute, time.Minute, time.Minute, 300 * time.Millisecond} {
 			raw := client.sign("deploy", fmt.Sprint(i))
-			must(a.node.Fire(raw, client.public()))(t)
+			must(a.node.Fire(raw, client.publicKey()))(t)
 			if limit < time.Second {
 				time.Sleep(5 * time.Second) // all hosts get the event, because Follow has time to ask only once
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			var confirmed []string
-			missing, err := a.node.Follow(ctx, raw, client.public(), nil, func(name string) error {
+			missing, err := a.node.Follow(ctx, raw, client.publicKey(), nil, func(name string) error {
 				confirmed = append(confirmed, name)
 				time.Sleep(200 * time.Millisecond) // the connection to the client is slow
 				return nil

@@ -40,7 +40,7 @@ func (s *theft) wantPlan(at *host, theft Theft, want string) *Recovery {
 const attackerEnds = "alice, keeper: new, mallory, node: new"
 
 func TestEvictionsOfTheAttackerEndNoHost(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		s.launder()
@@ -48,18 +48,18 @@ func TestEvictionsOfTheAttackerEndNoHost(t *testing.T) {
 		s.k.revoke(VerbEvict, "y")
 		s.a.revoke(VerbEvict, "k") // a then signs the eviction of y again
 		time.Sleep(time.Minute)
-		s.wantPlan(s.x, Theft{Name: "k", Since: s.since}, "a b x y | "+attackerEnds)
+		s.wantPlan(s.x, Theft{Name: "k", Since: s.safeUntil}, "a b x y | "+attackerEnds)
 		s.wantHonestAlive("after the list", s.a, s.b, s.x, s.y)
 	})
 }
 
 func TestEvictionsOfHonestKeepersOutlastTheList(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		s.a.revoke(VerbBan, "y")
 		s.a.revoke(VerbEvict, "b")
-		plan := s.wantPlan(s.x, Theft{Name: "k", Since: s.since}, "a x | alice, b: evicted by a; its issuing key ends, keeper: new, mallory, node: new, y: evicted by a")
+		plan := s.wantPlan(s.x, Theft{Name: "k", Since: s.safeUntil}, "a x | alice, b: evicted by a; its issuing key ends, keeper: new, mallory, node: new, y: evicted by a")
 		if len(plan.Bans) != 1 || plan.Bans[0].Name != "y" {
 			t.Errorf("got the bans %+v, want that of y", plan.Bans)
 		}
@@ -72,7 +72,7 @@ func TestEvictionsOfHonestKeepersOutlastTheList(t *testing.T) {
 }
 
 func TestCorrectionRestoresOnlyHostsOfTheSameTheft(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		s.wantPlan(s.x, Theft{Name: "k", Since: time.Now()}, "a b keeper node x y | alice, mallory")
@@ -80,7 +80,7 @@ func TestCorrectionRestoresOnlyHostsOfTheSameTheft(t *testing.T) {
 		c.issuedBy(s.issuers["a"], guest)
 		guest.start().join(s.a)
 		c.settle()
-		if plan := s.wantPlan(s.x, Theft{Name: "k", Since: s.since}, "a b guest x y | "+attackerEnds); plan.EndsClients {
+		if plan := s.wantPlan(s.x, Theft{Name: "k", Since: s.safeUntil}, "a b guest x y | "+attackerEnds); plan.EndsClients {
 			t.Error("the correction ends all clients, want that they stay")
 		}
 
@@ -107,9 +107,9 @@ func TestTheftThatDoesNotFitTheRecordsIsRefused(t *testing.T) {
 		forged.start().join(s.x)
 		for want, theft := range map[string]Theft{
 			"is in the future":          {Name: "k", Since: time.Now().Add(time.Minute)},
-			"has records only since":    {Name: "k", Since: s.since.Add(-time.Hour)},
-			"knows no node kk":          {Name: "kk", Since: s.since},
-			"on another host":           {Name: "x", Since: s.since},
+			"has records only since":    {Name: "k", Since: s.safeUntil.Add(-time.Hour)},
+			"knows no node kk":          {Name: "kk", Since: s.safeUntil},
+			"on another host":           {Name: "x", Since: s.safeUntil},
 			"cannot stay":               {Name: "k", Stay: []string{"a", "k"}},
 			`knows no node "z"`:         {Name: "k", Stay: []string{"z"}},
 			"2 nodes are called y":      {Name: "k", Stay: []string{"y"}},
@@ -121,7 +121,7 @@ func TestTheftThatDoesNotFitTheRecordsIsRefused(t *testing.T) {
 		}
 		s.a.revoke(VerbEvict, "x")
 		s.x.node.revocations.Learn(s.a.node.SignedRevocations())
-		if _, _, err := c.plan(s.x, Theft{Name: "k", Since: s.since}); !errors.Is(err, ErrNoRecords) {
+		if _, _, err := c.plan(s.x, Theft{Name: "k", Since: s.safeUntil}); !errors.Is(err, ErrNoRecords) {
 			t.Errorf("on a host that an honest keeper has evicted: got %v, want ErrNoRecords", err)
 		}
 	})
@@ -140,7 +140,7 @@ func TestHostsThatRestartWhileEvictedMeetAgain(t *testing.T) {
 		for _, h := range honest[:3] {
 			h.start()
 		}
-		s.recoverFrom(s.x, Theft{Name: "k", Since: s.since})
+		s.recoverFrom(s.x, Theft{Name: "k", Since: s.safeUntil})
 		time.Sleep(time.Minute)
 		s.y.start()
 		time.Sleep(30 * time.Second)
@@ -149,10 +149,10 @@ func TestHostsThatRestartWhileEvictedMeetAgain(t *testing.T) {
 }
 
 func TestKeeperNamesItsStatementsThatTheListHasEnded(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
-		known, plan, err := c.plan(s.x, Theft{Name: "k", Since: s.since})
+		known, plan, err := c.plan(s.x, Theft{Name: "k", Since: s.safeUntil})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -186,10 +186,10 @@ func TestQueuedEventsOfAnEndedClientAreDropped(t *testing.T) {
 		if err := s.mallory.fire(s.x, "evil", ""); err != nil {
 			t.Fatal(err)
 		}
-		s.recoverFrom(s.x, Theft{Name: "k", Since: s.since})
+		s.recoverFrom(s.x, Theft{Name: "k", Since: s.safeUntil})
 		close(release)
 		s.wantEvents("2", s.x, s.x)
-		if got := s.x.seen.names(); slices.Contains(got, "evil:") {
+		if got := s.x.observations.names(); slices.Contains(got, "evil:") {
 			t.Errorf("x has delivered %q, want no event evil", got)
 		}
 	})
@@ -198,7 +198,7 @@ func TestQueuedEventsOfAnEndedClientAreDropped(t *testing.T) {
 func TestKeeperFetchesTheListOfAClient(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
-		known, plan, err := c.plan(s.x, Theft{Name: "k", Since: s.since})
+		known, plan, err := c.plan(s.x, Theft{Name: "k", Since: s.safeUntil})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -228,7 +228,7 @@ func TestRootKeyLiftsItsBan(t *testing.T) {
 
 // An operator who evicts each removed host reaches the limit of revocations after some years.
 func TestOldEvictionsMakeRoomForANewEviction(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		a.settings = func(config *Config) { config.StateDir = "" }

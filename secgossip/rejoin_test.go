@@ -31,7 +31,7 @@ func TestRestartedNodeFindsTheClusterThoughTheFirstHostIsDown(t *testing.T) {
 		if got := d.statuses(); got != "a failed, b alive, d alive" {
 			t.Errorf("d sees %q", got)
 		}
-		if got := d.seen.memberEvents(); slices.Contains(got, "member-failed b") || !slices.Contains(got, "member-leave b") {
+		if got := d.observations.memberEvents(); slices.Contains(got, "member-failed b") || !slices.Contains(got, "member-leave b") {
 			t.Errorf("d received %q, want that b left and came back", got)
 		}
 		if got := lines(log, "at=b", "level=WARN"); len(got) != 0 {
@@ -60,7 +60,7 @@ func TestClusterThatWasShutDownFindsItselfAgain(t *testing.T) {
 
 // The link between two sites comes up after their hosts have started.
 func TestSitesThatWereShutDownFindEachOther(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		e := c.host("e").start().join(a)
@@ -87,7 +87,7 @@ func TestSitesThatWereShutDownFindEachOther(t *testing.T) {
 // After a power cut, each host gets the previous address of another host, as from a DHCP server that has lost
 // its leases.
 func TestNodesThatSwappedAddressesFindEachOther(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for count := 2; count <= 4; count++ {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			all := []*host{c.host("a").start()}
@@ -132,7 +132,7 @@ func TestMemberIsFoundAtTheAddressOfAnother(t *testing.T) {
 
 // Members do not contact a node that left for good, and that node contacts no member at its next start.
 func TestNobodyWaitsForAMemberThatLeftForGood(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logBuffer)
 		c.logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))

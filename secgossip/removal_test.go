@@ -47,7 +47,7 @@ func (c *cluster) startWithFailedHost() (a, b, d *host, operator *client) {
 func TestFailedMemberIsMadeToLeaveEverywhere(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _, operator := c.startWithFailedHost()
-		if status, err := a.node.ForceLeave(operator.removal(a, "d", false), operator.public()); status != StatusLeft || err != nil {
+		if status, err := a.node.ForceLeave(operator.removal(a, "d", false), operator.publicKey()); status != StatusLeft || err != nil {
 			t.Fatalf("got %q, %v", status, err)
 		}
 		c.settle()
@@ -55,18 +55,18 @@ func TestFailedMemberIsMadeToLeaveEverywhere(t *testing.T) {
 			if got, want := h.statuses(), "a alive, b alive, d left"; got != want {
 				t.Errorf("%s sees %q, want %q", h.name, got, want)
 			}
-			if !slices.Contains(h.seen.memberEvents(), "member-leave d") {
-				t.Errorf("%s received %v", h.name, h.seen.memberEvents())
+			if !slices.Contains(h.observations.memberEvents(), "member-leave d") {
+				t.Errorf("%s received %v", h.name, h.observations.memberEvents())
 			}
 		}
 	})
 }
 
 func TestPrunedMemberIsForgottenEverywhereAndComesBack(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d, operator := c.startWithFailedHost()
-		if status, err := b.node.ForceLeave(operator.removal(b, "d", true), operator.public()); status != "" || err != nil {
+		if status, err := b.node.ForceLeave(operator.removal(b, "d", true), operator.publicKey()); status != "" || err != nil {
 			t.Fatalf("got %q, %v", status, err)
 		}
 		time.Sleep(5 * time.Minute) // later syncs must not restore the record
@@ -77,8 +77,8 @@ func TestPrunedMemberIsForgottenEverywhereAndComesBack(t *testing.T) {
 			if h.node.roster.Get("d") != nil {
 				t.Errorf("%s still holds the record of d", h.name)
 			}
-			if !slices.Contains(h.seen.memberEvents(), "member-reap d") {
-				t.Errorf("%s received %v", h.name, h.seen.memberEvents())
+			if !slices.Contains(h.observations.memberEvents(), "member-reap d") {
+				t.Errorf("%s received %v", h.name, h.observations.memberEvents())
 			}
 		}
 		d.start().join(a)
@@ -95,7 +95,7 @@ func TestRemovalDoesNotApplyToALaterRun(t *testing.T) {
 		c.wantRejoined(a, b, d)
 		d.crash()
 		time.Sleep(30 * time.Second)
-		if _, err := a.node.ForceLeave(raw, operator.public()); !errors.Is(err, ErrAlive) {
+		if _, err := a.node.ForceLeave(raw, operator.publicKey()); !errors.Is(err, ErrAlive) {
 			t.Errorf("got %v, want ErrAlive", err)
 		}
 		for _, h := range []*host{a, b} {
@@ -113,15 +113,15 @@ func TestLiveMemberRefutesItsRemoval(t *testing.T) {
 		a, b, d := c.startThree()
 		operator := c.client("operator", rpcauth.Grant(rpcauth.NodeLeave))
 		raw := operator.removal(a, "d", true)
-		if _, err := a.node.ForceLeave(raw, operator.public()); !errors.Is(err, ErrAlive) {
+		if _, err := a.node.ForceLeave(raw, operator.publicKey()); !errors.Is(err, ErrAlive) {
 			t.Errorf("got %v, want ErrAlive", err)
 		}
-		before := d.node.self.Current()
+		before := d.node.localRecord.Current()
 		for _, h := range []*host{a, b, d} {
 			h.receiveRemovals([][]byte{raw})
 		}
 		c.settle()
-		if slices.Equal(before, d.node.self.Current()) {
+		if slices.Equal(before, d.node.localRecord.Current()) {
 			t.Error("d signed no newer record")
 		}
 		time.Sleep(time.Minute)
@@ -139,29 +139,29 @@ func TestRemovalNeedsItsClientAndAMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d, operator := c.startWithFailedHost()
 		other := c.client("other", rpcauth.Grant(rpcauth.Monitor))
-		if _, err := a.node.ForceLeave(other.removal(a, "d", false), other.public()); !errors.Is(err, rpcauth.ErrGrant) {
+		if _, err := a.node.ForceLeave(other.removal(a, "d", false), other.publicKey()); !errors.Is(err, rpcauth.ErrGrant) {
 			t.Errorf("without the grant: got %v", err)
 		}
 		b.receiveRemovals([][]byte{other.removal(a, "d", false)})
-		if _, err := a.node.ForceLeave(operator.removal(a, "d", false), other.public()); !errors.Is(err, ErrNotYours) {
+		if _, err := a.node.ForceLeave(operator.removal(a, "d", false), other.publicKey()); !errors.Is(err, ErrNotYours) {
 			t.Errorf("signed by another: got %v", err)
 		}
 		raw := operator.removal(a, "d", false)
 		for i := range raw {
 			forged := slices.Clone(raw)
 			forged[i] ^= 1
-			if _, err := a.node.ForceLeave(forged, operator.public()); err == nil {
+			if _, err := a.node.ForceLeave(forged, operator.publicKey()); err == nil {
 				t.Errorf("byte %d flipped: taken", i)
 			}
 		}
 		unknown := must(rpcauth.SignRemoval(operator.key, operator.token, rpcauth.RemovalRequest{
 			Cluster: c.root.Trust().Cluster(), Node: "nobody", Sequence: 1,
 		}, time.Now()))(t)
-		if _, err := a.node.ForceLeave(unknown, operator.public()); !errors.Is(err, ErrUnknownMember) {
+		if _, err := a.node.ForceLeave(unknown, operator.publicKey()); !errors.Is(err, ErrUnknownMember) {
 			t.Errorf("nobody: got %v", err)
 		}
 		time.Sleep(rpcauth.RemovalLife)
-		if _, err := a.node.ForceLeave(raw, operator.public()); !errors.Is(err, rpcauth.ErrExpired) {
+		if _, err := a.node.ForceLeave(raw, operator.publicKey()); !errors.Is(err, rpcauth.ErrExpired) {
 			t.Errorf("an old one: got %v", err)
 		}
 		if got, want := b.statuses(), "a alive, b alive, d failed"; got != want {
@@ -206,7 +206,7 @@ func TestMembersThatAreGoneAreForgottenInTime(t *testing.T) {
 // A partition lasts until each side has forgotten the other. The first stream between the sides must merge
 // the cluster again.
 func TestSidesThatForgotEachOtherMeetAgain(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, cut := range []int{1, 2} { // number of hosts on the smaller side
 		inBubble(t, func(t *testing.T, c *cluster) {
 			var all []*host

@@ -20,13 +20,13 @@ import (
 // lease renews the certificate of a host, as an agent does.
 type lease struct {
 	renewal.Renewer
-	h           *host
-	certificate atomic.Pointer[tls.Certificate]
-	credential  atomic.Pointer[[]byte]
-	renewed     atomic.Int32
+	h            *host
+	certificate  atomic.Pointer[tls.Certificate]
+	credential   atomic.Pointer[[]byte]
+	renewalCount atomic.Int32
 
-	stop    context.CancelFunc
-	running sync.WaitGroup
+	stop       context.CancelFunc
+	goroutines sync.WaitGroup
 }
 
 // lease issues a certificate with the given lifetime to a host. If the host is a keeper, it signs renewals
@@ -76,7 +76,7 @@ func (l *lease) use(_ context.Context, certificate, credential []byte) error {
 		chain = append(chain, cert.Raw)
 	}
 	l.take(chain, credential)
-	l.renewed.Add(1)
+	l.renewalCount.Add(1)
 	if l.h.node == nil {
 		return nil
 	}
@@ -89,19 +89,19 @@ func (l *lease) start() *host {
 	l.Ask, l.Trust = l.h.node.AskKeeper, l.h.node.config.Trust
 	ctx, stop := context.WithCancel(l.h.c.t.Context())
 	l.stop = stop
-	l.running.Go(func() { l.Run(ctx) })
+	l.goroutines.Go(func() { l.Run(ctx) })
 	return l.h
 }
 
 func (l *lease) end() {
 	l.stop()
-	l.running.Wait()
+	l.goroutines.Wait()
 }
 
 // Five hosts run for 45 minutes with five-minute certificates, while events are fired. One host is down for
 // three certificate lifetimes. Renewal must need no operator, cause no false failure and lose no event.
 func TestHostsOutliveTheirCertificates(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		by := issuer.New(c.root, filepath.Join(t.TempDir(), "invitations"), time.Now)
 		var leases []*lease
@@ -136,18 +136,18 @@ func TestHostsOutliveTheirCertificates(t *testing.T) {
 
 		renewals := 0
 		for _, l := range leases {
-			renewals += int(l.renewed.Load())
+			renewals += int(l.renewalCount.Load())
 			l.h.wantMember("at the end")
 			if got := l.h.statuses(); got != "a alive, b alive, d alive, e alive, f alive" {
 				t.Errorf("%s sees %s", l.h.name, got)
 			}
-			failed := slices.DeleteFunc(l.h.seen.memberEvents(), func(event string) bool {
+			failed := slices.DeleteFunc(l.h.observations.memberEvents(), func(event string) bool {
 				return !strings.HasPrefix(event, "member-failed") && !strings.HasPrefix(event, "member-leave")
 			})
 			if l != away && !slices.Equal(failed, []string{"member-failed f"}) {
 				t.Errorf("%s saw %v", l.h.name, failed)
 			}
-			if heard := l.h.seen.names(); l != away && !slices.Equal(heard, fired) {
+			if heard := l.h.observations.names(); l != away && !slices.Equal(heard, fired) {
 				t.Errorf("%s received %d events of %d", l.h.name, len(heard), len(fired))
 			}
 			l.end()

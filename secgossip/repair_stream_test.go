@@ -28,7 +28,7 @@ func TestJoinDeliversMissedEventsWithoutUDP(t *testing.T) {
 		c.settle()
 		b.start().join(d)
 		c.settle() // the node waits a second for further missed events, and sorts them
-		if got := b.seen.names(); !slices.Equal(got, want) {
+		if got := b.observations.names(); !slices.Equal(got, want) {
 			t.Errorf("b got %d events %q, want %d in order", len(got), got, len(want))
 		}
 	})
@@ -36,7 +36,7 @@ func TestJoinDeliversMissedEventsWithoutUDP(t *testing.T) {
 
 // Events that do not fit in the join stream are fetched by further streams.
 func TestStreamsAloneRepairALongAbsence(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
@@ -47,7 +47,7 @@ func TestStreamsAloneRepairALongAbsence(t *testing.T) {
 		b.start().join(d)
 		opened := b.node.transport.Counters()["streams_opened"]
 		time.Sleep(time.Second) // too short for the TCP fallback to start
-		if got := b.seen.names(); !slices.Equal(got, want) {
+		if got := b.observations.names(); !slices.Equal(got, want) {
 			t.Errorf("b got %d events, want %d in order", len(got), len(want))
 		}
 		counters := b.node.transport.Counters()

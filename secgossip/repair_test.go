@@ -29,11 +29,11 @@ func TestEventThatNoDatagramBroughtIsRepaired(t *testing.T) {
 		c.net.Loss(0)
 		time.Sleep(10 * time.Second)
 		for _, h := range []*host{b, d} {
-			if got, want := h.seen.names(), []string{"deploy:0", "deploy:1", "deploy:2"}; !slices.Equal(got, want) {
+			if got, want := h.observations.names(), []string{"deploy:0", "deploy:1", "deploy:2"}; !slices.Equal(got, want) {
 				t.Errorf("%s got %q, want %q", h.name, got, want)
 			}
-			if len(h.seen.events) > 0 && h.seen.receivedEvents()[0].Origin != "a" {
-				t.Errorf("%s reports the origin %q, want a", h.name, h.seen.receivedEvents()[0].Origin)
+			if len(h.observations.events) > 0 && h.observations.receivedEvents()[0].Origin != "a" {
+				t.Errorf("%s reports the origin %q, want a", h.name, h.observations.receivedEvents()[0].Origin)
 			}
 		}
 	})
@@ -42,7 +42,7 @@ func TestEventThatNoDatagramBroughtIsRepaired(t *testing.T) {
 // A node that was down gets the missed events once and in order. A new node gets no events from before its
 // start.
 func TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
@@ -59,11 +59,11 @@ func TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer(t *testing.T) {
 		fire(5)
 		c.settle()
 		for _, h := range []*host{a, b, d} {
-			if got := h.seen.names(); !slices.Equal(got, want) {
+			if got := h.observations.names(); !slices.Equal(got, want) {
 				t.Errorf("%s got %d events %q, want %d in order", h.name, len(got), got, len(want))
 			}
 		}
-		if got := newcomer.seen.names(); !slices.Equal(got, want[220:]) {
+		if got := newcomer.observations.names(); !slices.Equal(got, want[220:]) {
 			t.Errorf("the newcomer got %q, want what was fired since", got)
 		}
 	})
@@ -72,7 +72,7 @@ func TestEventsMissedWhileDownAreDeliveredOnceAndToNoNewcomer(t *testing.T) {
 // With Config.Replay, a node without a journal gets earlier events. It does not get them again after a
 // restart.
 func TestNewcomerThatAsksForOldEventsGetsEachOnce(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
@@ -84,7 +84,7 @@ func TestNewcomerThatAsksForOldEventsGetsEachOnce(t *testing.T) {
 		e.settings = func(config *Config) { config.Replay = true }
 		e.start().join(d)
 		time.Sleep(10 * time.Second)
-		if got := e.seen.names(); !slices.Equal(got, want) {
+		if got := e.observations.names(); !slices.Equal(got, want) {
 			t.Errorf("at once it got %d events %q, want %d in order", len(got), got, len(want))
 		}
 		e.crash()
@@ -94,7 +94,7 @@ func TestNewcomerThatAsksForOldEventsGetsEachOnce(t *testing.T) {
 		fire(5)
 		c.settle()
 		for _, h := range []*host{a, e} {
-			if got := h.seen.names(); !slices.Equal(got, want) {
+			if got := h.observations.names(); !slices.Equal(got, want) {
 				t.Errorf("%s got %d events %q, want %d in order", h.name, len(got), got, len(want))
 			}
 		}
@@ -103,7 +103,7 @@ func TestNewcomerThatAsksForOldEventsGetsEachOnce(t *testing.T) {
 
 // Every accepted event must reach all nodes, however fast the client fires.
 func TestClientWaitsForGossipBeforeAnythingIsLost(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
@@ -121,7 +121,7 @@ func TestClientWaitsForGossipBeforeAnythingIsLost(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		for _, h := range []*host{a, b, d} {
-			if got := h.seen.names(); !slices.Equal(got, want) {
+			if got := h.observations.names(); !slices.Equal(got, want) {
 				t.Errorf("%s got %d events, want %d in order; %v", h.name, len(got), len(want), h.node.Figures().Counters)
 			}
 		}
@@ -141,7 +141,7 @@ func TestForgedOriginSignatureIsRefused(t *testing.T) {
 		}
 		c.settle()
 		for _, h := range []*host{b, d} {
-			if got := h.seen.names(); len(got) > 0 {
+			if got := h.observations.names(); len(got) > 0 {
 				t.Errorf("%s ran %q", h.name, got)
 			}
 			if h.node.events.Counters()["events_refused"] < 2 {
@@ -170,7 +170,7 @@ func TestOriginThatLiesAboutSequencesHarmsOnlyItsOwn(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(10 * time.Second)
-		got := b.seen.names()
+		got := b.observations.names()
 		slices.Sort(got)
 		if want := []string{"first:", "fork:", "honest:", "huge:", "once:"}; !slices.Equal(got, want) {
 			t.Errorf("b got %q, want %q", got, want)
@@ -211,11 +211,11 @@ func TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly(t *testing.T) {
 		c.settle()
 		a.spreadAs(3, client.sign("three", ""))
 		time.Sleep(events.OrderWait / 2)
-		if got, want := b.seen.names(), []string{"one:"}; !slices.Equal(got, want) {
+		if got, want := b.observations.names(), []string{"one:"}; !slices.Equal(got, want) {
 			t.Errorf("at first b got %q, want %q", got, want)
 		}
 		time.Sleep(events.OrderWait)
-		if got, want := b.seen.names(), []string{"one:", "three:"}; !slices.Equal(got, want) {
+		if got, want := b.observations.names(), []string{"one:", "three:"}; !slices.Equal(got, want) {
 			t.Errorf("then b got %q, want %q", got, want)
 		}
 		time.Sleep(events.MissingAfter)
@@ -231,7 +231,7 @@ func TestWithheldEventIsNamedAndHoldsUpTheOthersBriefly(t *testing.T) {
 // Events that an origin fired before a node started may have expired. They do not count as missed, however
 // late the next event arrives. Gaps in a later run of the origin do count.
 func TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		a.start()
@@ -246,7 +246,7 @@ func TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes(t *testing.T)
 		time.Sleep(events.OrderWait + time.Second)
 		spread(6, "six")
 		time.Sleep(events.OrderWait / 2)
-		if got, want := b.seen.names(), []string{"five:", "six:"}; !slices.Equal(got, want) {
+		if got, want := b.observations.names(), []string{"five:", "six:"}; !slices.Equal(got, want) {
 			t.Errorf("b got %q, want %q: the second waits for nothing", got, want)
 		}
 		time.Sleep(2 * events.MissingAfter)
@@ -291,7 +291,7 @@ func TestAnswersToSummariesAreRateLimited(t *testing.T) {
 // The members' summaries show that the earlier events are no longer available. So the first event after a
 // restart must not wait for them.
 func TestFirstEventAfterARestartWaitsForNothingThatExpired(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
@@ -308,7 +308,7 @@ func TestFirstEventAfterARestartWaitsForNothingThatExpired(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(events.OrderWait / 2)
-		if got, want := b.seen.names(), []string{"before:", "before:", "before:", "after:"}; !slices.Equal(got, want) {
+		if got, want := b.observations.names(), []string{"before:", "before:", "before:", "after:"}; !slices.Equal(got, want) {
 			t.Errorf("b got %q, want %q", got, want)
 		}
 	})
@@ -316,7 +316,7 @@ func TestFirstEventAfterARestartWaitsForNothingThatExpired(t *testing.T) {
 
 // An origin that fires rarely must keep its sequence numbers like a busy origin.
 func TestEventsHoursApartWaitForNothingAndNoneIsMissed(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		a.start()
@@ -334,7 +334,7 @@ func TestEventsHoursApartWaitForNothingAndNoneIsMissed(t *testing.T) {
 				want = append(want, name+":")
 				time.Sleep(events.OrderWait / 2)
 				for _, at := range []*host{a, b} {
-					if got := at.seen.names(); !slices.Equal(got, want) {
+					if got := at.observations.names(); !slices.Equal(got, want) {
 						t.Errorf("%s got %q, want %q", at.name, got, want)
 					}
 				}

@@ -21,14 +21,14 @@ import (
 // tape records all datagrams of the network.
 type tape struct {
 	mu        sync.Mutex
-	stopped   bool
+	isStopped bool
 	datagrams []memnet.Datagram
 }
 
 func (t *tape) record(d memnet.Datagram) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.stopped {
+	if !t.isStopped {
 		t.datagrams = append(t.datagrams, d)
 	}
 }
@@ -42,7 +42,7 @@ func (t *tape) length() int {
 func (t *tape) stop() []memnet.Datagram {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.stopped = true
+	t.isStopped = true
 	return t.datagrams
 }
 
@@ -59,7 +59,7 @@ func (l *logRecorder) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (l *logRecorder) since(n int) []string {
+func (l *logRecorder) linesSince(n int) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.lines[n:])
@@ -83,10 +83,10 @@ func stateOf(h *host) (s state, dropped uint64) {
 		Members:        h.node.Members(),
 		Figures:        h.node.Info()["gossip"],
 		Records:        h.node.roster.Digest(),
-		Events:         h.seen.names(),
-		MemberEvents:   h.seen.memberEvents(),
+		Events:         h.observations.names(),
+		MemberEvents:   h.observations.memberEvents(),
 		EpochsHeld:     h.epochs(),
-		RecordSequence: fmt.Sprintf("%x", h.node.self.Current()),
+		RecordSequence: fmt.Sprintf("%x", h.node.localRecord.Current()),
 	}
 	s.JournalEntries = h.node.journal.Len()
 	maps.DeleteFunc(s.Figures, func(name, _ string) bool { return strings.HasPrefix(name, "drop_") })
@@ -113,7 +113,7 @@ func (c *cluster) assertDropped(when string, recorded []memnet.Datagram, log *lo
 	random.Shuffle(len(again), func(i, j int) { again[i], again[j] = again[j], again[i] })
 
 	synctest.Wait()
-	begun, lines := time.Now(), len(log.since(0))
+	begun, lines := time.Now(), len(log.linesSince(0))
 	before, droppedBefore := make(map[string]state), uint64(0)
 	for name, h := range c.hosts {
 		s, dropped := stateOf(h)
@@ -139,7 +139,7 @@ func (c *cluster) assertDropped(when string, recorded []memnet.Datagram, log *lo
 	if got, want := droppedNow-droppedBefore, uint64(len(again)); got != want {
 		c.t.Errorf("%s: %d datagrams were dropped, want all %d", when, got, want)
 	}
-	if said := log.since(lines); len(said) > 0 {
+	if said := log.linesSince(lines); len(said) > 0 {
 		c.t.Errorf("%s: the replay made nodes log %q", when, said)
 	}
 	if !time.Now().Equal(begun) {
@@ -151,7 +151,7 @@ func (c *cluster) assertDropped(when string, recorded []memnet.Datagram, log *lo
 // to the running nodes, after restarts, and after a rotation. It also replays them to another cluster with
 // the same names and addresses.
 func TestTenThousandReplayedDatagramsChangeNothing(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	const enough = 10_000
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := new(logRecorder)
@@ -199,7 +199,7 @@ func TestTenThousandReplayedDatagramsChangeNothing(t *testing.T) {
 		// The replays must have no delayed effect either.
 		time.Sleep(time.Minute)
 		for _, h := range []*host{a, b, d} {
-			if got := slices.Sorted(slices.Values(h.seen.names())); !slices.Equal(got, slices.Sorted(slices.Values(fired))) {
+			if got := slices.Sorted(slices.Values(h.observations.names())); !slices.Equal(got, slices.Sorted(slices.Values(fired))) {
 				t.Errorf("%s got %d events %q, want each of %d once", h.name, len(got), got, len(fired))
 			}
 			if got, want := h.statuses(), "a alive, b alive, d alive"; got != want {

@@ -25,14 +25,14 @@ func TestNodeReplacesItsTrafficKeysWhenItsClockJumpsAhead(t *testing.T) {
 		all = append(all, d.start().join(a))
 		operator := c.client("operator", "admin")
 		fired := operator.fireTicks(d, nil, 3, time.Second)
-		before := d.node.self.Boot()
+		before := d.node.localRecord.Boot()
 
 		isCorrected.Store(true)
 		fired = operator.fireTicks(d, fired, 5, 300*time.Millisecond)
 		fired = operator.fireTicks(a, fired, 5, 300*time.Millisecond)
 		time.Sleep(20 * time.Second)
 
-		after := d.node.self.Boot()
+		after := d.node.localRecord.Boot()
 		if after == before {
 			t.Fatalf("the boot nonce is still %x, want another", before)
 		}
@@ -40,7 +40,7 @@ func TestNodeReplacesItsTrafficKeysWhenItsClockJumpsAhead(t *testing.T) {
 			if got := h.node.roster.Get("d").Record.Boot; got != after {
 				t.Errorf("%s has the boot nonce %x of d, want %x", h.name, got, after)
 			}
-			if got := slices.Sorted(slices.Values(h.seen.names())); !slices.Equal(got, slices.Sorted(slices.Values(fired))) {
+			if got := slices.Sorted(slices.Values(h.observations.names())); !slices.Equal(got, slices.Sorted(slices.Values(fired))) {
 				t.Errorf("%s has the events %q, want %q", h.name, got, fired)
 			}
 			if failures, problems := h.failures(), h.node.ListProblems(); failures != "" || len(problems) > 0 {

@@ -12,7 +12,7 @@ import (
 // During a partition, a keeper is evicted on one side, and rotates on the other side at least as often. After
 // the partition heals, all nodes must discard its epochs and converge on one epoch.
 func TestFollowersOfAnEvictedKeeperConvergeAfterAPartition(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, rotations := range []int{1, 2, 3} {
 		t.Run(fmt.Sprint(rotations), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {

@@ -31,14 +31,14 @@ func (c *cluster) issuer(name string) *pki.Authority {
 // issuedBy replaces the identity of a host with one that the given issuer has signed.
 func (c *cluster) issuedBy(authority *pki.Authority, h *host, roles ...pki.Role) {
 	c.t.Helper()
-	h.issued = must(authority.Node(pki.NodeRequest{
+	h.issuedIdentity = must(authority.Node(pki.NodeRequest{
 		Name: pki.Name(h.name), SigningKey: h.identity.Signing.Public().(ed25519.PublicKey),
 		AgreementKey: h.identity.Agreement.Public(), Roles: roles,
 	}, time.Now()))(c.t)
-	own := &tls.Certificate{Certificate: h.issued.Chain, PrivateKey: h.identity.Signing}
-	h.identity.Credential = h.issued.Credential
+	own := &tls.Certificate{Certificate: h.issuedIdentity.Chain, PrivateKey: h.identity.Signing}
+	h.identity.Credential = h.issuedIdentity.Credential
 	h.identity.Certificate = func() (*tls.Certificate, error) { return own, nil }
-	h.settings = func(config *Config) { must(config.Trust.AddIssuer(h.issued.Chain[1], time.Now()))(c.t) }
+	h.settings = func(config *Config) { must(config.Trust.AddIssuer(h.issuedIdentity.Chain[1], time.Now()))(c.t) }
 }
 
 // revocationSum returns the digest of all revocations that a node knows.
@@ -58,7 +58,7 @@ func (h *host) removeStateFile(name string) {
 // The first host is down when another host restarts. The remaining hosts have different issuers. The state of
 // the first release contains no issuer certificates.
 func TestNodeFindsMembersThatAnotherKeeperIssued(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, release := range []string{"this", "first"} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.host("a"), c.host("b"), c.host("d")
@@ -88,7 +88,7 @@ func TestNodeFindsMembersThatAnotherKeeperIssued(t *testing.T) {
 // A node has lost its file of issuer certificates. Its saved revocations must still apply from its start.
 // After a keeper has signed them again, they also apply at new members.
 func TestRevocationOutlivesARestartWithoutItsKeepersIssuer(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k, x := c.host("a"), c.host("b"), c.host("k"), c.host("x")
 		c.issuedBy(c.issuer("k"), k, pki.RoleKeeper)

@@ -65,7 +65,7 @@ func (k *SavedState) Refusal(own *pki.Credential) error {
 	if k.foreignErr != nil {
 		return k.foreignErr
 	}
-	if s := health.RevocationError(k.revocations.About(own.Name, own.SigningKey), own, false); s != nil {
+	if s := health.RevocationError(k.revocations.ListForNode(own.Name, own.SigningKey), own, false); s != nil {
 		return s
 	}
 	if s := health.UnlistedError(k.trust, own); s != nil {

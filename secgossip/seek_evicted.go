@@ -25,7 +25,7 @@ const (
 func (n *Node) seekEvicted(ctx context.Context) {
 	for retry.Sleep(ctx, seekPause) {
 		isEvicted := n.roster.IsRevoked(n.roster.Get(n.config.Identity.Name))
-		if n.self.Leaving() || !isEvicted && n.config.Trust.ListMark() == (pki.ListMark{}) {
+		if n.localRecord.IsLeaving() || !isEvicted && n.config.Trust.ListMark() == (pki.ListMark{}) {
 			continue
 		}
 		lost := slices.DeleteFunc(n.firstSeen.EvictedNodes(), func(one firstseen.Identity) bool {

@@ -13,7 +13,7 @@ import (
 // these five at its deadline. A rotation also reports them, and completes for all others. When they return,
 // they fetch the new epoch, although their old epoch was removed.
 func TestSilentNodesAreReportedAndDoNotBlockTheOthers(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	const size, silent = 50, 5
 	inBubble(t, func(t *testing.T, c *cluster) {
 		var all []*host
@@ -41,12 +41,12 @@ func TestSilentNodesAreReportedAndDoNotBlockTheOthers(t *testing.T) {
 		cut(func(from, to *host) { c.net.Block(from.addr.Addr(), to.addr.Addr()) })
 
 		got := c.client("memo", "query:*").ask(first, "load", nil)
-		if !slices.Equal(got.missing, want) || len(got.acks) != size-silent || len(got.answers) != size-silent {
-			t.Errorf("%d acks, %d answers, missing %v, want %d of each and %v", len(got.acks), len(got.answers), got.missing, size-silent, want)
+		if !slices.Equal(got.missingNodes, want) || len(got.acks) != size-silent || len(got.answers) != size-silent {
+			t.Errorf("%d acks, %d answers, missing %v, want %d of each and %v", len(got.acks), len(got.answers), got.missingNodes, size-silent, want)
 		}
 		// Serf's timeout for a two-digit cluster size is 200 ms * 16 * 2.
-		if timeout := 6400 * time.Millisecond; got.took != timeout {
-			t.Errorf("the query took %v, want %v", got.took, timeout)
+		if timeout := 6400 * time.Millisecond; got.duration != timeout {
+			t.Errorf("the query took %v, want %v", got.duration, timeout)
 		}
 
 		begin := time.Now()

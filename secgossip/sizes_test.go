@@ -23,11 +23,11 @@ import (
 // datagramsOnly is a network that refuses all new connections while on is true.
 type datagramsOnly struct {
 	Network
-	on *atomic.Bool
+	isEnabled *atomic.Bool
 }
 
 func (n datagramsOnly) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
-	if n.on.Load() {
+	if n.isEnabled.Load() {
 		return nil, syscall.ECONNREFUSED
 	}
 	return n.Network.Dial(ctx, addr)
@@ -35,17 +35,17 @@ func (n datagramsOnly) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn,
 
 func (n datagramsOnly) Listen(addr netip.AddrPort) (net.Listener, error) {
 	listener, err := n.Network.Listen(addr)
-	return cutListener{listener, n.on}, err
+	return cutListener{listener, n.isEnabled}, err
 }
 
 type cutListener struct {
 	net.Listener
-	on *atomic.Bool
+	isEnabled *atomic.Bool
 }
 
 func (l cutListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	if err == nil && l.on.Load() {
+	if err == nil && l.isEnabled.Load() {
 		conn.Close()
 	}
 	return conn, err
@@ -106,7 +106,7 @@ func TestNothingThatIsGossipedIsTooLargeToSend(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.settle()
-		if got := d.seen.names(); len(got) != 1 || got[0] != name+":"+payload {
+		if got := d.observations.names(); len(got) != 1 || got[0] != name+":"+payload {
 			t.Errorf("d received %d events", len(got))
 		}
 		mu.Lock()

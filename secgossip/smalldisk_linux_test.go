@@ -12,8 +12,8 @@ import (
 // smallDisk is a separate file system for the files of one host. When it is full, writes fail or are
 // truncated as on a real disk, even for open files. Renames and removals still work.
 type smallDisk struct {
-	folder string // folder for the host's files
-	others *os.File
+	folder     string // folder for the host's files
+	fillerFile *os.File
 }
 
 const (
@@ -39,8 +39,8 @@ func newSmallDisk(t *testing.T) (*smallDisk, error) {
 	if err := os.Mkdir(d.folder, 0o700); err != nil {
 		return nil, err
 	}
-	d.others, err = os.Create(filepath.Join(top, "others"))
-	t.Cleanup(func() { d.others.Close() })
+	d.fillerFile, err = os.Create(filepath.Join(top, "others"))
+	t.Cleanup(func() { d.fillerFile.Close() })
 	return d, err
 }
 
@@ -54,8 +54,8 @@ func (d *smallDisk) fill(pages int) error {
 	if size <= 0 {
 		return nil
 	}
-	return syscall.Fallocate(int(d.others.Fd()), 0, 0, size)
+	return syscall.Fallocate(int(d.fillerFile.Fd()), 0, 0, size)
 }
 
 // clear frees the space that fill has used.
-func (d *smallDisk) clear() error { return d.others.Truncate(0) }
+func (d *smallDisk) clear() error { return d.fillerFile.Truncate(0) }

@@ -70,7 +70,7 @@ func TestTagsOfClientsOutliveRestartsAndReloads(t *testing.T) {
 		c.settle()
 		must(a.node.UpdateTags(map[string]string{"role": "web"}, []string{"zone"}))(t)
 		want := map[string]string{"role": "web"}
-		told := func() map[string]string { _, tags := b.node.members.Live("a"); return tags }
+		told := func() map[string]string { _, tags := b.node.members.LivePeer("a"); return tags }
 		c.settle()
 		if got := told(); !maps.Equal(got, want) {
 			t.Errorf("b sees %v, want %v", got, want)
@@ -100,7 +100,7 @@ func TestTagsOfClientsOutliveRestartsAndReloads(t *testing.T) {
 }
 
 func TestNodeThatMayRejoinKeepsItsRecordsThroughALeave(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		d.stop()
@@ -145,7 +145,7 @@ func (h *host) wantRecords(want int) {
 // All hosts lose power, and restart in random order. Half of them get a new address, including some that were
 // already marked as failed. With -large, the test uses fifty nodes.
 func TestNodesFindEachOtherAfterAPowerCut(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		count := 20
 		if *large {

@@ -14,7 +14,7 @@ import (
 func ignoreProgress(Progress) {}
 
 func TestStepsByHandMakeARotation(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		holds := func(want string) {
@@ -48,7 +48,7 @@ func TestStepsByHandMakeARotation(t *testing.T) {
 // A keeper repeatedly checks which members still need an old epoch. That must not make an operator's call
 // fail with ErrRotating.
 func TestBackgroundWorkOfAKeeperDoesNotBlockTheOperator(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _, d := c.startThree()
 		if err := os.Rename(d.state, d.state+".gone"); err != nil {
@@ -72,7 +72,7 @@ func TestBackgroundWorkOfAKeeperDoesNotBlockTheOperator(t *testing.T) {
 // A manually installed epoch that is never activated is used at the next scheduled rotation. It is then due
 // for rotation itself, so another epoch follows at once.
 func TestForgottenInstallIsUsedAtTheNextRotation(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, _, d := c.startThree()
 		if _, err := a.node.Install(t.Context(), ignoreProgress); err != nil {
@@ -86,7 +86,7 @@ func TestForgottenInstallIsUsedAtTheNextRotation(t *testing.T) {
 }
 
 func TestStepsThatAnEpochCannotTakeAreRefused(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		ctx := t.Context()

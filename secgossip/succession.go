@@ -51,7 +51,7 @@ func (n *Node) spreadRootChanges(ctx context.Context) {
 		case <-n.rootChanges:
 		}
 		n.transport.CutOffRevoked() // some certificates of a replaced root key are no longer valid
-		for _, p := range n.members.Random(rootChangeFanout) {
+		for _, p := range n.members.RandomPeers(rootChangeFanout) {
 			// A member that is not reached learns of the change from other members.
 			_, _ = n.transport.Sync(ctx, memberlist.Address{Name: string(p.Name)})
 		}

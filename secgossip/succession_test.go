@@ -13,10 +13,10 @@ import (
 
 // rootChange holds the state of a replacement of the root key.
 type rootChange struct {
-	c     *cluster
-	key   *keyring.SigningKey
-	trust *pki.Trust // the Trust of the operator who has the root keys
-	all   [][]byte   // all certificates that were signed for the replacement
+	c           *cluster
+	key         *keyring.SigningKey
+	trust       *pki.Trust // the Trust of the operator who has the root keys
+	signedCerts [][]byte   // all certificates that were signed for the replacement
 }
 
 func (c *cluster) replaceRootKey(issuers ...*pki.Authority) *rootChange {
@@ -24,7 +24,7 @@ func (c *cluster) replaceRootKey(issuers ...*pki.Authority) *rootChange {
 	s := &rootChange{c: c, key: must(keyring.NewSigningKey())(t), trust: c.trust()}
 	s.learn(must(must(pki.NewRootAuthority(c.root.Signer(), s.trust))(t).Successor(s.key, time.Now()))(t)...)
 	for _, issuer := range issuers {
-		s.learn(must(s.next().Reissue(issuer.Certificate(time.Now()), time.Now()))(t))
+		s.learn(must(s.nextRoot().Reissue(issuer.Certificate(time.Now()), time.Now()))(t))
 	}
 	return s
 }
@@ -34,15 +34,17 @@ func (s *rootChange) learn(certs ...[]byte) {
 	for _, raw := range certs {
 		must(s.trust.AddIssuer(raw, time.Now()))(s.c.t)
 	}
-	s.all = append(s.all, certs...)
+	s.signedCerts = append(s.signedCerts, certs...)
 }
 
-func (s *rootChange) next() *pki.Authority { return must(pki.NewRootAuthority(s.key, s.trust))(s.c.t) }
+func (s *rootChange) nextRoot() *pki.Authority {
+	return must(pki.NewRootAuthority(s.key, s.trust))(s.c.t)
+}
 
 // sendTo passes all certificates of the replacement to a host.
 func (s *rootChange) sendTo(h *host) {
 	s.c.t.Helper()
-	if err := h.node.TakeRoots(s.all); err != nil {
+	if err := h.node.TakeRoots(s.signedCerts); err != nil {
 		s.c.t.Fatal(err)
 	}
 }
@@ -71,7 +73,7 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 		s.sendTo(b)
 		c.settle()
 		for _, h := range []*host{a, b, d} {
-			if !h.hasNewestRoot(s.next()) || h.node.config.Trust.IsRootReplaced() {
+			if !h.hasNewestRoot(s.nextRoot()) || h.node.config.Trust.IsRootReplaced() {
 				t.Fatalf("%s has not learned the new root key, or already rejects the old one", h.name)
 			}
 		}
@@ -79,7 +81,7 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 		if a.node.ledger.State().Primary == 1 {
 			t.Error("epoch 1 is still in use, although new members would reject its keeper")
 		}
-		s.learn(must(s.next().Retire(time.Now()))(t))
+		s.learn(must(s.nextRoot().Retire(time.Now()))(t))
 		s.sendTo(d)
 		c.settle()
 		for _, h := range []*host{a, b, d} {
@@ -99,7 +101,7 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 		// This host was down during the whole replacement, and knows only the old root key.
 		away.start()
 		time.Sleep(time.Minute)
-		if got := away.statuses(); !strings.Contains(got, "a alive") || !away.hasNewestRoot(s.next()) || !away.node.config.Trust.IsRootReplaced() {
+		if got := away.statuses(); !strings.Contains(got, "a alive") || !away.hasNewestRoot(s.nextRoot()) || !away.node.config.Trust.IsRootReplaced() {
 			t.Errorf("the host that was away sees %q", got)
 		}
 		// A new host trusts only the new root key.

@@ -15,7 +15,7 @@ import (
 // The first keeper is alive, but its disk is full. The next keeper rotates in its place until the first
 // keeper can write again.
 func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")
 		disk, log := a.useKeyringDisk()
@@ -81,7 +81,7 @@ func TestEvictedNodesEpochGoesOutOfUseThoughAKeeperCannotWrite(t *testing.T) {
 
 // The first keeper's disk gets space just when the next keeper takes over, so both start an epoch.
 func TestKeepersThatActAtOnceComeToOneEpoch(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, later := range []time.Duration{0, 10 * time.Millisecond, time.Second} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")

@@ -76,7 +76,7 @@ func allTheftSteps() (map[string]func(*theftWorld), []string) {
 func (w *theftWorld) seenBy(at *actor) (seen actorSet) {
 	for _, one := range at.host.node.firstSeen.Records().Identities {
 		for _, a := range w.actors {
-			if one.Key == [32]byte(a.public()) {
+			if one.Key == [32]byte(a.publicKey()) {
 				seen |= a.id
 			}
 		}
@@ -93,9 +93,9 @@ func (w *theftWorld) knowsRoot(at *actor) bool {
 // signList signs a trust list on a host. The operator omits the hosts that an honest keeper has evicted.
 func (w *theftWorld) signList(at *actor, stay, stolen actorSet) {
 	known := w.listsOf(at)
-	ended := combine(known).ended | stolen
+	ended := combine(known).endedActors | stolen
 	for _, e := range w.evictions {
-		if !e.isByAttacker && e.reached&at.id != 0 {
+		if !e.isByAttacker && e.reachedActors&at.id != 0 {
 			stay &^= e.subjects
 		}
 	}
@@ -104,15 +104,15 @@ func (w *theftWorld) signList(at *actor, stay, stolen actorSet) {
 	}
 	time.Sleep(time.Second) // equal lists of one second would be the same list
 	raw := must(w.rootWith(w.copyTrust(at.trust())).SignTrustList(w.listOf(stay, stolen), time.Now()))(w.t)
-	w.addList(at, raw, listFact{stay: stay, ended: ended, replaces: known})
+	w.addList(at, raw, listFact{stay: stay, endedActors: ended, replacedLists: known})
 }
 
 func (w *theftWorld) listOf(stay, ended actorSet) (list pki.TrustList) {
-	for _, a := range w.each(stay) {
-		list.Nodes = append(list.Nodes, pki.NodeEntry(a.name, a.public()))
+	for _, a := range w.actorsIn(stay) {
+		list.Nodes = append(list.Nodes, pki.NodeEntry(a.name, a.publicKey()))
 	}
-	for _, a := range w.each(ended) {
-		list.Ended = append(list.Ended, pki.KeyEntry(a.public()), pki.KeyEntry(a.issuingKey.Public().(ed25519.PublicKey)))
+	for _, a := range w.actorsIn(ended) {
+		list.Ended = append(list.Ended, pki.KeyEntry(a.publicKey()), pki.KeyEntry(a.issuingKey.Public().(ed25519.PublicKey)))
 	}
 	return list
 }
@@ -142,7 +142,7 @@ func (w *theftWorld) replaceRoot(at *actor) {
 	}
 	learn(must(w.rootWith(w.operator).Successor(key, time.Now()))(w.t)...)
 	w.rootKeys = append(w.rootKeys, key)
-	for _, keeper := range w.each((keeperA | keeperB | keeperR.id) &^ all.ended) {
+	for _, keeper := range w.actorsIn((keeperA | keeperB | keeperR.id) &^ all.endedActors) {
 		if keeper.issuer != nil {
 			raw := must(w.rootWith(w.operator).Reissue(keeper.issuer, time.Now()))(w.t)
 			keeper.issuer = must(x509.ParseCertificate(raw))(w.t)
@@ -150,7 +150,7 @@ func (w *theftWorld) replaceRoot(at *actor) {
 		}
 	}
 	if raw := must(w.rootWith(w.operator).RepeatTrustList())(w.t); raw != nil {
-		w.addList(at, raw, listFact{stay: all.stay, ended: all.ended, replaces: known})
+		w.addList(at, raw, listFact{stay: all.stay, endedActors: all.endedActors, replacedLists: known})
 	}
 	learn(must(w.rootWith(w.operator).Retire(time.Now()))(w.t))
 }
@@ -167,17 +167,17 @@ func (w *theftWorld) forgeList(at *actor) {
 // evictions that it loses. The host keeps its gossip keys.
 func (w *theftWorld) restore(at *actor) {
 	for _, list := range w.lists {
-		if !slices.ContainsFunc(w.each(oldActors&^at.id), func(other *actor) bool { return other.trust().HasTrustList(list.id) }) {
+		if !slices.ContainsFunc(w.actorsIn(oldActors&^at.id), func(other *actor) bool { return other.trust().HasTrustList(list.id) }) {
 			return
 		}
 	}
 	for i := range w.evictions {
-		if w.evictions[i].reached&^at.id == 0 {
+		if w.evictions[i].reachedActors&^at.id == 0 {
 			return
 		}
 	}
 	for i := range w.evictions {
-		w.evictions[i].reached &^= at.id
+		w.evictions[i].reachedActors &^= at.id
 	}
 	at.host.stop()
 	at.host.resetState()
@@ -239,7 +239,7 @@ func (w *theftWorld) invite(at *actor, isAttacker bool) {
 	if token == nil {
 		return
 	}
-	request := pki.NodeRequest{Name: guest.name, SigningKey: guest.public(), AgreementKey: [32]byte{9}}
+	request := pki.NodeRequest{Name: guest.name, SigningKey: guest.publicKey(), AgreementKey: [32]byte{9}}
 	issued, err := issue.Issue(w.authority(at, at.trust()), issue.Node{NodeRequest: request, Inviter: token}, time.Now())
 	if err != nil {
 		return
@@ -247,7 +247,7 @@ func (w *theftWorld) invite(at *actor, isAttacker bool) {
 	guest.store(issued.Chain, issued.Credential)
 	w.accepts(at, guest)
 	if !isAttacker {
-		w.invitedUnder = combine(w.lists).ended
+		w.invitedUnder = combine(w.lists).endedActors
 	}
 }
 
@@ -255,11 +255,11 @@ func (w *theftWorld) evict(at, whom *actor, isAttacker bool) {
 	if w.authorize(at, isAttacker) == nil || w.verifies(at, whom) == nil {
 		return
 	}
-	said, err := at.host.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: string(whom.name), Key: [32]byte(whom.public())}, time.Now())
+	said, err := at.host.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: string(whom.name), Key: [32]byte(whom.publicKey())}, time.Now())
 	if err != nil {
 		return
 	}
-	fact := evictionFact{by: at.id, subjects: whom.id, endedKeepers: combine(w.lists).ended, isByAttacker: isAttacker, reached: at.id}
+	fact := evictionFact{signer: at.id, subjects: whom.id, endedKeepers: combine(w.lists).endedActors, isByAttacker: isAttacker, reachedActors: at.id}
 	for pair := range slices.Chunk(at.host.node.SignedRevocations(), 2) {
 		if said[0].IsAmong(pair) {
 			fact.items = pair
@@ -271,10 +271,10 @@ func (w *theftWorld) evict(at, whom *actor, isAttacker bool) {
 // evictAll sends a host the evictions of all honest nodes, signed with each credential of the stolen keeper.
 func (w *theftWorld) evictAll(at *actor) {
 	s := w.get(stolenS)
-	fact := evictionFact{by: s.id, subjects: oldActors | invitedN | keeperR, isByAttacker: true}
-	for _, a := range w.each(fact.subjects) {
+	fact := evictionFact{signer: s.id, subjects: oldActors | invitedN | keeperR, isByAttacker: true}
+	for _, a := range w.actorsIn(fact.subjects) {
 		raw := must(wire.SignRevocation(s.key, w.operator.Cluster(), wire.Revocation{
-			Verb: wire.VerbEvict, Subject: wire.Subject{Kind: wire.KindNode, Name: string(a.name), Key: [32]byte(a.public())},
+			Verb: wire.VerbEvict, Subject: wire.Subject{Kind: wire.KindNode, Name: string(a.name), Key: [32]byte(a.publicKey())},
 			Before: time.Now().Add(time.Hour), Issued: time.Now(), Keeper: string(s.name), Reason: "stolen",
 		}))(w.t)
 		fact.items = append(fact.items, raw, s.credentials[0], raw, s.credentials[len(s.credentials)-1])
@@ -286,7 +286,7 @@ func (w *theftWorld) evictAll(at *actor) {
 func (w *theftWorld) sendEviction(at *actor, index int) {
 	if index < len(w.evictions) {
 		at.host.node.revocations.Learn(w.evictions[index].items)
-		w.evictions[index].reached |= at.id
+		w.evictions[index].reachedActors |= at.id
 	}
 }
 
@@ -319,7 +319,7 @@ func (w *theftWorld) askForKeys(at *actor) {
 			unlisted &^= combine(w.listsOf(at)).stay
 		}
 		if _, err := at.host.node.ledger.Secret(key.request); err == nil {
-			w.keys[i].isStolen = key.isStolen || slices.ContainsFunc(w.each(unlisted), func(a *actor) bool { return w.verifies(at, a) != nil })
+			w.keys[i].isStolen = key.isStolen || slices.ContainsFunc(w.actorsIn(unlisted), func(a *actor) bool { return w.verifies(at, a) != nil })
 		}
 	}
 }

@@ -95,19 +95,19 @@ type theftFacts struct {
 }
 
 type listFact struct {
-	stay, ended actorSet
-	replaces    []*listFact
-	root        int
-	raw         []byte
-	id          pki.ListEntry
+	stay, endedActors actorSet
+	replacedLists     []*listFact
+	root              int
+	raw               []byte
+	id                pki.ListEntry
 }
 
 type evictionFact struct {
-	by, subjects actorSet
-	endedKeepers actorSet // keepers that trust lists had excluded at the time of the eviction
-	reached      actorSet
-	isByAttacker bool
-	items        [][]byte
+	signer, subjects actorSet
+	endedKeepers     actorSet // keepers that trust lists had excluded at the time of the eviction
+	reachedActors    actorSet
+	isByAttacker     bool
+	items            [][]byte
 }
 
 type keyFact struct {
@@ -127,8 +127,10 @@ func combine(lists []*listFact) (all listFact) {
 		all.stay = ^actorSet(0)
 	}
 	for _, list := range lists {
-		if !slices.ContainsFunc(lists, func(other *listFact) bool { return other.root > list.root || slices.Contains(other.replaces, list) }) {
-			all.stay, all.ended, all.root = all.stay&list.stay, all.ended|list.ended, list.root
+		if !slices.ContainsFunc(lists, func(other *listFact) bool {
+			return other.root > list.root || slices.Contains(other.replacedLists, list)
+		}) {
+			all.stay, all.endedActors, all.root = all.stay&list.stay, all.endedActors|list.endedActors, list.root
 		}
 	}
 	return all
@@ -138,13 +140,13 @@ func combine(lists []*listFact) (all listFact) {
 // attacker.
 func (w *theftWorld) excludesAttacker(lists []*listFact) bool {
 	all := combine(lists)
-	return all.ended&stolenS != 0 && all.stay&attackers == 0 && all.root == len(w.rootKeys)-1
+	return all.endedActors&stolenS != 0 && all.stay&attackers == 0 && all.root == len(w.rootKeys)-1
 }
 
 // checkSafety returns the invariant that a host breaks now, or "".
 func (w *theftWorld) checkSafety() string {
-	for _, at := range w.each(oldActors) {
-		for _, a := range w.each(attackers) {
+	for _, at := range w.actorsIn(oldActors) {
+		for _, a := range w.actorsIn(attackers) {
 			if w.excludesAttacker(w.listsOf(at)) && w.verifies(at, a) != nil {
 				return fmt.Sprintf("invariant 1: %s has the list and accepts the attacker's %s", at.name, a.name)
 			}
@@ -159,8 +161,8 @@ func (w *theftWorld) checkSafety() string {
 // expectedMembers returns the nodes that all honest hosts must accept in the end, and those that they must refuse.
 func (w *theftWorld) expectedMembers() (members, refused actorSet) {
 	all := combine(w.lists)
-	members, refused = all.stay|keeperR, all.ended|attackers
-	if w.invitedUnder == all.ended {
+	members, refused = all.stay|keeperR, all.endedActors|attackers
+	if w.invitedUnder == all.endedActors {
 		members |= invitedN
 	}
 	listed := members
@@ -169,7 +171,7 @@ func (w *theftWorld) expectedMembers() (members, refused actorSet) {
 			continue
 		}
 		members &^= e.subjects
-		if e.endedKeepers == all.ended && e.by&all.ended == 0 && e.reached&listed&^e.subjects != 0 {
+		if e.endedKeepers == all.endedActors && e.signer&all.endedActors == 0 && e.reachedActors&listed&^e.subjects != 0 {
 			refused |= e.subjects
 		}
 	}
@@ -178,10 +180,10 @@ func (w *theftWorld) expectedMembers() (members, refused actorSet) {
 
 // checkAgreement lets all hosts meet, and returns the invariant that they break then, or "".
 func (w *theftWorld) checkAgreement() string {
-	if all := combine(w.lists); all.ended&stolenS == 0 || all.stay&attackers != 0 {
+	if all := combine(w.lists); all.endedActors&stolenS == 0 || all.stay&attackers != 0 {
 		return "" // the operator has not locked the attacker out yet
 	}
-	hosts := w.each(oldActors)
+	hosts := w.actorsIn(oldActors)
 	for range 2 {
 		for i, x := range hosts {
 			for _, y := range hosts[i+1:] {
@@ -198,7 +200,7 @@ func (w *theftWorld) checkAgreement() string {
 	}
 	for _, a := range w.actors {
 		var accepting, refusing []pki.Name
-		for _, at := range w.each(oldActors & members) {
+		for _, at := range w.actorsIn(oldActors & members) {
 			if w.accepts(at, a) {
 				accepting = append(accepting, at.name)
 			} else {

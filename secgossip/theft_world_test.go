@@ -61,7 +61,7 @@ type actor struct {
 	firstChain  [][]byte // the certificates from before the theft
 }
 
-func (a *actor) public() ed25519.PublicKey { return a.key.Public().(ed25519.PublicKey) }
+func (a *actor) publicKey() ed25519.PublicKey { return a.key.Public().(ed25519.PublicKey) }
 
 // theftWorld holds the actors, and the facts that the invariants need.
 type theftWorld struct {
@@ -99,13 +99,13 @@ func newTheftWorld(c *cluster) *theftWorld {
 			a.key = must(keyring.NewSigningKey())(c.t)
 		}
 	}
-	for _, keeper := range w.each(keeperA | keeperB | stolenS) {
+	for _, keeper := range w.actorsIn(keeperA | keeperB | stolenS) {
 		w.makeKeeper(keeper, w.operator)
 	}
-	for _, a := range w.each(hostH | hostG) {
+	for _, a := range w.actorsIn(hostH | hostG) {
 		w.sign(w.authority(w.get(stolenS), w.operator), a)
 	}
-	for _, a := range w.each(oldActors) {
+	for _, a := range w.actorsIn(oldActors) {
 		a.host.identity.Certificate = func() (*tls.Certificate, error) {
 			return &tls.Certificate{Certificate: a.host.node.config.Trust.Rechained(a.certificate.Load().Certificate), PrivateKey: a.key}, nil
 		}
@@ -113,14 +113,14 @@ func newTheftWorld(c *cluster) *theftWorld {
 		a.host.settings = func(config *Config) {
 			config.Identity.Credential = a.credentials[len(a.credentials)-1]
 			config.Network = gatedHost{c.net.Host(a.host.addr.Addr()), w}
-			for _, keeper := range w.each(keeperA | keeperB | stolenS) {
+			for _, keeper := range w.actorsIn(keeperA | keeperB | stolenS) {
 				_, _ = config.Trust.AddIssuer(keeper.firstIssuer.Raw, time.Now()) // refused after a new root key
 			}
 		}
 		a.host.start()
 	}
-	for _, a := range w.each(oldActors) {
-		for _, other := range w.each((oldActors | stolenS) &^ a.id) {
+	for _, a := range w.actorsIn(oldActors) {
+		for _, other := range w.actorsIn((oldActors | stolenS) &^ a.id) {
 			w.accepts(a, other)
 		}
 		a.host.node.SaveRecords()
@@ -132,7 +132,7 @@ func newTheftWorld(c *cluster) *theftWorld {
 	return w
 }
 
-func (w *theftWorld) each(set actorSet) (all []*actor) {
+func (w *theftWorld) actorsIn(set actorSet) (all []*actor) {
 	for _, a := range w.actors {
 		if a.id&set != 0 {
 			all = append(all, a)
@@ -141,7 +141,7 @@ func (w *theftWorld) each(set actorSet) (all []*actor) {
 	return all
 }
 
-func (w *theftWorld) get(id actorSet) *actor { return w.each(id)[0] }
+func (w *theftWorld) get(id actorSet) *actor { return w.actorsIn(id)[0] }
 
 // copyTrust returns a trust with the root keys, issuers and trust lists of another trust.
 func (w *theftWorld) copyTrust(from *pki.Trust) *pki.Trust {
@@ -172,7 +172,7 @@ func (w *theftWorld) authority(keeper *actor, lists *pki.Trust) *pki.Authority {
 	if err != nil { // the trust has replaced the root key of this keeper
 		by = must(pki.NewAuthority(keeper.firstIssuer, keeper.issuingKey, w.firstRootWith(lists)))(w.t)
 	}
-	by.BindNode(keeper.public())
+	by.BindNode(keeper.publicKey())
 	return by
 }
 
@@ -198,7 +198,7 @@ func (w *theftWorld) makeKeeper(keeper *actor, trust *pki.Trust) {
 
 // sign gives an actor a further credential.
 func (w *theftWorld) sign(by *pki.Authority, a *actor, roles ...pki.Role) {
-	request := pki.NodeRequest{Name: a.name, SigningKey: a.public(), AgreementKey: [32]byte{9}, Roles: roles}
+	request := pki.NodeRequest{Name: a.name, SigningKey: a.publicKey(), AgreementKey: [32]byte{9}, Roles: roles}
 	if a.host != nil {
 		request.AgreementKey = a.host.identity.Agreement.Public()
 	}
@@ -215,7 +215,7 @@ func (a *actor) store(chain [][]byte, credential []byte) {
 // from the hosts that reject it.
 func (w *theftWorld) forgeIdentities() {
 	by := w.authority(w.get(stolenS), w.operator)
-	for _, a := range w.each(stolenS | forgedM | forgedH | forgedA) {
+	for _, a := range w.actorsIn(stolenS | forgedM | forgedH | forgedA) {
 		w.sign(by, a, pki.RoleKeeper)
 	}
 }
@@ -241,7 +241,7 @@ func (w *theftWorld) accepts(at, a *actor) bool {
 	}
 	var record []byte
 	if a.host != nil {
-		record = a.host.node.self.Current()
+		record = a.host.node.localRecord.Current()
 	} else {
 		record = must(wire.SignRecord(a.key, w.operator.Cluster(), wire.Record{
 			Name: string(a.name), Sequence: uint64(time.Now().UnixMilli()), Credential: credential, Boot: [wire.BootSize]byte{1},
@@ -249,7 +249,7 @@ func (w *theftWorld) accepts(at, a *actor) bool {
 		}))(w.t)
 	}
 	peer, _ := at.host.node.roster.Admit(record, time.Now()) // with an error it returns the holder of the name
-	return peer != nil && peer.Credential.SigningKey.Equal(a.public())
+	return peer != nil && peer.Credential.SigningKey.Equal(a.publicKey())
 }
 
 func (a *actor) trust() *pki.Trust { return a.host.node.config.Trust }
@@ -270,7 +270,7 @@ func (w *theftWorld) meet(x, y *actor) {
 
 // renewKeepers renews the certificate of each keeper that lacks the trust list mark, as its agent does.
 func (w *theftWorld) renewKeepers() {
-	for _, keeper := range w.each(keeperA | keeperB) {
+	for _, keeper := range w.actorsIn(keeperA | keeperB) {
 		if w.renewOwn(keeper, keeper.trust()) {
 			must(0, keeper.host.node.Renew(keeper.credentials[len(keeper.credentials)-1]))(w.t)
 		}

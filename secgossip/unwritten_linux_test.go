@@ -73,7 +73,7 @@ func TestJournalErrorOfAQueryIsReported(t *testing.T) {
 		client := c.client("memo", "query:*")
 		space := fillDisk(t, filepath.Join(a.state, persist.JournalFile))
 		defer space()
-		if _, err := a.node.Ask(client.signQuery(a, "load", nil), client.public()); err == nil {
+		if _, err := a.node.Ask(client.signQuery(a, "load", nil), client.publicKey()); err == nil {
 			t.Error("a query is accepted that is not on disk")
 		}
 		if got := a.node.Info()["disk"][persist.JournalFile]; got == "" {
@@ -93,11 +93,11 @@ func TestEventMayBeFiredAgainAfterALogError(t *testing.T) {
 		logs := must(filepath.Glob(filepath.Join(a.state, "events-*.log")))(t)
 		space := fillDisk(t, logs[len(logs)-1])
 		raw := client.sign("deploy", "v2")
-		if _, err := a.node.Fire(raw, client.public()); err == nil {
+		if _, err := a.node.Fire(raw, client.publicKey()); err == nil {
 			t.Error("an event is accepted that is not on disk")
 		}
 		space()
-		if _, err := a.node.Fire(raw, client.public()); err != nil {
+		if _, err := a.node.Fire(raw, client.publicKey()); err != nil {
 			t.Errorf("again, with space: %v", err)
 		}
 	})
@@ -136,10 +136,10 @@ func TestEventLogThatCannotBeWrittenIsNamedUntilItCan(t *testing.T) {
 			t.Errorf("the log shows %d times that it cannot be written, and %d times that it can, want 1 and 1", said, ended)
 		}
 		a.crash()
-		a.seen = new(recorder)
+		a.observations = new(recorder)
 		a.start()
 		c.settle()
-		if got := a.seen.names(); len(got) != 0 {
+		if got := a.observations.names(); len(got) != 0 {
 			t.Errorf("after a restart %q are delivered, want none", got)
 		}
 	})

@@ -39,7 +39,7 @@ func (h *host) blockWrites(name string) (unblock func()) {
 // State applies even if it cannot be written, and is written as soon as possible. The error is logged once,
 // and Info shows it meanwhile.
 func TestUnwrittenStateAppliesAndIsWrittenLater(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		log := new(logBuffer)
@@ -152,7 +152,7 @@ func TestNodeStartsOnAFullDisk(t *testing.T) {
 		if got, want := a.statuses(), "a alive, b alive, d alive"; got != want {
 			t.Errorf("a sees %q, want %q", got, want)
 		}
-		if got, want := b.seen.names(), []string{"deploy:v1"}; !slices.Equal(got, want) {
+		if got, want := b.observations.names(), []string{"deploy:v1"}; !slices.Equal(got, want) {
 			t.Errorf("b got %q, want %q once", got, want)
 		}
 	})

@@ -38,40 +38,40 @@ type deployHost struct {
 
 // deployDisk is the part of a disk that a snapshot restores. Releases are numbered in the order of set.
 type deployDisk struct {
-	files              map[string][]byte // state files; only in a snapshot
-	records            []completion.Record
-	started, completed int
+	files                            map[string][]byte // state files; only in a snapshot
+	records                          []completion.Record
+	startedRelease, completedRelease int
 }
 
 // deployWorld takes random steps with six hosts. The first host is the only keeper.
 type deployWorld struct {
 	*cluster
-	random   *rand.Rand
-	hosts    []*deployHost
-	ci       *client
-	accepted int      // the latest release that set has accepted
-	requests [][]byte // the accepted requests
-	runs     int
+	rng             *rand.Rand
+	hosts           []*deployHost
+	ci              *client
+	acceptedRelease int      // the latest release that set has accepted
+	requests        [][]byte // the accepted requests
+	runs            int
 }
 
 func TestRandomDeploysReachEveryHost(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for seed := range uint64(*deploySeeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
-				w := &deployWorld{cluster: c, random: rand.New(rand.NewPCG(seed, 38)), ci: c.client("ci", "event:deploy")}
+				w := &deployWorld{cluster: c, rng: rand.New(rand.NewPCG(seed, 38)), ci: c.client("ci", "event:deploy")}
 				for range 6 {
 					w.hosts = append(w.hosts, w.enroll())
 				}
-				for w.accepted < 100 && !t.Failed() {
+				for w.acceptedRelease < 100 && !t.Failed() {
 					w.step()
 				}
 				w.stopKeeperFor(10 * time.Minute)
-				for w.accepted < 200 && !t.Failed() {
+				for w.acceptedRelease < 200 && !t.Failed() {
 					w.step()
 				}
 				w.checkEnd()
-				t.Logf("%d releases, %d runs, %d hosts", w.accepted, w.runs, len(c.hosts))
+				t.Logf("%d releases, %d runs, %d hosts", w.acceptedRelease, w.runs, len(c.hosts))
 			})
 		})
 	}
@@ -102,8 +102,8 @@ func (w *deployWorld) joinAny(h *deployHost) {
 }
 
 func (w *deployWorld) step() {
-	h := w.hosts[w.random.IntN(len(w.hosts))]
-	switch action := w.random.IntN(30); {
+	h := w.hosts[w.rng.IntN(len(w.hosts))]
+	switch action := w.rng.IntN(30); {
 	case h.node == nil:
 		w.boot(h)
 	case h.isCutOff && action < 15:
@@ -133,23 +133,23 @@ func (w *deployWorld) step() {
 		w.hosts[slices.Index(w.hosts, h)] = w.enroll()
 	case action == 24 && len(w.requests) > 0:
 		// The result does not matter: the checks notice if an old request brings its release back.
-		_, _ = h.node.SetValue(w.t.Context(), w.requests[max(0, len(w.requests)-1-w.random.IntN(5))], w.ci.public())
+		_, _ = h.node.SetValue(w.t.Context(), w.requests[max(0, len(w.requests)-1-w.rng.IntN(5))], w.ci.publicKey())
 	case action == 25:
 		_, _ = w.ci.trySet(h.host, "deploy", "", 0)
 	default:
-		h.hasHandler, h.failRate = true, []float64{0, 0, 0.3, 1}[w.random.IntN(4)]
+		h.hasHandler, h.failRate = true, []float64{0, 0, 0.3, 1}[w.rng.IntN(4)]
 	}
-	w.pass(time.Duration(w.random.Int64N(int64(4 * time.Second))))
+	w.pass(time.Duration(w.rng.Int64N(int64(4 * time.Second))))
 }
 
 // setRelease sets the next release through a host. The client's clock is right, behind or ahead.
 func (w *deployWorld) setRelease(at *deployHost) error {
-	offset := time.Duration(w.random.IntN(3)-1) * time.Minute
-	request, err := w.ci.trySet(at.host, "deploy", strconv.Itoa(w.accepted+1), offset)
+	offset := time.Duration(w.rng.IntN(3)-1) * time.Minute
+	request, err := w.ci.trySet(at.host, "deploy", strconv.Itoa(w.acceptedRelease+1), offset)
 	if err == nil {
-		w.accepted, w.requests = w.accepted+1, append(w.requests, request)
+		w.acceptedRelease, w.requests = w.acceptedRelease+1, append(w.requests, request)
 	} else if !errors.Is(err, ErrValueNotSet) {
-		w.t.Errorf("release %d through %s: got %v, want success or ErrValueNotSet", w.accepted+1, at.name, err)
+		w.t.Errorf("release %d through %s: got %v, want success or ErrValueNotSet", w.acceptedRelease+1, at.name, err)
 	}
 	return err
 }
@@ -194,9 +194,9 @@ func (w *deployWorld) restore(h *deployHost, isSnapshot bool) {
 	}
 	h.crash()
 	h.resetState()
-	h.disk = deployDisk{started: h.disk.started}
+	h.disk = deployDisk{startedRelease: h.disk.startedRelease}
 	if isSnapshot {
-		h.disk.records, h.disk.completed = h.copy.records, h.copy.completed
+		h.disk.records, h.disk.completedRelease = h.copy.records, h.copy.completedRelease
 		for name, content := range h.copy.files {
 			must(0, os.WriteFile(filepath.Join(h.state, name), content, 0o600))(w.t)
 		}
@@ -210,7 +210,7 @@ func (w *deployWorld) stopKeeperFor(duration time.Duration) {
 		keeper.crash()
 	}
 	for range 10 {
-		if h := w.hosts[1+w.random.IntN(5)]; h.node == nil {
+		if h := w.hosts[1+w.rng.IntN(5)]; h.node == nil {
 			w.boot(h)
 		} else if w.setRelease(h) == nil {
 			w.t.Errorf("%s accepted a release while the only keeper is off", h.name)
@@ -238,8 +238,8 @@ func (w *deployWorld) work(h *deployHost) {
 	}
 	if h.run != nil && time.Now().After(h.runEnd) {
 		failure := "failed"
-		if w.random.Float64() >= h.failRate {
-			failure, h.disk.completed = "", h.disk.started
+		if w.rng.Float64() >= h.failRate {
+			failure, h.disk.completedRelease = "", h.disk.startedRelease
 		}
 		h.tracker.End(identify(*h.run), h.run.Text, failure, time.Now())
 		h.run, h.disk.records = nil, h.tracker.Records()
@@ -252,12 +252,12 @@ func (w *deployWorld) work(h *deployHost) {
 		return
 	}
 	release := must(strconv.Atoi(string(v.Text)))(w.t)
-	if h.run != nil || release < h.disk.started || release <= h.disk.completed || release > w.accepted {
+	if h.run != nil || release < h.disk.startedRelease || release <= h.disk.completedRelease || release > w.acceptedRelease {
 		w.t.Errorf("%s starts release %d after it started %d and completed %d, with the run %v; the latest release is %d",
-			h.name, release, h.disk.started, h.disk.completed, h.run, w.accepted)
+			h.name, release, h.disk.startedRelease, h.disk.completedRelease, h.run, w.acceptedRelease)
 	}
 	w.runs++
-	h.run, h.runEnd, h.disk.started = &v, time.Now().Add(time.Duration(w.random.Int64N(int64(3*time.Second)))), release
+	h.run, h.runEnd, h.disk.startedRelease = &v, time.Now().Add(time.Duration(w.rng.Int64N(int64(3*time.Second)))), release
 }
 
 // checkEnd repairs all hosts, and checks that each completes the latest release without a further set.
@@ -272,8 +272,8 @@ func (w *deployWorld) checkEnd() {
 	}
 	w.pass(3 * time.Minute)
 	for _, h := range w.hosts {
-		if h.disk.completed != w.accepted {
-			w.t.Errorf("%s completed release %d last, want %d; it stores %v", h.name, h.disk.completed, w.accepted, h.node.Values())
+		if h.disk.completedRelease != w.acceptedRelease {
+			w.t.Errorf("%s completed release %d last, want %d; it stores %v", h.name, h.disk.completedRelease, w.acceptedRelease, h.node.Values())
 		}
 	}
 }

@@ -26,7 +26,7 @@ func (c *client) trySet(at *host, name, text string, offset time.Duration) (requ
 	var result ValueResult
 	for range 2 {
 		request = c.signValue(name, text, result.Present.Number, time.Now().Add(offset))
-		if result, err = at.node.SetValue(c.c.t.Context(), request, c.public()); err != nil || result.IsAccepted {
+		if result, err = at.node.SetValue(c.c.t.Context(), request, c.publicKey()); err != nil || result.IsAccepted {
 			return request, err
 		}
 	}
@@ -107,12 +107,12 @@ func TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack(t *testing.T) {
 		a, b, d := c.startThree()
 		alice := c.client("alice", "event:*")
 		first := alice.set(b, "deploy", "v1")
-		again := must(d.node.SetValue(t.Context(), first, alice.public()))(t)
+		again := must(d.node.SetValue(t.Context(), first, alice.publicKey()))(t)
 		if !again.IsAccepted || again.Former.Name != "" {
 			t.Errorf("the same request: got %+v, want that it is accepted and replaces nothing", again)
 		}
 		must(alice.trySet(b, "deploy", "v2", -time.Minute))(t)
-		if must(d.node.SetValue(t.Context(), first, alice.public()))(t).IsAccepted {
+		if must(d.node.SetValue(t.Context(), first, alice.publicKey()))(t).IsAccepted {
 			t.Error("an old request replaced a later value")
 		}
 		c.settle()
@@ -140,11 +140,11 @@ func TestOnlyAClientWithTheGrantSetsAValue(t *testing.T) {
 		if _, err := bob.trySet(b, "deploy", "v1", 0); !errors.Is(err, rpcauth.ErrGrant) {
 			t.Errorf("without the grant: got %v, want ErrGrant", err)
 		}
-		if _, err := b.node.SetValue(t.Context(), alice.signValue("deploy", "v1", 0, time.Now()), bob.public()); !errors.Is(err, ErrNotYours) {
+		if _, err := b.node.SetValue(t.Context(), alice.signValue("deploy", "v1", 0, time.Now()), bob.publicKey()); !errors.Is(err, ErrNotYours) {
 			t.Errorf("the request of another client: got %v, want ErrNotYours", err)
 		}
 		ahead := alice.signValue("deploy", "v1", uint64(time.Now().Add(time.Hour).UnixMilli()), time.Now())
-		if _, err := b.node.SetValue(t.Context(), ahead, alice.public()); !errors.Is(err, ErrValueNotSet) {
+		if _, err := b.node.SetValue(t.Context(), ahead, alice.publicKey()); !errors.Is(err, ErrValueNotSet) {
 			t.Errorf("a number far ahead: got %v, want ErrValueNotSet", err)
 		}
 		plain, verifier := rpcauth.ValueRequest{Name: "deploy", Text: []byte("v1")}, rpcauth.NewVerifier(c.trust())
@@ -218,7 +218,7 @@ func TestTrustListEndsAllValues(t *testing.T) {
 		must(s.mallory.trySet(s.k, "deploy", "evil", time.Minute))(t)
 		c.settle()
 		s.y.crash()
-		c.recoverFrom(s.a, Theft{Name: "k", Since: s.since})
+		c.recoverFrom(s.a, Theft{Name: "k", Since: s.safeUntil})
 		time.Sleep(time.Minute)
 		s.y.start()
 		time.Sleep(time.Minute)

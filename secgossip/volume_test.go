@@ -10,7 +10,7 @@ import (
 
 // No single member reaches the limit. The keeper must add the counts that all members report.
 func TestEpochIsRotatedByTheVolumeOfAllMembers(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		const mark = 6000
 		a, b, d := c.host("a"), c.host("b"), c.host("d")

@@ -10,7 +10,7 @@ import (
 // The link between two halves of a cluster fails for 20 seconds every five minutes. Each half reports the
 // other as failed, which must not cause a quarantine.
 func TestNobodyIsBlamedForAWeakLink(t *testing.T) {
-	long(t)
+	skipIfShort(t)
 	for _, count := range []int{1, 6} { // number of hosts in each half
 		inBubble(t, func(t *testing.T, c *cluster) {
 			var far []netip.Addr

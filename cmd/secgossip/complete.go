@@ -65,8 +65,8 @@ func (e *env) completeNodeFlag(cmd *cobra.Command, flag string) {
 	}
 }
 
-// completeBanned completes an argument with banned names.
-func (e *env) completeBanned() completer {
+// completeBannedNames completes an argument with banned names.
+func (e *env) completeBannedNames() completer {
 	return completeFrom(func(args []string) (names []string) {
 		if len(args) > 0 {
 			return nil

@@ -115,7 +115,7 @@ func (e *env) examine(ctx context.Context) (doctorView, error) {
 
 // checkHomeAccess returns an error if the home belongs to another user, or if only the installed home exists.
 func (e *env) checkHomeAccess(at home.Home) error {
-	_, err := at.ReadFiles(at.Inside())
+	_, err := at.ReadFiles(at.DefaultStateDir())
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return &home.Problem{

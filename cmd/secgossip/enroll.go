@@ -151,7 +151,7 @@ func (e *env) readInvitation() (enroll.Invitation, error) {
 	_, typed := e.inputTerminal()
 	if typed {
 		e.hasAskedSecret = true
-		defer e.discardTyped()
+		defer e.discardTypedInput()
 		fmt.Fprint(e.stderr, "Paste the line that `secgossip invite` has printed: ")
 	}
 	text := make([]byte, 0, maxPasteSize)

@@ -30,7 +30,7 @@ func (e *env) warnOfUnmatched(members []*secgossipv1.Member, names []string, tag
 				}
 			}
 		}
-		switch nearest := scalar.Nearest(tag, known); {
+		switch nearest := scalar.NearestWord(tag, known); {
 		case len(values) == 0 && nearest != "":
 			e.warn(fmt.Sprintf("no member has a tag %.64q; do you mean %s?", tag, safeText(nearest)))
 		case len(values) == 0:
@@ -52,7 +52,7 @@ func namesOf(members []*secgossipv1.Member) []string {
 // noMember returns a message that no member has this name, with a suggestion if a similar name exists.
 func noMember(name string, members []*secgossipv1.Member) string {
 	text := fmt.Sprintf("no member is called %.64q", name)
-	if nearest := scalar.Nearest(name, namesOf(members)); nearest != "" {
+	if nearest := scalar.NearestWord(name, namesOf(members)); nearest != "" {
 		text += fmt.Sprintf("; do you mean %s?", safeText(nearest))
 	}
 	return text

@@ -125,7 +125,7 @@ func problemsOfOldAgent(a healthAnswers) []*secgossipv1.Problem {
 func healthOf(a healthAnswers, now time.Time) healthView {
 	figure := func(section, name string) string { return a.info.GetSections()[section].GetValues()[name] }
 	offset, _ := time.ParseDuration(figure("clock", "offset")) // 0 if an older agent reports no offset
-	epochs := keysStatus(a.keys, now)
+	epochs := newKeysStatusView(a.keys, now)
 	v := healthView{
 		Cluster: figure("agent", "cluster"), Node: figure("agent", "name"),
 		Members: make(map[string]int),

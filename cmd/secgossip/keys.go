@@ -261,14 +261,14 @@ func newKeysStatusCmd(e *env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				view := keysStatus(answer, time.Now())
+				view := newKeysStatusView(answer, time.Now())
 				return e.printResult(view, func(w io.Writer) { describeStatus(w, view) })
 			})
 		},
 	}
 }
 
-func keysStatus(answer *secgossipv1.ListKeysResponse, now time.Time) statusView {
+func newKeysStatusView(answer *secgossipv1.ListKeysResponse, now time.Time) statusView {
 	v := statusView{RotateEveryS: answer.GetRotateEveryS(), Keeper: answer.GetKeeper(), Nodes: []nodeEpochView{}}
 	for _, k := range answer.GetEpochs() {
 		if k.GetPrimary() {

@@ -202,13 +202,13 @@ func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 }
 
 // hostProblems collects the problems of an event, each with its hosts and a hint.
-type hostProblems struct{ texts, next []string }
+type hostProblems struct{ texts, hints []string }
 
 // add records a problem unless nodes is empty, and reports whether it did. The %s in text receives the node
 // names.
 func (p *hostProblems) add(text string, nodes []string, next string) bool {
 	if len(nodes) > 0 {
-		p.texts, p.next = append(p.texts, fmt.Sprintf(text, strings.Join(nodes, ", "))), append(p.next, next)
+		p.texts, p.hints = append(p.texts, fmt.Sprintf(text, strings.Join(nodes, ", "))), append(p.hints, next)
 	}
 	return len(nodes) > 0
 }
@@ -219,7 +219,7 @@ func (p *hostProblems) asError(kind error) error {
 	if kind != nil {
 		err = fmt.Errorf("%w: %w", kind, err)
 	}
-	return &home.Problem{Err: err, Next: strings.Join(p.next, "\n")}
+	return &home.Problem{Err: err, Next: strings.Join(p.hints, "\n")}
 }
 
 // nodesWhere returns the names of the hosts for which holds returns true.

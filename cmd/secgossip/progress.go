@@ -15,7 +15,7 @@ import (
 // progress displays the state of each node. On a terminal, it redraws one line per node. Otherwise it prints
 // a line for each change. Callers must escape all strings.
 type progress struct {
-	out        io.Writer
+	output     io.Writer
 	isTerminal bool
 	startTime  time.Time
 
@@ -27,12 +27,12 @@ type progress struct {
 
 type nodeProgress struct {
 	name, state string
-	elapsed     time.Duration
+	elapsedTime time.Duration
 }
 
 func newProgress(out io.Writer, begun time.Time) *progress {
 	file, ok := out.(*os.File)
-	return &progress{out: out, isTerminal: ok && term.IsTerminal(int(file.Fd())), startTime: begun}
+	return &progress{output: out, isTerminal: ok && term.IsTerminal(int(file.Fd())), startTime: begun}
 }
 
 // showState records and displays the new state of a node.
@@ -41,14 +41,14 @@ func (p *progress) showState(node, state, detail string, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.isTerminal {
-		fmt.Fprintf(p.out, "%s: %s%s\n", node, state, detail)
+		fmt.Fprintf(p.output, "%s: %s%s\n", node, state, detail)
 		return
 	}
 	if p.drawnLines > 0 {
-		fmt.Fprintf(p.out, "\x1b[%dA", p.drawnLines) // move the cursor up to the first drawn line
+		fmt.Fprintf(p.output, "\x1b[%dA", p.drawnLines) // move the cursor up to the first drawn line
 	}
 	for _, n := range p.nodes {
-		fmt.Fprintf(p.out, "\r\x1b[K%s: %s\n", n.name, n.state)
+		fmt.Fprintf(p.output, "\r\x1b[K%s: %s\n", n.name, n.state)
 	}
 	p.drawnLines = len(p.nodes)
 }
@@ -77,7 +77,7 @@ func (p *progress) showMissing(node string) {
 func (p *progress) showNote(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	fmt.Fprintln(p.out, text)
+	fmt.Fprintln(p.output, text)
 	p.drawnLines = 0
 }
 
@@ -105,8 +105,8 @@ func (p *progress) rows() [][]string {
 	rows := [][]string{{"NODE", "STATE", "SECONDS"}}
 	for _, n := range p.nodes {
 		seconds := "-"
-		if n.elapsed > 0 {
-			seconds = strconv.FormatFloat(n.elapsed.Seconds(), 'f', 2, 64)
+		if n.elapsedTime > 0 {
+			seconds = strconv.FormatFloat(n.elapsedTime.Seconds(), 'f', 2, 64)
 		}
 		rows = append(rows, []string{n.name, n.state, seconds})
 	}

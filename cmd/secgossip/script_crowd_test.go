@@ -21,13 +21,13 @@ import (
 
 // crowd is a set of unauthenticated peers that hold connections open until the script ends.
 type crowd struct {
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	cancel     context.CancelFunc
+	goroutines sync.WaitGroup
 }
 
 func (c *crowd) end() {
 	c.cancel()
-	c.running.Wait()
+	c.goroutines.Wait()
 }
 
 // crowdSize is the number of connections to each address, unless the limit of open files is lower.
@@ -58,7 +58,7 @@ func cmdCrowd(ts *testscript.TestScript, args []string) {
 	for _, address := range args {
 		for i := range size {
 			come.Add(1)
-			c.running.Go(func() {
+			c.goroutines.Go(func() {
 				dialling <- struct{}{}
 				conn := crowdDial(ctx, i, address)
 				<-dialling

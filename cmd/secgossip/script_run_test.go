@@ -29,10 +29,10 @@ const scriptTimeout = 60 * time.Second
 
 // daemon is a command that runs in the background of a script.
 type daemon struct {
-	cmd   *exec.Cmd
-	home  string        // value of --home, or empty
-	stdin io.Closer     // stays open without input, like an idle terminal
-	done  chan struct{} // closed when the process has exited
+	cmd    *exec.Cmd
+	home   string        // value of --home, or empty
+	stdin  io.Closer     // stays open without input, like an idle terminal
+	doneCh chan struct{} // closed when the process has exited
 
 	memory int // resident memory in KiB, recorded by the memory command
 }
@@ -49,7 +49,7 @@ func cmdDaemon(ts *testscript.TestScript, args []string) {
 	stderr, err := os.Create(ts.MkAbs(name + ".log"))
 	ts.Check(err)
 	defer stderr.Close()
-	d := &daemon{cmd: exec.Command("secgossip", args...), done: make(chan struct{})}
+	d := &daemon{cmd: exec.Command("secgossip", args...), doneCh: make(chan struct{})}
 	d.cmd.Dir, d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr = ts.MkAbs("."), append(slices.Clone(w.env), "CREDENTIALS_DIRECTORY="+ts.Getenv("CREDENTIALS_DIRECTORY")), stdout, stderr
 	d.stdin, err = d.cmd.StdinPipe()
 	ts.Check(err)
@@ -58,7 +58,7 @@ func cmdDaemon(ts *testscript.TestScript, args []string) {
 	}
 	ts.Check(d.cmd.Start())
 	go func() {
-		defer close(d.done)
+		defer close(d.doneCh)
 		_ = d.cmd.Wait() // the exit code is in ProcessState
 	}()
 	w.daemons[name] = d
@@ -66,7 +66,7 @@ func cmdDaemon(ts *testscript.TestScript, args []string) {
 
 func (d *daemon) hasEnded() bool {
 	select {
-	case <-d.done:
+	case <-d.doneCh:
 		return true
 	default:
 		return false
@@ -80,7 +80,7 @@ func (w *scriptState) end() {
 	}
 	for _, d := range w.daemons {
 		_ = d.cmd.Process.Kill() // the process may have exited already
-		<-d.done
+		<-d.doneCh
 		d.stdin.Close()
 	}
 }
@@ -113,7 +113,7 @@ func cmdEnded(ts *testscript.TestScript, args []string) {
 	usage(ts, len(args) == 2, "ended NAME CODE|killed")
 	d := stateOf(ts).daemon(ts, args[0])
 	select {
-	case <-d.done:
+	case <-d.doneCh:
 	case <-time.After(scriptTimeout):
 		ts.Fatalf("%s has not ended:\n%s", args[0], ts.ReadFile(args[0]+".log"))
 	}

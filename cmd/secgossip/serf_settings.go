@@ -38,7 +38,7 @@ func (e *env) translateSerfSettings(theirs config.Config, at home.Home) (setting
 // nodeOf returns the name of the node of a home, or "" if the home has no node. The certificate in the home may have
 // expired, because the agent stores renewed certificates in its state directory.
 func nodeOf(at home.Home) string {
-	signer, err := at.Signer(at.Inside())
+	signer, err := at.Signer(at.DefaultStateDir())
 	if err != nil {
 		return ""
 	}

@@ -21,17 +21,17 @@ const service = "secgossip.service"
 
 // agentSetup holds the flags with which init and enroll configure and start the agent of a new home.
 type agentSetup struct {
-	advertise  string
-	handlers   []string
-	writable   []string
-	hasNetwork bool
-	isService  bool // start the agent as a systemd service (--start)
+	advertise     string
+	handlers      []string
+	writablePaths []string
+	hasNetwork    bool
+	isService     bool // start the agent as a systemd service (--start)
 }
 
 func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&a.advertise, "advertise", "", "advertise the public `ADDRESS[:PORT]` to other members; saved in config.yaml")
 	flags.StringArrayVar(&a.handlers, "event-handler", nil, "run `[FILTER=]PROGRAM` on events; saved in config.yaml; repeatable")
-	flags.StringArrayVar(&a.writable, "handler-writable", nil, "allow handlers to write to `FOLDER`, and create it for them; saved in config.yaml; repeatable")
+	flags.StringArrayVar(&a.writablePaths, "handler-writable", nil, "allow handlers to write to `FOLDER`, and create it for them; saved in config.yaml; repeatable")
 	flags.BoolVar(&a.hasNetwork, "handler-network", false, "allow handlers to use the network; saved in config.yaml")
 	flags.BoolVar(&a.isService, "start", false, "start the agent now and at every boot, with systemctl enable --now secgossip")
 }
@@ -45,12 +45,12 @@ func (a *agentSetup) firstSettings() (settings.Settings, error) {
 	if _, err := settings.ConfigFor(runs); err != nil {
 		return runs, fmt.Errorf("%w: --event-handler: %w", errUsage, err)
 	}
-	for _, path := range a.writable {
+	for _, path := range a.writablePaths {
 		if !filepath.IsAbs(path) {
 			return runs, fmt.Errorf("%w: --handler-writable: %q: use an absolute path", errUsage, path)
 		}
 	}
-	runs.HandlerWritable, runs.HandlerNetwork = a.writable, a.hasNetwork
+	runs.HandlerWritable, runs.HandlerNetwork = a.writablePaths, a.hasNetwork
 	return reached.Merge(runs), nil
 }
 
@@ -113,7 +113,7 @@ func hasService(at home.Home) bool {
 // startService creates the folders of --handler-writable. If --start is set, it then enables and starts the systemd
 // service, and waits until the agent runs.
 func (a *agentSetup) startService(ctx context.Context) error {
-	for _, path := range a.writable {
+	for _, path := range a.writablePaths {
 		if err := createWritable(path); err != nil {
 			return err
 		}

@@ -20,9 +20,9 @@ func (e *env) inputTerminal() (fd int, ok bool) {
 // pasteTime is how long to wait for the rest of a pasted text. It allows for a slow connection.
 const pasteTime = 200 * time.Millisecond
 
-// discardTyped discards unread terminal input if the command prompted for a secret. Otherwise the shell would
+// discardTypedInput discards unread terminal input if the command prompted for a secret. Otherwise the shell would
 // run the rest of the secret as a command and store it in its history.
-func (e *env) discardTyped() {
+func (e *env) discardTypedInput() {
 	if fd, ok := e.inputTerminal(); ok && e.hasAskedSecret {
 		time.Sleep(pasteTime)
 		discardInput(fd)

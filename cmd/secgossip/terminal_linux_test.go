@@ -43,7 +43,7 @@ func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 		},
 		"passphrase": func() error {
 			_, err := e.askPassphrase(t.Context(), "")
-			e.discardTyped() // runIn does this after an error
+			e.discardTypedInput() // runIn does this after an error
 			return err
 		},
 	} {

@@ -21,12 +21,12 @@ import (
 // theftCommand holds the state of `evict --since` or `evict --stay`. These commands sign a trust list, which
 // names the hosts that stay trusted after a keeper was stolen.
 type theftCommand struct {
-	e        *env
-	req      *secgossipv1.RevokeRequest
-	root     rootFlags
-	since    string
-	stay     []string
-	isDryRun bool
+	e         *env
+	req       *secgossipv1.RevokeRequest
+	root      rootFlags
+	sinceFlag string
+	stay      []string
+	isDryRun  bool
 
 	home   home.Home
 	keeper home.KeeperOrder
@@ -35,7 +35,7 @@ type theftCommand struct {
 }
 
 func (c *theftCommand) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&c.since, "since", "", "recover from the theft of a keeper that was safe until `TIME`")
+	cmd.Flags().StringVar(&c.sinceFlag, "since", "", "recover from the theft of a keeper that was safe until `TIME`")
 	cmd.Flags().StringSliceVar(&c.stay, "stay", nil, "keep only the hosts with these `NAMES`, instead of --since")
 	cmd.Flags().BoolVar(&c.isDryRun, "dry-run", false, "preview the result of --since or --stay, and sign nothing")
 }
@@ -52,10 +52,10 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s", errUsage, flag)
 		}
 	}
-	if c.isDryRun && c.since == "" && len(c.stay) == 0 {
+	if c.isDryRun && c.sinceFlag == "" && len(c.stay) == 0 {
 		return theft, fmt.Errorf("%w: --dry-run shows a trust list, and needs --since TIME or --stay NAMES", errUsage)
 	}
-	if (c.since == "") == (len(c.stay) == 0) {
+	if (c.sinceFlag == "") == (len(c.stay) == 0) {
 		return theft, fmt.Errorf("%w: a trust list needs either --since TIME or --stay NAMES", errUsage)
 	}
 	if len(c.req.GetReason()) > maxReason {
@@ -67,8 +67,8 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 	for _, name := range c.stay {
 		theft.Stay = append(theft.Stay, strings.ToLower(scalar.Trim(name)))
 	}
-	if c.since != "" {
-		if theft.Since, err = scalar.ParsePast(c.since, time.Now()); err != nil {
+	if c.sinceFlag != "" {
+		if theft.Since, err = scalar.ParsePast(c.sinceFlag, time.Now()); err != nil {
 			return theft, fmt.Errorf("%w: --since %w", errUsage, err)
 		}
 	}

@@ -103,7 +103,7 @@ func showTop(ctx context.Context, w *watcher, in, out *os.File) error {
 		case <-ctx.Done():
 			return nil
 		case <-clock.C:
-		case <-w.changed:
+		case <-w.changeCh:
 			retry.Sleep(ctx, drawEvery)
 		case key := <-keys:
 			if !p.handleKey(key) {

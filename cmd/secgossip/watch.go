@@ -71,7 +71,7 @@ type watchedMember struct {
 type watcher struct {
 	session    *session
 	hasHistory bool          // also show the events of the last day
-	changed    chan struct{} // signals that the view has changed
+	changeCh   chan struct{} // signals that the view has changed
 	members    chan struct{} // signals that the members or the epoch have changed
 
 	mu   sync.Mutex
@@ -79,7 +79,7 @@ type watcher struct {
 }
 
 func newWatcher(s *session) *watcher {
-	return &watcher{session: s, changed: make(chan struct{}, 1), members: make(chan struct{}, 1), view: clusterView{Events: []recordView{}}}
+	return &watcher{session: s, changeCh: make(chan struct{}, 1), members: make(chan struct{}, 1), view: clusterView{Events: []recordView{}}}
 }
 
 // latestView returns the current view. Later updates do not modify the result.
@@ -94,7 +94,7 @@ func (w *watcher) updateView(f func(now *clusterView)) {
 	f(&w.view)
 	w.mu.Unlock()
 	select {
-	case w.changed <- struct{}{}:
+	case w.changeCh <- struct{}{}:
 	default:
 	}
 }

@@ -16,10 +16,10 @@ import (
 
 // Socket is the server on which one run requests actions.
 type Socket struct {
-	listener *os.File
-	handle   *os.File
-	cancel   context.CancelFunc
-	serving  sync.WaitGroup
+	listener   *os.File
+	handle     *os.File
+	cancel     context.CancelFunc
+	goroutines sync.WaitGroup
 }
 
 const (
@@ -41,7 +41,7 @@ func Open(folder string, answer func(ctx context.Context, name string) Outcome) 
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &Socket{listener: listener, handle: handle, cancel: cancel}
-	d.serving.Go(func() {
+	d.goroutines.Go(func() {
 		defer listener.Close()
 		for asked := 0; asked < maxFastRequests || retry.Sleep(ctx, requestPause); asked++ {
 			conn, err := acceptRequest(listener)
@@ -61,7 +61,7 @@ func (d *Socket) Handle() *os.File { return d.handle }
 func (d *Socket) Close() {
 	d.cancel()
 	d.listener.Close()
-	d.serving.Wait()
+	d.goroutines.Wait()
 	d.handle.Close()
 }
 

@@ -64,7 +64,7 @@ func Run(release string, at home.Home, settings settings.Settings, source Source
 // that the caller has already found in the settings. A non-nil error wraps ErrSetup.
 func Check(at home.Home, chosen settings.Settings, known error) error {
 	f := Find(at, chosen, known)
-	if err := errors.Join(f.Settings, f.Limits, chosen.Locate(f.Addresses), f.Home, chosen.Locate(f.Handlers)); err != nil {
+	if err := errors.Join(f.Settings, f.Limits, chosen.AddFileAndLine(f.Addresses), f.Home, chosen.AddFileAndLine(f.Handlers)); err != nil {
 		return fmt.Errorf("%w: %w", ErrSetup, err)
 	}
 	return nil

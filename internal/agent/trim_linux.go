@@ -31,7 +31,7 @@ const (
 )
 
 // pageRange is a range of virtual addresses.
-type pageRange struct{ from, to uintptr }
+type pageRange struct{ start, end uintptr }
 
 // ownPages returns the mappings of this program's code and constants that are identical to the executable
 // file.
@@ -61,10 +61,10 @@ func parsePages(text []byte, file string) (list []pageRange, err error) {
 			if len(fields) != 6 || fields[5] != file || fields[1] != "r--p" && fields[1] != "r-xp" {
 				continue
 			}
-			if _, err := fmt.Sscanf(fields[0], "%x-%x", &p.from, &p.to); err != nil || p.from >= p.to {
+			if _, err := fmt.Sscanf(fields[0], "%x-%x", &p.start, &p.end); err != nil || p.start >= p.end {
 				return nil, fmt.Errorf("invalid address range %q", fields[0])
 			}
-		case len(fields) == 3 && fields[0] == "Anonymous:" && fields[1] == "0" && p.to > 0:
+		case len(fields) == 3 && fields[0] == "Anonymous:" && fields[1] == "0" && p.end > 0:
 			list = append(list, p)
 			p = pageRange{}
 		}
@@ -108,7 +108,7 @@ func allocatedBytes() uint64 {
 func dropPages(own []pageRange) error {
 	var problems []error
 	for _, p := range own {
-		if _, _, errno := unix.Syscall(unix.SYS_MADVISE, p.from, p.to-p.from, unix.MADV_DONTNEED); errno != 0 {
+		if _, _, errno := unix.Syscall(unix.SYS_MADVISE, p.start, p.end-p.start, unix.MADV_DONTNEED); errno != 0 {
 			problems = append(problems, errno)
 		}
 	}

@@ -33,7 +33,7 @@ func signTestMessage(t testing.TB) (raw, context, payload []byte) {
 	return raw, context, payload
 }
 
-func public(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public().(ed25519.PublicKey) }
+func publicKeyOf(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public().(ed25519.PublicKey) }
 
 func TestSignedMessageVerifies(t *testing.T) {
 	raw, context, payload := signTestMessage(t)
@@ -44,7 +44,7 @@ func TestSignedMessageVerifies(t *testing.T) {
 	if !bytes.Equal(m.Payload, payload) {
 		t.Errorf("payload: got %x, want %x", m.Payload, payload)
 	}
-	if err := m.Verify(public(testKey(1)), context); err != nil {
+	if err := m.Verify(publicKeyOf(testKey(1)), context); err != nil {
 		t.Errorf("Verify: %v", err)
 	}
 }
@@ -59,7 +59,7 @@ func TestGoCoseVerifiesSignedMessage(t *testing.T) {
 	if !bytes.Equal(m.Payload, payload) {
 		t.Errorf("payload: got %x, want %x", m.Payload, payload)
 	}
-	verifier, err := gocose.NewVerifier(gocose.AlgorithmEdDSA, public(testKey(1)))
+	verifier, err := gocose.NewVerifier(gocose.AlgorithmEdDSA, publicKeyOf(testKey(1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,11 +79,11 @@ func TestSignatureIsBoundToKeyPurposeAndCluster(t *testing.T) {
 		key     ed25519.PublicKey
 		context []byte
 	}{
-		{"another key", public(testKey(2)), context},
+		{"another key", publicKeyOf(testKey(2)), context},
 		{"no key", nil, context},
-		{"another purpose", public(testKey(1)), Context("secgossip/1 other", [32]byte{1, 2, 3})},
-		{"another cluster", public(testKey(1)), Context("secgossip/1 test", [32]byte{9})},
-		{"no context", public(testKey(1)), nil},
+		{"another purpose", publicKeyOf(testKey(1)), Context("secgossip/1 other", [32]byte{1, 2, 3})},
+		{"another cluster", publicKeyOf(testKey(1)), Context("secgossip/1 test", [32]byte{9})},
+		{"no context", publicKeyOf(testKey(1)), nil},
 	} {
 		if err := m.Verify(test.key, test.context); !errors.Is(err, ErrSignature) {
 			t.Errorf("%s: got %v, want ErrSignature", test.name, err)
@@ -97,7 +97,7 @@ func TestEveryFlippedBitIsRefused(t *testing.T) {
 		bad := bytes.Clone(raw)
 		bad[i/8] ^= 1 << (i % 8)
 		m, err := Parse(bad)
-		if err == nil && m.Verify(public(testKey(1)), context) == nil {
+		if err == nil && m.Verify(publicKeyOf(testKey(1)), context) == nil {
 			t.Errorf("bit %d flipped: accepted", i)
 		}
 	}
@@ -164,7 +164,7 @@ func FuzzParseHasOneEncoding(f *testing.F) {
 // If the key id could differ from the signing key, a signer could encode one statement in many ways.
 func TestMessageThatNamesAnotherKeyIsRefused(t *testing.T) {
 	_, context, payload := signTestMessage(t)
-	protected := protectedHeader(KeyIDOf(public(testKey(2))))
+	protected := protectedHeader(KeyIDOf(publicKeyOf(testKey(2))))
 	raw, err := appendSign1(protected, payload, ed25519.Sign(testKey(1), toBeSigned(protected, context, payload)))
 	if err != nil {
 		t.Fatal(err)
@@ -174,7 +174,7 @@ func TestMessageThatNamesAnotherKeyIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, seed := range []byte{1, 2} {
-		if err := m.Verify(public(testKey(seed)), context); !errors.Is(err, ErrSignature) {
+		if err := m.Verify(publicKeyOf(testKey(seed)), context); !errors.Is(err, ErrSignature) {
 			t.Errorf("with key %d: got %v, want %v", seed, err, ErrSignature)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // StagedFile is a complete, synced file that still has a temporary name.
-type StagedFile struct{ temporary, path string }
+type StagedFile struct{ tempPath, path string }
 
 // fileOps holds the file operations that can fail on a full disk, so that tests can replace them.
 type fileOps struct {
@@ -37,7 +37,7 @@ func Stage(path, temporary string, content []byte) (StagedFile, error) {
 }
 
 // Replace renames the file to its final path, and overwrites an existing file.
-func (s StagedFile) Replace() error { return os.Rename(s.temporary, s.path) }
+func (s StagedFile) Replace() error { return os.Rename(s.tempPath, s.path) }
 
 // Create gives the file its final path. It atomically fails with fs.ErrExist if the path exists, even as a
 // dangling symbolic link.
@@ -46,11 +46,11 @@ func (s StagedFile) Create() error { return s.createWith(os.Link, renameExclusiv
 // createWith uses the first method that the file system supports. NFS has no exclusive rename. FAT and exFAT
 // have no hard links, and their FUSE drivers have neither.
 func (s StagedFile) createWith(link, rename func(from, to string) error) error {
-	err := link(s.temporary, s.path)
+	err := link(s.tempPath, s.path)
 	if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, errors.ErrUnsupported) { // link(2) returns EPERM on FAT
 		return err
 	}
-	if err := rename(s.temporary, s.path); !errors.Is(err, errors.ErrUnsupported) {
+	if err := rename(s.tempPath, s.path); !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
 	// An empty file reserves the name. A crash before the rename leaves that file.
@@ -64,7 +64,7 @@ func (s StagedFile) createWith(link, rename func(from, to string) error) error {
 }
 
 // Discard removes the temporary name. It ignores errors, because the temporary file is never read.
-func (s StagedFile) Discard() { os.Remove(s.temporary) }
+func (s StagedFile) Discard() { os.Remove(s.tempPath) }
 
 // WriteNew creates and syncs a file, and fails if path exists. It does not sync the folder, so that the
 // caller can call SyncFolder once for several files.

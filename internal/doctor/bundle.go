@@ -53,7 +53,7 @@ func (b *Bundle) AddHome(at home.Home) {
 		}
 	}
 	b.addFiles(string(at))
-	if dir, err := settings.StateDirOf(at); err == nil && dir != at.Inside() {
+	if dir, err := settings.StateDirOf(at); err == nil && dir != at.DefaultStateDir() {
 		b.addFiles(string(dir))
 	}
 }

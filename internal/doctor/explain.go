@@ -22,7 +22,7 @@ type remedy struct {
 	target error  // error to match with errors.Is; nil matches all errors
 	check  string // category; if empty, that of the failed check
 	cause  string
-	next   func(h *host) string // returns the hint; if nil, the error's own hint is used
+	hint   func(h *host) string // returns the hint; if nil, the error's own hint is used
 }
 
 // remedies apply to the errors of all checks. The first match wins.
@@ -70,13 +70,13 @@ func (h *host) explainFinding(check string, err error) Finding {
 			continue
 		}
 		f.Check, f.Cause = cmp.Or(r.check, check), r.cause
-		if r.next != nil {
-			f.Next = r.next(h)
+		if r.hint != nil {
+			f.Next = r.hint(h)
 		}
 		break
 	}
 	if file := h.settings.FileOf(err.Error()); file != "" {
-		f.Next = strings.ReplaceAll(f.Next, h.at.Config(), file)
+		f.Next = strings.ReplaceAll(f.Next, h.homeDir.Config(), file)
 	}
 	// Prefer a command in the error itself, because it refers to the affected file.
 	var own []string
@@ -149,7 +149,7 @@ func (h *host) enrollAgainHint() string {
 // and restores config.yaml.
 func (h *host) replaceHomeHint(by string) string {
 	steps := fmt.Sprintf("mv %[1]s %[1]s.old && %[2]s", h.dir(), by)
-	if _, err := os.Stat(h.at.Config()); err == nil {
+	if _, err := os.Stat(h.homeDir.Config()); err == nil {
 		steps += fmt.Sprintf(" && cp -p %[1]s.old/config.yaml %[1]s/", h.dir())
 	}
 	return steps
@@ -157,12 +157,12 @@ func (h *host) replaceHomeHint(by string) string {
 
 // missingHomeHint explains how to fix a missing or incomplete home.
 func (h *host) missingHomeHint() string {
-	inner := string(h.at.NestedHome())
-	switch _, err := os.Stat(string(h.at)); {
+	inner := string(h.homeDir.NestedHome())
+	switch _, err := os.Stat(string(h.homeDir)); {
 	case inner != "": // scp -r creates a nested home if the target folder exists
 		return fmt.Sprintf("a home was copied into this folder instead of replacing it: `mv %s %s.new && rmdir %s && mv %s.new %s`",
 			shell.Quote(inner), h.dir(), h.dir(), h.dir(), h.dir())
-	case err != nil || h.at.IsEmpty():
+	case err != nil || h.homeDir.IsEmpty():
 		return "" // the error's own hint covers a missing home
 	}
 	return h.newHomeHint()
@@ -180,10 +180,10 @@ func (h *host) newHomeHint() string {
 
 // unknownOwnerHint is like newHomeHint, but does not use the node name from the home, because the home mixes
 // files of several nodes.
-func (h *host) unknownOwnerHint() string { return (&host{at: h.at}).newHomeHint() }
+func (h *host) unknownOwnerHint() string { return (&host{homeDir: h.homeDir}).newHomeHint() }
 
 // dir returns the path of the home, quoted for a shell.
-func (h *host) dir() string { return shell.Quote(string(h.at)) }
+func (h *host) dir() string { return shell.Quote(string(h.homeDir)) }
 
 func (h *host) nodeName() string { return cmp.Or(h.node, "NAME") }
 
@@ -193,11 +193,11 @@ func (h *host) issueHomeHint() string {
 }
 
 func (h *host) bindAddressHint() string {
-	return fmt.Sprintf("`ip address` lists the addresses of this host: correct the setting in %s. If the address appears later, the agent waits for it", h.at.Config())
+	return fmt.Sprintf("`ip address` lists the addresses of this host: correct the setting in %s. If the address appears later, the agent waits for it", h.homeDir.Config())
 }
 
 func (h *host) editSettingsHint() string {
-	return fmt.Sprintf("correct it in %s, and check the result with `secgossip --home %s agent --check`", h.at.Config(), h.dir())
+	return fmt.Sprintf("correct it in %s, and check the result with `secgossip --home %s agent --check`", h.homeDir.Config(), h.dir())
 }
 
 // Explain converts an error that does not depend on a home to a Finding.
@@ -217,7 +217,7 @@ func StoppedFinding(at home.Home, busy bool) Finding {
 // for a home without a node.
 func NoAnswerFinding(at home.Home, cause string, err error) Finding {
 	if at.HasClientAlone() {
-		f := (&host{at: at}).explainFinding(Client, err)
+		f := (&host{homeDir: at}).explainFinding(Client, err)
 		f.Check, f.Cause = Client, cmp.Or(cause, f.Cause)
 		return f
 	}

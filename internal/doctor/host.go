@@ -19,7 +19,7 @@ import (
 
 // host holds the state of the checks for one host and its home.
 type host struct {
-	at         home.Home
+	homeDir    home.Home
 	node       string // node name; empty if the credential is unreadable
 	isKeeper   bool
 	credential *pki.Credential // the node's credential; nil if it is unreadable
@@ -30,7 +30,7 @@ type host struct {
 // Host checks the home of a node and the resources that its agent needs. The agent may be running. Host
 // changes nothing. notes are observations that may be intended, so the user must judge them.
 func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Finding) {
-	h := &host{at: at}
+	h := &host{homeDir: at}
 	files := settings.NewFiles(at, nil)
 	chosen, mistakes := files.Read()
 	if partly, ok := errors.AsType[*settings.Mistakes](mistakes); ok {
@@ -71,7 +71,7 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 // readIdentity reads the node's name and role, if possible. It does not verify them, because they are only
 // used for findings and hints.
 func (h *host) readIdentity(dir home.StateDir) {
-	files, err := h.at.ReadFiles(dir)
+	files, err := h.homeDir.ReadFiles(dir)
 	if err != nil {
 		return
 	}
@@ -153,12 +153,12 @@ func (h *host) nameFinding(place string, err error) Finding {
 	f := Finding{
 		Check: Names, What: fmt.Sprintf("the agent should join through %s, which cannot be looked up: %v", place, err),
 		Cause: "the name is mistyped, or is not known to the name servers of this host",
-		Next:  fmt.Sprintf("correct it in %s, or use the IP address there", h.at.Config()),
+		Next:  fmt.Sprintf("correct it in %s, or use the IP address there", h.homeDir.Config()),
 	}
 	var lookUp *net.DNSError
 	if errors.As(err, &lookUp) && !lookUp.IsNotFound {
 		f.Cause = "no name server answers this host"
-		f.Next = "`cat /etc/resolv.conf` lists the name servers: correct it, or use the IP address in " + h.at.Config()
+		f.Next = "`cat /etc/resolv.conf` lists the name servers: correct it, or use the IP address in " + h.homeDir.Config()
 	}
 	return f
 }
@@ -179,7 +179,7 @@ func (h *host) addressNote(chosen settings.Settings) []Finding {
 		return []Finding{{
 			Check: Addresses, What: fmt.Sprintf("this host advertises the address %s, which none of its interfaces has", at.Addr()),
 			Cause: "port mapping, which is fine; or the home was copied from another host, or this one has moved",
-			Next:  fmt.Sprintf("if it is wrong, correct `advertise` in %s, and restart the agent", h.at.Config()),
+			Next:  fmt.Sprintf("if it is wrong, correct `advertise` in %s, and restart the agent", h.homeDir.Config()),
 		}}
 	}
 	return nil

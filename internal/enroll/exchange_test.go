@@ -27,7 +27,7 @@ import (
 
 // keeper is a test keeper that serves every connection of an enrollee.
 type keeper struct {
-	by              *pki.Authority
+	authority       *pki.Authority
 	certificate     tls.Certificate
 	v               Verifier
 	now             func() time.Time
@@ -64,11 +64,11 @@ func newKeeper(t testing.TB, cluster pki.Name) *keeper {
 		t.Fatal(err)
 	}
 	k := &keeper{now: time.Now}
-	if k.by, err = pki.NewAuthority(root, key, trust); err != nil {
+	if k.authority, err = pki.NewAuthority(root, key, trust); err != nil {
 		t.Fatal(err)
 	}
 	own := newKey(t)
-	issued, err := k.by.Node(pki.NodeRequest{Name: "web-1", SigningKey: own.Public().(ed25519.PublicKey), AgreementKey: [32]byte{9}}, time.Now())
+	issued, err := k.authority.Node(pki.NodeRequest{Name: "web-1", SigningKey: own.Public().(ed25519.PublicKey), AgreementKey: [32]byte{9}}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func newKeeper(t testing.TB, cluster pki.Name) *keeper {
 		if err := r.Verify(k.v, trust.Cluster()); err != nil {
 			return nil, err
 		}
-		issued, err := k.by.Node(pki.NodeRequest{Name: "web-2", SigningKey: r.Signing[:], AgreementKey: r.Agreement}, time.Now())
+		issued, err := k.authority.Node(pki.NodeRequest{Name: "web-2", SigningKey: r.Signing[:], AgreementKey: r.Agreement}, time.Now())
 		if err != nil {
 			return nil, err
 		}
@@ -88,7 +88,7 @@ func newKeeper(t testing.TB, cluster pki.Name) *keeper {
 
 // invite creates an invitation that the keeper knows.
 func (k *keeper) invite() Invitation {
-	i := New(k.by.Trust().Cluster(), time.Now().Add(Life))
+	i := New(k.authority.Trust().Cluster(), time.Now().Add(Life))
 	i.Addresses = []netip.AddrPort{netip.MustParseAddrPort("10.0.0.1:7946")}
 	k.v = i.Keys().Verifier
 	return i
@@ -124,7 +124,7 @@ func (k *keeper) dial(t testing.TB) func(context.Context, netip.AddrPort) (net.C
 			if conn.Handshake() != nil {
 				return
 			}
-			err := Serve(conn, k.v, k.by.Trust().Root(), k.now(), func(r *Request) (*Answer, error) {
+			err := Serve(conn, k.v, k.authority.Trust().Root(), k.now(), func(r *Request) (*Answer, error) {
 				answer, err := k.issue(r)
 				if k.requests.Add(1) <= k.answersToDrop {
 					return nil, errors.New("killed")
@@ -198,10 +198,10 @@ func TestEnrolleeSendsNoRequestToUnverifiedKeeper(t *testing.T) {
 	other := newKeeper(t, "demo")
 	for name, change := range map[string]func(*keeper){
 		"a member that is not the keeper": func(k *keeper) { k.v.KeeperKey[0] ^= 1 },
-		"another cluster of that name":    func(k *keeper) { k.by, k.certificate = other.by, other.certificate },
+		"another cluster of that name":    func(k *keeper) { k.authority, k.certificate = other.authority, other.certificate },
 		"a certificate of another root":   func(k *keeper) { k.certificate = other.certificate },
 	} {
-		impostor := &keeper{by: k.by, certificate: k.certificate, v: k.v, now: time.Now}
+		impostor := &keeper{authority: k.authority, certificate: k.certificate, v: k.v, now: time.Now}
 		change(impostor)
 		impostor.issue = func(*Request) (*Answer, error) {
 			t.Errorf("%s: the host has sent a request", name)
@@ -296,7 +296,7 @@ func TestRequestIsForOneConnection(t *testing.T) {
 	if _, err := readMessage(conn); err != nil {
 		t.Fatal(err)
 	}
-	request, err := keys.Sign(newKeyRequest(t), [32]byte{1}, k.by.Trust().Cluster())
+	request, err := keys.Sign(newKeyRequest(t), [32]byte{1}, k.authority.Trust().Cluster())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -336,10 +336,10 @@ func TestRequestNeedsInvitationAndKey(t *testing.T) {
 // mismatchedSigner signs with one key, but returns another public key.
 type mismatchedSigner struct {
 	crypto.Signer
-	public crypto.PublicKey
+	publicKey crypto.PublicKey
 }
 
-func (c mismatchedSigner) Public() crypto.PublicKey { return c.public }
+func (c mismatchedSigner) Public() crypto.PublicKey { return c.publicKey }
 
 func FuzzRequestHasOneEncoding(f *testing.F) {
 	keys := sampleInvitation("10.0.0.1:1").Keys()
@@ -354,8 +354,8 @@ func FuzzRequestHasOneEncoding(f *testing.F) {
 			return
 		}
 		body, err := cose.Marshal(requestBody{r.Channel, r.Signing, r.Agreement, r.Name})
-		if err != nil || string(body) != string(r.inner.Payload) {
-			t.Errorf("%x is written as %x (%v)", r.inner.Payload, body, err)
+		if err != nil || string(body) != string(r.innerMessage.Payload) {
+			t.Errorf("%x is written as %x (%v)", r.innerMessage.Payload, body, err)
 		}
 	})
 }
@@ -440,18 +440,18 @@ func TestHostAcceptsOnlyIdentityForItsOwnKeys(t *testing.T) {
 	k, own, other := newKeeper(t, "demo"), newKeyRequest(t), newKeyRequest(t)
 	other.Agreement = [32]byte{9, 8}
 	node := func(signing, agreement KeyRequest) *pki.Issued {
-		issued, err := k.by.Node(pki.NodeRequest{Name: "web-2", SigningKey: signing.SigningKey.Public().(ed25519.PublicKey), AgreementKey: agreement.Agreement}, time.Now())
+		issued, err := k.authority.Node(pki.NodeRequest{Name: "web-2", SigningKey: signing.SigningKey.Public().(ed25519.PublicKey), AgreementKey: agreement.Agreement}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return issued
 	}
 	client := func(certificate, token KeyRequest, name pki.Name) *Answer {
-		issued, err := k.by.Client(pki.ClientRequest{Name: "alice", SigningKey: certificate.SigningKey.Public().(ed25519.PublicKey)}, time.Now())
+		issued, err := k.authority.Client(pki.ClientRequest{Name: "alice", SigningKey: certificate.SigningKey.Public().(ed25519.PublicKey)}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, raw, err := rpcauth.Mint(k.by, rpcauth.TokenRequest{Subject: name, Key: token.SigningKey.Public().(ed25519.PublicKey), Grants: []rpcauth.Grant{"monitor"}}, time.Now())
+		_, raw, err := rpcauth.Mint(k.authority, rpcauth.TokenRequest{Subject: name, Key: token.SigningKey.Public().(ed25519.PublicKey), Grants: []rpcauth.Grant{"monitor"}}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -469,7 +469,7 @@ func TestHostAcceptsOnlyIdentityForItsOwnKeys(t *testing.T) {
 		"a token for another key":   {client(own, other, "alice"), errOtherKeys},
 		"a token for another name":  {client(own, own, "bob"), errOtherKeys},
 	} {
-		if _, err := verifyIssued(k.by.Trust(), test.answer, own, time.Now()); !errors.Is(err, test.want) {
+		if _, err := verifyIssued(k.authority.Trust(), test.answer, own, time.Now()); !errors.Is(err, test.want) {
 			t.Errorf("%s: got %v, want %v", name, err, test.want)
 		}
 	}

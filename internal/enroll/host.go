@@ -30,13 +30,13 @@ var (
 // hintedError is an error with a hint about the next step.
 type hintedError struct {
 	error
-	next string
+	hintText string
 }
 
 func (f *hintedError) Unwrap() error { return f.error }
-func (f *hintedError) Step() string  { return f.next } // in the format of package shell
+func (f *hintedError) Step() string  { return f.hintText } // in the format of package shell
 func (f *hintedError) Hint() string {
-	text, _ := shell.ReadStep(f.next)
+	text, _ := shell.ReadStep(f.hintText)
 	return text
 }
 

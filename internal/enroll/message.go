@@ -35,8 +35,8 @@ type Request struct {
 	Agreement [32]byte // X25519 public key; zero if the host accepts only a client identity
 	Name      pki.Name // requested name, if the invitation is for several hosts
 
-	inner, outer cose.Message
-	raw          []byte
+	innerMessage, outerMessage cose.Message
+	raw                        []byte
 }
 
 // Raw returns the request as it was sent.
@@ -93,10 +93,10 @@ func ParseRequest(raw []byte) (*Request, error) {
 // request.
 func (r *Request) Verify(v Verifier, cluster [32]byte) error {
 	context := cose.Context(requestLabel, cluster)
-	if err := r.inner.Verify(v.HostKey, context); err != nil {
+	if err := r.innerMessage.Verify(v.HostKey, context); err != nil {
 		return fmt.Errorf("request: not made with this invitation: %w", err)
 	}
-	if err := r.outer.Verify(r.Signing[:], context); err != nil {
+	if err := r.outerMessage.Verify(r.Signing[:], context); err != nil {
 		return fmt.Errorf("request: not made by the holder of the key: %w", err)
 	}
 	return nil

@@ -70,7 +70,7 @@ type KeeperOrder struct {
 // A running agent acts as a keeper after it has received the trust list and then reloads (Reload call or
 // SIGHUP). The client from ReplaceClient may request the reload.
 func (h Home) MakeKeeper(root *pki.Authority, order KeeperOrder, now time.Time) error {
-	dir := cmp.Or(order.StateDir, h.Inside())
+	dir := cmp.Or(order.StateDir, h.DefaultStateDir())
 	former, err := h.readOrdinaryNode(root.Trust(), dir)
 	if err != nil {
 		return err
@@ -132,8 +132,8 @@ func (h Home) storeKeeper(draft Home, dir StateDir, node Files, now time.Time) e
 	})
 	// Also update the state directory, because the agent prefers the identity there unless it expires
 	// earlier.
-	if err == nil && dir != h.Inside() && homeFileExists(dir.statePath(fileNodeCred)) {
-		return h.KeepRenewed(dir, node, now)
+	if err == nil && dir != h.DefaultStateDir() && homeFileExists(dir.statePath(fileNodeCred)) {
+		return h.StoreRenewal(dir, node, now)
 	}
 	return err
 }

@@ -58,7 +58,7 @@ func (h Home) Backup(order BackupOrder, now time.Time) ([]byte, error) {
 	}
 	defer locker.Destroy()
 	a := newArchive()
-	defer func() { clear(a.out.Bytes()) }()
+	defer func() { clear(a.buffer.Bytes()) }()
 	about, err := json.Marshal(manifest{backupFormat, string(trust.ClusterName()), now.UTC().Truncate(time.Second)})
 	if err != nil {
 		return nil, err
@@ -68,7 +68,7 @@ func (h Home) Backup(order BackupOrder, now time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.add(fileBundle, 0o644, mergeStateBundle(bundle, cmp.Or(order.StateDir, h.Inside()))) // the state directory's bundle is not backed up separately
+	a.add(fileBundle, 0o644, mergeStateBundle(bundle, cmp.Or(order.StateDir, h.DefaultStateDir()))) // the state directory's bundle is not backed up separately
 	skip := func(name string) bool { return slices.Contains(notBackedUp, name) || strings.Contains(name, ".tmp-") }
 	a.addFolder(h.filePath, "", skip)
 	if h.isResealInterrupted() {
@@ -157,7 +157,7 @@ func (h Home) backUpNode(a *archive, order BackupOrder) error {
 // archive builds a tar archive in memory. After the first error, further additions do nothing, and close
 // returns that error.
 type archive struct {
-	out         bytes.Buffer
+	buffer      bytes.Buffer
 	tar         *tar.Writer
 	largestPath string // largest file so far, for the error about the size limit
 	largestSize int64
@@ -166,7 +166,7 @@ type archive struct {
 
 func newArchive() *archive {
 	a := new(archive)
-	a.tar = tar.NewWriter(&a.out)
+	a.tar = tar.NewWriter(&a.buffer)
 	return a
 }
 
@@ -195,7 +195,7 @@ func (a *archive) addFile(path, name string) {
 	if err == nil && info.Size() > a.largestSize {
 		a.largestPath, a.largestSize = path, info.Size()
 	}
-	if err == nil && info.Size()+int64(a.out.Len()) > keyring.MaxArchive {
+	if err == nil && info.Size()+int64(a.buffer.Len()) > keyring.MaxArchive {
 		err = &Problem{
 			Err:  fmt.Errorf("there is more to back up than %d MiB; %s alone has %d", keyring.MaxArchive>>20, a.largestPath, a.largestSize>>20),
 			Next: "move unrelated files out of the home",
@@ -251,7 +251,7 @@ func (a *archive) close() ([]byte, error) {
 	if a.err == nil {
 		a.err = a.tar.Close()
 	}
-	return a.out.Bytes(), a.err
+	return a.buffer.Bytes(), a.err
 }
 
 // WriteBackup writes a backup to a new file. After a write error, no partial file remains.

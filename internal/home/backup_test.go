@@ -18,7 +18,7 @@ import (
 func backupOf(t *testing.T, h Home, order BackupOrder) []byte {
 	t.Helper()
 	if order.StateDir == "" {
-		order.StateDir = h.Inside()
+		order.StateDir = h.DefaultStateDir()
 	}
 	order.Passphrase, order.WorkFactor = []byte(passphrase+"\n"), 15
 	sealed, err := h.Backup(order, time.Now())
@@ -245,7 +245,7 @@ func TestIssuerOfTheFirstReleaseIsRenewedWhereTheRootIs(t *testing.T) {
 		t.Errorf("in five years it uses one that ended %s", end)
 	}
 	later := now.Add(pki.IssuerLife * 2 / 3)
-	n, err := h.LoadNodeThen(h.Inside(), Unlock{}, false, nil, now)
+	n, err := h.LoadNodeThen(h.DefaultStateDir(), Unlock{}, false, nil, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -353,7 +353,7 @@ func TestInvalidBackupChangesNothing(t *testing.T) {
 // Without the tested rule, a mistyped passphrase would be noticed only when the backup is needed.
 func TestBackupWithTheRootTakesItsPassphrase(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
-	order := BackupOrder{Passphrase: []byte("incorrect horse"), WorkFactor: 15, StateDir: h.Inside()}
+	order := BackupOrder{Passphrase: []byte("incorrect horse"), WorkFactor: 15, StateDir: h.DefaultStateDir()}
 	_, err := h.Backup(order, time.Now())
 	wantHint(t, err, keyring.ErrWrongKey, "`secgossip init` was given")
 	order.Passphrase = []byte("short")
@@ -374,7 +374,7 @@ func TestRootKeyCanBeRestoredAlone(t *testing.T) {
 	if err := h.RestoreRoot(order(backupOf(t, copyOf(t, f.node), BackupOrder{}))); err == nil {
 		t.Error("a backup without the root had one")
 	}
-	if err := h.RestoreRoot(order(backupOf(t, copyOf(t, f.foreign), BackupOrder{}))); !errors.Is(err, pki.ErrForeign) {
+	if err := h.RestoreRoot(order(backupOf(t, copyOf(t, f.foreignHome), BackupOrder{}))); !errors.Is(err, pki.ErrForeign) {
 		t.Errorf("of another cluster: %v", err)
 	}
 	wantUnchanged(t, string(h), before)

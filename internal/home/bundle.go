@@ -14,7 +14,7 @@ import (
 // currentBundle returns the home's trust bundle, merged with the bundle in the default state directory.
 func (h Home) currentBundle() ([]byte, error) {
 	bundle, err := h.readBundle()
-	if dir := h.StateDir(""); err == nil && dir != h.Inside() {
+	if dir := h.StateDir(""); err == nil && dir != h.DefaultStateDir() {
 		bundle = mergeStateBundle(bundle, dir)
 	}
 	return bundle, err

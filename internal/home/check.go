@@ -44,7 +44,7 @@ func (h Home) CheckNode(stateDir string, unlock Unlock, inMemory bool, now time.
 // unsafe permissions. It checks node/unlock.key only if no other unlock secret is configured.
 func (h Home) checkFiles(unlock Unlock) error {
 	if !homeFileExists(h.filePath("node")) {
-		_, err := h.ReadFiles(h.Inside())
+		_, err := h.ReadFiles(h.DefaultStateDir())
 		return err // one error for the folder instead of one per file
 	}
 	_, bundleErr := h.readBundle()

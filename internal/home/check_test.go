@@ -43,7 +43,7 @@ func TestCheckChangesNothingInAStateDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	copyFile(t, Home(dir), f.foreign, fileKeyring)
+	copyFile(t, Home(dir), f.foreignHome, fileKeyring)
 	before := snapshotTree(t, dir)
 	if err := f.node.CheckNode(dir, Unlock{}, false, time.Now()); err != nil {
 		t.Error(err)
@@ -56,14 +56,14 @@ func TestCheckChangesNothingInAStateDirectory(t *testing.T) {
 func TestCheckRefusesTheStateOfAnotherCluster(t *testing.T) {
 	f := homes(t)
 	h := copyOf(t, f.node)
-	trust, err := f.foreign.loadTrust()
+	trust, err := f.foreignHome.loadTrust()
 	if err != nil {
 		t.Fatal(err)
 	}
 	cluster := trust.Cluster()
 	sum := sha256.Sum256(cluster[:]) // checksum of a state file without content
 	file := slices.Concat([]byte("sgkept1\n"), cluster[:], sum[:])
-	if err := errors.Join(os.MkdirAll(h.Inside().State(), 0o700), os.WriteFile(filepath.Join(h.Inside().State(), "clocks"), file, 0o600)); err != nil {
+	if err := errors.Join(os.MkdirAll(h.DefaultStateDir().State(), 0o700), os.WriteFile(filepath.Join(h.DefaultStateDir().State(), "clocks"), file, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	if err := h.CheckNode("", Unlock{}, false, time.Now()); !errors.Is(err, pki.ErrForeign) {

@@ -229,7 +229,7 @@ func (h Home) writeCommonFiles(bundle, config []byte) error {
 			return err
 		}
 	}
-	return errors.Join(os.MkdirAll(h.Inside().State(), 0o700), os.MkdirAll(h.Inside().Runner(), 0o700))
+	return errors.Join(os.MkdirAll(h.DefaultStateDir().State(), 0o700), os.MkdirAll(h.DefaultStateDir().Runner(), 0o700))
 }
 
 // parseChain parses the DER certificates in c.

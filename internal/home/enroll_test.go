@@ -129,7 +129,7 @@ func TestEnrollingThatFailsLeavesNothing(t *testing.T) {
 func TestClientCanBeEnrolledIntoANodeHome(t *testing.T) {
 	f := homes(t)
 	node := copyOf(t, f.node)
-	for cluster, want := range map[Home]error{f.keeper: nil, f.foreign: pki.ErrForeign} {
+	for cluster, want := range map[Home]error{f.keeper: nil, f.foreignHome: pki.ErrForeign} {
 		trust, err := cluster.loadTrust()
 		if err != nil {
 			t.Fatal(err)

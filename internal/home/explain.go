@@ -140,7 +140,7 @@ func (h Home) missingFileError(name string) *Problem {
 			"`keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip enroll` here"
 	case strings.HasPrefix(name, "client/") && !homeFileExists(h.filePath("client")):
 		p.Next = enrollClientHint
-	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")) && (h.Inside().hasState() || h.HasRoot() || !homeFileExists(h.filePath("client"))):
+	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")) && (h.DefaultStateDir().hasState() || h.HasRoot() || !homeFileExists(h.filePath("client"))):
 		p.Next = "the folder node/ of this node is gone: put it back, or " + h.recreateHint(name)
 	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")):
 		p.Next = "this is the home of a client, which calls agents and runs none. For a node, `keeper: secgossip invite NAME` on a keeper, then `secgossip --home DIR enroll` here"

@@ -21,10 +21,10 @@ const passphrase = "correct horse battery staple"
 
 // fixture holds homes of two clusters that all tests share. Tests modify only copies.
 type fixture struct {
-	keeper  Home // root key, node web-1 and operator of cluster demo
-	node    Home // node web-2 of cluster demo
-	client  Home // client alice of cluster demo
-	foreign Home // root key, node web-1 and operator of cluster other
+	keeper      Home // root key, node web-1 and operator of cluster demo
+	node        Home // node web-2 of cluster demo
+	client      Home // client alice of cluster demo
+	foreignHome Home // root key, node web-1 and operator of cluster other
 }
 
 var sharedFixture = sync.OnceValues(func() (fixture, error) {
@@ -37,7 +37,7 @@ var sharedFixture = sync.OnceValues(func() (fixture, error) {
 	ctx, now := background(), time.Now()
 	return f, errors.Join(
 		f.keeper.Init(ctx, request("demo", "web-1"), now),
-		f.foreign.Init(ctx, request("other", "web-1"), now),
+		f.foreignHome.Init(ctx, request("other", "web-1"), now),
 		f.keeper.IssueNode(ctx, f.node, NodeOrder{Name: "web-2"}, refuseToAsk, now),
 		f.keeper.IssueClient(ctx, f.client, ClientOrder{Name: "alice", Grants: []rpcauth.Grant{"event:deploy"}, RPCAddr: "127.0.0.1:7373"}, refuseToAsk, now),
 	)

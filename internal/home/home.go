@@ -113,10 +113,10 @@ func (h Home) Handlers() string { return h.filePath(dirHandlers) }
 // operator's scripts, are not private.
 var privateFolders = []string{"ca", "node", "client", dirFormerClient, dirIssued, dirState, dirRunner}
 
-// Private returns the paths that must be hidden from handlers, even if they do not exist yet. If a private
-// folder is a symbolic link, as on a Kubernetes volume, Private returns the whole home. The link may point
+// PrivatePaths returns the paths that must be hidden from handlers, even if they do not exist yet. If a private
+// folder is a symbolic link, as on a Kubernetes volume, PrivatePaths returns the whole home. The link may point
 // anywhere in the home, and may change.
-func (h Home) Private() []string {
+func (h Home) PrivatePaths() []string {
 	var dirs []string
 	for _, name := range privateFolders {
 		if info, err := os.Lstat(h.filePath(name)); err == nil && info.Mode()&os.ModeSymlink != 0 {

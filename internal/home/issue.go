@@ -84,7 +84,7 @@ func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask P
 		return err
 	}
 	defer o.Destroy()
-	ring, _, err := h.currentKeyring(cmp.Or(order.StateDir, h.Inside()), o, trust)
+	ring, _, err := h.currentKeyring(cmp.Or(order.StateDir, h.DefaultStateDir()), o, trust)
 	if err != nil {
 		return err
 	}
@@ -212,7 +212,7 @@ func (h Home) loadAuthority(trust *pki.Trust, name string, key *keyring.SigningK
 	if err != nil {
 		return nil, h.explainFileError(name, fmt.Errorf("%q: %w", h.filePath(name), err))
 	}
-	if own, err := h.Signer(h.Inside()); err == nil { // a home without a node has no key to bind
+	if own, err := h.Signer(h.DefaultStateDir()); err == nil { // a home without a node has no key to bind
 		by.BindNode(own.Key)
 	}
 	return by, nil

@@ -36,7 +36,7 @@ type Node struct {
 // LoadNode loads this home's node. It checks that the files belong together, have safe permissions and are
 // valid at now. Errors include a hint.
 func (h Home) LoadNode(unlock Unlock, now time.Time) (*Node, error) {
-	return h.LoadNodeThen(h.Inside(), unlock, false, nil, now)
+	return h.LoadNodeThen(h.DefaultStateDir(), unlock, false, nil, now)
 }
 
 // LoadNodeThen is like LoadNode, for a process that drops its privileges. It loads the keys, calls confine if
@@ -108,7 +108,7 @@ func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, confine f
 	n.certificate.Store(issued.certificate)
 	n.Identity = secgossip.Identity{
 		Name:        issued.credential.Name,
-		Credential:  issued.raw,
+		Credential:  issued.rawCredential,
 		Certificate: func() (*tls.Certificate, error) { return n.certificate.Load(), nil },
 		Signing:     signing,
 		Agreement:   agreement,
@@ -149,7 +149,7 @@ func (n *Node) VerifyRenewal(certificate, credential []byte, now time.Time) (*Ve
 	if issued.credential.Name != n.Identity.Name {
 		return nil, n.home.keyMismatchError(fileNodeCred)
 	}
-	return &VerifiedIdentity{issued.raw, issued.credential, func() error { n.certificate.Store(issued.certificate); return nil }}, nil
+	return &VerifiedIdentity{issued.rawCredential, issued.credential, func() error { n.certificate.Store(issued.certificate); return nil }}, nil
 }
 
 // Current returns the identity that the node had when it was loaded.
@@ -183,14 +183,14 @@ func (n *Node) Reread(files Files, now time.Time) (*VerifiedIdentity, error) {
 		n.certificate.Store(issued.certificate)
 		return nil
 	}
-	return &VerifiedIdentity{issued.raw, issued.credential, use}, nil
+	return &VerifiedIdentity{issued.rawCredential, issued.credential, use}, nil
 }
 
 // nodeIdentity holds a node's verified certificate and credential.
 type nodeIdentity struct {
-	certificate *tls.Certificate
-	raw         []byte // signed encoding of credential
-	credential  *pki.Credential
+	certificate   *tls.Certificate
+	rawCredential []byte // signed encoding of credential
+	credential    *pki.Credential
 }
 
 // checkIssued verifies a node's certificate and credential, and checks that they match the given keys. It
@@ -211,7 +211,7 @@ func (h Home) checkIssued(files Files, trust *pki.Trust, signing crypto.Signer, 
 	if credential.AgreementKey != agreement {
 		return nodeIdentity{}, h.keyMismatchError(fileAgreementKey)
 	}
-	return nodeIdentity{certificate: own, raw: raw, credential: credential}, nil
+	return nodeIdentity{certificate: own, rawCredential: raw, credential: credential}, nil
 }
 
 // checkNode verifies a node's certificate and credential against the trusted roots and against each other.

@@ -229,7 +229,7 @@ func tokenError(t *testing.T, h Home) error {
 // Each single file from another cluster is detected.
 func TestPartsOfAnotherClusterAreRefused(t *testing.T) {
 	eachFile(t, func(t *testing.T, h Home, name string, load func(Home) error) {
-		copyFile(t, h, homes(t).foreign, name)
+		copyFile(t, h, homes(t).foreignHome, name)
 		err := load(h)
 		if err == nil && name == fileClientToken {
 			err = tokenError(t, h)
@@ -264,7 +264,7 @@ func TestPartsOfAnotherHostAreRefused(t *testing.T) {
 func TestAWholeForeignNodeIsRefused(t *testing.T) {
 	h := copyOf(t, homes(t).node)
 	for _, name := range nodeFiles[1:] {
-		copyFile(t, h, homes(t).foreign, name)
+		copyFile(t, h, homes(t).foreignHome, name)
 	}
 	wantHint(t, loadNode(h), pki.ErrForeign, "copy one whole home here")
 }

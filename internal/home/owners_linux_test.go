@@ -44,7 +44,7 @@ func newHomeWithAgentOwner(t *testing.T) Home {
 			t.Fatal(err)
 		}
 	}
-	if err := h.Inside().SetOwners(agentUser, agentUser); err != nil {
+	if err := h.DefaultStateDir().SetOwners(agentUser, agentUser); err != nil {
 		t.Fatal(err)
 	}
 	return h
@@ -61,7 +61,7 @@ func TestAgentUserCanAccessOnlyKeyringAndState(t *testing.T) {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: agentUser, Gid: agentUser}}
 		return cmd.Run()
 	}
-	if err := os.WriteFile(filepath.Join(h.Inside().Runner(), "runs.journal"), nil, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(h.DefaultStateDir().Runner(), "runs.journal"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for _, line := range []string{
@@ -91,10 +91,10 @@ func TestAgentUserCanAccessOnlyKeyringAndState(t *testing.T) {
 	if err := h.IssueNode(background(), Home(filepath.Join(filepath.Dir(string(h)), "new")), NodeOrder{Name: "web-3"}, refuseToAsk, now); err != nil {
 		t.Errorf("root cannot issue from it: %v", err)
 	}
-	if _, err := h.Reseal(h.Inside(), Unlock{}, Unlock{}); err != nil {
+	if _, err := h.Reseal(h.DefaultStateDir(), Unlock{}, Unlock{}); err != nil {
 		t.Errorf("root cannot reseal it: %v", err)
 	}
-	if err := h.Inside().SetOwners(agentUser+1, agentUser+1); err != nil {
+	if err := h.DefaultStateDir().SetOwners(agentUser+1, agentUser+1); err != nil {
 		t.Errorf("it cannot be handed to another: %v", err)
 	}
 }
@@ -165,7 +165,7 @@ func TestSetOwnersFollowsNoLinks(t *testing.T) {
 		if err := plant(); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.Inside().SetOwners(agentUser, agentUser); !errors.Is(err, keyring.ErrPermissions) {
+		if err := h.DefaultStateDir().SetOwners(agentUser, agentUser); !errors.Is(err, keyring.ErrPermissions) {
 			t.Errorf("%s: got %v, want %v", what, err, keyring.ErrPermissions)
 		}
 		if info, err := os.Lstat(precious); err != nil || info.Sys().(*syscall.Stat_t).Uid != 0 {
@@ -178,22 +178,22 @@ func TestSetOwnersFollowsNoLinks(t *testing.T) {
 func TestRunnerFolderMustBePrivate(t *testing.T) {
 	h := Home(t.TempDir())
 	for range 2 { // the first call creates the folder, the second checks it
-		if err := h.Inside().MakeRunner(); err != nil {
+		if err := h.DefaultStateDir().MakeRunner(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for what, change := range map[string]func() error{
 		"open to others": func() error {
-			return errors.Join(os.Mkdir(h.Inside().Runner(), 0o750), os.Chmod(h.Inside().Runner(), 0o750))
+			return errors.Join(os.Mkdir(h.DefaultStateDir().Runner(), 0o750), os.Chmod(h.DefaultStateDir().Runner(), 0o750))
 		},
-		"a link": func() error { return os.Symlink(t.TempDir(), h.Inside().Runner()) },
-		"a file": func() error { return os.WriteFile(h.Inside().Runner(), nil, 0o600) },
+		"a link": func() error { return os.Symlink(t.TempDir(), h.DefaultStateDir().Runner()) },
+		"a file": func() error { return os.WriteFile(h.DefaultStateDir().Runner(), nil, 0o600) },
 	} {
-		if err := errors.Join(os.Remove(h.Inside().Runner()), change()); err != nil {
+		if err := errors.Join(os.Remove(h.DefaultStateDir().Runner()), change()); err != nil {
 			t.Fatal(err)
 		}
 		var problem *Problem
-		if err := h.Inside().MakeRunner(); !errors.Is(err, keyring.ErrPermissions) || !errors.As(err, &problem) {
+		if err := h.DefaultStateDir().MakeRunner(); !errors.Is(err, keyring.ErrPermissions) || !errors.As(err, &problem) {
 			t.Errorf("%s: got %v, want %v with what to do", what, err, keyring.ErrPermissions)
 		}
 	}

@@ -24,7 +24,7 @@ type Files struct {
 // directory dir, as an agent does.
 func (h Home) ReadFiles(dir StateDir) (Files, error) {
 	files, err := h.readFiles()
-	if err == nil && dir != "" && dir != h.Inside() {
+	if err == nil && dir != "" && dir != h.DefaultStateDir() {
 		files.Bundle = mergeStateBundle(files.Bundle, dir)
 		files = h.preferRenewed(dir, files)
 	}

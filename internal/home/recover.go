@@ -16,7 +16,7 @@ import (
 // the valid files.
 func (h Home) Recover(dir StateDir) error {
 	problems := []error{h.finishReseal(), disk.Recover(string(h)), disk.Recover(h.clientFolder()), h.recoverRoot()}
-	if dir != h.Inside() {
+	if dir != h.DefaultStateDir() {
 		problems = append(problems, disk.Recover(string(dir)))
 	}
 	return errors.Join(problems...)

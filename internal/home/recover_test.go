@@ -39,7 +39,7 @@ func crashSnapshots(t *testing.T, h Home, do func() error) (all []Home) {
 func beforeAndAfterRecovery(t *testing.T, h Home, look func(when string)) {
 	t.Helper()
 	look("to a reader")
-	if err := errors.Join(h.Recover(h.Inside()), h.Sweep(h.Inside())); err != nil {
+	if err := errors.Join(h.Recover(h.DefaultStateDir()), h.Sweep(h.DefaultStateDir())); err != nil {
 		t.Error(err)
 	}
 	look("after the next start")
@@ -57,7 +57,7 @@ func TestKilledResealLeavesANodeThatOpens(t *testing.T) {
 	before, after := Unlock{}, unlockMethods(t)["classic"]
 	h := copyOf(t, homes(t).keeper)
 	opened := make(map[bool]int)
-	for i, at := range crashSnapshots(t, h, func() error { _, err := h.Reseal(h.Inside(), before, after); return err }) {
+	for i, at := range crashSnapshots(t, h, func() error { _, err := h.Reseal(h.DefaultStateDir(), before, after); return err }) {
 		isNew := loadBy(at, after) == nil
 		opened[isNew]++
 		beforeAndAfterRecovery(t, at, func(when string) {
@@ -142,7 +142,7 @@ func TestExchangeOfAnEarlierReleaseIsFinished(t *testing.T) {
 // Operators also use node.new to replace a node manually, and Recover must not remove that folder.
 func TestFolderOfAnOperatorStays(t *testing.T) {
 	h := copyOf(t, homes(t).node)
-	if err := errors.Join(os.CopyFS(h.rawPath(nodeNew), os.DirFS(homes(t).keeper.rawPath("node"))), h.Recover(h.Inside())); err != nil {
+	if err := errors.Join(os.CopyFS(h.rawPath(nodeNew), os.DirFS(homes(t).keeper.rawPath("node"))), h.Recover(h.DefaultStateDir())); err != nil {
 		t.Fatal(err)
 	}
 	if !homeFileExists(filepath.Join(h.rawPath(nodeNew), "node.crt")) {
@@ -163,9 +163,9 @@ func TestKilledRenewalLeavesOneIdentity(t *testing.T) {
 		Name: "web-2", SigningKey: former.Credential.SigningKey, AgreementKey: former.Credential.AgreementKey, Life: 2 * NodeLife,
 	})
 	renewed := Files{Certificate: pki.EncodeCertificates(issued.Chain), Credential: issued.Credential}
-	for i, at := range crashSnapshots(t, h, func() error { return h.KeepRenewed(h.Inside(), renewed, time.Now()) }) {
+	for i, at := range crashSnapshots(t, h, func() error { return h.StoreRenewal(h.DefaultStateDir(), renewed, time.Now()) }) {
 		beforeAndAfterRecovery(t, at, func(when string) {
-			files, err := at.ReadFiles(at.Inside())
+			files, err := at.ReadFiles(at.DefaultStateDir())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -364,7 +364,7 @@ func checkBackedUpRoot(t *testing.T, h, node Home, when string) {
 	if trust := homesTrust(t, h); trust.IsRootReplaced() && !trust.IsRootChanging() {
 		text = newPassphrase
 	}
-	sealed, err := h.Backup(BackupOrder{Passphrase: []byte(text), WorkFactor: 15, StateDir: h.Inside()}, time.Now())
+	sealed, err := h.Backup(BackupOrder{Passphrase: []byte(text), WorkFactor: 15, StateDir: h.DefaultStateDir()}, time.Now())
 	if err != nil {
 		t.Errorf("%s: a backup: %v", when, err)
 		return

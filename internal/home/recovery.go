@@ -125,7 +125,7 @@ func (h Home) EndedKeys(dir StateDir, tokens []*rpcauth.Token, now time.Time) (e
 		}
 	}
 	for _, token := range tokens {
-		if errors.Is(token.CheckListKnown(trust), pki.ErrNotListed) {
+		if errors.Is(token.CheckTrustListMark(trust), pki.ErrNotListed) {
 			ended = append(ended, token.Key)
 		}
 	}

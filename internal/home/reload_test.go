@@ -87,7 +87,7 @@ func TestReloadOfForeignIdentityChangesNothing(t *testing.T) {
 	otherName, otherKey := own, own
 	otherName.Name = "web-9"
 	otherKey.SigningKey = spare.Public().(ed25519.PublicKey)
-	foreignBundle, err := f.foreign.readBundle()
+	foreignBundle, err := f.foreignHome.readBundle()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,12 +107,12 @@ func TestReloadOfForeignIdentityChangesNothing(t *testing.T) {
 		}, pki.ErrMismatch},
 		"half of it": {func(h Home) { overwrite(t, h, fileNodeCert, nil) }, keyring.ErrDamaged},
 		"another cluster's": {func(h Home) {
-			issued := renewal(t, f.foreign, own)
+			issued := renewal(t, f.foreignHome, own)
 			overwrite(t, h, fileNodeCert, pki.EncodeCertificates(issued.Chain))
 			overwrite(t, h, fileNodeCred, issued.Credential)
 		}, pki.ErrForeign},
 		"another cluster's, with its bundle": {func(h Home) {
-			issued := renewal(t, f.foreign, own)
+			issued := renewal(t, f.foreignHome, own)
 			overwrite(t, h, fileNodeCert, pki.EncodeCertificates(issued.Chain))
 			overwrite(t, h, fileNodeCred, issued.Credential)
 			overwrite(t, h, fileBundle, foreignBundle)
@@ -145,7 +145,7 @@ func TestReloadOfForeignIdentityChangesNothing(t *testing.T) {
 
 // reload rereads the node's files and puts them into use.
 func reload(n *Node) ([]byte, *pki.Credential, error) {
-	files, err := n.home.ReadFiles(n.home.Inside())
+	files, err := n.home.ReadFiles(n.home.DefaultStateDir())
 	if err != nil {
 		return nil, nil, err
 	}

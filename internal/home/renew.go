@@ -13,9 +13,9 @@ import (
 // An agent stores its renewed certificate and credential in node/ of its state directory. That is the home
 // itself, or a separate folder if the home may be read-only.
 
-// KeepRenewed atomically stores a renewed certificate and credential in dir. They must be valid and have the
+// StoreRenewal atomically stores a renewed certificate and credential in dir. They must be valid and have the
 // name and keys of this home's node. New certificates in renewed.Bundle are stored too.
-func (h Home) KeepRenewed(dir StateDir, renewed Files, now time.Time) error {
+func (h Home) StoreRenewal(dir StateDir, renewed Files, now time.Time) error {
 	if err := os.MkdirAll(dir.statePath("node"), 0o700); err != nil {
 		return err
 	}

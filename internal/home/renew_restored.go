@@ -25,7 +25,7 @@ func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time
 	if err != nil {
 		return err
 	}
-	trust, err := h.loadTrustWithRevocations(h.Inside(), now)
+	trust, err := h.loadTrustWithRevocations(h.DefaultStateDir(), now)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time
 	if !h.HasIssuer() {
 		return nil // an ordinary node is renewed by a keeper later
 	}
-	former, err := h.formerNode(files, earlierTime(raw.NotAfter, now))
+	former, err := h.verifyPastCredential(files, earlierTime(raw.NotAfter, now))
 	if err != nil {
 		return err
 	}
@@ -79,8 +79,8 @@ func earlierTime(a, b time.Time) time.Time {
 	return b
 }
 
-// formerNode returns the node's credential after verifying that it was valid at pastTime.
-func (h Home) formerNode(files Files, pastTime time.Time) (*pki.Credential, error) {
+// verifyPastCredential returns the node's credential after verifying that it was valid at pastTime.
+func (h Home) verifyPastCredential(files Files, pastTime time.Time) (*pki.Credential, error) {
 	trust, err := h.parseBundle(files.Bundle)
 	if err != nil {
 		return nil, err

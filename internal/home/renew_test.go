@@ -20,7 +20,7 @@ func TestRenewedIdentityIsUsedWhereverItIsKept(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			dir := h.Inside()
+			dir := h.DefaultStateDir()
 			if elsewhere {
 				dir = StateDir(filepath.Join(t.TempDir(), "var"))
 			}
@@ -33,7 +33,7 @@ func TestRenewedIdentityIsUsedWhereverItIsKept(t *testing.T) {
 			})
 			former.Destroy()
 			renewed := Files{Certificate: pki.EncodeCertificates(issued.Chain), Credential: issued.Credential}
-			if err := h.KeepRenewed(dir, renewed, time.Now()); err != nil {
+			if err := h.StoreRenewal(dir, renewed, time.Now()); err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}
 			switch {
@@ -77,7 +77,7 @@ func TestOnlyARenewalOfThisNodeIsKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	foreign, err := f.foreign.readFiles()
+	foreign, err := f.foreignHome.readFiles()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestOnlyARenewalOfThisNodeIsKept(t *testing.T) {
 		"another node": keeper, "another cluster": foreign,
 		"another name for the key": {Certificate: pki.EncodeCertificates(named.Chain), Credential: named.Credential},
 	} {
-		if err := h.KeepRenewed(h.Inside(), files, time.Now()); err == nil || errors.Is(err, os.ErrNotExist) {
+		if err := h.StoreRenewal(h.DefaultStateDir(), files, time.Now()); err == nil || errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -57,7 +57,7 @@ func (h Home) Reseal(dir StateDir, oldSecret, newSecret Unlock) (with string, er
 		files, err := h.reencryptFiles(dir, o, locker)
 		return append(files, opener), err
 	})
-	if err == nil && dir != h.Inside() {
+	if err == nil && dir != h.DefaultStateDir() {
 		// Even if this fails, the next agent falls back to the new keyring in the home.
 		err = dir.removeKeyring()
 	}

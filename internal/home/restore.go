@@ -59,7 +59,7 @@ func (h Home) Restore(ctx context.Context, order RestoreOrder, now time.Time) (*
 		if !homeFileExists(draft.filePath("node")) {
 			return nil
 		}
-		if err := errors.Join(os.MkdirAll(draft.Inside().State(), 0o700), os.MkdirAll(draft.Inside().Runner(), 0o700)); err != nil {
+		if err := errors.Join(os.MkdirAll(draft.DefaultStateDir().State(), 0o700), os.MkdirAll(draft.DefaultStateDir().Runner(), 0o700)); err != nil {
 			return err
 		}
 		return draft.renewRestored(restored, order.Passphrase, now)

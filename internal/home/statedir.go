@@ -42,8 +42,8 @@ func (h Home) StateDir(setting string) StateDir {
 		named = InstalledStateDir
 	}
 	dir := StateDir(filepath.Clean(named))
-	if named == "" || sameFolder(named, string(h)) || h.Inside().hasState() && !dir.hasState() {
-		return h.Inside()
+	if named == "" || sameFolder(named, string(h)) || h.DefaultStateDir().hasState() && !dir.hasState() {
+		return h.DefaultStateDir()
 	}
 	return dir
 }
@@ -54,8 +54,8 @@ func sameFolder(a, b string) bool {
 	return err == nil && otherErr == nil && os.SameFile(first, second)
 }
 
-// Inside returns the home itself as a state directory.
-func (h Home) Inside() StateDir { return StateDir(h) }
+// DefaultStateDir returns the home itself as a state directory.
+func (h Home) DefaultStateDir() StateDir { return StateDir(h) }
 
 // hasState reports whether state/ or runner/ contains any file.
 func (d StateDir) hasState() bool {
@@ -84,8 +84,8 @@ func (d StateDir) Keyring() []string {
 	return []string{d.statePath(fileKeyring), d.statePath(fileKeyringPrevious)}
 }
 
-// Private returns the paths in the state directory that must be hidden from handlers.
-func (d StateDir) Private() []string { return Home(d).Private() }
+// PrivatePaths returns the paths in the state directory that must be hidden from handlers.
+func (d StateDir) PrivatePaths() []string { return Home(d).PrivatePaths() }
 
 // CheckWritable returns an error with a hint if the state directory is on a read-only file system.
 func (d StateDir) CheckWritable() error {
@@ -167,7 +167,7 @@ func (d StateDir) checkRunner() error {
 // currentKeyring opens the current keyring and returns its location. That is dir, or the home if dir has no
 // usable keyring of this node.
 func (h Home) currentKeyring(dir StateDir, o unlocker, trust *pki.Trust) (*keyring.File, StateDir, error) {
-	if dir == h.Inside() {
+	if dir == h.DefaultStateDir() {
 		ring, err := h.openKeyring(dir, o)
 		return ring, dir, err
 	}
@@ -180,8 +180,8 @@ func (h Home) currentKeyring(dir StateDir, o unlocker, trust *pki.Trust) (*keyri
 	}
 	for _, another := range []error{fs.ErrNotExist, keyring.ErrWrongKey, keyring.ErrDamaged, pki.ErrForeign} {
 		if errors.Is(err, another) { // missing, damaged, or left by a previous home
-			ring, err = h.openKeyring(h.Inside(), o)
-			return ring, h.Inside(), err
+			ring, err = h.openKeyring(h.DefaultStateDir(), o)
+			return ring, h.DefaultStateDir(), err
 		}
 	}
 	return nil, "", h.explainFileError(fileKeyring, err)
@@ -190,7 +190,7 @@ func (h Home) currentKeyring(dir StateDir, o unlocker, trust *pki.Trust) (*keyri
 // copyKeyringToStateDir copies the home's initial keyring to dir, unless dir already has a keyring of this
 // node. If inMemory is true, it also removes the epoch keys from the keyring in the home.
 func (h Home) copyKeyringToStateDir(dir StateDir, o unlocker, trust *pki.Trust, inMemory bool) error {
-	if dir == h.Inside() {
+	if dir == h.DefaultStateDir() {
 		return nil
 	}
 	ring, from, err := h.currentKeyring(dir, o, trust)

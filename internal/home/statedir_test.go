@@ -37,7 +37,7 @@ func TestStateStaysWhereItIs(t *testing.T) {
 			if test.variable {
 				t.Setenv("STATE_DIRECTORY", other+":"+t.TempDir())
 			}
-			for dir, name := range map[StateDir]string{h.Inside(): inHome, StateDir(other): outside} {
+			for dir, name := range map[StateDir]string{h.DefaultStateDir(): inHome, StateDir(other): outside} {
 				if err := errors.Join(os.Mkdir(dir.State(), 0o700), dir.MakeRunner()); err != nil {
 					t.Fatal(err)
 				}
@@ -49,14 +49,14 @@ func TestStateStaysWhereItIs(t *testing.T) {
 					}
 				}
 			}
-			want := map[string]StateDir{inHome: h.Inside(), outside: StateDir(other)}[test.want]
+			want := map[string]StateDir{inHome: h.DefaultStateDir(), outside: StateDir(other)}[test.want]
 			if got := h.StateDir(setting); got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
 		})
 	}
 	h := Home(t.TempDir())
-	if got := h.StateDir(string(h) + "/../" + filepath.Base(string(h))); got != h.Inside() {
+	if got := h.StateDir(string(h) + "/../" + filepath.Base(string(h))); got != h.DefaultStateDir() {
 		t.Errorf("the home by another path: got %s", got)
 	}
 }
@@ -144,7 +144,7 @@ func TestEpochsInMemoryAreGoneFromTheHomeToo(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Destroy()
-	for _, at := range []StateDir{dir, h.Inside()} {
+	for _, at := range []StateDir{dir, h.DefaultStateDir()} {
 		o, err := h.unlockKeys(Unlock{})
 		if err != nil {
 			t.Fatal(err)

@@ -41,7 +41,7 @@ func newTheft(t *testing.T, isKeeperStolen bool, stay ...Home) *theft {
 	trust := must(keeper.loadTrust())
 	var list pki.TrustList
 	for _, h := range stay {
-		node := must(h.Signer(h.Inside()))
+		node := must(h.Signer(h.DefaultStateDir()))
 		list.Nodes = append(list.Nodes, pki.NodeEntry(pki.Name(node.Name), node.Key))
 	}
 	if isKeeperStolen {
@@ -129,7 +129,7 @@ func TestCommandsIssueIdentitiesThatCountUnderTheStoredList(t *testing.T) {
 func TestEndedClientIsNeitherNarrowedNorRevived(t *testing.T) {
 	keeper, now := copyOf(t, homes(t).keeper), time.Now()
 	th := newTheft(t, false, keeper)
-	th.store(keeper.Inside())
+	th.store(keeper.DefaultStateDir())
 	order := NarrowOrder{ID: must(inspectToken(must(keeper.readToken()))).IDText(), Grants: []rpcauth.Grant{"members:read"}}
 	if _, err := keeper.NarrowToken(filepath.Join(t.TempDir(), "token"), order, refuseToAsk, now); !errors.Is(err, pki.ErrNotListed) {
 		t.Errorf("narrowing: got %v, want %v", err, pki.ErrNotListed)
@@ -148,7 +148,7 @@ func TestEndedClientIsNeitherNarrowedNorRevived(t *testing.T) {
 func TestEndedIssuingKeySignsNothing(t *testing.T) {
 	keeper, now := copyOf(t, homes(t).keeper), time.Now()
 	keepFirstIssuerYear(t, keeper)
-	newTheft(t, true, homes(t).node).store(keeper.Inside())
+	newTheft(t, true, homes(t).node).store(keeper.DefaultStateDir())
 	_, renewErr := keeper.RenewIssuer("", Unlock{}, ask(passphrase), now)
 	for command, err := range map[string]error{
 		"issue node":   keeper.IssueNode(background(), newTarget(t), NodeOrder{Name: "web-3"}, refuseToAsk, now),
@@ -219,13 +219,13 @@ func TestReplacedClientCountsAndTheFormerClientIsKept(t *testing.T) {
 func TestNodeBecomesAKeeperWithTheSameKeys(t *testing.T) {
 	for _, hasStateDir := range []bool{false, true} {
 		h, now := copyOf(t, homes(t).node), time.Now()
-		th, dir := newTheft(t, true, h), h.Inside()
+		th, dir := newTheft(t, true, h), h.DefaultStateDir()
 		former, _ := th.acceptNode(h, dir, now)
 		if hasStateDir {
 			// The state directory contains an identity that expires after the identity of the new keeper.
 			dir = StateDir(t.TempDir())
 			longer := must(th.root.Node(pki.NodeRequest{Name: former.Name, SigningKey: former.SigningKey, AgreementKey: former.AgreementKey, Life: 2 * NodeLife}, now))
-			mustSucceed(t, h.KeepRenewed(dir, Files{Certificate: pki.EncodeCertificates(longer.Chain), Credential: longer.Credential}, now))
+			mustSucceed(t, h.StoreRenewal(dir, Files{Certificate: pki.EncodeCertificates(longer.Chain), Credential: longer.Credential}, now))
 		}
 		th.store(dir)
 		mustSucceed(t, h.MakeKeeper(th.root, KeeperOrder{StateDir: dir}, now))

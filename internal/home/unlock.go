@@ -45,9 +45,9 @@ func (u Unlock) Check() error {
 // Set reports whether u names a file.
 func (u Unlock) Set() bool { return u != Unlock{} }
 
-// Private returns the existing unlock files and the systemd credentials folder, which must be hidden from
+// PrivatePaths returns the existing unlock files and the systemd credentials folder, which must be hidden from
 // handlers.
-func (u Unlock) Private() []string {
+func (u Unlock) PrivatePaths() []string {
 	var paths []string
 	for _, path := range []string{u.PassphraseFile, u.IdentityFile, os.Getenv("CREDENTIALS_DIRECTORY")} {
 		if path != "" && homeFileExists(path) {

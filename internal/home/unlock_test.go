@@ -70,7 +70,7 @@ func loadBy(h Home, u Unlock) error {
 
 func reseal(t *testing.T, h Home, from, to Unlock) {
 	t.Helper()
-	if _, err := h.Reseal(h.Inside(), from, to); err != nil {
+	if _, err := h.Reseal(h.DefaultStateDir(), from, to); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -184,7 +184,7 @@ func TestFailedResealChangesNothing(t *testing.T) {
 		if homeFileExists(string(h)) {
 			state = snapshotTree(t, string(h))
 		}
-		_, err := h.Reseal(h.Inside(), test.from, test.to)
+		_, err := h.Reseal(h.DefaultStateDir(), test.from, test.to)
 		if err == nil || test.want != nil && !errors.Is(err, test.want) {
 			t.Errorf("%s: got %v, want %v", name, err, test.want)
 		}
@@ -194,7 +194,7 @@ func TestFailedResealChangesNothing(t *testing.T) {
 	}
 	h := copyOf(t, homes(t).keeper)
 	state := snapshotTree(t, string(h))
-	if _, err := h.Reseal(h.Inside(), Unlock{}, Unlock{IdentityFile: h.filePath(fileUnlock)}); err == nil {
+	if _, err := h.Reseal(h.DefaultStateDir(), Unlock{}, Unlock{IdentityFile: h.filePath(fileUnlock)}); err == nil {
 		t.Error("the machine key was taken for a file that stays: nothing would open the node any more")
 	}
 	wantUnchanged(t, string(h), state)
@@ -207,7 +207,7 @@ func TestResealFailsWhileAgentRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer lock.Close()
-	_, err = h.Reseal(h.Inside(), Unlock{}, unlockMethods(t)["classic"])
+	_, err = h.Reseal(h.DefaultStateDir(), Unlock{}, unlockMethods(t)["classic"])
 	want := "another agent is running with " + string(h)
 	if runtime.GOOS == "linux" {
 		want += fmt.Sprintf(": process %d", os.Getpid())
@@ -255,7 +255,7 @@ func namesOf(tree map[string]string) []string {
 func TestKeeperKeepsItsEpochsOnDisk(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	before := snapshotTree(t, string(h))
-	_, err := h.LoadNodeThen(h.Inside(), Unlock{}, true, nil, time.Now())
+	_, err := h.LoadNodeThen(h.DefaultStateDir(), Unlock{}, true, nil, time.Now())
 	wantHint(t, err, ErrKeeper, "keyring: memory")
 	wantUnchanged(t, string(h), before)
 }
@@ -264,7 +264,7 @@ func TestNodeInMemoryUsesTheEpochsOfItsHomeOnce(t *testing.T) {
 	h, sealed := copyOf(t, homes(t).node), unlockMethods(t)["classic"]
 	reseal(t, h, Unlock{}, sealed)
 	for start, want := range []int{1, 0, 0} {
-		n, err := h.LoadNodeThen(h.Inside(), sealed, true, nil, time.Now())
+		n, err := h.LoadNodeThen(h.DefaultStateDir(), sealed, true, nil, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -301,7 +301,7 @@ func TestEpochsInMemoryLeaveTheHomeFirst(t *testing.T) {
 
 // If two clusters share an unlock secret, a keyring can be decrypted and still belong to the wrong cluster.
 func TestKeyringOfAnotherClusterIsRefusedThoughItOpens(t *testing.T) {
-	ours, theirs := copyOf(t, homes(t).keeper), copyOf(t, homes(t).foreign)
+	ours, theirs := copyOf(t, homes(t).keeper), copyOf(t, homes(t).foreignHome)
 	shared := unlockMethods(t)["classic"]
 	reseal(t, ours, Unlock{}, shared)
 	reseal(t, theirs, Unlock{}, shared)

@@ -39,10 +39,10 @@ type pendingUse struct {
 // useLocked replaces the open invitation at index at with its used state, and saves the change. On an error
 // nothing changes. After success, Enroll must call endUse.
 func (i *Issuer) useLocked(at int, one invitation, who enrollments.Enrollment) error {
-	former := i.book.open[at]
+	former := i.book.openInvitations[at]
 	next := i.book
-	next.open = slices.Clone(next.open)
-	next.open[at] = one
+	next.openInvitations = slices.Clone(next.openInvitations)
+	next.openInvitations[at] = one
 	if err := i.saveLocked(next); err != nil {
 		i.enrollmentBook.Remove(who)
 		return err
@@ -72,14 +72,14 @@ func (i *Issuer) endUse(key [32]byte, failure error) {
 
 // withoutUse returns a copy of the book in which the pending use is undone.
 func (b invitationBook) withoutUse(made pendingUse) invitationBook {
-	b.open = slices.Clone(b.open)
-	for at, one := range b.open {
+	b.openInvitations = slices.Clone(b.openInvitations)
+	for at, one := range b.openInvitations {
 		switch {
 		case !slices.Equal(one.Host, made.previousState.Host):
 		case one.Hosts > 0:
-			b.open[at].Uses = slices.DeleteFunc(slices.Clone(one.Uses), func(by invitationUse) bool { return by.Key == made.enrollment.Key })
+			b.openInvitations[at].Uses = slices.DeleteFunc(slices.Clone(one.Uses), func(by invitationUse) bool { return by.Key == made.enrollment.Key })
 		default:
-			b.open[at] = made.previousState
+			b.openInvitations[at] = made.previousState
 		}
 	}
 	return b

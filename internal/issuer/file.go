@@ -70,7 +70,7 @@ func (f invitationFile) parseInvitationsFile(raw []byte) (invitationBook, error)
 }
 
 func (f invitationFile) write(all invitationBook) error {
-	raw, err := cose.Marshal(fileBody{fileFormat, f.cluster, all.open, all.usedInvitations})
+	raw, err := cose.Marshal(fileBody{fileFormat, f.cluster, all.openInvitations, all.usedInvitations})
 	if err != nil {
 		return err
 	}

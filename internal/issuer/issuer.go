@@ -66,7 +66,7 @@ type Issuer struct {
 
 // invitationBook holds all invitations that the issuer knows.
 type invitationBook struct {
-	open            []invitation // invitations whose preambles the keeper accepts
+	openInvitations []invitation // invitations whose preambles the keeper accepts
 	usedInvitations []usedInvitation
 }
 
@@ -118,7 +118,7 @@ func New(by *pki.Authority, path string, now func() time.Time) *Issuer {
 	}
 	i.writer = newWriter(&i.mu)
 	i.book, i.loadErr = i.file.read()
-	i.book.closeUsed() // earlier versions stored closed invitations with the open ones
+	i.book.closeUsedInvitation() // earlier versions stored closed invitations with the open ones
 	i.onDisk = i.book
 	var lost error
 	i.enrollmentBook, lost = enrollments.Open(filepath.Join(filepath.Dir(path), "enrollments"), by.Trust().Cluster())
@@ -160,7 +160,7 @@ func (i *Issuer) Invite(raw []byte) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	next := invitationBook{
-		slices.DeleteFunc(slices.Clone(i.book.open), func(old invitation) bool {
+		slices.DeleteFunc(slices.Clone(i.book.openInvitations), func(old invitation) bool {
 			return old.isInvitationExpired(now) || order.Hosts == 0 && old.UsedAt == 0 && old.Kind == order.Kind && old.Name == order.Name
 		}),
 		slices.DeleteFunc(slices.Clone(i.book.usedInvitations), func(old usedInvitation) bool {
@@ -170,13 +170,13 @@ func (i *Issuer) Invite(raw []byte) error {
 	if next.has(order.Host) {
 		return fmt.Errorf("invitation of %q: %w: it was used already", order.Name, rpcauth.ErrExpired)
 	}
-	next.open = append(next.open, invitation{
+	next.openInvitations = append(next.openInvitations, invitation{
 		Kind: order.Kind, Name: order.Name, Grants: order.Grants, Life: order.Life, Ends: order.Ends.Unix(),
 		Knock: order.Knock, Keeper: order.Keeper, Host: order.Host,
 		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, Inviter: order.Token.Subject, Mark: mark,
 	})
-	if next.closeUsed(); len(next.open) > MaxInvitations || len(next.usedInvitations) > maxUsed {
-		return fmt.Errorf("%w: %d are open", ErrFull, len(next.open)-1)
+	if next.closeUsedInvitation(); len(next.openInvitations) > MaxInvitations || len(next.usedInvitations) > maxUsed {
+		return fmt.Errorf("%w: %d are open", ErrFull, len(next.openInvitations)-1)
 	}
 	return i.saveLocked(next)
 }
@@ -209,15 +209,15 @@ func checkEnd(order *rpcauth.Invitation, now time.Time) error {
 
 // has reports whether the book has an open or closed invitation with this host key.
 func (b *invitationBook) has(host []byte) bool {
-	return slices.ContainsFunc(b.open, func(old invitation) bool { return slices.Equal(old.Host, host) }) ||
+	return slices.ContainsFunc(b.openInvitations, func(old invitation) bool { return slices.Equal(old.Host, host) }) ||
 		slices.ContainsFunc(b.usedInvitations, func(old usedInvitation) bool { return slices.Equal(old.Host, host) })
 }
 
-// closeUsed closes the oldest used invitations until at most MaxInvitations are open. A used invitation stays
+// closeUsedInvitation closes the oldest used invitations until at most MaxInvitations are open. A used invitation stays
 // open as long as possible, so that its host can fetch a lost answer again.
-func (b *invitationBook) closeUsed() {
-	tooMany := len(b.open) - MaxInvitations
-	b.open = slices.DeleteFunc(b.open, func(one invitation) bool {
+func (b *invitationBook) closeUsedInvitation() {
+	tooMany := len(b.openInvitations) - MaxInvitations
+	b.openInvitations = slices.DeleteFunc(b.openInvitations, func(one invitation) bool {
 		if !one.isUsed() || tooMany <= 0 && (len(one.Answer) > 0 || one.Hosts > 0) {
 			return false
 		}
@@ -268,7 +268,7 @@ func (i *Issuer) OpenInvitations() (all []OpenInvitation) {
 	now := i.now()
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	for _, one := range i.onDisk.open {
+	for _, one := range i.onDisk.openInvitations {
 		if !one.isInvitationExpired(now) {
 			open := OpenInvitation{
 				Verifier: one.verifier(), Kind: one.Kind, Name: string(one.Name), Ends: time.Unix(one.Ends, 0).UTC(),
@@ -320,24 +320,24 @@ func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
 func (i *Issuer) answerRequest(request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, pki.Name, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	at := slices.IndexFunc(i.book.open, func(one invitation) bool { return request.Verify(one.verifier(), i.authority.Trust().Cluster()) == nil })
+	at := slices.IndexFunc(i.book.openInvitations, func(one invitation) bool { return request.Verify(one.verifier(), i.authority.Trust().Cluster()) == nil })
 	if at < 0 {
 		return nil, "", errUnknownInvitation
 	}
-	if one := i.book.open[at]; !slices.Equal(one.Mark, i.listMark()) {
+	if one := i.book.openInvitations[at]; !slices.Equal(one.Mark, i.listMark()) {
 		return nil, cmp.Or(one.Name, request.Name), fmt.Errorf("it was made before a theft, and was %w", pki.ErrNotListed)
 	}
-	if i.book.open[at].Hosts > 0 {
+	if i.book.openInvitations[at].Hosts > 0 {
 		answer, err := i.answerSharedLocked(at, request, inUse, now)
 		return answer, request.Name, err
 	}
-	name := i.book.open[at].Name
+	name := i.book.openInvitations[at].Name
 	answer, err := i.answerLocked(at, request, inUse, now)
 	return answer, name, err
 }
 
 func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, error) {
-	one := i.book.open[at]
+	one := i.book.openInvitations[at]
 	switch {
 	case one.isInvitationExpired(now):
 		return &enroll.Answer{Refusal: enroll.Ended}, nil

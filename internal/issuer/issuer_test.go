@@ -324,8 +324,8 @@ func TestRememberedInvitationsFitTheirFile(t *testing.T) {
 		Name: pki.Name(strings.Repeat("n", 63)), Ends: l.now.Add(enroll.Life).Unix(), Host: make([]byte, 32),
 		UsedAt: l.now.Unix(), Answer: make([]byte, 5<<10),
 	}
-	all := invitationBook{open: slices.Repeat([]invitation{full}, MaxInvitations+maxUsed)}
-	all.closeUsed()
+	all := invitationBook{openInvitations: slices.Repeat([]invitation{full}, MaxInvitations+maxUsed)}
+	all.closeUsedInvitation()
 	i.mu.Lock()
 	err := i.saveLocked(all)
 	i.mu.Unlock()

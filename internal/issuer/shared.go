@@ -26,7 +26,7 @@ const nameReservationTime = time.Hour
 // answerSharedLocked answers a request made with an invitation for several hosts. The same host gets a new certificate
 // when it asks again, and counts once.
 func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, error) {
-	one := i.book.open[at]
+	one := i.book.openInvitations[at]
 	if one.isInvitationExpired(now) {
 		return &enroll.Answer{Refusal: enroll.Ended}, nil
 	}

@@ -49,7 +49,7 @@ func TestInvitationsFromBeforeATrustListAreRefused(t *testing.T) {
 		"several":          l.requestAs(l.invite(i, l.sharedInvitation(2)), "web-4"),
 	}
 	l.enroll(i, requests["used"], "")
-	i.book.open[0].Order = nil // as the first release stored it
+	i.book.openInvitations[0].Order = nil // as the first release stored it
 	l.addList(l.signList(pki.TrustList{}))
 	for name, request := range requests {
 		wantEndedByTrustList(t, name, l.enroll(i, request, ""))

@@ -4,10 +4,10 @@ import "sync"
 
 // writer combines concurrent changes into one write of the invitation file (group commit).
 type writer struct {
-	isWriting bool        // a write is in progress
-	next      *batchWrite // write that will include new changes
-	latest    *batchWrite // write that includes the latest change
-	writeDone *sync.Cond  // broadcast after each write
+	isWriting   bool        // a write is in progress
+	nextWrite   *batchWrite // write that will include new changes
+	latestWrite *batchWrite // write that includes the latest change
+	writeDone   *sync.Cond  // broadcast after each write
 }
 
 // batchWrite holds the result of one write of the invitation file.
@@ -17,13 +17,13 @@ type batchWrite struct {
 }
 
 func newWriter(mu *sync.Mutex) writer {
-	return writer{next: new(batchWrite), latest: &batchWrite{isDone: true}, writeDone: sync.NewCond(mu)}
+	return writer{nextWrite: new(batchWrite), latestWrite: &batchWrite{isDone: true}, writeDone: sync.NewCond(mu)}
 }
 
 // saveLocked replaces the book and waits until the change is on disk. On an error the change is undone. It
 // releases i.mu while it waits.
 func (i *Issuer) saveLocked(next invitationBook) error {
-	i.book, i.writer.latest = next, i.writer.next
+	i.book, i.writer.latestWrite = next, i.writer.nextWrite
 	return i.awaitDiskLocked()
 }
 
@@ -31,7 +31,7 @@ func (i *Issuer) saveLocked(next invitationBook) error {
 // the changes were undone.
 func (i *Issuer) awaitDiskLocked() error {
 	w := &i.writer
-	mine := w.latest
+	mine := w.latestWrite
 	if mine.isDone {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (i *Issuer) awaitDiskLocked() error {
 			w.writeDone.Wait()
 			continue
 		}
-		w.isWriting, w.next = true, new(batchWrite) // mine was w.next, the only unfinished write
+		w.isWriting, w.nextWrite = true, new(batchWrite) // mine was w.next, the only unfinished write
 		writing := i.book
 		i.mu.Unlock()
 		err := i.file.write(writing)
@@ -50,8 +50,8 @@ func (i *Issuer) awaitDiskLocked() error {
 			i.onDisk = writing
 		} else {
 			// Later changes depend on the failed changes, so they fail, too.
-			w.next.isDone, w.next.err = true, err
-			i.book, w.next = i.onDisk, new(batchWrite)
+			w.nextWrite.isDone, w.nextWrite.err = true, err
+			i.book, w.nextWrite = i.onDisk, new(batchWrite)
 		}
 		w.writeDone.Broadcast()
 	}

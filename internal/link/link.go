@@ -67,9 +67,9 @@ type Pipe interface {
 // Link is one end of the connection. Only one goroutine may call Receive. The other methods are safe for
 // concurrent use.
 type Link struct {
-	side Side
-	pipe Pipe
-	in   *bufio.Reader
+	side   Side
+	pipe   Pipe
+	reader *bufio.Reader
 
 	mu           sync.Mutex
 	queue        []queuedFrame
@@ -103,7 +103,7 @@ func (o load) isFull(most, size int) bool { return o.messages >= most || o.bytes
 
 // New returns the end of a link for side and starts its writer. The caller must call Close.
 func New(pipe Pipe, side Side) *Link {
-	l := &Link{side: side, pipe: pipe, in: bufio.NewReader(pipe), wake: make(chan struct{}, 1), writerDone: make(chan struct{})}
+	l := &Link{side: side, pipe: pipe, reader: bufio.NewReader(pipe), wake: make(chan struct{}, 1), writerDone: make(chan struct{})}
 	l.room = sync.NewCond(&l.mu)
 	go l.writeQueued()
 	return l
@@ -241,13 +241,13 @@ func (l *Link) Receive() (Message, error) {
 	if err := l.setReadDeadline(time.Time{}); err != nil {
 		return nil, err
 	}
-	if _, err := l.in.Peek(1); err != nil {
+	if _, err := l.reader.Peek(1); err != nil {
 		return nil, closedAsEOF(err)
 	}
 	if err := l.setReadDeadline(time.Now().Add(frameTimeout)); err != nil {
 		return nil, err
 	}
-	frame, err := readFrame(l.in)
+	frame, err := readFrame(l.reader)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 // Gate is an io.Writer that buffers the startup log until Release, so that the banner comes first, as in
 // Serf.
 type Gate struct {
-	To io.Writer
+	Output io.Writer
 
 	mu     sync.Mutex
 	buffer []byte
@@ -22,7 +22,7 @@ func (g *Gate) Write(b []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.isOpen || len(g.buffer)+len(b) > maxGateBuffer {
-		return g.To.Write(b)
+		return g.Output.Write(b)
 	}
 	g.buffer = append(g.buffer, b...)
 	return len(b), nil
@@ -34,7 +34,7 @@ func (g *Gate) Release(banner string) {
 	defer g.mu.Unlock()
 	g.isOpen = true
 	if text := append([]byte(banner), g.buffer...); len(text) > 0 {
-		_, _ = g.To.Write(text) // there is no other place to report the error
+		_, _ = g.Output.Write(text) // there is no other place to report the error
 	}
 	g.buffer = nil
 }

@@ -8,7 +8,7 @@ import (
 
 func TestLogOfTheStartComesAfterTheBanner(t *testing.T) {
 	var out bytes.Buffer
-	g := &Gate{To: &out}
+	g := &Gate{Output: &out}
 	g.Write([]byte("one\n"))
 	g.Write([]byte("two\n"))
 	if out.Len() > 0 {
@@ -24,7 +24,7 @@ func TestLogOfTheStartComesAfterTheBanner(t *testing.T) {
 
 func TestGateHoldsNoMoreThanItsBound(t *testing.T) {
 	var out bytes.Buffer
-	g := &Gate{To: &out}
+	g := &Gate{Output: &out}
 	line := strings.Repeat("x", 1000) + "\n"
 	for range 2 * maxGateBuffer / len(line) {
 		g.Write([]byte(line))

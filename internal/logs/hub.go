@@ -47,13 +47,13 @@ func NewHub() *Hub { return &Hub{readers: make(map[*Reader]struct{})} }
 
 // Handler returns the slog.Handler that feeds the hub.
 func (h *Hub) Handler() slog.Handler {
-	return &hubHandler{hub: h, inner: slog.NewTextHandler(&h.text, &slog.HandlerOptions{Level: slog.LevelDebug})}
+	return &hubHandler{hub: h, textHandler: slog.NewTextHandler(&h.text, &slog.HandlerOptions{Level: slog.LevelDebug})}
 }
 
 // hubHandler is a slog.Handler that formats records as text and adds them to a Hub.
 type hubHandler struct {
-	hub   *Hub
-	inner slog.Handler // writes to hub.text
+	hub         *Hub
+	textHandler slog.Handler // writes to hub.text
 }
 
 func (t *hubHandler) Enabled(_ context.Context, level slog.Level) bool {
@@ -65,7 +65,7 @@ func (t *hubHandler) Handle(ctx context.Context, record slog.Record) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.text.Reset()
-	if err := t.inner.Handle(ctx, record); err != nil {
+	if err := t.textHandler.Handle(ctx, record); err != nil {
 		return err
 	}
 	h.addLocked(line{record.Level, string(bytes.TrimSuffix(h.text.Bytes(), []byte("\n")))})
@@ -73,11 +73,11 @@ func (t *hubHandler) Handle(ctx context.Context, record slog.Record) error {
 }
 
 func (t *hubHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &hubHandler{t.hub, t.inner.WithAttrs(attrs)}
+	return &hubHandler{t.hub, t.textHandler.WithAttrs(attrs)}
 }
 
 func (t *hubHandler) WithGroup(name string) slog.Handler {
-	return &hubHandler{t.hub, t.inner.WithGroup(name)}
+	return &hubHandler{t.hub, t.textHandler.WithGroup(name)}
 }
 
 func (h *Hub) addLocked(line line) {

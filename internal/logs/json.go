@@ -25,7 +25,7 @@ func NewFormatWriter(format string, w io.Writer) io.Writer {
 
 // jsonWriter converts each line of a text log to a JSON object. A line without attributes, such as a banner
 // line or a fatal error, becomes the msg field.
-type jsonWriter struct{ to io.Writer }
+type jsonWriter struct{ output io.Writer }
 
 // Write converts and writes b, which must consist of whole lines.
 func (o jsonWriter) Write(b []byte) (int, error) {
@@ -35,7 +35,7 @@ func (o jsonWriter) Write(b []byte) (int, error) {
 			out = append(appendObject(out, attributePairs(text)), '\n')
 		}
 	}
-	if _, err := o.to.Write(out); err != nil {
+	if _, err := o.output.Write(out); err != nil {
 		return 0, err
 	}
 	return len(b), nil

@@ -23,7 +23,7 @@ import (
 // blocks the agent. Lines that do not fit into the queue are dropped and counted. Call Close to flush the
 // queue.
 type Lines struct {
-	to io.Writer
+	output io.Writer
 
 	mu           sync.Mutex
 	queue        [][]byte
@@ -31,7 +31,7 @@ type Lines struct {
 	droppedCount int // lines dropped since the last notice
 	isClosed     bool
 	wake         chan struct{}
-	done         chan struct{} // closed when the writer goroutine has exited
+	doneCh       chan struct{} // closed when the writer goroutine has exited
 }
 
 const (
@@ -45,7 +45,7 @@ const (
 )
 
 func NewLines(to io.Writer) *Lines {
-	l := &Lines{to: to, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	l := &Lines{output: to, wake: make(chan struct{}, 1), doneCh: make(chan struct{})}
 	go l.run()
 	return l
 }
@@ -87,7 +87,7 @@ func (l *Lines) wakeLocked() {
 }
 
 func (l *Lines) run() {
-	defer close(l.done)
+	defer close(l.doneCh)
 	streams := pace.New(l.wake)
 	for {
 		lines, over := l.joinLines()
@@ -100,7 +100,7 @@ func (l *Lines) run() {
 			continue
 		}
 		// After an error such as a full disk, these lines are lost. Later writes may succeed.
-		_, _ = l.to.Write(lines)
+		_, _ = l.output.Write(lines)
 	}
 }
 
@@ -130,7 +130,7 @@ func (l *Lines) Close() {
 	l.wakeLocked()
 	l.mu.Unlock()
 	select {
-	case <-l.done:
+	case <-l.doneCh:
 	case <-time.After(closeTimeout):
 	}
 }

@@ -79,12 +79,12 @@ func TestLoggingContinuesAfterWriteErrors(t *testing.T) {
 // writes records each Write call. The calls block until start is closed.
 type writes struct {
 	start chan struct{}
-	all   []string
+	texts []string
 }
 
 func (w *writes) Write(b []byte) (int, error) {
 	<-w.start
-	w.all = append(w.all, string(b))
+	w.texts = append(w.texts, string(b))
 	return len(b), nil
 }
 
@@ -100,13 +100,13 @@ func TestLinesOfABurstAreWrittenTogetherAndWhole(t *testing.T) {
 		}
 		close(to.start)
 		log.Close()
-		if got := strings.Join(to.all, ""); got != want {
+		if got := strings.Join(to.texts, ""); got != want {
 			t.Errorf("got %q", got)
 		}
-		if len(to.all) > 4 {
-			t.Errorf("100 lines of 110 bytes took %d writes, want 3 or 4", len(to.all))
+		if len(to.texts) > 4 {
+			t.Errorf("100 lines of 110 bytes took %d writes, want 3 or 4", len(to.texts))
 		}
-		for _, text := range to.all {
+		for _, text := range to.texts {
 			if len(text) > maxWriteSize || !strings.HasSuffix(text, "\n") {
 				t.Errorf("%d bytes at once, up to %q", len(text), text[len(text)-5:])
 			}

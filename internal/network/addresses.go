@@ -94,10 +94,10 @@ type deferredListener struct {
 	placeholder  deferredAddr
 	reportResult func(error) // called after each attempt to listen; nil means success
 
-	mu     sync.Mutex
-	inner  net.Listener // nil until listen succeeds
-	closed chan struct{}
-	once   sync.Once
+	mu       sync.Mutex
+	listener net.Listener // nil until listen succeeds
+	closeCh  chan struct{}
+	once     sync.Once
 }
 
 // deferredAddr is the address that a deferredListener reports before it is bound. The banner prints it.
@@ -127,7 +127,7 @@ func (a *agent) listenLater(setting, address string, listen func() (net.Listener
 	if isPortInUse(reason) {
 		when = " (once the port is free)"
 	}
-	return &deferredListener{listen: listen, placeholder: deferredAddr(address + when), closed: make(chan struct{}), reportResult: failed}
+	return &deferredListener{listen: listen, placeholder: deferredAddr(address + when), closeCh: make(chan struct{}), reportResult: failed}
 }
 
 // Accept waits until the address can be bound, and then for the next connection. Call it from a single
@@ -138,7 +138,7 @@ func (l *deferredListener) Accept() (net.Conn, error) {
 			return inner.Accept()
 		}
 		select {
-		case <-l.closed:
+		case <-l.closeCh:
 			return nil, net.ErrClosed
 		case <-time.After(listenRetryInterval):
 		}
@@ -151,37 +151,37 @@ func (l *deferredListener) openListener() net.Listener {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	select {
-	case <-l.closed:
+	case <-l.closeCh:
 		return nil
 	default:
 	}
-	if l.inner == nil {
+	if l.listener == nil {
 		inner, err := l.listen()
 		if l.reportResult(err); err != nil {
 			return nil
 		}
-		l.inner = inner
+		l.listener = inner
 	}
-	return l.inner
+	return l.listener
 }
 
 func (l *deferredListener) Close() error {
-	l.once.Do(func() { close(l.closed) })
+	l.once.Do(func() { close(l.closeCh) })
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.inner == nil {
+	if l.listener == nil {
 		return nil
 	}
-	return l.inner.Close()
+	return l.listener.Close()
 }
 
 func (l *deferredListener) Addr() net.Addr {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.inner == nil {
+	if l.listener == nil {
 		return l.placeholder
 	}
-	return l.inner.Addr()
+	return l.listener.Addr()
 }
 
 // listenError adds a hint to an error from opening a listener. It wraps link.ErrSetup, unless the port is in

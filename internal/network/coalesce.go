@@ -110,7 +110,7 @@ type memberCoalescer struct {
 
 	mu             sync.Mutex
 	pendingChanges map[pendingKey]memberChange // newest undelivered event for each key
-	last           map[string]string           // last delivered Serf event kind, by member name
+	lastKinds      map[string]string           // last delivered Serf event kind, by member name
 }
 
 // pendingKey identifies a pending member event. extraKind is empty for Serf's kinds, so that these replace
@@ -124,7 +124,7 @@ type memberChange struct {
 }
 
 func newMemberCoalescer(tell func(kind string, members []secgossip.Member)) *memberCoalescer {
-	c := &memberCoalescer{emit: tell, pendingChanges: make(map[pendingKey]memberChange), last: make(map[string]string)}
+	c := &memberCoalescer{emit: tell, pendingChanges: make(map[pendingKey]memberChange), lastKinds: make(map[string]string)}
 	c.batchTimer = newBatchTimer(c.emitPending)
 	return c
 }
@@ -154,15 +154,15 @@ func (c *memberCoalescer) emitPending() {
 	byKind := make(map[string][]secgossip.Member)
 	for key, ch := range pending {
 		if key.extraKind == "" {
-			if c.last[key.member] == ch.kind && ch.kind != kindUpdate {
+			if c.lastKinds[key.member] == ch.kind && ch.kind != kindUpdate {
 				if !ch.hasUpdate {
 					continue
 				}
 				ch.kind = kindUpdate
 			}
-			c.last[key.member] = ch.kind
+			c.lastKinds[key.member] = ch.kind
 			if ch.kind == kindReap {
-				delete(c.last, key.member)
+				delete(c.lastKinds, key.member)
 			}
 		}
 		byKind[ch.kind] = append(byKind[ch.kind], ch.member)

@@ -80,8 +80,8 @@ func TestRepeatedMemberEventIsDroppedExceptUpdates(t *testing.T) {
 		}
 	})
 	wantDelivered(t, got, "1s member-join a", "21s member-update a", "31s member-update a", "41s member-failed a", "51s member-reap a")
-	if len(c.last) != 0 {
-		t.Errorf("of a member that was reaped %v is remembered", c.last)
+	if len(c.lastKinds) != 0 {
+		t.Errorf("of a member that was reaped %v is remembered", c.lastKinds)
 	}
 }
 

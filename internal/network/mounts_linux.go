@@ -13,8 +13,8 @@ import (
 
 // mount describes a host path that stays visible in the new root file system.
 type mount struct {
-	from, to   string
-	isWritable bool
+	source, target string
+	isWritable     bool
 }
 
 // mountFiles replaces the root file system of this process with one that contains only the required files. It
@@ -52,7 +52,7 @@ func enterRoot(root string, mounts []mount) error {
 	sources := make([]int, len(mounts))
 	for i, m := range mounts {
 		var err error
-		if sources[i], err = unix.Open(m.from, unix.O_PATH|unix.O_CLOEXEC, 0); err != nil {
+		if sources[i], err = unix.Open(m.source, unix.O_PATH|unix.O_CLOEXEC, 0); err != nil {
 			continue // sources[i] is -1, so the missing path is skipped
 		}
 		defer unix.Close(sources[i])
@@ -64,8 +64,8 @@ func enterRoot(root string, mounts []mount) error {
 		if sources[i] < 0 {
 			continue
 		}
-		if err := bindDescriptor(sources[i], filepath.Join(root, m.to), m.isWritable); err != nil {
-			return fmt.Errorf("mounting %s: %w", m.from, err)
+		if err := bindDescriptor(sources[i], filepath.Join(root, m.target), m.isWritable); err != nil {
+			return fmt.Errorf("mounting %s: %w", m.source, err)
 		}
 	}
 	agent, err := unix.Open(filepath.Join(root, "agent"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)

@@ -37,7 +37,7 @@ func Run(l *link.Link, log io.Writer, lost func()) {
 	var paths pathRewriter
 	if order.SwitchUser {
 		paths.replacer = strings.NewReplacer(homePath, order.Home, stateDirPath, order.StateDir)
-		log = &rewritingWriter{to: log, paths: paths}
+		log = &rewritingWriter{output: log, paths: paths}
 	}
 	err := runAgent(l, order, paths, incoming, log)
 	if sent := l.Send(paths.finalMessage(err)); sent != nil {
@@ -83,8 +83,8 @@ func foldersOf(order *link.StartConfig) (home.Home, home.StateDir) {
 	switch {
 	case !order.SwitchUser:
 		return at, dir
-	case dir == at.Inside():
-		return homePath, home.Home(homePath).Inside()
+	case dir == at.DefaultStateDir():
+		return homePath, home.Home(homePath).DefaultStateDir()
 	}
 	return homePath, stateDirPath
 }

@@ -47,7 +47,7 @@ func stealOnlyKeeper(t *testing.T) (homes []home.Home, root *pki.Authority) {
 	signed, err := root.SignTrustList(list, time.Now())
 	check(t, err)
 	for _, at := range homes {
-		check(t, secgossip.OpenRevocationList(at.Inside().State(), public.Trust).Update([][]byte{signed}, nil))
+		check(t, secgossip.OpenRevocationList(at.DefaultStateDir().State(), public.Trust).Update([][]byte{signed}, nil))
 	}
 	return homes, root
 }

@@ -41,13 +41,13 @@ func (w pathRewriter) finalMessage(err error) *link.ExitStatus {
 // rewritingWriter is an io.Writer that rewrites paths in the log. [service.RewritePaths] does the same for
 // RPC responses.
 type rewritingWriter struct {
-	to    io.Writer
-	paths pathRewriter
+	output io.Writer
+	paths  pathRewriter
 }
 
 func (r *rewritingWriter) Write(b []byte) (int, error) {
 	// Use a single Write, because the underlying writer expects whole lines.
-	if _, err := r.to.Write([]byte(r.paths.rewrite(string(b)))); err != nil {
+	if _, err := r.output.Write([]byte(r.paths.rewrite(string(b)))); err != nil {
 		return 0, err
 	}
 	return len(b), nil

@@ -19,7 +19,7 @@ type problemSet struct {
 }
 
 type localProblem struct {
-	description, next string
+	description, hint string
 	isActive          func() bool // if nil, the problem is active until Clear
 }
 
@@ -49,7 +49,7 @@ func (f *problemSet) list() (all []secgossip.Problem) {
 	defer f.mu.Unlock()
 	for _, one := range f.byKey {
 		if one.isActive == nil || one.isActive() {
-			all = append(all, secgossip.Problem{What: one.description, Next: one.next, Severity: secgossip.SeverityWarning})
+			all = append(all, secgossip.Problem{What: one.description, Next: one.hint, Severity: secgossip.SeverityWarning})
 		}
 	}
 	slices.SortFunc(all, func(a, b secgossip.Problem) int { return cmp.Compare(a.What, b.What) })

@@ -60,7 +60,7 @@ func (a *agent) applyReload(number uint64) (changed []string, err error) {
 	if next == nil || next.number != number {
 		return nil, errors.New("internal error: no checked reload has that number")
 	}
-	if err := a.useReloaded(next.identity); err != nil {
+	if err := a.applyReloadedIdentity(next.identity); err != nil {
 		return nil, err
 	}
 	a.logger.Info("identity reloaded", "until", next.identity.Credential.NotAfter)
@@ -72,7 +72,7 @@ func (a *agent) applyReload(number uint64) (changed []string, err error) {
 	return changed, err
 }
 
-func (a *agent) useReloaded(identity *home.VerifiedIdentity) error {
+func (a *agent) applyReloadedIdentity(identity *home.VerifiedIdentity) error {
 	a.identityStore.mu.Lock()
 	defer a.identityStore.mu.Unlock()
 	if err := identity.Use(); err != nil {

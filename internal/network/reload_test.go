@@ -20,7 +20,7 @@ func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	a, err := Start(at, loopback(), new(strings.Builder))
 	check(t, err)
 	defer a.Close()
-	files, err := at.ReadFiles(at.Inside())
+	files, err := at.ReadFiles(at.DefaultStateDir())
 	check(t, err)
 	settings := loopback()
 	settings.Tags, settings.LogLevel = map[string]string{"role": "web"}, "debug"
@@ -62,13 +62,13 @@ func TestRenewedCertificateOutlivesAFullDiskAndAReload(t *testing.T) {
 	check(t, err)
 	onDisk := func() home.Files {
 		t.Helper()
-		files, err := at.ReadFiles(at.Inside())
+		files, err := at.ReadFiles(at.DefaultStateDir())
 		check(t, err)
 		return files
 	}
 	free := disk.Observe(func(string) error { return syscall.ENOSPC })
 	defer free()
-	check(t, a.useRenewed(t.Context(), pki.EncodeCertificates(renewed.Chain), renewed.Credential))
+	check(t, a.applyRenewal(t.Context(), pki.EncodeCertificates(renewed.Chain), renewed.Credential))
 	files := onDisk()
 	if !bytes.Equal(files.Credential, former.Raw) {
 		t.Fatal("the full disk has taken the credential")

@@ -17,13 +17,13 @@ import (
 func (a *agent) renewer(ask func(ctx context.Context, request []byte) ([]byte, error)) *renewal.Renewer {
 	return &renewal.Renewer{
 		Trust: a.identity.Trust, SigningKey: a.identity.Identity.Signing, Current: func() []byte { return a.credential.Load().Raw },
-		Ask: ask, Use: a.useRenewed, Wake: a.renewNow, Logger: a.logger,
+		Ask: ask, Use: a.applyRenewal, Wake: a.renewNow, Logger: a.logger,
 	}
 }
 
-// useRenewed stores a renewed certificate and starts using it. The certificate is used even if it cannot be
+// applyRenewal stores a renewed certificate and starts using it. The certificate is used even if it cannot be
 // written to disk, because the old certificate would expire.
-func (a *agent) useRenewed(ctx context.Context, certificate, credential []byte) error {
+func (a *agent) applyRenewal(ctx context.Context, certificate, credential []byte) error {
 	a.identityStore.mu.Lock()
 	defer a.identityStore.mu.Unlock()
 	renewed, err := a.identity.VerifyRenewal(certificate, credential, time.Now())

@@ -29,7 +29,7 @@ func TestReturningKeeperObeysTheStoredTrustList(t *testing.T) {
 	defer a.Close()
 	list, err := root.SignTrustList(pki.TrustList{Ended: []pki.ListEntry{pki.KeyEntry(a.identity.Identity.Signing.Public().(ed25519.PublicKey))}}, time.Now())
 	check(t, err)
-	check(t, secgossip.OpenRevocationList(at.Inside().State(), public.Trust).Update([][]byte{list}, nil))
+	check(t, secgossip.OpenRevocationList(at.DefaultStateDir().State(), public.Trust).Update([][]byte{list}, nil))
 
 	request, err := enroll.Renewal{Credential: a.credential.Load().Raw, Issued: time.Now()}.Sign(a.identity.Identity.Signing, public.Trust.Cluster())
 	check(t, err)

@@ -13,8 +13,8 @@ import (
 // tags tracks the tags of this node and sends changes to the runner. The settings define the initial tags,
 // and changes by clients override them.
 type tags struct {
-	runner  *runnerclient.Runner
-	current atomic.Pointer[map[string]string]
+	runner   *runnerclient.Runner
+	snapshot atomic.Pointer[map[string]string]
 
 	mu       sync.Mutex        // held while the tags change
 	settings map[string]string // tags from the current settings
@@ -24,16 +24,16 @@ type tags struct {
 // because the node stores them.
 func newTags(settings map[string]string, runner *runnerclient.Runner) *tags {
 	t := &tags{runner: runner, settings: settings}
-	t.current.Store(&settings)
+	t.snapshot.Store(&settings)
 	return t
 }
 
 // currentTags returns the current tags of the node.
-func (t *tags) currentTags() map[string]string { return *t.current.Load() }
+func (t *tags) currentTags() map[string]string { return *t.snapshot.Load() }
 
 // set stores the node's tags and sends them to the runner.
 func (t *tags) set(all map[string]string) error {
-	t.current.Store(&all)
+	t.snapshot.Store(&all)
 	if err := t.runner.Tags(all); err != nil {
 		return fmt.Errorf("sending the tags to the runner: %w", err)
 	}

@@ -22,9 +22,9 @@ const (
 
 // Pace detects bursts on the input channel of a loop. It is not safe for concurrent use.
 type Pace[T any] struct {
-	queue   <-chan T
-	last    time.Time
-	isBurst bool // more items arrived during the last wait
+	queue    <-chan T
+	lastTime time.Time
+	isBurst  bool // more items arrived during the last wait
 }
 
 // New returns a Pace for a loop that receives from queue.
@@ -37,7 +37,7 @@ func New[T any](queue <-chan T) *Pace[T] { return &Pace[T]{queue: queue} }
 // it waits for BurstGap, or for BatchWindow if more items arrive. It returns early when ctx ends.
 func (p *Pace[T]) Wait(ctx context.Context) {
 	switch {
-	case time.Since(p.last) >= BurstGap:
+	case time.Since(p.lastTime) >= BurstGap:
 		p.isBurst = false
 	case len(p.queue) >= batchSize:
 	case p.isBurst:
@@ -49,7 +49,7 @@ func (p *Pace[T]) Wait(ctx context.Context) {
 			sleepBriefly(ctx, BatchWindow-BurstGap)
 		}
 	}
-	p.last = time.Now()
+	p.lastTime = time.Now()
 }
 
 func sleepBriefly(ctx context.Context, wait time.Duration) {

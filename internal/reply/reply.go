@@ -79,8 +79,8 @@ type body struct {
 	Payload []byte   `cbor:"4,keyasint,omitempty"`
 }
 
-// Signed is a parsed reply with its signature. Its content must not be trusted before Verify succeeds.
-type Signed struct {
+// SignedReply is a parsed reply with its signature. Its content must not be trusted before Verify succeeds.
+type SignedReply struct {
 	Reply
 	message cose.Message
 }
@@ -97,24 +97,24 @@ func Sign(key crypto.Signer, cluster [32]byte, r Reply) ([]byte, error) {
 }
 
 // Parse parses a signed reply without verifying it.
-func Parse(raw []byte) (Signed, error) {
+func Parse(raw []byte) (SignedReply, error) {
 	if len(raw) > MaxSize {
-		return Signed{}, fmt.Errorf("reply of %d bytes: %w", len(raw), ErrTooLarge)
+		return SignedReply{}, fmt.Errorf("reply of %d bytes: %w", len(raw), ErrTooLarge)
 	}
 	var b body
 	message, err := cose.ParseBody(raw, &b)
 	if err != nil {
-		return Signed{}, fmt.Errorf("reply: %w", err)
+		return SignedReply{}, fmt.Errorf("reply: %w", err)
 	}
-	s := Signed{Reply{Query: b.Query, Node: b.Node, Kind: Kind(b.Kind), Payload: b.Payload}, message}
+	s := SignedReply{Reply{Query: b.Query, Node: b.Node, Kind: Kind(b.Kind), Payload: b.Payload}, message}
 	if err := s.check(); err != nil {
-		return Signed{}, fmt.Errorf("reply: %w", err)
+		return SignedReply{}, fmt.Errorf("reply: %w", err)
 	}
 	return s, nil
 }
 
 // Verify returns an error unless key signed the reply. The caller must pass the key of the node s.Node.
-func (s Signed) Verify(key ed25519.PublicKey, cluster [32]byte) error {
+func (s SignedReply) Verify(key ed25519.PublicKey, cluster [32]byte) error {
 	return s.message.Verify(key, cose.Context(label, cluster))
 }
 

@@ -13,8 +13,8 @@ const RemindEvery = time.Hour
 // failure, when the error changes, and every RemindEvery. The zero value is ready to use. It is not safe for
 // concurrent use.
 type Reminder struct {
-	reason string
-	at     time.Time
+	reason   string
+	loggedAt time.Time
 }
 
 // ownPort matches the local port in an error of package net, which differs for each connection.
@@ -28,9 +28,9 @@ func (r *Reminder) IsDue(err error, now time.Time) bool {
 		return false
 	}
 	reason := ownPort().ReplaceAllString(err.Error(), "->")
-	if reason == r.reason && now.Sub(r.at) < RemindEvery {
+	if reason == r.reason && now.Sub(r.loggedAt) < RemindEvery {
 		return false
 	}
-	r.reason, r.at = reason, now
+	r.reason, r.loggedAt = reason, now
 	return true
 }

@@ -98,7 +98,7 @@ func NewClient(config *tls.Config, addr string, token func() string) *Client {
 
 // newClient returns a client for url. It calls next to create a transport, initially and at each Reconnect.
 func newClient(url string, next func(dialFunc) transport, with ...connect.ClientInterceptor) *Client {
-	c := &Client{connections: connectionSet{open: make(map[*connection]struct{})}}
+	c := &Client{connections: connectionSet{openConns: make(map[*connection]struct{})}}
 	c.transport = switchingTransport{new(atomic.Pointer[transport]), func() transport { return next(c.connections.dialAgent) }, c}
 	c.Reconnect()
 	client := connect.NewClient(

@@ -18,7 +18,7 @@ var ErrClosed = errors.New("the client is closed")
 // because an agent limits the connections per client.
 type connectionSet struct {
 	mu        sync.Mutex
-	open      map[*connection]struct{}
+	openConns map[*connection]struct{}
 	hasClosed bool
 }
 
@@ -40,13 +40,13 @@ func (c *connectionSet) dialAgent(ctx context.Context, network, address string) 
 		return nil, ErrClosed
 	}
 	conn := &connection{raw, c}
-	c.open[conn] = struct{}{}
+	c.openConns[conn] = struct{}{}
 	return conn, nil
 }
 
 func (c *connection) Close() error {
 	c.set.mu.Lock()
-	delete(c.set.open, c)
+	delete(c.set.openConns, c)
 	c.set.mu.Unlock()
 	return c.Conn.Close()
 }
@@ -61,7 +61,7 @@ func (c *connectionSet) isClosed() bool {
 func (c *connectionSet) close() {
 	c.mu.Lock()
 	c.hasClosed = true
-	open := slices.Collect(maps.Keys(c.open))
+	open := slices.Collect(maps.Keys(c.openConns))
 	c.mu.Unlock()
 	for _, conn := range open {
 		conn.Close()

@@ -23,13 +23,13 @@ func TestClosedClientHasNoConnection(t *testing.T) {
 	if _, err := stream.Receive(); err == nil {
 		t.Error("the stream goes on")
 	}
-	<-a.gone
+	<-a.disconnects
 	if _, err := client.ListKeys(t.Context(), new(secgossipv1.ListKeysRequest)); !errors.Is(err, ErrClosed) {
 		t.Errorf("a call after Close: got %v, want %v", err, ErrClosed)
 	}
 	client.connections.mu.Lock()
 	defer client.connections.mu.Unlock()
-	if open := len(client.connections.open); open > 0 {
+	if open := len(client.connections.openConns); open > 0 {
 		t.Errorf("%d connections are open", open)
 	}
 }

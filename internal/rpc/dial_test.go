@@ -21,7 +21,7 @@ func TestClientRedialsWhenAgentHasNoSlot(t *testing.T) {
 		t.Fatal(err)
 	}
 	full := &droppingListener{Listener: inner}
-	full.left.Store(3)
+	full.dropsLeft.Store(3)
 	listener := NewListener(full, a.serverTLS())
 	var asked atomic.Int64
 	server := NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -36,21 +36,21 @@ func TestClientRedialsWhenAgentHasNoSlot(t *testing.T) {
 	client := NewClient(config, inner.Addr().String(), func() string { return "" })
 	defer client.Close()
 	_, _ = client.ListMembers(t.Context(), new(secgossipv1.ListMembersRequest))
-	if asked.Load() != 1 || full.left.Load() >= 0 {
-		t.Errorf("the agent was asked %d times, and %d more connections would be closed", asked.Load(), full.left.Load())
+	if asked.Load() != 1 || full.dropsLeft.Load() >= 0 {
+		t.Errorf("the agent was asked %d times, and %d more connections would be closed", asked.Load(), full.dropsLeft.Load())
 	}
 }
 
 // droppingListener closes the first connections that it accepts.
 type droppingListener struct {
 	net.Listener
-	left atomic.Int64
+	dropsLeft atomic.Int64
 }
 
 func (l *droppingListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
-		if err != nil || l.left.Add(-1) < 0 {
+		if err != nil || l.dropsLeft.Add(-1) < 0 {
 			return conn, err
 		}
 		conn.Close()

@@ -41,12 +41,12 @@ const Descriptors = maxUnauthenticated + maxConnections + 1 + maxHostConnections
 // Excess unauthenticated connections are closed without a reply. A connectionQuota limits the connections of
 // authenticated clients.
 type Listener struct {
-	inner        net.Listener
+	baseListener net.Listener
 	config       *tls.Config
 	pool         *slots.Pool
 	knownSources slots.RecentSources
 	clients      connectionQuota
-	ready        chan net.Conn
+	readyConns   chan net.Conn
 	refusedConns chan net.Conn // connections over the quota, which receive an error response
 
 	acceptedCount, droppedCount, refusedCount atomic.Uint64
@@ -64,9 +64,9 @@ type clientKey [ed25519.PublicKeySize]byte
 // within handshakeTimeout.
 func NewListener(inner net.Listener, config *tls.Config) *Listener {
 	l := &Listener{
-		inner:        inner,
+		baseListener: inner,
 		config:       config.Clone(),
-		ready:        make(chan net.Conn),
+		readyConns:   make(chan net.Conn),
 		refusedConns: make(chan net.Conn),
 	}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
@@ -78,14 +78,14 @@ func NewListener(inner net.Listener, config *tls.Config) *Listener {
 	limits := slots.Limits{Total: maxUnauthenticated, PerSource: slotsPerSource, PerKnownSource: slotsPerKnownSource, Reserved: reservedForKnownSources}
 	l.pool = slots.New(limits, func(source netip.Prefix) bool { return l.knownSources.Has(source, time.Now()) })
 	l.goroutines.Go(func() {
-		l.pool.Serve(l.ctx, l.inner, func() { l.droppedCount.Add(1) }, l.admitConnection)
+		l.pool.Serve(l.ctx, l.baseListener, func() { l.droppedCount.Add(1) }, l.admitConnection)
 	})
 	l.goroutines.Go(func() { _ = NewServer(http.HandlerFunc(l.refuseOverLimit)).Serve(refusalListener{l}) }) // runs until Close
 	return l
 }
 
 // Accept returns the next authenticated connection, which is a *tls.Conn.
-func (l *Listener) Accept() (net.Conn, error) { return l.nextConnection(l.ready) }
+func (l *Listener) Accept() (net.Conn, error) { return l.nextConnection(l.readyConns) }
 
 func (l *Listener) nextConnection(conns <-chan net.Conn) (net.Conn, error) {
 	select {
@@ -100,7 +100,7 @@ func (l *Listener) nextConnection(conns <-chan net.Conn) (net.Conn, error) {
 // open.
 func (l *Listener) Close() error {
 	l.cancel()
-	err := l.inner.Close()
+	err := l.baseListener.Close()
 	l.goroutines.Wait()
 	if errors.Is(err, net.ErrClosed) {
 		return nil // http.Server and the agent both close it
@@ -109,7 +109,7 @@ func (l *Listener) Close() error {
 }
 
 // Addr returns the listener's network address.
-func (l *Listener) Addr() net.Addr { return l.inner.Addr() }
+func (l *Listener) Addr() net.Addr { return l.baseListener.Addr() }
 
 // Counters returns the connection statistics. An unauthenticated peer can affect only strangers_dropped.
 func (l *Listener) Counters() map[string]uint64 {
@@ -150,7 +150,7 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 	raw.AtClose(func() { l.clients.Close(client, true) })
 	l.knownSources.Add(raw.Source(), time.Now())
 	select {
-	case l.ready <- conn:
+	case l.readyConns <- conn:
 		l.acceptedCount.Add(1)
 	case <-ctx.Done():
 		raw.Close()

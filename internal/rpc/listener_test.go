@@ -21,30 +21,30 @@ import (
 
 // pipeListener is an in-memory net.Listener for tests in virtual time.
 type pipeListener struct {
-	conns chan net.Conn
-	done  chan struct{}
+	conns  chan net.Conn
+	doneCh chan struct{}
 }
 
 func (p pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.conns:
 		return c, nil
-	case <-p.done:
+	case <-p.doneCh:
 		return nil, net.ErrClosed
 	}
 }
 
-func (p pipeListener) Close() error   { close(p.done); return nil }
+func (p pipeListener) Close() error   { close(p.doneCh); return nil }
 func (p pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // pipeEnd is the server end of a pipe, with a fake remote address.
 type pipeEnd struct {
 	net.Conn
-	from netip.Addr
+	source netip.Addr
 }
 
 func (e pipeEnd) RemoteAddr() net.Addr {
-	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(e.from, 1))
+	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(e.source, 1))
 }
 
 // testListener is a Listener in a synctest bubble, with helpers to connect to it.

@@ -41,16 +41,16 @@ const (
 // use.
 type connectionQuota struct {
 	mu         sync.Mutex
-	open       int       // open connections of all clients
+	openCount  int       // open connections of all clients
 	lastOpened time.Time // when the newest connection was opened
 	byClient   map[clientKey]*clientUsage
 }
 
 // clientUsage holds the connection and stream counts of one client.
 type clientUsage struct {
-	open, active  int            // all connections, and those that are no longer waiting
-	lastActivated time.Time      // when a connection last became active
-	streams       map[string]int // number of streams per connection, by remote address
+	openCount, activeCount int            // all connections, and those that are no longer waiting
+	lastActivated          time.Time      // when a connection last became active
+	streams                map[string]int // number of streams per connection, by remote address
 }
 
 // Open registers a new, waiting connection of a client. It returns false if a limit is reached.
@@ -61,16 +61,16 @@ func (s *connectionQuota) Open(client clientKey) bool {
 	if own == nil {
 		own = new(clientUsage)
 	}
-	if s.open >= maxConnections || own.open >= connectionsPerClient+waitingPerClient ||
-		s.open >= maxConnections-maxReserved && own.open >= fewConnections {
+	if s.openCount >= maxConnections || own.openCount >= connectionsPerClient+waitingPerClient ||
+		s.openCount >= maxConnections-maxReserved && own.openCount >= fewConnections {
 		return false
 	}
 	if s.byClient == nil {
 		s.byClient = make(map[clientKey]*clientUsage)
 	}
 	s.byClient[client] = own
-	own.open++
-	s.open++
+	own.openCount++
+	s.openCount++
 	s.lastOpened = time.Now()
 	return true
 }
@@ -81,10 +81,10 @@ func (s *connectionQuota) Use(client clientKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.byClient[client]
-	if own.active >= connectionsPerClient {
+	if own.activeCount >= connectionsPerClient {
 		return false
 	}
-	own.active++
+	own.activeCount++
 	own.lastActivated = time.Now()
 	return true
 }
@@ -94,11 +94,11 @@ func (s *connectionQuota) Close(client clientKey, used bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.byClient[client]
-	s.open--
+	s.openCount--
 	if used {
-		own.active--
+		own.activeCount--
 	}
-	if own.open--; own.open == 0 {
+	if own.openCount--; own.openCount == 0 {
 		delete(s.byClient, client)
 	}
 }
@@ -108,7 +108,7 @@ func (s *connectionQuota) InUse() (all int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, own := range s.byClient {
-		all += own.active
+		all += own.activeCount
 	}
 	return all
 }
@@ -120,10 +120,10 @@ func (s *connectionQuota) RefusalReason(client clientKey) string {
 	defer s.mu.Unlock()
 	own := s.byClient[client]
 	switch {
-	case own != nil && own.active >= connectionsPerClient && time.Since(own.lastActivated) >= congestionDelay:
-		return fmt.Sprintf("this client has %d connections to this agent, which is the limit: stop a program that keeps a connection open, or use another client", own.active)
-	case s.open >= maxConnections-maxReserved && time.Since(s.lastOpened) >= congestionDelay:
-		return fmt.Sprintf("this agent has %d connections, which is the limit: call another agent, or stop programs that keep a connection open", s.open)
+	case own != nil && own.activeCount >= connectionsPerClient && time.Since(own.lastActivated) >= congestionDelay:
+		return fmt.Sprintf("this client has %d connections to this agent, which is the limit: stop a program that keeps a connection open, or use another client", own.activeCount)
+	case s.openCount >= maxConnections-maxReserved && time.Since(s.lastOpened) >= congestionDelay:
+		return fmt.Sprintf("this agent has %d connections, which is the limit: call another agent, or stop programs that keep a connection open", s.openCount)
 	}
 	return ""
 }
@@ -134,7 +134,7 @@ func (s *connectionQuota) isCrowded(client clientKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.byClient[client]
-	return own != nil && own.open > streamsPerClient || s.open > maxConnections-maxReserved
+	return own != nil && own.openCount > streamsPerClient || s.openCount > maxConnections-maxReserved
 }
 
 // beginStream registers a stream on the connection from remoteAddr. It returns false if streamsPerClient

@@ -43,8 +43,8 @@ type seriesTransport struct {
 	mu           sync.Mutex // held by the call that uses conn
 	conn         *tls.Conn  // the HTTP/1.1 connection, or nil
 	state        *tls.ConnectionState
-	out          *bufio.Writer // writes to conn
-	in           *bufio.Reader // reads from conn through limitedConn
+	writer       *bufio.Writer // writes to conn
+	reader       *bufio.Reader // reads from conn through limitedConn
 	limitedConn  io.LimitedReader
 	lastResponse time.Time   // time of the last response on conn
 	idleTimer    *time.Timer // closes conn
@@ -101,7 +101,7 @@ func (s *seriesTransport) prepareLocked(r *http.Request) (*http.Response, error)
 		}
 		state := conn.ConnectionState()
 		s.conn, s.state, s.limitedConn.R = conn, &state, conn
-		s.out, s.in = bufio.NewWriter(conn), bufio.NewReader(&s.limitedConn)
+		s.writer, s.reader = bufio.NewWriter(conn), bufio.NewReader(&s.limitedConn)
 		s.idleTimer = time.AfterFunc(seriesIdleTimeout, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -119,18 +119,18 @@ func (s *seriesTransport) callLocked(ctx context.Context, r *http.Request) (resp
 	}
 	goesOn := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
 	defer func() {
-		if !goesOn() || err != nil || response.Close || s.in.Buffered() > 0 {
+		if !goesOn() || err != nil || response.Close || s.reader.Buffered() > 0 {
 			s.closeLocked()
 		}
 		if ctx.Err() != nil && err != nil {
 			err = ctx.Err()
 		}
 	}()
-	if err := errors.Join(r.Write(s.out), s.out.Flush()); err != nil {
+	if err := errors.Join(r.Write(s.writer), s.writer.Flush()); err != nil {
 		return nil, err
 	}
 	s.limitedConn.N = maxSeriesAnswer
-	if response, err = http.ReadResponse(s.in, r); err != nil {
+	if response, err = http.ReadResponse(s.reader, r); err != nil {
 		return nil, err
 	}
 	body, err := io.ReadAll(response.Body)

@@ -38,7 +38,7 @@ func Check(at home.Home, chosen settings.Settings, plan settings.Plan) error {
 // checkStateDir returns an error if the agent of another home uses the state directory.
 func checkStateDir(at home.Home, setting string) error {
 	dir := at.StateDir(setting)
-	if by := home.Home(dir).LockedBy(); dir != at.Inside() && by != "" && by != at.LockedBy() {
+	if by := home.Home(dir).LockedBy(); dir != at.DefaultStateDir() && by != "" && by != at.LockedBy() {
 		return &home.Problem{
 			Err:  fmt.Errorf("another agent is running with %s: process %s", dir, by),
 			Next: "two homes cannot share a state directory: name another by --state-dir",

@@ -79,7 +79,7 @@ func (r *Runner) eventOf(e *rpcauth.Event) handler.Event {
 		Issuer:    e.Token.Signer(),
 		EventID:   e.IDText(),
 		Expires:   e.Expires,
-		SelfName:  string(r.public.Name),
+		SelfName:  string(r.publicIdentity.Name),
 		SelfTags:  r.tags,
 	}
 }
@@ -113,7 +113,7 @@ func (r *Runner) runQuery(m *link.Query) error {
 		Origin:    string(q.Origin),
 		Expires:   q.Expires,
 		Deadline:  deadline,
-		SelfName:  string(r.public.Name),
+		SelfName:  string(r.publicIdentity.Name),
 		SelfTags:  r.tags,
 	})
 	return nil
@@ -142,7 +142,7 @@ func (r *Runner) runMemberEvent(m *link.Members) error {
 	if !kind.OfMembers() && m.Event != link.EventKnown {
 		return fmt.Errorf("%w: unknown member event %q", errInvalidMessage, m.Event)
 	}
-	e := handler.Event{Kind: kind, SelfName: string(r.public.Name), SelfTags: r.tags}
+	e := handler.Event{Kind: kind, SelfName: string(r.publicIdentity.Name), SelfTags: r.tags}
 	for _, member := range m.Members {
 		_, err := pki.ParseName(member.Name)
 		if err = errors.Join(err, secgossip.CheckTags(member.Tags)); err != nil {
@@ -178,7 +178,7 @@ func (r *Runner) runEpochEvent(m *link.Epoch) error {
 	r.handlers.Dispatch(handler.Event{
 		Kind:     handler.KindEpoch,
 		Epoch:    handler.Epoch{Number: m.Number, Action: m.Action, Reason: m.Reason, Keeper: m.Keeper},
-		SelfName: string(r.public.Name),
+		SelfName: string(r.publicIdentity.Name),
 		SelfTags: r.tags,
 	})
 	return nil

@@ -13,8 +13,8 @@ import (
 
 // handlerFolder holds the state of the home's folder of handlers, whose programs need no setting and no reload.
 type handlerFolder struct {
-	changed chan struct{}          // holds a token if the folder may have changed
-	files   []settings.FolderEntry // content at the latest update; only serveReloads uses it
+	changeCh chan struct{}          // holds a token if the folder may have changed
+	files    []settings.FolderEntry // content at the latest update; only serveReloads uses it
 
 	// updateMu is held during an update. Events wait for it, so that an event finds a program that was just copied.
 	updateMu sync.Mutex
@@ -35,7 +35,7 @@ func withFolderHandlers(at home.Home, chosen settings.Settings, plan settings.Pl
 
 func (f *handlerFolder) noteChange() {
 	select {
-	case f.changed <- struct{}{}:
+	case f.changeCh <- struct{}{}:
 	default:
 	}
 }

@@ -15,13 +15,13 @@ import (
 func (r *Runner) handleHealth(m *link.Health) {
 	r.health.Store(m)
 	r.manager.Status(r.statusLine())
-	r.manager.Alive()
+	r.manager.NotifyAlive()
 }
 
 // statusLine returns the text for `systemctl status`: the cluster membership, the handlers and the first
 // problem.
 func (r *Runner) statusLine() string {
-	return formatStatusLine(string(r.public.Trust.ClusterName()), r.health.Load(), r.handlers.Stats())
+	return formatStatusLine(string(r.publicIdentity.Trust.ClusterName()), r.health.Load(), r.handlers.Stats())
 }
 
 func formatStatusLine(cluster string, health *link.Health, handlers []handler.Stats) string {
@@ -63,10 +63,10 @@ func formatStatusLine(cluster string, health *link.Health, handlers []handler.St
 // reportWait sends the service manager the reason why the agent's startup is waiting. For an address in use,
 // the unit stays in the starting state, because the startup fails after a short wait.
 func (r *Runner) reportWait(m *link.WaitNotice) {
-	text := fmt.Sprintf("not in '%s' yet: waiting for the address %s (%s)", r.public.Trust.ClusterName(), m.Address, m.Setting)
+	text := fmt.Sprintf("not in '%s' yet: waiting for the address %s (%s)", r.publicIdentity.Trust.ClusterName(), m.Address, m.Setting)
 	switch {
 	case m.Setting == link.Certificate:
-		r.manager.NotifyWaiting(fmt.Sprintf("not in '%s' yet: the certificate of this node has expired, waiting for a keeper to renew it", r.public.Trust.ClusterName()))
+		r.manager.NotifyWaiting(fmt.Sprintf("not in '%s' yet: the certificate of this node has expired, waiting for a keeper to renew it", r.publicIdentity.Trust.ClusterName()))
 	case m.IsOver:
 		r.manager.Status(r.statusLine())
 	case m.IsInUse:

@@ -35,7 +35,7 @@ type issuerService struct {
 	invitations string // path of the invitations file
 
 	issuer   atomic.Pointer[issuer.Issuer] // nil if this node is not a keeper or the key cannot be opened
-	opened   chan struct{}                 // closed when issuer is set
+	openCh   chan struct{}                 // closed when issuer is set
 	requests chan link.Message
 	logger   *slog.Logger
 
@@ -48,7 +48,7 @@ type issuerService struct {
 func newIssuerService(at home.Home, unlock home.Unlock, trust *pki.Trust, invitations string, logger *slog.Logger) *issuerService {
 	i := &issuerService{
 		home: at, unlock: unlock, trust: trust, invitations: invitations, logger: logger,
-		opened: make(chan struct{}), requests: make(chan link.Message, issueQueue), loggedAt: make(map[string]time.Time),
+		openCh: make(chan struct{}), requests: make(chan link.Message, issueQueue), loggedAt: make(map[string]time.Time),
 	}
 	i.openIssuer()
 	return i
@@ -70,7 +70,7 @@ func (i *issuerService) openIssuer() {
 		i.logger.Warn("invitations from before this start cannot be used: make them again", "error", err)
 	}
 	i.issuer.Store(opened)
-	close(i.opened)
+	close(i.openCh)
 }
 
 // destroyIssuer erases the issuer's key from memory.
@@ -100,7 +100,7 @@ func (i *issuerService) serve(ctx context.Context, l *link.Link) {
 	select {
 	case <-ctx.Done():
 		return
-	case <-i.opened:
+	case <-i.openCh:
 	}
 	i.sendInvitations(l)
 	var workers sync.WaitGroup

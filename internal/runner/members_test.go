@@ -84,7 +84,7 @@ func TestSnapshotContainsTheLocalNodeFromTheStart(t *testing.T) {
 	check(t, h.Send(&link.ReadyNotice{Addr: []byte{192, 0, 2, 1}, Port: 7946}))
 	h.report(t)
 	got := readSnapshot(t, &h.runner.members).Members
-	want := []snapshot.Member{{Name: string(h.runner.public.Name), Addr: "192.0.2.1", Port: 7946, Status: "alive"}}
+	want := []snapshot.Member{{Name: string(h.runner.publicIdentity.Name), Addr: "192.0.2.1", Port: 7946, Status: "alive"}}
 	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
 		t.Errorf("members (-want +got):\n%s", diff)
 	}

@@ -31,7 +31,7 @@ type progress struct {
 
 	numbers          []uint64                     // unreported numbers of events whose handlers have all begun
 	changedOutcomes  []*link.Outcome              // outcomes that changed since the latest report
-	latest           map[outcome.ID]*link.Outcome // the entries of changed, by event id
+	outcomeByID      map[outcome.ID]*link.Outcome // the entries of changed, by event id
 	unstartedInBatch map[uint64]int               // per batch number, how many events have not begun
 	isReporting      bool                         // a report is scheduled or being sent
 	hasMore          bool                         // something changed after the current report began
@@ -87,7 +87,7 @@ func (p *progress) reportOutcomes() {
 	l := p.link()
 	var changed []*link.Outcome
 	if l != nil {
-		changed, p.changedOutcomes, p.latest = p.changedOutcomes, nil, nil
+		changed, p.changedOutcomes, p.outcomeByID = p.changedOutcomes, nil, nil
 	}
 	p.mu.Unlock()
 	for some := range slices.Chunk(changed, link.MaxOutcomes) {
@@ -274,13 +274,13 @@ func (p *progress) changeOutcome(e handler.Event, f func(outcome.ID, *outcome.Ou
 func (p *progress) changeLocked(id outcome.ID, expires time.Time, f func(*outcome.Outcome)) {
 	now := p.outcomes.Change(id, f)
 	p.file.add(storedOutcome{id, now, expires})
-	change := p.latest[id]
+	change := p.outcomeByID[id]
 	if change == nil {
 		change = &link.Outcome{Event: id}
-		if p.latest == nil {
-			p.latest = make(map[outcome.ID]*link.Outcome)
+		if p.outcomeByID == nil {
+			p.outcomeByID = make(map[outcome.ID]*link.Outcome)
 		}
-		p.latest[change.Event] = change
+		p.outcomeByID[change.Event] = change
 		p.changedOutcomes = append(p.changedOutcomes, change)
 	}
 	change.Now = now

@@ -44,10 +44,10 @@ type provider struct {
 	now    func() time.Time
 	logger *slog.Logger
 
-	mu        sync.Mutex // held during a run
-	lastRunAt time.Time  // end of the latest run, or zero
-	latest    link.DiscoverResult
-	problem   string // latest logged problem
+	mu           sync.Mutex // held during a run
+	lastRunAt    time.Time  // end of the latest run, or zero
+	latestResult link.DiscoverResult
+	problem      string // latest logged problem
 }
 
 // newProviders checks the programs and tests their sandboxes. If patient is true, a program that cannot run
@@ -82,7 +82,7 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 			r.logger.Warn("provider cannot run; it is tried again when addresses are needed", "error", err)
 		}
 		p.list = append(p.list, &provider{
-			path: path, logger: r.logger, now: time.Now, latest: link.DiscoverResult{Provider: number},
+			path: path, logger: r.logger, now: time.Now, latestResult: link.DiscoverResult{Provider: number},
 			run: func(ctx context.Context, tags map[string]string) handler.Result {
 				now := *r.currentSettings.Load() // a reload may have changed the user
 				if program == nil || now.HandlerUser != used.HandlerUser || now.HandlerSandbox != used.HandlerSandbox {
@@ -91,7 +91,7 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 					}
 					used = now
 				}
-				return program.Run(ctx, string(r.public.Name), tags)
+				return program.Run(ctx, string(r.publicIdentity.Name), tags)
 			},
 		})
 	}
@@ -161,28 +161,28 @@ func (p *providers) close(ctx context.Context) error {
 // findLocked runs the provider, unless it ran within providerPause, and returns the answer.
 func (p *provider) findLocked(ctx context.Context, tags map[string]string) link.DiscoverResult {
 	if !p.lastRunAt.IsZero() && p.now().Sub(p.lastRunAt) < providerPause {
-		return p.latest
+		return p.latestResult
 	}
 	result := p.run(ctx, tags)
 	if result.Started { // a run that did not start does not count for the rate limit
 		p.lastRunAt = p.now()
 	}
-	p.latest.Runs++
+	p.latestResult.Runs++
 	found, err := printedAddresses(result)
-	p.latest.Addresses, p.latest.Problem = found, ""
+	p.latestResult.Addresses, p.latestResult.Problem = found, ""
 	if err != nil {
-		p.latest.Failures++
-		p.latest.Problem = link.Text(err.Error(), link.MaxText)
+		p.latestResult.Failures++
+		p.latestResult.Problem = link.Text(err.Error(), link.MaxText)
 	}
 	switch {
-	case p.latest.Problem == p.problem || ctx.Err() != nil:
-	case p.latest.Problem == "":
+	case p.latestResult.Problem == p.problem || ctx.Err() != nil:
+	case p.latestResult.Problem == "":
 		p.logger.Info("provider recovered", "program", p.path, "addresses", len(found))
 	default:
-		p.logger.Warn("provider failed", "program", p.path, "error", p.latest.Problem, "addresses", len(found), "stderr", fmt.Sprintf("%q", lastBytes(result.Stderr.Bytes(), 256)))
+		p.logger.Warn("provider failed", "program", p.path, "error", p.latestResult.Problem, "addresses", len(found), "stderr", fmt.Sprintf("%q", lastBytes(result.Stderr.Bytes(), 256)))
 	}
-	p.problem = p.latest.Problem
-	return p.latest
+	p.problem = p.latestResult.Problem
+	return p.latestResult
 }
 
 // printedAddresses returns the addresses in the output of a run. It returns none if the run failed or the

@@ -53,7 +53,7 @@ func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.folder.changed:
+		case <-r.folder.changeCh:
 			if err := r.updateFolder(l); err != nil && !errors.Is(err, link.ErrClosed) && !errors.Is(err, handler.ErrClosed) {
 				r.logger.Error("cannot use the changed folder of handlers", "error", err)
 			}
@@ -134,7 +134,7 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 	if err != nil {
 		return unchanged("identity", err)
 	}
-	use, err := r.public.Reread(r.home, files, time.Now())
+	use, err := r.publicIdentity.Reread(r.home, files, time.Now())
 	if err != nil {
 		return unchanged("identity", err)
 	}
@@ -161,7 +161,7 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 	// This is the last step that can refuse the reload. Nothing has changed before it.
 	changes, err := r.handlers.Reload(plan.Handlers, settings.ForHandlers(plan.Timeout))
 	if err != nil {
-		return unchanged("settings", errors.Join(settings.Locate(handlerError(err)), l.Send(&link.ApplyReload{Number: number})))
+		return unchanged("settings", errors.Join(settings.AddFileAndLine(handlerError(err)), l.Send(&link.ApplyReload{Number: number})))
 	}
 	out := ReloadResult{Handlers: changes, Restart: settingsNeedingRestart(r.settings, settings)}
 	r.level.Set(plan.Level)

@@ -74,9 +74,9 @@ func (c *homeClient) requestClientRenewal(m *link.RenewClient) *link.IssuerReply
 // storeIdentity writes the renewed identity of this node to the home. The identity must have the same name
 // and keys, so that the network process cannot change the identity of this host.
 func (r *Runner) storeIdentity(m *link.StoreIdentity) *link.IssuerReply {
-	err := r.home.KeepRenewed(r.stateDir, home.Files{Certificate: m.Certificate, Credential: m.Credential, Bundle: m.Bundle}, time.Now())
+	err := r.home.StoreRenewal(r.stateDir, home.Files{Certificate: m.Certificate, Credential: m.Credential, Bundle: m.Bundle}, time.Now())
 	if err == nil && len(m.Bundle) > 0 {
-		err = r.public.Trust.Extend(m.Bundle) // the home has accepted the new roots, so trust them here, too
+		err = r.publicIdentity.Trust.Extend(m.Bundle) // the home has accepted the new roots, so trust them here, too
 	}
 	if err != nil {
 		return refusedMessage(m.RequestID, err)

@@ -94,7 +94,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 			return dir.Explain(fmt.Errorf("completing the changes of an interrupted command: %w", err))
 		}
 	}
-	gate := &logs.Gate{To: log}
+	gate := &logs.Gate{Output: log}
 	defer gate.Release("")
 	// If the home does not exist, New returns an error with a hint.
 	r, err := awaitClock(manager, logger, signals, func() (*Runner, error) { return New(at, settings, plan, who, gate) })
@@ -110,7 +110,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 		return errors.Join(err, r.Close())
 	}
 	stateLock := lock
-	if r.stateDir != at.Inside() {
+	if r.stateDir != at.DefaultStateDir() {
 		if stateLock, err = awaitLock(home.Home(r.stateDir), link.InUseTimeout, logger, signals); err != nil {
 			return errors.Join(err, r.Close())
 		}
@@ -305,15 +305,15 @@ func (r *Runner) endProcesses(l *link.Link, network *Network) error {
 }
 
 // exitError is the error that the network process reported in its last message.
-type exitError struct{ final *link.ExitStatus }
+type exitError struct{ finalStatus *link.ExitStatus }
 
-func (e *exitError) Error() string { return e.final.Problem }
+func (e *exitError) Error() string { return e.finalStatus.Problem }
 
-func (e *exitError) Hint() string { text, _ := shell.ReadStep(e.final.Hint); return text }
+func (e *exitError) Hint() string { text, _ := shell.ReadStep(e.finalStatus.Hint); return text }
 
 // Step returns the hint in the encoding of package shell, which also names the host for each command.
-func (e *exitError) Step() string { return e.final.Hint }
+func (e *exitError) Step() string { return e.finalStatus.Hint }
 
 func (e *exitError) Is(target error) bool {
-	return target == link.ErrSetup && e.final.Setup
+	return target == link.ErrSetup && e.finalStatus.Setup
 }

@@ -52,7 +52,7 @@ func newRunnerWithEvent(t *testing.T, text string) (*Runner, *logs.Gate, *syncLo
 	check(t, os.WriteFile(program, []byte("#!/bin/sh\n"+text+"\n"), 0o755))
 	check(t, os.Chmod(program, 0o755))
 	log := new(syncLog)
-	gate := &logs.Gate{To: log}
+	gate := &logs.Gate{Output: log}
 	r, err := newRunner(t, newHome(t), settings.Settings{EventHandlers: []string{"member-join=" + program}}, gate)
 	check(t, err)
 	t.Cleanup(func() { check(t, r.Close()) })

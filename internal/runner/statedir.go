@@ -15,7 +15,7 @@ import (
 // makeStateDir creates the runner's folder in the state directory, and returns the state directory.
 func makeStateDir(at home.Home, settings settings.Settings, logger *slog.Logger) (home.StateDir, error) {
 	dir := at.StateDir(settings.StateDir)
-	if dir == at.Inside() {
+	if dir == at.DefaultStateDir() {
 		if settings.StateDir != "" && string(dir) != settings.StateDir {
 			logger.Warn("the home has state already, which stays in use: to move it, stop the agent and move state/ and runner/ into the state directory")
 		}
@@ -30,9 +30,9 @@ func makeStateDir(at home.Home, settings settings.Settings, logger *slog.Logger)
 
 // privatePaths returns the files and folders that no handler or provider may read.
 func (r *Runner) privatePaths(settings settings.Settings) []string {
-	private := slices.Concat(r.home.Private(), settings.Unlock().Private())
-	if r.stateDir != r.home.Inside() {
-		private = append(private, r.stateDir.Private()...)
+	private := slices.Concat(r.home.PrivatePaths(), settings.Unlock().PrivatePaths())
+	if r.stateDir != r.home.DefaultStateDir() {
+		private = append(private, r.stateDir.PrivatePaths()...)
 	}
 	return slices.DeleteFunc(private, func(path string) bool {
 		_, err := os.Stat(filepath.Dir(path))

@@ -15,8 +15,8 @@ import (
 
 // valueSet holds the values that the network process has sent. Only the goroutine of Serve uses it.
 type valueSet struct {
-	message  link.Values
-	verified []verifiedValue
+	message        link.Values
+	verifiedValues []verifiedValue
 }
 
 // verifiedValue is a value with the result of its verification.
@@ -29,13 +29,13 @@ type verifiedValue struct {
 // the signature of a keeper, and its client must not be evicted. Call it again when the tags have changed.
 func (r *Runner) applyValues() {
 	var runnable []handler.Event
-	r.values.verified = nil
+	r.values.verifiedValues = nil
 	for pair := range slices.Chunk(r.values.message.Items, 2) {
-		v, err := secgossip.VerifyValue(r.public.Trust, pair[0], pair[1], time.Now())
+		v, err := secgossip.VerifyValue(r.publicIdentity.Trust, pair[0], pair[1], time.Now())
 		one := verifiedValue{event: handler.Event{
 			Kind: handler.KindValue, Name: v.Name, Payload: v.Text, LTime: v.Number, EventID: hex.EncodeToString(v.ID[:]),
 			Principal: v.Principal, TokenID: hex.EncodeToString(v.TokenID[:]), Origin: v.Keeper,
-			SelfName: string(r.public.Name), SelfTags: r.tags,
+			SelfName: string(r.publicIdentity.Name), SelfTags: r.tags,
 		}}
 		switch {
 		case err != nil:
@@ -45,21 +45,21 @@ func (r *Runner) applyValues() {
 		case r.values.message.IsCurrent && len(v.Text) > 0:
 			runnable = append(runnable, one.event)
 		}
-		r.values.verified = append(r.values.verified, one)
+		r.values.verifiedValues = append(r.values.verifiedValues, one)
 	}
 	r.handlers.SetValues(runnable)
 }
 
 // retryRefusedValues verifies the values again if one was refused, because the clock may have been wrong.
 func (r *Runner) retryRefusedValues() {
-	if slices.ContainsFunc(r.values.verified, func(v verifiedValue) bool { return v.refusal != "" }) {
+	if slices.ContainsFunc(r.values.verifiedValues, func(v verifiedValue) bool { return v.refusal != "" }) {
 		r.applyValues()
 	}
 }
 
 // listValueProgress returns the progress of the handlers with each value.
 func (r *Runner) listValueProgress() (all []link.ValueRecord) {
-	for _, v := range r.values.verified {
+	for _, v := range r.values.verifiedValues {
 		p := r.handlers.ValueProgress(v.event)
 		shown := &secgossipv1.ValueProgress{Name: link.Text(v.event.Name, link.MaxName), Id: v.event.EventID, CompletedText: p.Text}
 		switch {

@@ -10,7 +10,7 @@ import (
 // handlers have begun.
 type pendingEvents struct {
 	mu             sync.Mutex
-	latest         uint64
+	latestNumber   uint64
 	keys           map[uint64][][16]byte
 	onAcknowledged func(keys ...[16]byte) // callback of OnAcknowledged, or nil
 	earlyKeys      [][16]byte             // keys that were acknowledged before the callback was set
@@ -20,11 +20,11 @@ type pendingEvents struct {
 func (d *pendingEvents) add(e secgossip.Event) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.latest++
+	d.latestNumber++
 	for _, one := range e.Each() { // in a batch, the first event has the key of the whole batch
-		d.keys[d.latest] = append(d.keys[d.latest], one.Key())
+		d.keys[d.latestNumber] = append(d.keys[d.latestNumber], one.Key())
 	}
-	return d.latest
+	return d.latestNumber
 }
 
 // takeBegun removes the events with these numbers and returns their keys.
@@ -41,7 +41,7 @@ func (d *pendingEvents) takeBegun(numbers []uint64) (keys [][16]byte) {
 // Acknowledge reports that these events need not be delivered again after a restart.
 func (r *Runner) Acknowledge(keys ...[16]byte) {
 	r.Outcomes.Acknowledge(keys...)
-	d := &r.pending
+	d := &r.pendingEvents
 	d.mu.Lock()
 	acknowledged := d.onAcknowledged
 	if acknowledged == nil {
@@ -56,7 +56,7 @@ func (r *Runner) Acknowledge(keys ...[16]byte) {
 // OnAcknowledged sets the callback that receives the keys of acknowledged events. It calls the callback at
 // once with the keys that were acknowledged earlier.
 func (r *Runner) OnAcknowledged(acknowledged func(keys ...[16]byte)) {
-	d := &r.pending
+	d := &r.pendingEvents
 	d.mu.Lock()
 	early := d.earlyKeys
 	d.onAcknowledged, d.earlyKeys = acknowledged, nil

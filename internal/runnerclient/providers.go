@@ -18,7 +18,7 @@ const findTimeout = handler.DefaultTimeout + 15*time.Second
 func (r *Runner) Find(ctx context.Context, number int) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
-	m, err := r.finds.askRunner(ctx, func(ask uint64) error { return r.link.Send(&link.Discover{RequestID: ask, Provider: number}) })
+	m, err := r.discoveries.askRunner(ctx, func(ask uint64) error { return r.link.Send(&link.Discover{RequestID: ask, Provider: number}) })
 	if err != nil {
 		return nil, err
 	}

@@ -10,9 +10,9 @@ import (
 // pendingRequests matches the runner's replies of type A to their requests by id, so that several requests
 // can be open at once. The zero value is ready for use.
 type pendingRequests[A any] struct {
-	mu     sync.Mutex
-	lastID uint64 // id of the latest request
-	open   map[uint64]chan A
+	mu         sync.Mutex
+	lastID     uint64 // id of the latest request
+	answerByID map[uint64]chan A
 }
 
 // askRunner calls send with a new request id and waits for the reply. It returns link.ErrNoAnswer if ctx ends
@@ -22,15 +22,15 @@ func (q *pendingRequests[A]) askRunner(ctx context.Context, send func(number uin
 	q.mu.Lock()
 	q.lastID++
 	number := q.lastID
-	if q.open == nil {
-		q.open = make(map[uint64]chan A)
+	if q.answerByID == nil {
+		q.answerByID = make(map[uint64]chan A)
 	}
-	q.open[number] = answered
+	q.answerByID[number] = answered
 	q.mu.Unlock()
 	defer func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		delete(q.open, number)
+		delete(q.answerByID, number)
 	}()
 	if err := send(number); err != nil {
 		return answer, err
@@ -47,8 +47,8 @@ func (q *pendingRequests[A]) askRunner(ctx context.Context, send func(number uin
 func (q *pendingRequests[A]) passAnswer(number uint64, answer A) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if waits, ok := q.open[number]; ok {
-		delete(q.open, number)
+	if waits, ok := q.answerByID[number]; ok {
+		delete(q.answerByID, number)
 		waits <- answer
 	}
 }

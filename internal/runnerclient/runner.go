@@ -32,7 +32,7 @@ type Runner struct {
 	providerResults providerResults
 	reloads         pendingRequests[*link.ReloadResult]
 	reloadSlots     chan struct{} // holds a token for each reload in progress
-	finds           pendingRequests[*link.DiscoverResult]
+	discoveries     pendingRequests[*link.DiscoverResult]
 	requests        pendingRequests[*link.IssuerReply] // requests to the issuer of a keeper
 	invitations     atomic.Pointer[[]link.Invitation]
 	filter          atomic.Pointer[link.EventFilter] // nil until the runner has sent its filter
@@ -40,8 +40,8 @@ type Runner struct {
 	// Outcomes holds the handler results of the latest events.
 	Outcomes outcome.Book
 
-	pending pendingEvents
-	trust   trustSender
+	pendingEvents pendingEvents
+	trust         trustSender
 }
 
 // New returns a client for the runner at the other end of l. The caller must pass each received message to
@@ -49,9 +49,9 @@ type Runner struct {
 func New(l *link.Link) *Runner {
 	r := &Runner{
 		link: l, reloadSlots: make(chan struct{}, link.MaxReloads),
-		pending: pendingEvents{keys: make(map[uint64][][16]byte)},
+		pendingEvents: pendingEvents{keys: make(map[uint64][][16]byte)},
 	}
-	r.status.slot, r.status.last = make(chan struct{}, 1), &Status{Report: new(link.Report)}
+	r.status.slot, r.status.lastStatus = make(chan struct{}, 1), &Status{Report: new(link.Report)}
 	r.status.slot <- struct{}{}
 	return r
 }
@@ -113,7 +113,7 @@ func (r *Runner) Event(e secgossip.Event) error {
 	if err := r.trust.sendChanges(r.link, time.Now(), revocationCheckInterval); err != nil {
 		return err
 	}
-	signed := &link.SignedEvent{Raw: e.Raw, Origin: e.Origin, Number: r.pending.add(e)}
+	signed := &link.SignedEvent{Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.add(e)}
 	if e.Size > 0 {
 		signed.Payload = e.Payload
 	}
@@ -176,7 +176,7 @@ func (r *Runner) HandleMessage(m link.Message) {
 			(*late)(m.Query, m.Busy)
 		}
 	case *link.BegunEvents:
-		r.Acknowledge(r.pending.takeBegun(m.Numbers)...)
+		r.Acknowledge(r.pendingEvents.takeBegun(m.Numbers)...)
 	case *link.Outcomes:
 		for _, one := range m.All {
 			r.Outcomes.Change(one.Event, func(now *outcome.Outcome) { *now = one.Now })
@@ -187,7 +187,7 @@ func (r *Runner) HandleMessage(m link.Message) {
 		r.reloads.passAnswer(m.RequestID, m)
 	case *link.DiscoverResult:
 		r.providerResults.set(m)
-		r.finds.passAnswer(m.RequestID, m)
+		r.discoveries.passAnswer(m.RequestID, m)
 	case *link.EventFilter:
 		r.filter.Store(m)
 	case *link.Invitations:

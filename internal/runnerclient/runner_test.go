@@ -16,7 +16,7 @@ func TestStatusOfASilentRunnerIsItsLastStatus(t *testing.T) {
 		a, b := net.Pipe()
 		r := New(link.New(a, link.Network))
 		go io.Copy(io.Discard, b)
-		r.status.last = &Status{Handlers: []*link.Handler{{LastDropped: 7}}, Report: new(link.Report)}
+		r.status.lastStatus = &Status{Handlers: []*link.Handler{{LastDropped: 7}}, Report: new(link.Report)}
 		if got := r.Status(); len(got.Handlers) != 1 || got.Handlers[0].LastDropped != 7 {
 			t.Errorf("got %+v", got)
 		}

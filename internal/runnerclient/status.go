@@ -19,11 +19,11 @@ type Status struct {
 type status struct {
 	slot chan struct{} // holds a token while no request is open
 
-	mu      sync.Mutex
-	lastID  uint64  // id of the latest request
-	answer  *Status // partial reply to the open request, or nil
-	replies chan *Status
-	last    *Status // latest successful result of Runner.Status
+	mu         sync.Mutex
+	lastID     uint64  // id of the latest request
+	answer     *Status // partial reply to the open request, or nil
+	replies    chan *Status
+	lastStatus *Status // latest successful result of Runner.Status
 }
 
 // statusTimeout is how long Ask waits for a reply. A reply usually takes less than a millisecond.
@@ -36,9 +36,9 @@ func (r *Runner) Status() *Status {
 	r.status.mu.Lock()
 	defer r.status.mu.Unlock()
 	if err == nil {
-		r.status.last = answer
+		r.status.lastStatus = answer
 	}
-	return r.status.last
+	return r.status.lastStatus
 }
 
 // Ask sends a status request and waits for the reply. Concurrent calls are serialized.

@@ -29,8 +29,8 @@ func SplitPaths(text string) (paths []string) {
 	return paths
 }
 
-// Nearest returns the known word that is closest to a misspelled word, or "" if no word is close enough.
-func Nearest(word string, known []string) (nearest string) {
+// NearestWord returns the known word that is closest to a misspelled word, or "" if no word is close enough.
+func NearestWord(word string, known []string) (nearest string) {
 	least := min((len(word)+2)/3, len(word)-1)
 	for _, candidate := range known {
 		if d := editDistance(Fold(word), candidate); d <= least && (nearest == "" || d < least) {

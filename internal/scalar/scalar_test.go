@@ -179,7 +179,7 @@ func TestNearestWordIsTheOneThatWasMeant(t *testing.T) {
 	for word, want := range map[string]string{
 		"loglevel": "log-level", "log-levle": "log-level", "tags": "tag", "retryjoin": "retry-join", "nonsense": "", "": "", "x": "", "rnu": "run", "bad": "",
 	} {
-		if got := Nearest(word, known); got != want {
+		if got := NearestWord(word, known); got != want {
 			t.Errorf("%q: got %q, want %q", word, got, want)
 		}
 	}
@@ -198,7 +198,7 @@ func FuzzValuesOfAnyText(f *testing.F) {
 		ParsePair(text)
 		SplitWords(text)
 		SplitPaths(text)
-		Nearest(text[:min(len(text), 64)], []string{"tag", "join"})
+		NearestWord(text[:min(len(text), 64)], []string{"tag", "join"})
 		if once, err := ParseText(text); err == nil && !strings.ContainsAny(once, doubleQuotes+singleQuotes) {
 			if twice, err := ParseText(once); twice != once || err != nil {
 				t.Errorf("%q: got %q, and of that %q, %v", text, once, twice, err)

@@ -94,8 +94,8 @@ func (a Agent) Tags(ctx context.Context, set map[string]string, deleted []string
 	return err
 }
 
-// Message returns the text of err. For an error from the agent, it omits the RPC code.
-func Message(err error) string {
+// ErrorText returns the text of err. For an error from the agent, it omits the RPC code.
+func ErrorText(err error) string {
 	var answer *connect.Error
 	if errors.As(err, &answer) && answer.IsRemote() && answer.Message() != "" {
 		return answer.Message()

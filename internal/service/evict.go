@@ -44,7 +44,7 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 		}
 		answer := &secgossipv1.RevokeNameResponse{Unknown: what.isUnknown, CallerStays: what.isCallerExempt}
 		if what.isUnknown {
-			answer.Nearest = scalar.Nearest(what.name, s.knownNames(what))
+			answer.Nearest = scalar.NearestWord(what.name, s.knownNames(what))
 		}
 		orders := what.orders()
 		if req.GetWithInvited() {
@@ -119,7 +119,7 @@ type revocation struct {
 // askKeepersForEnrollments updates r with the enrollment lists of all keepers.
 func (s *service) askKeepersForEnrollments(r *revocation) {
 	r.trust, r.now = s.Trust, time.Now()
-	all, silent, err := s.Enrolled(s.Context)
+	all, silent, err := s.ListEnrollments(s.Context)
 	if err != nil { // revocation must work even if the issuing key cannot be unlocked
 		all, silent = r.enrollments, []string{s.Node.Name()}
 	}

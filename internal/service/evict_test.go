@@ -17,7 +17,7 @@ import (
 type testEnrollments struct {
 	trust *pki.Trust
 	now   time.Time
-	all   enrollments.List
+	list  enrollments.List
 }
 
 func newTestEnrollments(t *testing.T) *testEnrollments {
@@ -43,14 +43,14 @@ func (b *testEnrollments) enroll(grant, name, by string) {
 		key := keyOf(by)
 		one.Inviter, one.InviterKey = pki.Name(strings.TrimSuffix(by, "'")), key[:]
 	}
-	b.all = b.all.Merge(one)
+	b.list = b.list.Merge(one)
 }
 
 // newRevocation returns a revocation request from the client "operator".
 func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revocation {
 	key := keyOf("operator")
 	return &revocation{
-		verb: verb, name: name, enrollments: b.all, trust: b.trust, now: b.now.Add(time.Hour),
+		verb: verb, name: name, enrollments: b.list, trust: b.trust, now: b.now.Add(time.Hour),
 		caller: &rpcauth.Principal{Name: "operator", Key: key[:], Token: &rpcauth.Token{Subject: "operator", Key: key[:]}},
 	}
 }
@@ -79,7 +79,7 @@ func TestRevokedNameResolvesToNodesAndClients(t *testing.T) {
 	b.enroll("members:read", "web-2", "alice")
 	b.enroll("node", "never-started", "alice")
 	b.enroll("monitor", "ended", "alice")
-	b.all = b.all.Merge(enrollments.Enrollment{Kind: pki.KindNode, Name: "ended", Key: keyOf("host"), FirstBegin: 1, Begin: 1, End: 2})
+	b.list = b.list.Merge(enrollments.Enrollment{Kind: pki.KindNode, Name: "ended", Key: keyOf("host"), FirstBegin: 1, Begin: 1, End: 2})
 	revoked := []secgossip.Revocation{
 		{Verb: secgossip.VerbBan, Name: "old"}, {Verb: secgossip.VerbBan, Client: true, Name: "alice"}, {Verb: secgossip.VerbEvict, Client: true, Name: "former"},
 	}
@@ -136,7 +136,7 @@ func TestInviteesAreRevokedWithTheirClient(t *testing.T) {
 	if got, want := formatOrders(orders), "client:backdoor:backdoor node:web-2:web-2"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	for _, one := range b.all {
+	for _, one := range b.list {
 		if one.Key == keyOf("web-2'") && !one.IssuedBefore().After(orders[1].Before) {
 			t.Errorf("the web-2 of today was issued before %s", orders[1].Before)
 		}

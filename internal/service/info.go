@@ -35,7 +35,7 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 	for name, values := range s.Node.Info() {
 		sections[name] = values
 	}
-	sections["gossip"]["events_coalesced"] = fmt.Sprint(s.Coalesced())
+	sections["gossip"]["events_coalesced"] = fmt.Sprint(s.CoalescedCount())
 	for _, reported := range s.Runner.Status().Handlers {
 		h := reported.Shown()
 		for _, layer := range h.GetLayers() {

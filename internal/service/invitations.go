@@ -41,7 +41,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 		if why := NameConflict(holder, invitation.MayReplace(time.Now())); taken && why != "" {
 			return nil, connect.NewError(connect.CodeAlreadyExists, why)
 		}
-	} else if all, _, err := s.Enrolled(ctx); err == nil { // after an error, Runner.Invite reports the cause
+	} else if all, _, err := s.ListEnrollments(ctx); err == nil { // after an error, Runner.Invite reports the cause
 		if holder := all.Holder(invitation.Name, s.Trust, time.Now()); holder != nil {
 			return nil, connect.NewError(connect.CodeAlreadyExists, holder.NameTakenReason())
 		}

@@ -52,13 +52,13 @@ func (c *testClients) key(seed byte) ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(bytes.Repeat([]byte{seed}, ed25519.SeedSize))
 }
 
-func (c *testClients) public(seed byte) ed25519.PublicKey {
+func (c *testClients) publicKey(seed byte) ed25519.PublicKey {
 	return c.key(seed).Public().(ed25519.PublicKey)
 }
 
 func (c *testClients) token(name pki.Name, seed byte) []byte {
 	c.t.Helper()
-	_, raw, err := rpcauth.Mint(c.authority, rpcauth.TokenRequest{Subject: name, Key: c.public(seed), Grants: []rpcauth.Grant{"admin"}}, time.Now())
+	_, raw, err := rpcauth.Mint(c.authority, rpcauth.TokenRequest{Subject: name, Key: c.publicKey(seed), Grants: []rpcauth.Grant{"admin"}}, time.Now())
 	c.check(err)
 	return raw
 }
@@ -71,7 +71,7 @@ func (c *testClients) call(name pki.Name, seed byte, r *http.Request, next http.
 		Rules: map[string]rpcauth.Rule{r.URL.Path: {AnyOf: []rpcauth.Verb{rpcauth.TokenMint}}},
 	})
 	c.check(err)
-	issued, err := c.authority.Client(pki.ClientRequest{Name: name, SigningKey: c.public(seed)}, time.Now())
+	issued, err := c.authority.Client(pki.ClientRequest{Name: name, SigningKey: c.publicKey(seed)}, time.Now())
 	c.check(err)
 	cert, err := x509.ParseCertificate(issued.Chain[0])
 	c.check(err)
@@ -92,7 +92,7 @@ func (c *testClients) call(name pki.Name, seed byte, r *http.Request, next http.
 func TestClientCannotSubmitInvitationOfAnotherClient(t *testing.T) {
 	c := newTestClients(t)
 	invitation, err := rpcauth.SignInvitation(c.key(2), c.token("alice", 2), c.trust.Cluster(), rpcauth.Invitation{
-		Kind: pki.KindClient, Name: "carol", Grants: []rpcauth.Grant{"monitor"}, Ends: time.Now().Add(time.Minute), Host: c.public(4),
+		Kind: pki.KindClient, Name: "carol", Grants: []rpcauth.Grant{"monitor"}, Ends: time.Now().Add(time.Minute), Host: c.publicKey(4),
 	})
 	c.check(err)
 	s := New(Config{Verifier: rpcauth.NewVerifier(c.trust), Audit: func(rpcauth.AuditRecord, string) {}})

@@ -39,10 +39,10 @@ type Config struct {
 	Logger   *slog.Logger
 
 	// Tags returns the node's tags for GetInfo.
-	Tags      func() map[string]string
-	Providers func() map[string]string // status of each discovery provider
-	Counters  func() map[string]uint64 // counters of the RPC listener
-	Coalesced func() uint64            // number of events superseded by a later event
+	Tags           func() map[string]string
+	Providers      func() map[string]string // status of each discovery provider
+	Counters       func() map[string]uint64 // counters of the RPC listener
+	CoalescedCount func() uint64            // number of events superseded by a later event
 
 	// SetTags changes the node's tags and returns all of them.
 	SetTags func(set map[string]string, deleted []string) (map[string]string, error)
@@ -50,11 +50,11 @@ type Config struct {
 	// StartLeaving makes the agent leave the cluster and then stop. It is called at most once. Left is closed
 	// when the node has left.
 	StartLeaving func()
-	Left         <-chan struct{}
+	LeaveCh      <-chan struct{}
 
-	// Enrolled returns the enrollments of all keepers, and the names of the keepers that did not answer. It
+	// ListEnrollments returns the enrollments of all keepers, and the names of the keepers that did not answer. It
 	// works only on a keeper.
-	Enrolled func(ctx context.Context) (all enrollments.List, silent []string, err error)
+	ListEnrollments func(ctx context.Context) (all enrollments.List, silent []string, err error)
 
 	// Audit records an authorization decision and the name that the call affects.
 	Audit func(r rpcauth.AuditRecord, about string)
@@ -123,14 +123,14 @@ func isInvalidSignedMessage(err error) bool {
 func (s *service) Leave(ctx context.Context, _ *secgossipv1.LeaveRequest) (*secgossipv1.LeaveResponse, error) {
 	s.leaveOnce.Do(s.StartLeaving)
 	select {
-	case <-s.Left:
+	case <-s.LeaveCh:
 		return new(secgossipv1.LeaveResponse), nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	case <-s.Context.Done():
 	}
 	select {
-	case <-s.Left: // the agent stops right after leaving, so both may be ready
+	case <-s.LeaveCh: // the agent stops right after leaving, so both may be ready
 		return new(secgossipv1.LeaveResponse), nil
 	default:
 		return nil, connect.NewError(connect.CodeUnavailable, "the agent was stopped before the cluster knew that it leaves")

@@ -15,7 +15,7 @@ func TestEveryLeaveCallReportsWhetherTheAgentLeft(t *testing.T) {
 			starts, left := 0, make(chan struct{})
 			agent, stop := context.WithCancel(t.Context())
 			defer stop()
-			s := New(Config{Context: agent, Left: left, StartLeaving: func() { starts++ }})
+			s := New(Config{Context: agent, LeaveCh: left, StartLeaving: func() { starts++ }})
 			errs := make(chan error, 2)
 			for range cap(errs) {
 				go func() {

@@ -209,7 +209,7 @@ func unknownKeyHint(key string, keys []string) string {
 	if text := config.HintFor(key); text != "" {
 		return text
 	}
-	if nearest := scalar.Nearest(key, keys); nearest != "" {
+	if nearest := scalar.NearestWord(key, keys); nearest != "" {
 		return "; do you mean " + nearest + "?"
 	}
 	return ""

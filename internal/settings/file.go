@@ -123,7 +123,7 @@ func rootOf(content []byte) (*yaml.Node, error) {
 	if plain := codeFencePattern().ReplaceAll(content, []byte("#")); !bytes.Equal(plain, content) {
 		return rootOf(plain)
 	}
-	return nil, errors.New(formatMistakes(syntaxMistakes(content, err)))
+	return nil, errors.New(formatMistakes(explainSyntaxError(content, err)))
 }
 
 // mistake is a single error in a settings file.

@@ -7,9 +7,9 @@ import (
 	"github.com/secgossip/secgossip/handler"
 )
 
-// Locate adds file and line to the problems that other packages have found with the settings, such as a
+// AddFileAndLine adds file and line to the problems that other packages have found with the settings, such as a
 // missing program or user. Each line of err is one problem. The result wraps err, and is nil if err is nil.
-func (s Settings) Locate(err error) error {
+func (s Settings) AddFileAndLine(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -141,7 +141,7 @@ func TestProblemsOfTheHostGetFileAndLine(t *testing.T) {
 		`writable path "/w" is missing`: "line 7: ", `user "twice" is missing`: "", "no key": "",
 	} {
 		cause := errors.New(problem)
-		err := s.Locate(cause)
+		err := s.AddFileAndLine(cause)
 		if got := strings.TrimPrefix(err.Error(), at.Config()+": "); got != want+problem || !errors.Is(err, cause) {
 			t.Errorf("got %q, want %q and the same cause", got, want+problem)
 		}

@@ -15,9 +15,9 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// syntaxMistakes converts a YAML syntax error to mistakes. It first searches for common typos, because
+// explainSyntaxError converts a YAML syntax error to mistakes. It first searches for common typos, because
 // package yaml often reports them several lines too late.
-func syntaxMistakes(content []byte, err error) []mistake {
+func explainSyntaxError(content []byte, err error) []mistake {
 	var list *yaml.LoadErrors
 	if errors.As(err, &list) && len(list.Errors) > 0 {
 		err = list.Errors[0]

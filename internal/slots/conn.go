@@ -16,8 +16,8 @@ type Conn struct {
 	source       netip.Prefix
 	isKnown      bool
 	hasSentHello bool          // guarded by pool.mu
-	evicted      chan struct{} // closed when the connection is evicted from its slot
-	released     chan struct{} // closed by Release
+	evictCh      chan struct{} // closed when the connection is evicted from its slot
+	releaseCh    chan struct{} // closed by Release
 	releaseOnce  sync.Once
 
 	// Only the goroutine that calls Handshake uses the next three fields.
@@ -27,7 +27,7 @@ type Conn struct {
 
 	atClose   func()
 	closeOnce sync.Once
-	closed    chan struct{} // closed by Close
+	closeCh   chan struct{} // closed by Close
 }
 
 // Source returns the source prefix of the peer. See SourceOf.
@@ -47,7 +47,7 @@ func (c *Conn) Release() bool {
 	c.pool.mu.Lock()
 	held := c.pool.removeLocked(c)
 	c.pool.mu.Unlock()
-	c.releaseOnce.Do(func() { close(c.released) })
+	c.releaseOnce.Do(func() { close(c.releaseCh) })
 	return held
 }
 
@@ -56,13 +56,13 @@ func (c *Conn) Release() bool {
 func (c *Conn) AtClose(f func()) { c.atClose = f }
 
 // Closed returns a channel that is closed by Close.
-func (c *Conn) Closed() <-chan struct{} { return c.closed }
+func (c *Conn) Closed() <-chan struct{} { return c.closeCh }
 
 // Close closes the connection. It does not release the slot.
 func (c *Conn) Close() error {
 	err := c.Conn.Close()
 	c.closeOnce.Do(func() {
-		close(c.closed)
+		close(c.closeCh)
 		if c.atClose != nil {
 			c.atClose()
 		}

@@ -8,16 +8,16 @@ import (
 // Memory is a bounded cache with two generations of up to Limit keys each. When the current generation is
 // full, it replaces the previous generation. Set Limit before use. Memory is not safe for concurrent use.
 type Memory[K comparable, V any] struct {
-	Limit             int
-	current, previous map[K]V
+	Limit                           int
+	currentEntries, previousEntries map[K]V
 }
 
 // Get returns the value for key and copies the entry into the current generation.
 func (m *Memory[K, V]) Get(key K) (V, bool) {
-	if value, ok := m.current[key]; ok {
+	if value, ok := m.currentEntries[key]; ok {
 		return value, true
 	}
-	value, ok := m.previous[key]
+	value, ok := m.previousEntries[key]
 	if ok {
 		m.Put(key, value)
 	}
@@ -26,32 +26,32 @@ func (m *Memory[K, V]) Get(key K) (V, bool) {
 
 // Has reports whether key is in the cache. Unlike Get, it does not refresh the entry.
 func (m *Memory[K, V]) Has(key K) bool {
-	_, young := m.current[key]
-	_, old := m.previous[key]
+	_, young := m.currentEntries[key]
+	_, old := m.previousEntries[key]
 	return young || old
 }
 
 // IsFull reports whether the next Put discards the previous generation.
-func (m *Memory[K, V]) IsFull() bool { return len(m.current) >= m.Limit }
+func (m *Memory[K, V]) IsFull() bool { return len(m.currentEntries) >= m.Limit }
 
 // Put stores a value in the current generation.
 func (m *Memory[K, V]) Put(key K, value V) {
 	if m.IsFull() {
-		m.previous, m.current = m.current, nil
+		m.previousEntries, m.currentEntries = m.currentEntries, nil
 	}
-	if m.current == nil {
-		m.current = make(map[K]V)
+	if m.currentEntries == nil {
+		m.currentEntries = make(map[K]V)
 	}
-	m.current[key] = value
+	m.currentEntries[key] = value
 }
 
 // Age removes the keys that were not used by Put or Get since the previous call of Age.
-func (m *Memory[K, V]) Age() { m.previous, m.current = m.current, nil }
+func (m *Memory[K, V]) Age() { m.previousEntries, m.currentEntries = m.currentEntries, nil }
 
 // Remove deletes a key.
 func (m *Memory[K, V]) Remove(key K) {
-	delete(m.current, key)
-	delete(m.previous, key)
+	delete(m.currentEntries, key)
+	delete(m.previousEntries, key)
 }
 
 // DigestCache is a cache of the digests of the last few thousand verified messages. Gossip delivers each message

@@ -6,7 +6,7 @@ func TestMemoryIsBoundedAndKeepsUsedKeys(t *testing.T) {
 	m := Memory[int, string]{Limit: 4}
 	for i := range 1000 {
 		m.Put(i, "x")
-		if got := len(m.current) + len(m.previous); got > 8 {
+		if got := len(m.currentEntries) + len(m.previousEntries); got > 8 {
 			t.Fatalf("%d entries after %d, want at most 8", got, i)
 		}
 	}

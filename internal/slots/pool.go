@@ -52,7 +52,7 @@ func (p *Pool) allocate(raw net.Conn) (taken, victim *Conn) {
 	source := sourceOf(raw.RemoteAddr())
 	c := &Conn{
 		Conn: raw, pool: p, source: source, isKnown: p.isKnown(source),
-		evicted: make(chan struct{}), released: make(chan struct{}), closed: make(chan struct{}),
+		evictCh: make(chan struct{}), releaseCh: make(chan struct{}), closeCh: make(chan struct{}),
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -87,7 +87,7 @@ func (p *Pool) allocate(raw net.Conn) (taken, victim *Conn) {
 	}
 	if victim != nil {
 		p.removeLocked(victim)
-		close(victim.evicted)
+		close(victim.evictCh)
 	}
 	p.conns = append(p.conns, c)
 	return c, victim

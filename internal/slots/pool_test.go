@@ -19,15 +19,15 @@ import (
 // fakeConn is a connection that has only a remote address.
 type fakeConn struct {
 	net.Conn
-	from   string
-	closed atomic.Bool
+	source   string
+	isClosed atomic.Bool
 }
 
 func (c *fakeConn) RemoteAddr() net.Addr {
-	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(c.from), 1))
+	return net.TCPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(c.source), 1))
 }
 
-func (c *fakeConn) Close() error { c.closed.Store(true); return nil }
+func (c *fakeConn) Close() error { c.isClosed.Store(true); return nil }
 
 // Threat N08. The addresses 10.0.0.x are known sources.
 func TestFullPoolEvictsTheRightConnection(t *testing.T) {
@@ -56,7 +56,7 @@ func TestFullPoolEvictsTheRightConnection(t *testing.T) {
 		})
 		var there []*Conn
 		for _, who := range strings.Fields(test.held) {
-			c, victim := p.allocate(&fakeConn{from: strings.TrimSuffix(who, "H")})
+			c, victim := p.allocate(&fakeConn{source: strings.TrimSuffix(who, "H")})
 			if victim != nil {
 				t.Fatalf("%s: the scene cannot be set", claim)
 			}
@@ -66,7 +66,7 @@ func TestFullPoolEvictsTheRightConnection(t *testing.T) {
 			there = append(there, c)
 		}
 		before := p.InUse()
-		c, victim := p.allocate(&fakeConn{from: test.comes})
+		c, victim := p.allocate(&fakeConn{source: test.comes})
 		got := -1
 		if victim != nil {
 			got = slices.Index(there, victim)
@@ -111,7 +111,7 @@ func (l *brokenListener) Addr() net.Addr { return &net.TCPAddr{} }
 func TestServeNeitherSpinsNorEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &brokenListener{failures: 100, conns: make(chan net.Conn, 1)}
-		l.conns <- &fakeConn{from: "1.0.0.1"}
+		l.conns <- &fakeConn{source: "1.0.0.1"}
 		answered := false
 		start := time.Now()
 		p := New(Limits{Total: 1, PerSource: 1}, func(netip.Prefix) bool { return false })
@@ -195,7 +195,7 @@ func TestServeDoesNotWaitForASlowAnswer(t *testing.T) {
 		}()
 		begun := time.Now()
 		for range cap(answered) {
-			l.conns <- &fakeConn{from: "1.0.0.1"}
+			l.conns <- &fakeConn{source: "1.0.0.1"}
 		}
 		for i := range cap(answered) {
 			if took, want := (<-answered).Sub(begun), time.Duration(i)*evictionTimeout; took > want {
@@ -248,7 +248,7 @@ func TestHandshakeThatWaitsHasNoTurn(t *testing.T) {
 		for range cap(p.handshakes) {
 			p.handshakes <- struct{}{}
 		}
-		close(c.evicted)
+		close(c.evictCh)
 		here.Read(make([]byte, 1<<16))
 		if err := <-done; err == nil || time.Since(start) != time.Second {
 			t.Errorf("when it made room: %v after %v", err, time.Since(start))

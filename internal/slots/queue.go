@@ -1,29 +1,29 @@
 package slots
 
-// Queue is a bounded FIFO queue for items from several untrusted senders.
+// FairQueue is a bounded FIFO queue for items from several untrusted senders.
 //
 // Threat C10: one sender can fill at most three quarters of the queue, so that room remains for other
 // senders.
-type Queue[K comparable, V any] struct {
+type FairQueue[K comparable, V any] struct {
 	senders *Quota[K]
 	items   chan Item[K, V]
 }
 
 // Item is a queued value and its sender.
 type Item[K comparable, V any] struct {
-	From  K
-	Value V
+	Sender K
+	Value  V
 }
 
 // NewQueue returns an empty queue with the given capacity.
-func NewQueue[K comparable, V any](capacity int) *Queue[K, V] {
-	return &Queue[K, V]{NewQuota[K](capacity, perSenderLimit(capacity)), make(chan Item[K, V], capacity)}
+func NewQueue[K comparable, V any](capacity int) *FairQueue[K, V] {
+	return &FairQueue[K, V]{NewQuota[K](capacity, perSenderLimit(capacity)), make(chan Item[K, V], capacity)}
 }
 
 func perSenderLimit(most int) int { return most * 3 / 4 }
 
 // Add queues a value without blocking. It returns false if the queue or the sender's share is full.
-func (q *Queue[K, V]) Add(from K, what V) bool {
+func (q *FairQueue[K, V]) Add(from K, what V) bool {
 	if !q.senders.Take(from) {
 		return false
 	}
@@ -32,10 +32,10 @@ func (q *Queue[K, V]) Add(from K, what V) bool {
 }
 
 // Items returns the channel with the queued items. Pass each received item to Release.
-func (q *Queue[K, V]) Items() <-chan Item[K, V] { return q.items }
+func (q *FairQueue[K, V]) Items() <-chan Item[K, V] { return q.items }
 
 // Release frees the quota of an item that was received from Items, and returns its value.
-func (q *Queue[K, V]) Release(s Item[K, V]) V {
-	q.senders.GiveBack(s.From)
+func (q *FairQueue[K, V]) Release(s Item[K, V]) V {
+	q.senders.GiveBack(s.Sender)
 	return s.Value
 }

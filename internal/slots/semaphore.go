@@ -24,7 +24,7 @@ func (c *Conn) awaitTurn() error {
 	case c.pool.handshakes <- struct{}{}:
 		c.hasTurn = true
 		return nil
-	case <-c.evicted:
+	case <-c.evictCh:
 		return net.ErrClosed
 	case <-c.handshakeCtx.Done():
 		return c.handshakeCtx.Err()

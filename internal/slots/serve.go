@@ -43,7 +43,7 @@ func (p *Pool) Serve(ctx context.Context, listener net.Listener, refused func(),
 			victim.Close()
 			over := time.NewTimer(evictionTimeout)
 			select {
-			case <-victim.released:
+			case <-victim.releaseCh:
 			case <-over.C:
 			}
 			over.Stop()

@@ -35,10 +35,10 @@ func sourceOf(remote net.Addr) netip.Prefix {
 // RecentSources is a set of sources whose entries expire after one to two hours. It stores at most two
 // generations of 1,024 entries, with about 100 bytes per entry. The zero value is ready to use.
 type RecentSources struct {
-	mu        sync.Mutex
-	current   map[netip.Prefix]struct{}
-	previous  map[netip.Prefix]struct{}
-	rotatedAt time.Time
+	mu              sync.Mutex
+	currentSources  map[netip.Prefix]struct{}
+	previousSources map[netip.Prefix]struct{}
+	rotatedAt       time.Time
 }
 
 const (
@@ -51,10 +51,10 @@ func (r *RecentSources) Add(source netip.Prefix, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.expireLocked(now)
-	if _, ok := r.current[source]; !ok && len(r.current) >= maxRecent {
+	if _, ok := r.currentSources[source]; !ok && len(r.currentSources) >= maxRecent {
 		r.rotateLocked(now)
 	}
-	r.current[source] = struct{}{}
+	r.currentSources[source] = struct{}{}
 }
 
 // Has reports whether a source is in the set.
@@ -62,24 +62,24 @@ func (r *RecentSources) Has(source netip.Prefix, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.expireLocked(now)
-	if _, ok := r.current[source]; ok {
+	if _, ok := r.currentSources[source]; ok {
 		return true
 	}
-	_, ok := r.previous[source]
+	_, ok := r.previousSources[source]
 	return ok
 }
 
 // expireLocked starts a new generation if the current generation is older than recentLife.
 func (r *RecentSources) expireLocked(now time.Time) {
 	switch age := now.Sub(r.rotatedAt); {
-	case r.current == nil || age >= 2*recentLife:
+	case r.currentSources == nil || age >= 2*recentLife:
 		r.rotateLocked(now)
-		r.previous = nil
+		r.previousSources = nil
 	case age >= recentLife:
 		r.rotateLocked(now)
 	}
 }
 
 func (r *RecentSources) rotateLocked(now time.Time) {
-	r.previous, r.current, r.rotatedAt = r.current, make(map[netip.Prefix]struct{}), now
+	r.previousSources, r.currentSources, r.rotatedAt = r.currentSources, make(map[netip.Prefix]struct{}), now
 }

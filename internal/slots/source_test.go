@@ -51,7 +51,7 @@ func TestRecentSourcesAreBounded(t *testing.T) {
 	var r RecentSources
 	for i := range 10 * maxRecent {
 		r.Add(netip.MustParsePrefix(fmt.Sprintf("10.%d.%d.0/32", i>>8, i%256)), start)
-		if got := len(r.current) + len(r.previous); got > 2*maxRecent {
+		if got := len(r.currentSources) + len(r.previousSources); got > 2*maxRecent {
 			t.Fatalf("%d are remembered, want at most %d", got, 2*maxRecent)
 		}
 	}

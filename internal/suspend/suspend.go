@@ -24,7 +24,7 @@ func ClockMoved(start, now time.Time) time.Duration {
 //
 // Total needs two system calls. A suspension also shifts the wall clock against the monotonic clock, and Go
 // reads both without a system call. Watch therefore calls Total only after such a shift.
-type Watch struct{ last atomic.Pointer[lastTotal] }
+type Watch struct{ lastReading atomic.Pointer[lastTotal] }
 
 // lastTotal is a cached result of Total.
 type lastTotal struct {
@@ -41,10 +41,10 @@ func (w *Watch) Total() time.Duration {
 }
 
 func (w *Watch) total(apart time.Duration, ask func() time.Duration) time.Duration {
-	if last := w.last.Load(); last != nil && (apart-last.clockOffset).Abs() < time.Second/2 {
+	if last := w.lastReading.Load(); last != nil && (apart-last.clockOffset).Abs() < time.Second/2 {
 		return last.total
 	}
 	now := &lastTotal{apart, ask()}
-	w.last.Store(now)
+	w.lastReading.Store(now)
 	return now.total
 }

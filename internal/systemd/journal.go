@@ -14,7 +14,7 @@ const (
 )
 
 // journal is a writer that prefixes each line with its priority, as described in sd-daemon(3).
-type journal struct{ to io.Writer }
+type journal struct{ output io.Writer }
 
 // Write writes b, which must consist of whole lines.
 func (j journal) Write(b []byte) (int, error) {
@@ -28,7 +28,7 @@ func (j journal) Write(b []byte) (int, error) {
 		out = append(out, '<', priority, '>')
 		out = append(out, line...)
 	}
-	if _, err := j.to.Write(out); err != nil {
+	if _, err := j.output.Write(out); err != nil {
 		return 0, err
 	}
 	return len(b), nil

@@ -41,8 +41,8 @@ func Connect() *Manager {
 	return &Manager{conn: conn}
 }
 
-// Ready reports that the service has started, and sets its status line.
-func (m *Manager) Ready(status string) {
+// NotifyReady reports that the service has started, and sets its status line.
+func (m *Manager) NotifyReady(status string) {
 	m.endWait()
 	m.sendStates(status, true, "READY=1")
 }
@@ -73,7 +73,7 @@ func (m *Manager) NotifyWaiting(status string) {
 			case <-over:
 				return
 			case <-tick.C:
-				m.Alive()
+				m.NotifyAlive()
 			}
 		}
 	}()
@@ -121,8 +121,8 @@ func (m *Manager) Extend(by time.Duration) {
 	}
 }
 
-// Alive pings the watchdog (WatchdogSec=).
-func (m *Manager) Alive() {
+// NotifyAlive pings the watchdog (WatchdogSec=).
+func (m *Manager) NotifyAlive() {
 	if m != nil {
 		m.sendNotification("WATCHDOG=1")
 	}

@@ -34,7 +34,7 @@ func TestEachStateIsSentOnce(t *testing.T) {
 		t.Error("a program that this one starts could speak for it")
 	}
 	m.NotifyWaiting("waiting for an address")
-	m.Ready("alone")
+	m.NotifyReady("alone")
 	m.Status("alone") // unchanged, so not sent
 	m.Status("member\nREADY=0\x1b[2J")
 	m.NotifyReloading()
@@ -57,9 +57,9 @@ func TestNilManagerDoesNothing(t *testing.T) {
 		t.Fatal("there is none")
 	}
 	m.NotifyWaiting("")
-	m.Ready("")
+	m.NotifyReady("")
 	m.Status("")
-	m.Alive()
+	m.NotifyAlive()
 	m.NotifyReloading()
 	m.NotifyStopping("")
 }

@@ -15,16 +15,16 @@ var ErrLong = errors.New("line too long")
 type Lines struct {
 	Number int // number of the last line read, starting at 1
 
-	in        *bufio.Reader
-	maxLength int
-	byteOrder binary.ByteOrder // byte order of UTF-16 input; nil for UTF-8
-	previous  rune
+	reader       *bufio.Reader
+	maxLength    int
+	byteOrder    binary.ByteOrder // byte order of UTF-16 input; nil for UTF-8
+	previousRune rune
 }
 
 // NewLines returns a Lines that reads from the given reader. most is the maximum length of a line in UTF-8
 // bytes.
 func NewLines(from io.Reader, most int) *Lines {
-	return &Lines{in: bufio.NewReader(from), maxLength: most, previous: '\n'}
+	return &Lines{reader: bufio.NewReader(from), maxLength: most, previousRune: '\n'}
 }
 
 // Next returns the next line without its line ending. After ErrLong or ErrEncoding, the caller can continue
@@ -33,8 +33,8 @@ func (l *Lines) Next() (line []byte, problem error) {
 	if l.Number == 0 {
 		// Peek at one byte first, because waiting for a second byte could block after an empty line. ReadRune
 		// or Peek returns any error again below.
-		if first, _ := l.in.Peek(1); len(first) > 0 && first[0] >= 0xfe {
-			switch mark, _ := l.in.Peek(2); string(mark) {
+		if first, _ := l.reader.Peek(1); len(first) > 0 && first[0] >= 0xfe {
+			switch mark, _ := l.reader.Peek(2); string(mark) {
 			case "\xff\xfe":
 				l.byteOrder = binary.LittleEndian
 			case "\xfe\xff":
@@ -47,15 +47,15 @@ func (l *Lines) Next() (line []byte, problem error) {
 		switch {
 		case err != nil && (err != io.EOF || !begun):
 			return nil, err
-		case r == '\n' && l.previous == '\r', r == byteOrderMark && !begun && err == nil:
-			l.previous = r
+		case r == '\n' && l.previousRune == '\r', r == byteOrderMark && !begun && err == nil:
+			l.previousRune = r
 			continue
 		}
 		if !begun {
 			begun = true
 			l.Number++
 		}
-		l.previous = r
+		l.previousRune = r
 		switch {
 		case err == io.EOF, r == '\n', r == '\r':
 			if problem != nil {
@@ -76,23 +76,23 @@ func (l *Lines) Next() (line []byte, problem error) {
 // nextCharacter returns the next character, or -1 for invalid input.
 func (l *Lines) nextCharacter() (rune, error) {
 	if l.byteOrder == nil {
-		r, size, err := l.in.ReadRune()
+		r, size, err := l.reader.ReadRune()
 		if r == utf8.RuneError && size == 1 {
 			r = -1
 		}
 		return r, err
 	}
 	for size := 2; ; size = 4 {
-		text, err := l.in.Peek(size)
+		text, err := l.reader.Peek(size)
 		if r, used := utf16Rune(l.byteOrder)(text); used > 0 {
-			l.in.Discard(used)
+			l.reader.Discard(used)
 			return r, nil
 		}
 		if len(text) == 0 {
 			return 0, err
 		}
 		if err != nil || size == 4 { // truncated code unit or unpaired surrogate
-			l.in.Discard(min(2, len(text)))
+			l.reader.Discard(min(2, len(text)))
 			return -1, nil
 		}
 	}

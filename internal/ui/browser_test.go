@@ -20,8 +20,8 @@ import (
 // browser controls a headless Chromium through the DevTools protocol on a pipe.
 type browser struct {
 	t       *testing.T
-	to      io.Writer
-	from    *bufio.Reader
+	writer  io.Writer
+	reader  *bufio.Reader
 	session string
 	number  int
 }
@@ -54,7 +54,7 @@ func openBrowser(t *testing.T) *browser {
 	}
 	commands.Close()
 	answers.Close()
-	b := &browser{t: t, to: to, from: bufio.NewReader(from)}
+	b := &browser{t: t, writer: to, reader: bufio.NewReader(from)}
 	t.Cleanup(func() {
 		b.session = ""
 		b.call("Browser.close", nil)
@@ -81,11 +81,11 @@ func (b *browser) call(method string, params map[string]any) map[string]any {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	if _, err := b.to.Write(append(raw, 0)); err != nil {
+	if _, err := b.writer.Write(append(raw, 0)); err != nil {
 		b.t.Fatal(err)
 	}
 	for {
-		raw, err := b.from.ReadBytes(0)
+		raw, err := b.reader.ReadBytes(0)
 		if err != nil {
 			b.t.Fatalf("%s: %v", method, err)
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 func TestHandlerHasThreeDescriptors(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	for range 250 {
 		leakPipe(t)
 	}
@@ -172,7 +172,7 @@ while read -r line; do try "$line"; done`)
 }
 
 func TestPrivateDirectoryCannotBeReadWhateverItsModes(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	top := folder(t)
 	home := filepath.Join(top, "home")
 	for _, dir := range []string{home, filepath.Join(home, "node"), filepath.Join(top, "home2"), filepath.Join(top, "second")} {
@@ -218,7 +218,7 @@ func TestPrivateFolderMayComeAndGo(t *testing.T) {
 	client := filepath.Join(home, "client")
 	write(t, filepath.Join(home, "file"), "neighbour", 0o644)
 	c := newConfinement(t, Config{Program: script(t, "cat "+home+"/file "+client+"/key; exit 0"), Private: []string{client}})
-	t.Cleanup(c.spare.endPreforking)
+	t.Cleanup(c.spareShim.endPreforking)
 	for range 2 {
 		c.Prefork()
 		mkdir(t, client, 0o755)
@@ -236,7 +236,7 @@ func TestPrivateFolderMayComeAndGo(t *testing.T) {
 
 // The file that unlocks an agent's keys may be in the same folder as files that handlers need.
 func TestPrivateFileCannotBeReadAndItsNeighboursCan(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	top := folder(t)
 	unlock := write(t, filepath.Join(top, "unlock"), "secret", 0o644)
 	write(t, filepath.Join(top, "file"), "neighbour", 0o644)

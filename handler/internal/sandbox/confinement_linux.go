@@ -20,22 +20,22 @@ import (
 // Confinement runs one program, always under the same restrictions. It is safe for
 // concurrent use after SelfTest.
 type Confinement struct {
-	path        string // path of the program, as configured
-	name        string // name of the program in errors
-	isReduced   bool
-	readable    []string
-	account     account
-	agentUID    int
-	writable    []string
-	linkedPaths []string   // writable paths that contain symlinks
-	login       *user.User // account whose home the program gets; nil without Config.Home
-	lacksGroups bool       // the program runs without the supplementary groups of its user
-	private     []string   // unreadable paths, with symlinks resolved
-	scratchRoot string
-	timeout     time.Duration
-	landlock    int       // Landlock ABI version for runs; 0 without Landlock
-	canDropAll  bool      // the agent has CAP_SETPCAP, which is needed to empty the bounding set
-	isolation   isolation // begins at the strongest level; SelfTest lowers it to a level that works
+	path              string // path of the program, as configured
+	name              string // name of the program in errors
+	isReduced         bool
+	readablePaths     []string
+	account           account
+	agentUID          int
+	allowedWritePaths []string
+	linkedPaths       []string   // writable paths that contain symlinks
+	login             *user.User // account whose home the program gets; nil without Config.Home
+	lacksGroups       bool       // the program runs without the supplementary groups of its user
+	privatePaths      []string   // unreadable paths, with symlinks resolved
+	scratchRoot       string
+	timeout           time.Duration
+	landlock          int       // Landlock ABI version for runs; 0 without Landlock
+	canDropAll        bool      // the agent has CAP_SETPCAP, which is needed to empty the bounding set
+	isolation         isolation // begins at the strongest level; SelfTest lowers it to a level that works
 	// sharesProcesses is true if runs get all namespaces except a PID namespace.
 	sharesProcesses  bool
 	isolationProblem string                             // why SelfTest had to lower isolation
@@ -45,7 +45,7 @@ type Confinement struct {
 	filterCalls      bool
 	permissions      permissions
 	logger           *slog.Logger
-	spare            spareShim
+	spareShim        spareShim
 	viewSlot         chan struct{} // holds a token while newView reads the host's state
 }
 
@@ -62,14 +62,14 @@ type permissions struct {
 // New checks the program, its user and its paths. The error joins all problems.
 func New(config Config) (*Confinement, error) {
 	c := &Confinement{
-		path:        config.Program,
-		name:        config.Name,
-		isReduced:   config.Reduced,
-		readable:    config.Readable,
-		agentUID:    os.Geteuid(),
-		writable:    config.Writable,
-		scratchRoot: config.ScratchRoot,
-		timeout:     config.Timeout,
+		path:              config.Program,
+		name:              config.Name,
+		isReduced:         config.Reduced,
+		readablePaths:     config.Readable,
+		agentUID:          os.Geteuid(),
+		allowedWritePaths: config.Writable,
+		scratchRoot:       config.ScratchRoot,
+		timeout:           config.Timeout,
 		permissions: permissions{
 			Network: config.Network, Memory: config.Memory, Processes: uint64(config.Processes),
 			OpenFiles: uint64(config.OpenFiles), FileSize: config.FileSize, Scratch: config.ScratchSize,
@@ -115,9 +115,9 @@ func New(config Config) (*Confinement, error) {
 			err = fmt.Errorf("private path: %w", err)
 		}
 		report(err)
-		c.private = append(c.private, physical)
+		c.privatePaths = append(c.privatePaths, physical)
 	}
-	for _, path := range c.writable {
+	for _, path := range c.allowedWritePaths {
 		report(c.checkWritable(path))
 	}
 	for _, path := range config.Readable {
@@ -198,10 +198,10 @@ var systemRoots = []string{"/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", 
 
 // roots returns the folders and files that programs may read, except for the private paths below them.
 func (c *Confinement) roots() []string {
-	if len(c.readable) == 0 {
+	if len(c.readablePaths) == 0 {
 		return []string{"/"}
 	}
-	return slices.Concat(systemRoots, c.readable)
+	return slices.Concat(systemRoots, c.readablePaths)
 }
 
 // checkReadable refuses a readable path inside a private path, so that a mistake in the settings cannot
@@ -211,8 +211,8 @@ func (c *Confinement) checkReadable(path string) error {
 	if err != nil {
 		return fmt.Errorf("readable path: %w; fix: name a path that exists", err)
 	}
-	for _, private := range c.private {
-		if Within(physical, private) {
+	for _, private := range c.privatePaths {
+		if IsWithin(physical, private) {
 			return fmt.Errorf("readable path %q lies in %q, which belongs to the agent alone", path, private)
 		}
 	}
@@ -225,8 +225,8 @@ func (c *Confinement) checkProgram() error {
 		return fmt.Errorf("handler %q: %w", c.name, err)
 	}
 	defer p.close()
-	for _, path := range c.writable {
-		if Within(p.path, Resolve(path)) {
+	for _, path := range c.allowedWritePaths {
+		if IsWithin(p.path, Resolve(path)) {
 			return fmt.Errorf("handler %q: its program lies in the writable path %q: a handler could rewrite it", c.name, path)
 		}
 	}
@@ -263,5 +263,5 @@ func openWritable(path string) (fd int, err error) {
 
 // containsAny reports whether any of paths lies within dir.
 func containsAny(dir string, paths []string) bool {
-	return slices.ContainsFunc(paths, func(path string) bool { return Within(path, dir) })
+	return slices.ContainsFunc(paths, func(path string) bool { return IsWithin(path, dir) })
 }

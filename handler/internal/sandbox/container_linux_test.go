@@ -192,7 +192,7 @@ func runContainedAgent(text string) {
 	} else {
 		confine.Prefork()
 		result := confine.Run(context.Background(), newTestRun("x", ""))
-		confine.spare.endPreforking()
+		confine.spareShim.endPreforking()
 		said.Output = result.Stdout.String()
 		if !result.Done() {
 			said.Failure = result.Stderr.String()
@@ -206,7 +206,7 @@ func runContainedAgent(text string) {
 }
 
 func TestHandlersRunInCommonContainerSetups(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	// The handlers of root cannot enter this home. An ordinary agent owns the home, and so do its handlers.
 	home := folder(t)

@@ -22,7 +22,7 @@ func coverClosedFolders(spec *spec) (uncovered []string) {
 	}
 	var covers []string
 	for _, path := range spec.Private {
-		if slices.ContainsFunc(covers, func(cover string) bool { return Within(path, cover) }) {
+		if slices.ContainsFunc(covers, func(cover string) bool { return IsWithin(path, cover) }) {
 			continue
 		}
 		const flags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC | unix.MS_RDONLY

@@ -8,27 +8,27 @@ import (
 )
 
 // closedHome is a folder that no handler can enter. Only its own mode protects the key in it.
-type closedHome struct{ top, closed, private, key string }
+type closedHome struct{ top, closedDir, privateDir, key string }
 
 // confinedWithClosedHome returns a confinement for a shell that runs its input. The private folder is at this path
 // below the closed folder.
 func confinedWithClosedHome(t *testing.T, private string) (*Confinement, closedHome) {
 	t.Helper()
 	top := folder(t)
-	h := closedHome{top: top, closed: filepath.Join(top, "closed"), private: filepath.Join(top, "closed", private)}
-	if err := os.MkdirAll(h.private, 0o755); err != nil {
+	h := closedHome{top: top, closedDir: filepath.Join(top, "closed"), privateDir: filepath.Join(top, "closed", private)}
+	if err := os.MkdirAll(h.privateDir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for dir := h.private; dir != top; dir = filepath.Dir(dir) {
+	for dir := h.privateDir; dir != top; dir = filepath.Dir(dir) {
 		chmod(t, dir, 0o755)
 	}
-	h.key = write(t, filepath.Join(h.private, "key"), "secret", 0o644)
-	c := newConfinement(t, Config{Program: script(t, `eval "$(cat)"; exit 0`), Private: []string{h.private}})
+	h.key = write(t, filepath.Join(h.privateDir, "key"), "secret", 0o644)
+	c := newConfinement(t, Config{Program: script(t, `eval "$(cat)"; exit 0`), Private: []string{h.privateDir}})
 	if c.landlock == 0 || !c.hasPIDNamespace() {
 		t.Skip("needs Landlock and a process namespace: other runs have no cover")
 	}
-	chmod(t, h.closed, 0)
-	t.Cleanup(func() { _ = os.Chmod(h.closed, 0o755) }) // the folder may have been renamed
+	chmod(t, h.closedDir, 0)
+	t.Cleanup(func() { _ = os.Chmod(h.closedDir, 0o755) }) // the folder may have been renamed
 	return c, h
 }
 
@@ -74,8 +74,8 @@ func TestClosedFolderStaysHiddenIfItIsOpenedDuringARun(t *testing.T) {
 		t.Run(way, func(t *testing.T) {
 			c, h := confinedWithClosedHome(t, "node")
 			take(c)
-			moved := h.closed + ".old"
-			open := func() error { return errors.Join(os.Chmod(h.closed, 0o755), os.Rename(h.closed, moved)) }
+			moved := h.closedDir + ".old"
+			open := func() error { return errors.Join(os.Chmod(h.closedDir, 0o755), os.Rename(h.closedDir, moved)) }
 			read := "cat " + moved + "/node/key /proc/[0-9]*/root" + moved + "/node/key ../../../../../../.." + moved + "/node/key; ls " + moved
 			commands := read + "; chmod 755 " + moved + "; umount -l " + moved + "; " + read +
 				"; unshare -rm sh -c 'umount -l " + moved + "; " + read + "'; echo end"
@@ -90,8 +90,8 @@ func TestClosedFolderStaysHiddenIfItIsOpenedDuringARun(t *testing.T) {
 func TestClosedPrivateFolderInAnOpenHomeCannotBeReadAfterItIsReplaced(t *testing.T) {
 	c, h := confinedWithClosedHome(t, ".")
 	replace := func() error {
-		err := errors.Join(os.Chmod(h.closed, 0o755), os.RemoveAll(h.closed))
-		mkdir(t, h.closed, 0o755)
+		err := errors.Join(os.Chmod(h.closedDir, 0o755), os.RemoveAll(h.closedDir))
+		mkdir(t, h.closedDir, 0o755)
 		write(t, h.key, "secret", 0o644)
 		return err
 	}

@@ -211,7 +211,7 @@ var attacks = map[string]func(targets) error{
 // Threat L08: each attack must fail in the sandbox and succeed without it. This shows that the sandbox is the
 // cause of the failure.
 func TestEscapesAreContained(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	needRoot(t)
 	if RaceDetector {
 		t.Log("memory is not limited under the race detector")
@@ -313,7 +313,7 @@ func TestEscapesAreContained(t *testing.T) {
 			}
 		})
 	}
-	c.spare.endPreforking()
+	c.spareShim.endPreforking()
 	// Some runs may need a new shim, because any new file next to a private path makes the pre-forked shim
 	// outdated.
 	if preforked < runs/2 {
@@ -585,7 +585,7 @@ func tryClone3() error {
 // Threat L08: when the program ends, each of these processes has left its process group, ignores SIGTERM or
 // has closed its output. Without namespaces, the first two survive, as SECURITY.md documents.
 func TestNothingOutlivesARun(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	for name, row := range map[string]struct {
 		text  string
 		lives bool // survives without namespaces
@@ -632,14 +632,14 @@ func TestNothingOutlivesARun(t *testing.T) {
 // manualDeadline is a context whose deadline passes when the test closes over.
 type manualDeadline struct {
 	context.Context
-	over chan struct{}
+	doneCh chan struct{}
 }
 
-func (e manualDeadline) Done() <-chan struct{} { return e.over }
+func (e manualDeadline) Done() <-chan struct{} { return e.doneCh }
 
 func (e manualDeadline) Err() error {
 	select {
-	case <-e.over:
+	case <-e.doneCh:
 		return context.DeadlineExceeded
 	default:
 		return nil
@@ -649,7 +649,7 @@ func (e manualDeadline) Err() error {
 // Threat L08: at the time limit, the program has a child in its own session that ignores SIGTERM. Without
 // namespaces, the child survives.
 func TestNothingOutlivesTheTimeLimit(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	program := script(t, "setsid sh -c 'trap \"\" TERM; touch $0; exec sleep 100000' "+dir+"/$NAME >/dev/null 2>&1 &\nexec sleep 100000")
 	for _, isolated := range []bool{true, false} {
@@ -668,7 +668,7 @@ func TestNothingOutlivesTheTimeLimit(t *testing.T) {
 		results := make(chan Result, 1)
 		go func() { results <- c.Run(ctx, newTestRun(name, "")) }()
 		waitUntil(t, "the child runs", func() bool { return fileExists(filepath.Join(dir, name)) })
-		close(ctx.over)
+		close(ctx.doneCh)
 		if r := receive(t, results); !errors.Is(r.Err, ErrTimeout) {
 			t.Errorf("isolated %t: %v, want ErrTimeout", isolated, r.Err)
 		}

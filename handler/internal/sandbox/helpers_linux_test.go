@@ -22,9 +22,9 @@ var (
 	folder, writableFolder, giveToHandlerUser = fixture.Folder, fixture.WritableDir, fixture.Give
 	script, install                           = fixture.Script, fixture.Install
 	write, read                               = fixture.Write, fixture.Read
-	fileExists, isEmpty                       = fixture.Present, fixture.IsEmpty
+	fileExists, isEmpty                       = fixture.PathExists, fixture.IsEmpty
 	mkdir, symlink                            = fixture.Mkdir, fixture.Symlink
-	needRoot, waitUntil                       = fixture.NeedRoot, fixture.Until
+	needRoot, waitUntil                       = fixture.NeedRoot, fixture.WaitUntil
 	countProcesses, killRunning               = fixture.CountRunning, fixture.KillRunning
 	children, waitUntilGone                   = fixture.Children, fixture.WaitForExit
 )
@@ -113,7 +113,7 @@ func runOnce(t testing.TB, config Config, run Run) Result {
 	if _, err := c.SelfTest(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.spare.endPreforking)
+	t.Cleanup(c.spareShim.endPreforking)
 	c.Prefork()
 	return c.Run(t.Context(), run)
 }

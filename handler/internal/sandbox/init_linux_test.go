@@ -11,7 +11,7 @@ import (
 // Threat L08: process 1 runs as the program's user, but the program cannot read its memory or descriptors.
 // These include the control socket, which reports the end of the run to the agent.
 func TestProgramCannotInspectProcessOne(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	if needConfinement(t); hostIsolation() == noIsolation {
 		t.Skip("needs namespaces: without them the shim becomes the program")
 	}

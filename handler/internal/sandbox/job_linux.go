@@ -105,7 +105,7 @@ func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
 	s := &spec{
 		Work:     dir.work,
 		Roots:    c.roots(),
-		Readable: []string{dir.program}, Writable: writable, Private: c.private,
+		Readable: []string{dir.program}, Writable: writable, Private: c.privatePaths,
 		UID: c.account.uid, GID: c.account.gid, Groups: c.account.groups, Switched: c.account.isOtherUser,
 		EmptyBounding: c.canEmptyBounding(),
 		Landlock:      c.landlock,

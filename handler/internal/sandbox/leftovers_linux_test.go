@@ -12,7 +12,7 @@ import (
 )
 
 func TestResultListsLeftoverProcessesAndFiles(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	for name, row := range map[string]struct {
 		text string
 		want Remains
@@ -47,7 +47,7 @@ func TestResultListsLeftoverProcessesAndFiles(t *testing.T) {
 // The report of process 1 must fit into maxStatus and into the lowest memory limit, however much the program
 // leaves.
 func TestReportOfRemainsIsBounded(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	r := newConfinement(t, Config{Memory: MinMemory, Program: script(t, `i=0
 while [ $i -lt 20 ]; do touch "$(printf '%d\001%0200d' $i 0 | tr 0 '\001')"; sleep 1000 & i=$((i + 1)); done >/dev/null 2>&1`)}).Run(t.Context(), newTestRun("x", ""))
 	if !r.Done() || len(r.Remains.Files) != maxRemains || len(r.Remains.Processes) != maxRemains {

@@ -36,8 +36,8 @@ func (c *Confinement) applyLogin(config Config) error {
 		return fmt.Errorf("handler %q: home of user %q: %w; fix: set `user` (handler-user) to a user that has a home", c.name, found.Username, err)
 	}
 	c.login = found
-	if len(c.readable) > 0 {
-		c.readable = append(slices.Clip(c.readable), found.HomeDir)
+	if len(c.readablePaths) > 0 {
+		c.readablePaths = append(slices.Clip(c.readablePaths), found.HomeDir)
 	}
 	return nil
 }

@@ -171,7 +171,7 @@ func (t *mountTree) remountEachReadOnly() error {
 			continue
 		}
 		path := mountPathUnescaper.Replace(fields[4])
-		if !Within(path, t.root) {
+		if !IsWithin(path, t.root) {
 			continue
 		}
 		flags := uintptr(unix.MS_REMOUNT | unix.MS_BIND | unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV)

@@ -30,11 +30,11 @@ func (o Output) String() string {
 
 // capture collects output of any length in bounded memory.
 type capture struct {
-	maxWhole int    // maximum length of whole
-	whole    []byte // complete output; nil once it exceeds maxWhole
-	head     []byte
-	tail     []byte // the last KeptOutput bytes after head
-	total    int64
+	maxWhole    int    // maximum length of whole
+	wholeOutput []byte // complete output; nil once it exceeds maxWhole
+	head        []byte
+	tail        []byte // the last KeptOutput bytes after head
+	total       int64
 }
 
 // Write never fails, so that a program is not stopped by writing too much.
@@ -42,9 +42,9 @@ func (c *capture) Write(p []byte) (int, error) {
 	written := len(p)
 	c.total += int64(written)
 	if c.total <= int64(c.maxWhole) {
-		c.whole = append(c.whole, p...)
+		c.wholeOutput = append(c.wholeOutput, p...)
 	} else {
-		c.whole = nil
+		c.wholeOutput = nil
 	}
 	fits := min(KeptOutput-len(c.head), len(p))
 	c.head = append(c.head, p[:fits]...)

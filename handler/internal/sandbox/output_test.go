@@ -75,15 +75,15 @@ func TestOutputIsKeptWholeUpToItsLimit(t *testing.T) {
 		for part := range slices.Chunk(text, 5000) {
 			c.Write(part)
 		}
-		if got := bytes.Equal(c.whole, text) && c.whole != nil; got != test.kept {
-			t.Errorf("%d bytes: %d are kept", test.size, len(c.whole))
+		if got := bytes.Equal(c.wholeOutput, text) && c.wholeOutput != nil; got != test.kept {
+			t.Errorf("%d bytes: %d are kept", test.size, len(c.wholeOutput))
 		}
 		if out := c.output(); len(out.Bytes())+int(out.Omitted) != test.size || len(out.Bytes()) > 2*KeptOutput {
 			t.Errorf("%d bytes: %d for the history, %d omitted", test.size, len(out.Bytes()), out.Omitted)
 		}
 	}
 	var c capture
-	if c.Write([]byte("x")); c.whole != nil {
+	if c.Write([]byte("x")); c.wholeOutput != nil {
 		t.Error("the whole output is kept although maxWhole is 0")
 	}
 }

@@ -34,19 +34,19 @@ type spareShim struct {
 // next run then starts its own shim and reports the error. The caller must also call Watch, which ends the
 // shim.
 func (c *Confinement) Prefork() {
-	if c.spare.claimStart() {
-		c.spare.set(c.tryPrefork())
+	if c.spareShim.claimStart() {
+		c.spareShim.set(c.tryPrefork())
 	}
 }
 
 // Preforked returns the pid of the pre-forked shim, or 0 if there is none.
 func (c *Confinement) Preforked() (pid int) {
-	c.spare.mu.Lock()
-	defer c.spare.mu.Unlock()
-	if c.spare.shim == nil {
+	c.spareShim.mu.Lock()
+	defer c.spareShim.mu.Unlock()
+	if c.spareShim.shim == nil {
 		return 0
 	}
-	return c.spare.shim.pid
+	return c.spareShim.shim.pid
 }
 
 // tryPrefork starts a shim that waits for its job. It returns nil if that fails.
@@ -161,7 +161,7 @@ func (p *spareShim) endPreforking() {
 // Watch periodically replaces an outdated pre-forked shim. When ctx ends, it ends the shim and returns.
 func (c *Confinement) Watch(ctx context.Context) {
 	defer func() {
-		c.spare.endPreforking()
+		c.spareShim.endPreforking()
 		if err := c.dyingGroups.remove(); err != nil {
 			c.logger.Warn("cannot remove the cgroup of a run", "err", err)
 		}
@@ -181,7 +181,7 @@ func (c *Confinement) Watch(ctx context.Context) {
 
 // refreshSpareShim replaces the pre-forked shim if it is outdated.
 func (c *Confinement) refreshSpareShim() {
-	s := c.spare.borrow()
+	s := c.spareShim.borrow()
 	if s == nil {
 		return
 	}
@@ -194,7 +194,7 @@ func (c *Confinement) refreshSpareShim() {
 		s.endShim()
 		s = c.tryPrefork()
 	}
-	c.spare.set(s)
+	c.spareShim.set(s)
 }
 
 // isUpToDate reports whether a pre-forked shim is equivalent to a new shim for p. The shim must be alive and
@@ -313,7 +313,7 @@ func (c *Confinement) fillView(v *hostView) (err error) {
 		}
 		v.add(&stat, false)
 	}
-	for _, path := range c.private {
+	for _, path := range c.privatePaths {
 		for path != "/" {
 			path = filepath.Dir(path)
 			if err := unix.Stat(path, &stat); err != nil {

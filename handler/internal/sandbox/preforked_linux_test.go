@@ -16,7 +16,7 @@ import (
 func preforkedShim(t testing.TB, c *Confinement) *shim {
 	t.Helper()
 	c.Prefork()
-	t.Cleanup(c.spare.endPreforking)
+	t.Cleanup(c.spareShim.endPreforking)
 	s := c.waitingShim()
 	if s == nil {
 		t.Fatal("there is no pre-forked shim")
@@ -26,9 +26,9 @@ func preforkedShim(t testing.TB, c *Confinement) *shim {
 
 // waitingShim returns the pre-forked shim without taking it, or nil.
 func (c *Confinement) waitingShim() *shim {
-	c.spare.mu.Lock()
-	defer c.spare.mu.Unlock()
-	return c.spare.shim
+	c.spareShim.mu.Lock()
+	defer c.spareShim.mu.Unlock()
+	return c.spareShim.shim
 }
 
 // waitUntilConfined waits until a pre-forked shim is confined. If this user may read the shim's current
@@ -55,7 +55,7 @@ func waitUntilConfined(t testing.TB, s *shim) {
 
 // An event runs the program exactly once, however the pre-forked shim was damaged.
 func TestUselessPreforkedShimCostsNoRun(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	for name, row := range map[string]struct {
 		spoil func(*testing.T, *shim)
 		taken bool // takeShim cannot detect the damage
@@ -107,7 +107,7 @@ func TestUselessPreforkedShimCostsNoRun(t *testing.T) {
 			pid := s.pid
 			row.spoil(t, s)
 			if !row.taken {
-				if c.spare.takeShim(openTestProgram(t, program)) != nil {
+				if c.spareShim.takeShim(openTestProgram(t, program)) != nil {
 					t.Fatal("the pre-forked shim was taken")
 				}
 			}
@@ -147,7 +147,7 @@ func TestUselessPreforkedShimEndsAtOnce(t *testing.T) {
 // A handler's path may be on a network file system whose server is gone, so that every access blocks. That
 // must not delay a run or the end of the handler.
 func TestHangingFileSystemDoesNotBlockRuns(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	program := script(t, "exit 0")
 	c := newConfinement(t, Config{Program: program})
 	s := preforkedShim(t, c)
@@ -171,7 +171,7 @@ func TestHangingFileSystemDoesNotBlockRuns(t *testing.T) {
 
 // Changes to the host after the pre-fork must take effect as they would with a new shim.
 func TestPreforkedShimFromBeforeAChangeIsNotUsed(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir, private := writableFolder(t), filepath.Join(folder(t), "keys")
 	if err := os.Mkdir(private, 0o700); err != nil {
 		t.Fatal(err)

@@ -50,7 +50,7 @@ func isShared(mounts, path string) (shared bool) {
 	for line := range strings.Lines(mounts) {
 		mount, _, _ := strings.Cut(line, " - ")
 		fields := strings.Fields(mount)
-		if len(fields) < 6 || !Within(path, fields[4]) || len(fields[4]) < len(longest) {
+		if len(fields) < 6 || !IsWithin(path, fields[4]) || len(fields[4]) < len(longest) {
 			continue
 		}
 		longest, shared = fields[4], strings.Contains(mount, " shared:") && !strings.Contains(mount, " master:")

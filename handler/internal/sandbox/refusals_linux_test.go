@@ -32,7 +32,7 @@ func runSocketsProgram() {
 }
 
 func TestResultReportsARefusedNetworkSocket(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	if checkCallFilter() != nil {
 		t.Skip("needs seccomp")
 	}

@@ -51,7 +51,7 @@ func (c *Confinement) attemptRun(ctx context.Context, p *program, run Run, chang
 		run.Begin = sync.OnceValue(run.Begin) // a retry must not call Begin again
 	}
 	if change == nil {
-		if s := c.spare.takeShim(p); s != nil {
+		if s := c.spareShim.takeShim(p); s != nil {
 			result, again := s.run(ctx, p, run, nil)
 			if !again || ctx.Err() != nil {
 				return result
@@ -223,7 +223,7 @@ func (r *preparedRun) superviseRun(ctx context.Context) (result Result, again bo
 	}
 
 	result = Result{
-		ExitCode: -1, Stdout: stdout.output(), Stderr: stderr.output(), WholeStdout: stdout.whole, Remains: left, Reached: r.reachedLimits, hasSurvivor: outlived,
+		ExitCode: -1, Stdout: stdout.output(), Stderr: stderr.output(), WholeStdout: stdout.wholeOutput, Remains: left, Reached: r.reachedLimits, hasSurvivor: outlived,
 	}
 	ready := result.readExit(ctx, status, state)
 	if terminated != nil {

@@ -87,7 +87,7 @@ func (c *Confinement) selfTestOnce(spoil func(*preparedRun)) ([]Layer, error) {
 		return nil, err
 	}
 	what := plan{
-		Agent: os.Getpid(), PIDs: processes, Private: c.private, Restrict: len(c.readable) > 0 && !containsAny(c.scratchRoot, c.roots()),
+		Agent: os.Getpid(), PIDs: processes, Private: c.privatePaths, Restrict: len(c.readablePaths) > 0 && !containsAny(c.scratchRoot, c.roots()),
 		Port: port, Abstract: abstract, UID: c.agentUID, Switched: c.account.isOtherUser, Permissions: c.permissions, CountOwn: c.countsOwnProcesses(),
 	}
 	what.Permissions.Memory = max(what.Permissions.Memory, selfTestMemory)

@@ -37,7 +37,7 @@ func selfTestLayers(t testing.TB, c *Confinement) (enforced, missing []string) {
 }
 
 func TestSelfTestFindsEveryLayerThatThisMachineHas(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	for name, row := range map[string]struct {
 		config  Config
 		missing []string
@@ -79,7 +79,7 @@ func TestSelfTestFindsEveryLayerThatThisMachineHas(t *testing.T) {
 // Each row secretly disables a layer, and the self-test must detect that. There is no row for a wrong user or
 // a remaining capability, because the shim refuses those before the self-test starts.
 func TestSelfTestFindsALayerThatDoesNotHold(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	needRoot(t)
 	for layer, row := range map[string]struct {
 		could string

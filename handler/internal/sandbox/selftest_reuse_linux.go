@@ -24,7 +24,7 @@ func (c *Confinement) selfTestKey() any {
 		p.close()
 	}
 	return []any{
-		filepath.Dir(c.path), isScript, c.isReduced, c.readable, c.account, c.agentUID, c.writable, c.private, c.scratchRoot,
+		filepath.Dir(c.path), isScript, c.isReduced, c.readablePaths, c.account, c.agentUID, c.allowedWritePaths, c.privatePaths, c.scratchRoot,
 		c.landlock, c.canDropAll, c.newGroup == nil, c.filterCalls, c.permissions,
 	}
 }

@@ -12,7 +12,7 @@ import (
 // Each row makes one step of the confinement fail. The program must then not run, and the error must name the
 // step.
 func TestNothingRunsWhenAStepOfTheConfinementFails(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	program := script(t, "touch "+dir+"/ran")
 	c := newConfinement(t, Config{Program: program, Writable: []string{dir}})

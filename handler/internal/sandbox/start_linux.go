@@ -35,7 +35,7 @@ type shim struct {
 
 	pid          int // 0 before the start and after reaping
 	pipes        *runPipes
-	ended        chan struct{} // closed when the process is reaped
+	exitCh       chan struct{} // closed when the process is reaped
 	parentThread sync.WaitGroup
 }
 
@@ -82,7 +82,7 @@ func (s *shim) startShim(executed *os.File) (err error) {
 	if err != nil {
 		return err
 	}
-	s.ended = make(chan struct{})
+	s.exitCh = make(chan struct{})
 	started := make(chan error)
 	s.parentThread.Go(func() {
 		// The kernel sends Pdeathsig when the parent thread ends, and not only when the agent ends. Lock the
@@ -100,7 +100,7 @@ func (s *shim) startShim(executed *os.File) (err error) {
 		}
 		started <- err
 		if err == nil {
-			<-s.ended
+			<-s.exitCh
 		}
 	})
 	if err := <-started; err != nil {
@@ -157,7 +157,7 @@ func (s *shim) attributes() (sys *syscall.SysProcAttr, err error) {
 func (s *shim) reap() (unix.WaitStatus, error) {
 	status, err := s.c.reapGroup(s.pid)
 	s.pid = 0
-	close(s.ended)
+	close(s.exitCh)
 	s.parentThread.Wait()
 	s.endGroup()
 	return status, err

@@ -57,7 +57,7 @@ func TestCheckedInterpreterRunsEvenIfItsPathIsReplaced(t *testing.T) {
 // The test swaps a safe and an unsafe file as fast as possible. Each run must execute the safe file or refuse
 // the unsafe file.
 func TestExchangingTheProgramNeverRunsTheUncheckedOne(t *testing.T) {
-	fixture.Long(t)
+	fixture.SkipIfShort(t)
 	dir := folder(t)
 	path := write(t, filepath.Join(dir, "handler"), "#!/bin/sh\necho good", 0o755)
 	evil := write(t, filepath.Join(dir, "evil"), "#!/bin/sh\necho evil", 0o777)

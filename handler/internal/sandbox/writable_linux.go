@@ -14,7 +14,7 @@ import (
 // writablePaths returns the writable paths for a new run, without symlinks. A link such as `current` may lead to
 // another release each time. The agent resolves the links, because a user namespace may hide their owners from the shim.
 func (c *Confinement) writablePaths() ([]string, error) {
-	paths := slices.Clone(c.writable)
+	paths := slices.Clone(c.allowedWritePaths)
 	for i, path := range paths {
 		if !slices.Contains(c.linkedPaths, path) {
 			continue // any access could block the agent, if a network file system has lost its server
@@ -33,8 +33,8 @@ func (c *Confinement) writablePaths() ([]string, error) {
 
 // checkOverlap returns an error if physical, the target of a writable path, overlaps a private path.
 func (c *Confinement) checkOverlap(path, physical string) error {
-	for _, private := range c.private {
-		if Within(physical, private) || Within(private, physical) {
+	for _, private := range c.privatePaths {
+		if IsWithin(physical, private) || IsWithin(private, physical) {
 			return fmt.Errorf("writable path %q overlaps %q, which belongs to the agent alone", path, private)
 		}
 	}

@@ -128,7 +128,7 @@ func (f prefixedError) Error() string {
 	if errors.As(f.err, &dial) && dial.Op == "dial" {
 		return "Error connecting to Serf agent: " + dial.Error()
 	}
-	return f.prefix + ": " + serf.Message(f.err)
+	return f.prefix + ": " + serf.ErrorText(f.err)
 }
 
 func withPrefix(what string, err error) error {

@@ -54,7 +54,7 @@ func (c *connection) followCall(command string, seq uint64, run func(ctx context
 			// The agent has stopped. Serf programs detect that by a closed connection. Take answerMu first,
 			// so that a pending leave command still gets its reply.
 			c.answerMu.Lock()
-			c.raw.Close()
+			c.netConn.Close()
 			c.answerMu.Unlock()
 		}
 	})

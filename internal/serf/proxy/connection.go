@@ -25,7 +25,7 @@ const (
 // connection is the connection of one Serf program.
 type connection struct {
 	*Proxy
-	raw             net.Conn
+	netConn         net.Conn
 	ctx             context.Context // ends when the connection closes
 	onAuthenticated func()
 
@@ -49,7 +49,7 @@ type connection struct {
 func (p *Proxy) serveProgram(ctx context.Context, raw net.Conn, known func()) {
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	calls, cancel := context.WithCancel(ctx)
-	c := &connection{Proxy: p, raw: raw, ctx: calls, onAuthenticated: known, queries: make(map[uint64]string)}
+	c := &connection{Proxy: p, netConn: raw, ctx: calls, onAuthenticated: known, queries: make(map[uint64]string)}
 	c.serveRequests()
 	cancel()
 	if c.isFinished {
@@ -63,15 +63,15 @@ func (p *Proxy) serveProgram(ctx context.Context, raw net.Conn, known func()) {
 }
 
 func (c *connection) serveRequests() {
-	requests := newReader(c.raw)
-	_ = c.raw.SetReadDeadline(time.Now().Add(authTimeout)) // the next read reports any error
+	requests := newReader(c.netConn)
+	_ = c.netConn.SetReadDeadline(time.Now().Add(authTimeout)) // the next read reports any error
 	for !c.isFinished {
 		if c.isAuthenticated {
-			_ = c.raw.SetReadDeadline(time.Time{})
+			_ = c.netConn.SetReadDeadline(time.Time{})
 			if requests.awaitRequest() != nil {
 				return
 			}
-			_ = c.raw.SetReadDeadline(time.Now().Add(requestTimeout))
+			_ = c.netConn.SetReadDeadline(time.Now().Add(requestTimeout))
 		}
 		var head header
 		err := requests.read(&head, maxHeader)
@@ -138,8 +138,8 @@ func (c *connection) admitProgram() error {
 func (c *connection) drainInput() {
 	rest := make([]byte, 32<<10)
 	for end := time.Now().Add(drainTimeout); time.Now().Before(end); {
-		_ = c.raw.SetReadDeadline(time.Now().Add(drainIdleTime))
-		if _, err := c.raw.Read(rest); err != nil {
+		_ = c.netConn.SetReadDeadline(time.Now().Add(drainIdleTime))
+		if _, err := c.netConn.Read(rest); err != nil {
 			return
 		}
 	}
@@ -171,7 +171,7 @@ func (c *connection) write(ctx context.Context, objects []any) {
 	encoder := codec.NewEncoder(&all, serf.Codec())
 	for _, object := range objects {
 		if err := encoder.Encode(object); err != nil {
-			c.raw.Close()
+			c.netConn.Close()
 			return
 		}
 	}
@@ -180,8 +180,8 @@ func (c *connection) write(ctx context.Context, objects []any) {
 	if ctx.Err() != nil {
 		return // the call was stopped, so the program expects no more records
 	}
-	_ = c.raw.SetWriteDeadline(time.Now().Add(writeTimeout))
-	if _, err := c.raw.Write(all.Bytes()); err != nil {
-		c.raw.Close()
+	_ = c.netConn.SetWriteDeadline(time.Now().Add(writeTimeout))
+	if _, err := c.netConn.Write(all.Bytes()); err != nil {
+		c.netConn.Close()
 	}
 }

@@ -96,7 +96,7 @@ func New(config Config) (*Proxy, error) {
 		programs:             make(chan struct{}, maxPrograms),
 	}
 	if p.explain == nil {
-		p.explain = serf.Message
+		p.explain = serf.ErrorText
 	}
 	changing := MutatingCommands()
 	for _, name := range config.Allow {

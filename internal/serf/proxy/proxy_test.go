@@ -102,7 +102,7 @@ func (a *agent) Monitor(_ context.Context, _ string, began func(), line func(str
 type program struct {
 	t *testing.T
 	net.Conn
-	in *codec.Decoder
+	decoder *codec.Decoder
 }
 
 func newProgram(t *testing.T, conn net.Conn) *program {
@@ -146,7 +146,7 @@ func (p *program) send(command string, seq uint64, body ...any) {
 
 func (p *program) read(into any) {
 	p.t.Helper()
-	if err := p.in.Decode(into); err != nil {
+	if err := p.decoder.Decode(into); err != nil {
 		p.t.Fatal(err)
 	}
 }

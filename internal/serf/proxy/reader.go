@@ -34,19 +34,19 @@ type header struct {
 
 // reader decodes requests. Each request is a header, followed by a body for most commands.
 type reader struct {
-	in     *bufio.Reader
+	input  *bufio.Reader
 	handle *codec.MsgpackHandle
 }
 
 func newReader(from io.Reader) *reader {
 	handle := serf.Codec()
 	handle.MaxDepth = 8 // valid requests have a depth of 2
-	return &reader{in: bufio.NewReader(from), handle: handle}
+	return &reader{input: bufio.NewReader(from), handle: handle}
 }
 
 // awaitRequest waits for the first byte of a request.
 func (r *reader) awaitRequest() error {
-	_, err := r.in.Peek(1)
+	_, err := r.input.Peek(1)
 	return err
 }
 
@@ -56,7 +56,7 @@ var errNoRequest = errors.New("This is not a request of Serf's RPC protocol")
 // read decodes one object of at most most bytes. The error is either errDisconnected or a message for the
 // program.
 func (r *reader) read(object any, most int) error {
-	raw, err := msgpack.Append(nil, r.in, most)
+	raw, err := msgpack.Append(nil, r.input, most)
 	switch {
 	case errors.Is(err, msgpack.ErrTooLong):
 		return fmt.Errorf("Request exceeds limit of %d bytes", most)

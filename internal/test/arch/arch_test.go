@@ -48,10 +48,10 @@ func TestTreeKeepsTheRules(t *testing.T) {
 
 // tree is the parsed source tree.
 type tree struct {
-	files    fs.FS
-	names    []string           // paths of all files that .gitignore does not exclude
-	ignored  []string           // patterns from .gitignore
-	packages map[string]*folder // by path
+	files          fs.FS
+	names          []string           // paths of all files that .gitignore does not exclude
+	ignorePatterns []string           // patterns from .gitignore
+	packages       map[string]*folder // by path
 }
 
 // folder is one package with its tests.
@@ -62,8 +62,8 @@ type folder struct {
 
 // source is one Go file.
 type source struct {
-	path      string
-	syntax    *ast.File
-	test      bool
-	generated bool
+	path        string
+	syntax      *ast.File
+	test        bool
+	isGenerated bool
 }

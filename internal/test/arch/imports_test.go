@@ -121,7 +121,7 @@ func (r row) checkImport(imported string, test bool) string {
 			return ""
 		}
 		return no
-	case !test && imported != "net/netip" && isUnder(imported, r.forbidden):
+	case !test && imported != "net/netip" && isUnder(imported, r.forbiddenImports):
 		return no
 	}
 	return ""

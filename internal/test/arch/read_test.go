@@ -16,7 +16,7 @@ func readTree(files fs.FS) (tree, error) {
 	if list, err := fs.ReadFile(files, ".gitignore"); err == nil {
 		for line := range strings.Lines(string(list)) {
 			if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
-				t.ignored = append(t.ignored, strings.Trim(line, "/"))
+				t.ignorePatterns = append(t.ignorePatterns, strings.Trim(line, "/"))
 			}
 		}
 	}
@@ -51,7 +51,7 @@ func readTree(files fs.FS) (tree, error) {
 }
 
 func (t tree) ignores(name string) bool {
-	for _, pattern := range t.ignored {
+	for _, pattern := range t.ignorePatterns {
 		if match, _ := path.Match(pattern, path.Base(name)); match {
 			return true
 		}
@@ -73,10 +73,10 @@ func (t tree) readSource(name string) error {
 		t.packages[dir] = &folder{path: dir}
 	}
 	t.packages[dir].files = append(t.packages[dir].files, source{
-		path:      name,
-		syntax:    syntax,
-		test:      strings.HasSuffix(name, "_test.go"),
-		generated: ast.IsGenerated(syntax),
+		path:        name,
+		syntax:      syntax,
+		test:        strings.HasSuffix(name, "_test.go"),
+		isGenerated: ast.IsGenerated(syntax),
 	})
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 func (t tree) checkComments() (problems []string) {
 	for _, name := range slices.Sorted(maps.Keys(t.packages)) {
 		files := t.packages[name].files
-		written := slices.ContainsFunc(files, func(f source) bool { return !f.generated })
+		written := slices.ContainsFunc(files, func(f source) bool { return !f.isGenerated })
 		if written && !slices.ContainsFunc(files, hasPackageComment) {
 			problems = append(problems, fmt.Sprintf("%s has no package comment", name))
 		}
@@ -108,7 +108,7 @@ func (t tree) handwrittenFiles() func(yield func(source) bool) {
 	return func(yield func(source) bool) {
 		for _, name := range slices.Sorted(maps.Keys(t.packages)) {
 			for _, file := range t.packages[name].files {
-				if !file.generated && !yield(file) {
+				if !file.isGenerated && !yield(file) {
 					return
 				}
 			}

@@ -33,8 +33,8 @@ type cluster struct {
 	nodes    []*lab.Node
 	operator *home.Client
 
-	mu       sync.Mutex
-	accepted []string // IDs of the accepted events, in the order of the responses
+	mu          sync.Mutex
+	acceptedIDs []string // IDs of the accepted events, in the order of the responses
 }
 
 func newCluster(t *testing.T, size int) *cluster {
@@ -111,7 +111,7 @@ func (c *cluster) fire(ctx context.Context, at *lab.Node, count int) {
 			return
 		}
 		c.mu.Lock()
-		c.accepted = append(c.accepted, answer.GetEventId())
+		c.acceptedIDs = append(c.acceptedIDs, answer.GetEventId())
 		c.mu.Unlock()
 	}
 }
@@ -155,7 +155,7 @@ func (c *cluster) countRuns(n *lab.Node) (never, twice int) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, id := range c.accepted {
+	for _, id := range c.acceptedIDs {
 		if times[id] == 0 {
 			never++
 		}
@@ -183,9 +183,9 @@ func TestEveryEventOfABurstRunsOnce(t *testing.T) {
 	c.must(lab.AwaitFor(t.Context(), time.Minute+time.Duration(*burst)*time.Second, c.checkFinished))
 	for _, n := range c.nodes {
 		never, twice := c.countRuns(n)
-		t.Logf("%s: %d events accepted, %d never ran, %d ran twice", n.Name, len(c.accepted), never, twice)
-		if never+twice > 0 || len(c.accepted) != *burst/atOnce*atOnce {
-			t.Errorf("%s: %d of %d events never ran and %d ran twice", n.Name, never, len(c.accepted), twice)
+		t.Logf("%s: %d events accepted, %d never ran, %d ran twice", n.Name, len(c.acceptedIDs), never, twice)
+		if never+twice > 0 || len(c.acceptedIDs) != *burst/atOnce*atOnce {
+			t.Errorf("%s: %d of %d events never ran and %d ran twice", n.Name, never, len(c.acceptedIDs), twice)
 		}
 	}
 }
@@ -217,9 +217,9 @@ func TestEventsRunAfterAPowerCutOfAllHosts(t *testing.T) {
 	c.must(lab.AwaitFor(t.Context(), time.Minute+time.Duration(*cuts**load)*time.Second, c.checkFinished))
 	for _, n := range c.nodes {
 		never, twice := c.countRuns(n)
-		t.Logf("%s: %d cuts, %d events accepted, %d never ran, %d ran twice", n.Name, *cuts, len(c.accepted), never, twice)
+		t.Logf("%s: %d cuts, %d events accepted, %d never ran, %d ran twice", n.Name, *cuts, len(c.acceptedIDs), never, twice)
 		if twice > 0 || never > *cuts {
-			t.Errorf("%s: %d of %d events never ran and %d ran twice", n.Name, never, len(c.accepted), twice)
+			t.Errorf("%s: %d of %d events never ran and %d ran twice", n.Name, never, len(c.acceptedIDs), twice)
 		}
 	}
 	if entries, err := filepath.Glob(filepath.Join(c.In(c.nodes[0].Name), "state", "events-*.log")); err != nil || len(entries) == 0 {

@@ -42,12 +42,12 @@ type deployHost struct {
 type deployCluster struct {
 	*testing.T
 	*lab.Lab
-	random   *rand.Rand
-	network  *lab.Network
-	account  lab.Account
-	hosts    []*deployHost
-	enrolled int
-	accepted int // the latest release that set has accepted
+	rng             *rand.Rand
+	network         *lab.Network
+	account         lab.Account
+	hosts           []*deployHost
+	enrolledCount   int
+	acceptedRelease int // the latest release that set has accepted
 }
 
 // TestDeploysReachEveryRealAgent runs longer with: -run DeploysReach -v -timeout 0 -releases 200 -keeper-off 10m
@@ -58,7 +58,7 @@ func TestDeploysReachEveryRealAgent(t *testing.T) {
 	if why := lab.WhyNoNetworks(t.Context()); why != "" {
 		t.Skip(why)
 	}
-	c := &deployCluster{T: t, Lab: program.ForTest(t, "deploys"), random: rand.New(rand.NewPCG(*seed, 0))}
+	c := &deployCluster{T: t, Lab: program.ForTest(t, "deploys"), rng: rand.New(rand.NewPCG(*seed, 0))}
 	var err error
 	c.network, err = lab.NewNetwork(t.Context())
 	c.must(err)
@@ -70,11 +70,11 @@ func TestDeploysReachEveryRealAgent(t *testing.T) {
 	for range 6 {
 		c.hosts = append(c.hosts, c.enroll())
 	}
-	for tries := 0; c.accepted < *releases/2 && tries < 20**releases; tries++ {
+	for tries := 0; c.acceptedRelease < *releases/2 && tries < 20**releases; tries++ {
 		c.step()
 	}
 	c.stopKeeper()
-	for tries := 0; c.accepted < *releases && tries < 20**releases; tries++ {
+	for tries := 0; c.acceptedRelease < *releases && tries < 20**releases; tries++ {
 		c.step()
 	}
 	c.checkEnd()
@@ -89,15 +89,15 @@ func (c *deployCluster) must(err error) {
 
 // enroll starts a new host, which gets its handler in a later step.
 func (c *deployCluster) enroll() *deployHost {
-	c.enrolled++
-	name, addr := fmt.Sprint("web-", c.enrolled), netip.AddrFrom4([4]byte{203, 0, 113, byte(c.enrolled)})
+	c.enrolledCount++
+	name, addr := fmt.Sprint("web-", c.enrolledCount), netip.AddrFrom4([4]byte{203, 0, 113, byte(c.enrolledCount)})
 	space, err := c.network.Add(c.Context(), netip.PrefixFrom(addr, 24))
 	c.must(err)
 	h := &deployHost{space: space, Node: &lab.Node{
 		Name: name, Gossip: addr.String() + ":7946", RPC: "127.0.0.1:7373", Prefix: space.Prefix(),
 		Flags: []string{"--profile", "local", "--retry-interval", "1s"},
 	}}
-	if c.enrolled > 1 {
+	if c.enrolledCount > 1 {
 		c.must(c.IssueNode(c.Context(), "web-1", name))
 		h.Flags = append(h.Flags, "--retry-join", "203.0.113.1")
 	}
@@ -108,9 +108,9 @@ func (c *deployCluster) enroll() *deployHost {
 }
 
 func (c *deployCluster) step() {
-	i := c.random.IntN(len(c.hosts))
+	i := c.rng.IntN(len(c.hosts))
 	h := c.hosts[i]
-	switch action := c.random.IntN(20); {
+	switch action := c.rng.IntN(20); {
 	case !h.Running():
 		c.must(c.Start(c.Context(), h.Node))
 	case h.isCutOff && action < 10:
@@ -125,28 +125,28 @@ func (c *deployCluster) step() {
 		c.setCutOff(h, true)
 	case action == 14 && i > 0:
 		c.restore(h)
-	case action == 15 && i > 0 && c.enrolled < 250:
+	case action == 15 && i > 0 && c.enrolledCount < 250:
 		c.must(h.Kill())
 		c.checkRuns(h)
 		c.hosts[i] = c.enroll()
 	default:
-		c.setHandler(h, c.random.IntN(3) == 0)
+		c.setHandler(h, c.rng.IntN(3) == 0)
 	}
 }
 
 // setRelease calls set through a host with the next release, and returns the exit code.
 func (c *deployCluster) setRelease(at *deployHost) int {
-	c.accepted++
-	_, err := c.Ask(c.Context(), "ci", at.Node, "set", "deploy", strconv.Itoa(c.accepted))
+	c.acceptedRelease++
+	_, err := c.Ask(c.Context(), "ci", at.Node, "set", "deploy", strconv.Itoa(c.acceptedRelease))
 	refusal, isRefused := errors.AsType[*lab.Refusal](err)
 	switch {
 	case err == nil:
 		return 0
 	case isRefused && refusal.Code == 1 && strings.Contains(refusal.Stderr, "nothing was changed"):
-		c.accepted--
+		c.acceptedRelease--
 		return 1
 	}
-	c.Fatalf("release %d through %s: got %v, want success or that nothing was changed", c.accepted, at.Name, err)
+	c.Fatalf("release %d through %s: got %v, want success or that nothing was changed", c.acceptedRelease, at.Name, err)
 	return -1
 }
 
@@ -173,7 +173,7 @@ func (c *deployCluster) setHandler(h *deployHost, fails bool) {
 
 // restore makes a backup of a host, deletes its home and restores the backup.
 func (c *deployCluster) restore(h *deployHost) {
-	file := c.In(fmt.Sprint(h.Name, "-", c.random.Uint64(), ".backup"))
+	file := c.In(fmt.Sprint(h.Name, "-", c.rng.Uint64(), ".backup"))
 	run := func(command string) {
 		_, err := c.Lab.Run(c.Context(), lab.Command{
 			Args: []string{"--home", c.In(h.Name), command, file, "--passphrase-file", "-"}, Stdin: "a passphrase for this test only\n",
@@ -194,7 +194,7 @@ func (c *deployCluster) stopKeeper() {
 	pause := time.NewTicker(max(*keeperOff/10, time.Millisecond))
 	defer pause.Stop()
 	for range 10 {
-		if h := c.hosts[1+c.random.IntN(5)]; h.Running() && !h.isCutOff && c.setRelease(h) != 1 {
+		if h := c.hosts[1+c.rng.IntN(5)]; h.Running() && !h.isCutOff && c.setRelease(h) != 1 {
 			c.Fatalf("%s accepted a release while the only keeper is off", h.Name)
 		}
 		<-pause.C
@@ -217,8 +217,8 @@ func (c *deployCluster) checkRuns(h *deployHost) (completed int) {
 			completed, completions = release, 1
 		}
 		// A kill between the end of the script and the record of the agent interrupts a run, too.
-		if release < started || release > c.accepted || completions > 2 {
-			c.Fatalf("%s ran %q, want each release at most twice and in ascending order up to %d", h.Name, lines, c.accepted)
+		if release < started || release > c.acceptedRelease || completions > 2 {
+			c.Fatalf("%s ran %q, want each release at most twice and in ascending order up to %d", h.Name, lines, c.acceptedRelease)
 		}
 		started = release
 	}
@@ -235,10 +235,10 @@ func (c *deployCluster) checkEnd() {
 		c.setHandler(h, false)
 	}
 	c.must(lab.AwaitFor(c.Context(), 4*time.Minute, func(context.Context) error {
-		if i := slices.IndexFunc(c.hosts, func(h *deployHost) bool { return c.checkRuns(h) != c.accepted }); i >= 0 {
-			return fmt.Errorf("%s completed release %d last, want %d", c.hosts[i].Name, c.checkRuns(c.hosts[i]), c.accepted)
+		if i := slices.IndexFunc(c.hosts, func(h *deployHost) bool { return c.checkRuns(h) != c.acceptedRelease }); i >= 0 {
+			return fmt.Errorf("%s completed release %d last, want %d", c.hosts[i].Name, c.checkRuns(c.hosts[i]), c.acceptedRelease)
 		}
 		return nil
 	}))
-	c.Logf("%d releases, %d hosts", c.accepted, c.enrolled)
+	c.Logf("%d releases, %d hosts", c.acceptedRelease, c.enrolledCount)
 }

@@ -54,8 +54,8 @@ type agent struct {
 	node     *lab.Node
 	operator *home.Client
 
-	mu    sync.Mutex
-	fired [][]byte // all fired events, accepted or not
+	mu          sync.Mutex
+	firedEvents [][]byte // all fired events, accepted or not
 }
 
 func newAgent(t *testing.T) *agent {
@@ -111,7 +111,7 @@ func (a *agent) fire(ctx context.Context) {
 			return
 		}
 		a.mu.Lock()
-		a.fired = append(a.fired, raw)
+		a.firedEvents = append(a.firedEvents, raw)
 		a.mu.Unlock()
 		call, cancel := context.WithTimeout(ctx, callTimeout)
 		_, err = client.FireEvent(call, &secgossipv1.FireEventRequest{Event: raw})
@@ -151,7 +151,7 @@ func (a *agent) kill(runner bool) error {
 func (a *agent) replay(since int) {
 	client := a.client()
 	defer client.Close()
-	for _, raw := range a.fired[since:] {
+	for _, raw := range a.firedEvents[since:] {
 		ctx, cancel := context.WithTimeout(a.Context(), callTimeout)
 		_, _ = client.FireEvent(ctx, &secgossipv1.FireEventRequest{Event: raw}) // most are refused as duplicates
 		cancel()
@@ -168,7 +168,7 @@ func (a *agent) firedIDs() map[string]bool {
 	a.must(err)
 	verifier := rpcauth.NewVerifier(a.operator.Trust)
 	ids := make(map[string]bool)
-	for _, raw := range a.fired {
+	for _, raw := range a.firedEvents {
 		e, err := verifier.VerifyEvent(raw, time.Now())
 		a.must(err)
 		ids[e.IDText()] = true
@@ -198,7 +198,7 @@ func TestKilledAgentsRunNoEventTwice(t *testing.T) {
 	replayed := 0
 	for round := range *kills {
 		a.must(a.Start(t.Context(), a.node))
-		since := len(a.fired)
+		since := len(a.firedEvents)
 		a.replay(replayed)
 		replayed = since
 		ctx, cancel := context.WithCancel(t.Context())
@@ -238,7 +238,7 @@ func TestKilledAgentsRunNoEventTwice(t *testing.T) {
 			repeated++
 		}
 	}
-	t.Logf("%d kills, %d events fired; %d and %d were run, %d of them again after a kill", *kills, len(a.fired), len(plain), len(again), repeated)
+	t.Logf("%d kills, %d events fired; %d and %d were run, %d of them again after a kill", *kills, len(a.firedEvents), len(plain), len(again), repeated)
 	if len(plain) < *kills/2 || len(again) < *kills/2 {
 		t.Errorf("%d and %d events were run: too few to say anything", len(plain), len(again))
 	}

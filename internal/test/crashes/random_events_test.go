@@ -9,12 +9,12 @@ import (
 // event holds the facts about a fired event.
 type event struct {
 	task
-	filter    filter
-	origin    *host
-	fired     time.Time // before the command began
-	id        string    // empty unless the command has reported that the event was sent
-	isRefused bool      // the command has reported that the event was not sent
-	confirmed []string  // hosts that have the event, according to the command
+	filter         filter
+	origin         *host
+	firedAt        time.Time // before the command began
+	id             string    // empty unless the command has reported that the event was sent
+	isRefused      bool      // the command has reported that the event was not sent
+	confirmedHosts []string  // hosts that have the event, according to the command
 
 	results    map[*host]string // first report of done or failed
 	isVerified map[*host]bool   // by verifyOutcome
@@ -31,23 +31,23 @@ type eventReport struct {
 // fireEvent fires a random event, and checks the report of the command.
 func (w *world) fireEvent(at *host) {
 	e := &event{
-		task: w.pickTask("event"), filter: w.pickFilter(), origin: at, fired: time.Now(),
+		task: w.pickTask("event"), filter: w.pickFilter(), origin: at, firedAt: time.Now(),
 		results: make(map[*host]string), isVerified: make(map[*host]bool), isInStatus: make(map[*host]bool),
 	}
 	w.events = append(w.events, e)
 	wait := pick(w, nil, []string{"--wait=1s"}, []string{"--wait=done:3s"}, []string{"--wait=done:3s"})
-	padding := strings.Repeat("x", pick(w, 0, w.random.IntN(1000), 10_000))
+	padding := strings.Repeat("x", pick(w, 0, w.rng.IntN(1000), 10_000))
 	flags := slices.Concat(wait, e.filter.flags())
 	w.logStep("fire %q at %s with %q and %d more bytes", e.task, at.Name, flags, len(padding))
 	var report eventReport
 	args := slices.Concat([]string{"event", patientTimeout, "--coalesce=false", "--ttl=1h"}, flags, []string{"work", e.task.String() + " " + padding})
 	end, reachable := w.runWithFault(at, &report, args...)
 	w.logStep("event printed %+v, exit code %d", report, end.code)
-	e.id, e.confirmed = report.ID, report.Confirmed
+	e.id, e.confirmedHosts = report.ID, report.Confirmed
 	e.isRefused = !end.hasReport && end.code == exitFailed && !strings.Contains(end.stderr, "may have been")
 	isComplete := end.hasReport && !strings.Contains(end.stderr, "but its result is unknown")
 	switch {
-	case !end.hasReport && !at.wasDisturbedSince(e.fired) && !strings.Contains(end.stderr, "try again"):
+	case !end.hasReport && !at.wasDisturbedSince(e.firedAt) && !strings.Contains(end.stderr, "try again"):
 		w.failf("event on %s ended with %v, want an event id", at.Name, end)
 	case isComplete && wait != nil:
 		w.checkTargets("event --wait", at, e.filter, report.Confirmed, report.Missing)
@@ -81,6 +81,6 @@ func (w *world) checkDone(e *event, report eventReport, end exit) {
 
 // isFor reports whether the filter of the event has selected a host all the time since the event was fired.
 func (e *event) isFor(h *host) bool {
-	always, _ := e.filter.matchVersions(h, h.tagsSince(e.fired))
-	return always && h.created.Before(e.fired)
+	always, _ := e.filter.matchVersions(h, h.tagsSince(e.firedAt))
+	return always && h.createdAt.Before(e.firedAt)
 }

@@ -9,10 +9,10 @@ import (
 
 // eviction holds the reports of `evict` about a host.
 type eviction struct {
-	isBegun   bool      // the command has run; if it failed, the host may or may not be evicted
-	begun     time.Time // start of the successful command; zero until then
-	ended     time.Time
-	confirmed []string
+	isBegun        bool      // the command has run; if it failed, the host may or may not be evicted
+	startedAt      time.Time // start of the successful command; zero until then
+	endedAt        time.Time
+	confirmedHosts []string
 }
 
 // evictHost evicts a host. Its agent keeps running until replaceHost.
@@ -30,7 +30,7 @@ func (w *world) evictHost(h *host) {
 		}
 		return
 	}
-	h.eviction = eviction{isBegun: true, begun: begun, ended: time.Now(), confirmed: report.Confirmed}
+	h.eviction = eviction{isBegun: true, startedAt: begun, endedAt: time.Now(), confirmedHosts: report.Confirmed}
 	var left []string // evict waits for no host that has left
 	for _, other := range w.hostsWhere(keeper.canListAsLeft) {
 		left = append(left, other.Name)
@@ -42,7 +42,7 @@ func (w *world) evictHost(h *host) {
 
 // replaceHost removes the evicted host, and adds a host with a new name at its address.
 func (w *world) replaceHost(h *host) {
-	if h.eviction.begun.IsZero() {
+	if h.eviction.startedAt.IsZero() {
 		w.evictHost(h)
 	}
 	w.logStep("replace %s", h.Name)
@@ -57,7 +57,7 @@ func (w *world) replaceHost(h *host) {
 
 // hasConfirmed reports whether a host has confirmed the eviction, and cannot have lost it on a full disk.
 func (e eviction) hasConfirmed(h *host) bool {
-	return slices.Contains(e.confirmed, h.Name) && h.lastLoss.Before(e.begun)
+	return slices.Contains(e.confirmedHosts, h.Name) && h.lastLoss.Before(e.startedAt)
 }
 
 // checkEvicted checks that an agent that has confirmed an eviction lists the host as evicted.
@@ -74,7 +74,7 @@ func (w *world) checkVictim() {
 	}
 	states := w.readRuns(w.victim).states
 	for _, e := range w.events {
-		if e.fired.After(w.victim.eviction.ended) && states[e.key] != "" {
+		if e.firedAt.After(w.victim.eviction.endedAt) && states[e.key] != "" {
 			w.failf("%s has run on %s, whose eviction all hosts had confirmed", e.key, w.victim.Name)
 		}
 	}

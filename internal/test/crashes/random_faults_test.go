@@ -125,8 +125,8 @@ func (w *world) runWithFault(at *host, report any, args ...string) (exit, reach)
 	reachable := w.addReachable(reach{}, at)
 	ended := make(chan exit, 1)
 	go func() { ended <- w.runCommand(at, report, args...) }()
-	if w.random.IntN(3) == 0 {
-		time.Sleep(time.Duration(w.random.Int64N(int64(slowRun)))) // any moment is valid
+	if w.rng.IntN(3) == 0 {
+		time.Sleep(time.Duration(w.rng.Int64N(int64(slowRun)))) // any moment is valid
 		w.takeStep(w.faultSteps())
 	}
 	return <-ended, w.addReachable(reachable, at)

@@ -23,7 +23,7 @@ type host struct {
 	isCut, isFull bool
 	shouldRun     bool
 
-	created   time.Time
+	createdAt time.Time
 	lastStop  time.Time // time of the latest stop, for any reason
 	lastLeave time.Time
 	lastFull  time.Time // when the disk last stopped being full
@@ -47,7 +47,7 @@ handlers:
 func (w *world) addHost(p hostSlot) {
 	name, role := fmt.Sprint("web-", len(w.byName)+1), pick(w, roles...)
 	h := &host{
-		Node: &lab.Node{Name: name, Gossip: p.gossipAddr(), RPC: p.rpcAddr()}, hostSlot: p, created: time.Now(),
+		Node: &lab.Node{Name: name, Gossip: p.gossipAddr(), RPC: p.rpcAddr()}, hostSlot: p, createdAt: time.Now(),
 		tags: []tagVersion{{tags: map[string]string{"role": role, "v": "0"}}}, sightings: make(map[*host][]sighting),
 	}
 	if p.space != nil {
@@ -94,8 +94,8 @@ func (h *host) noteSaved() {
 		return
 	}
 	for other, all := range h.sightings {
-		isRecent := func(s sighting) bool { return time.Since(s.at) < saveTime }
-		if old := slices.IndexFunc(append(all, sighting{at: time.Now()}), isRecent); old > 0 {
+		isRecent := func(s sighting) bool { return time.Since(s.seenAt) < saveTime }
+		if old := slices.IndexFunc(append(all, sighting{seenAt: time.Now()}), isRecent); old > 0 {
 			all[old-1].isSaved = true
 			h.sightings[other] = all[old-1:]
 		}

@@ -10,7 +10,7 @@ import (
 
 // sighting records that an agent has listed a host as alive, with its current tags.
 type sighting struct {
-	at      time.Time
+	seenAt  time.Time
 	version int // index of the listed tags in host.tags
 	isSaved bool
 }
@@ -18,7 +18,7 @@ type sighting struct {
 // lastSighting returns the latest sighting of a host that the agent must remember. An agent always knows its own host.
 func (h *host) lastSighting(other *host) (s sighting, isKnown bool) {
 	if h == other {
-		return sighting{at: time.Now(), version: len(h.tags) - 1}, true
+		return sighting{seenAt: time.Now(), version: len(h.tags) - 1}, true
 	}
 	if all := h.sightings[other]; len(all) > 0 {
 		return all[len(all)-1], true
@@ -29,7 +29,7 @@ func (h *host) lastSighting(other *host) (s sighting, isKnown bool) {
 // canListAsLeft reports whether another host has left the cluster since the last sighting that the agent must remember.
 func (h *host) canListAsLeft(other *host) bool {
 	seen, _ := h.lastSighting(other)
-	return other.lastLeave.After(seen.at)
+	return other.lastLeave.After(seen.seenAt)
 }
 
 // checkTargets checks that a command names each host that its filter selects, and no other host.
@@ -128,6 +128,6 @@ func (w *world) verifyMembers(at *host, listed map[string]member) error {
 func (w *world) noteSightings(at *host) {
 	at.noteSaved()
 	for _, h := range w.hostsWhere(at.canReach) {
-		at.sightings[h] = append(at.sightings[h], sighting{at: time.Now(), version: len(h.tags) - 1})
+		at.sightings[h] = append(at.sightings[h], sighting{seenAt: time.Now(), version: len(h.tags) - 1})
 	}
 }

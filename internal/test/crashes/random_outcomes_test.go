@@ -42,8 +42,8 @@ func (o hostOutcome) state() string {
 func (w *world) checkResult(command string, e *event, h *host, state string, hasHandler bool) {
 	w.Helper()
 	fact := w.readRuns(h).states[e.key]
-	canForget := h.lastLoss.After(e.fired)
-	isExcused := h.wasDisturbedSince(e.fired)
+	canForget := h.lastLoss.After(e.firedAt)
+	isExcused := h.wasDisturbedSince(e.firedAt)
 	var isTrue bool
 	switch state {
 	case stateDone:
@@ -113,14 +113,14 @@ func (w *world) checkOutcome(at *host, e *event) map[*host]string {
 // verifyOutcome returns an error until each host that can have an event has run it, or reports why it has not.
 func (w *world) verifyOutcome(e *event) error {
 	for _, h := range w.hostsWhere((*host).Running) {
-		canHave := slices.Contains(e.confirmed, h.Name) || !e.origin.eviction.isBegun && h.canReach(e.origin)
+		canHave := slices.Contains(e.confirmedHosts, h.Name) || !e.origin.eviction.isBegun && h.canReach(e.origin)
 		if e.id == "" || e.isVerified[h] || !canHave || !e.isFor(h) || h.isFull {
 			continue
 		}
 		state, fact := w.checkOutcome(h, e)[h], w.readRuns(h).states[e.key]
-		isForgotten := h.lastLoss.After(e.fired) && fact != ""
+		isForgotten := h.lastLoss.After(e.firedAt) && fact != ""
 		// If the agent stops between the end of a run and its record, it reports "running" until the event expires.
-		isUnrecorded := h.lastStop.After(e.fired) && (fact == stateDone || fact == stateFailed)
+		isUnrecorded := h.lastStop.After(e.firedAt) && (fact == stateDone || fact == stateFailed)
 		if !isForgotten && (state == "" || state == stateRunning && !isUnrecorded || state == stateNoHandler && fact == "") {
 			return fmt.Errorf("handlers outcome reports %q for %s on %s, and the handler has written %q; want a result", state, e.key, h.Name, fact)
 		}

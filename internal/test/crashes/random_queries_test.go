@@ -35,8 +35,8 @@ func (w *world) askQuery(at *host) {
 	}
 	for _, one := range report.Unanswered {
 		answered = append(answered, one.Node)
-		if one.Reason == stateFailed && one.Detail == "exit code 3" && one.Node != t.failing {
-			w.failf("query reports that the handler of %s failed, want only %s", one.Node, t.failing)
+		if one.Reason == stateFailed && one.Detail == "exit code 3" && one.Node != t.failingHost {
+			w.failf("query reports that the handler of %s failed, want only %s", one.Node, t.failingHost)
 		}
 	}
 	w.checkTargets("query", at, f, answered, report.Missing)
@@ -49,7 +49,7 @@ func (w *world) verifyQuery(at *host) error {
 	if at.isFull {
 		return nil
 	}
-	t := task{key: fmt.Sprint("probe-", time.Now().UnixNano()), failing: "-", slow: "-"}
+	t := task{key: fmt.Sprint("probe-", time.Now().UnixNano()), failingHost: "-", slowHost: "-"}
 	var report queryReport
 	end := w.runCommand(at, &report, "query", "--timeout=5s", "ask", t.String())
 	for _, h := range w.hostsWhere(at.canReach) {

@@ -34,15 +34,15 @@ const (
 
 // task is the payload of an event or a query.
 type task struct {
-	key           string // unique ID of the task
-	failing, slow string // hosts on which the handler fails or is slow; "-" for none
+	key                   string // unique ID of the task
+	failingHost, slowHost string // hosts on which the handler fails or is slow; "-" for none
 }
 
-func (t task) String() string { return fmt.Sprint(t.key, " ", t.failing, " ", t.slow) }
+func (t task) String() string { return fmt.Sprint(t.key, " ", t.failingHost, " ", t.slowHost) }
 
 func (w *world) pickTask(kind string) task {
 	pickHost := func() string { return pick(w, "-", pick(w, w.hosts...).Name) }
-	return task{key: fmt.Sprint(kind, "-", w.step), failing: pickHost(), slow: pickHost()}
+	return task{key: fmt.Sprint(kind, "-", w.step), failingHost: pickHost(), slowHost: pickHost()}
 }
 
 // runs holds the facts about the handlers of one host.
@@ -80,7 +80,7 @@ func (w *world) checkRuns() {
 			if e.isRefused {
 				w.failf("%s was reported as not sent, and has run on %s", e.key, h.Name)
 			}
-			if _, ever := e.filter.matchVersions(h, h.tagsSince(e.fired)); !ever {
+			if _, ever := e.filter.matchVersions(h, h.tagsSince(e.firedAt)); !ever {
 				w.failf("%s with filter %q has run on %s, which the filter does not select", e.key, e.filter.flags(), h.Name)
 			}
 		}

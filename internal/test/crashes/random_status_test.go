@@ -82,7 +82,7 @@ func (w *world) verifyFailure(report statusReport, h *host) error {
 		return nil
 	}
 	e, fact, got := w.events[i], r.states[r.lastEvent], report.hasWarning(h, failedText)
-	isCertain := !h.wasDisturbedSince(e.fired) || e.isInStatus[h] && h.lastLoss.Before(e.fired)
+	isCertain := !h.wasDisturbedSince(e.firedAt) || e.isInStatus[h] && h.lastLoss.Before(e.firedAt)
 	if isCertain && (fact == stateBegun || got != (fact == stateFailed)) {
 		return fmt.Errorf("status on %s printed %+v, and the handler of %s has written %q for %s", report.Node, report, h.Name, fact, e.key)
 	}

@@ -13,15 +13,15 @@ var roles = []string{"web", "db"}
 
 // tagVersion holds all tags of a host between two changes. The tag "v" is its index in host.tags.
 type tagVersion struct {
-	tags  map[string]string
-	until time.Time // zero for the current version
+	tags    map[string]string
+	endedAt time.Time // zero for the current version
 }
 
 func (h *host) currentTags() map[string]string { return h.tags[len(h.tags)-1].tags }
 
 // tagsSince returns the versions that the host has had since a time.
 func (h *host) tagsSince(since time.Time) []tagVersion {
-	return h.tags[slices.IndexFunc(h.tags, func(v tagVersion) bool { return v.until.IsZero() || v.until.After(since) }):]
+	return h.tags[slices.IndexFunc(h.tags, func(v tagVersion) bool { return v.endedAt.IsZero() || v.endedAt.After(since) }):]
 }
 
 // changeTags replaces the tags of a host by a random number of new tags.
@@ -30,7 +30,7 @@ func (w *world) changeTags(h *host) {
 	if role := pick(w, roles[0], roles[1], ""); role != "" {
 		want["role"] = role
 	}
-	for i := range w.random.IntN(pick(w, 1, 4, 16, 120)) {
+	for i := range w.rng.IntN(pick(w, 1, 4, 16, 120)) {
 		want[fmt.Sprintf("extra-%d-%d", w.step, i)] = "x"
 	}
 	w.logStep("set %d tags of %s, with v=%s role=%s", len(want), h.Name, want["v"], want["role"])
@@ -48,7 +48,7 @@ func (w *world) changeTags(h *host) {
 	end := w.runCommand(h, &report, args...)
 	switch {
 	case end.code == 0:
-		h.tags[len(h.tags)-1].until = time.Now()
+		h.tags[len(h.tags)-1].endedAt = time.Now()
 		h.tags = append(h.tags, tagVersion{tags: want})
 		if !maps.Equal(report.Tags, want) {
 			w.failf("tags on %s printed %v, want %v", h.Name, report.Tags, want)

@@ -124,4 +124,4 @@ func (w *world) checkReports() {
 }
 
 // pick returns a random choice.
-func pick[T any](w *world, choices ...T) T { return choices[w.random.IntN(len(choices))] }
+func pick[T any](w *world, choices ...T) T { return choices[w.rng.IntN(len(choices))] }

@@ -21,7 +21,7 @@ import (
 type world struct {
 	*testing.T
 	*lab.Lab
-	random    *rand.Rand
+	rng       *rand.Rand
 	step      int
 	artifacts string // folder for the logs; the flag -artifacts keeps it
 
@@ -37,7 +37,7 @@ type world struct {
 
 func newWorld(t *testing.T, tested *lab.Binary, seed uint64) *world {
 	w := &world{
-		T: t, Lab: tested.ForTest(t, "random"), random: rand.New(rand.NewPCG(seed, 0)),
+		T: t, Lab: tested.ForTest(t, "random"), rng: rand.New(rand.NewPCG(seed, 0)),
 		byName: make(map[string]*host), findings: make(map[string]bool), artifacts: t.ArtifactDir(),
 	}
 	t.Cleanup(func() {

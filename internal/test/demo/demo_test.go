@@ -82,8 +82,8 @@ func TestMissingProgramChangesNothing(t *testing.T) {
 
 func TestDemoFailsIfItsOutputIsClosed(t *testing.T) {
 	ctx, fail := context.WithCancelCause(t.Context())
-	n := &narrator{out: closedWriter{}, fail: fail}
-	n.say("hello")
+	n := &narrator{output: closedWriter{}, fail: fail}
+	n.printLine("hello")
 	if err := context.Cause(ctx); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("got %v, want %v", err, os.ErrClosed)
 	}

@@ -60,7 +60,7 @@ func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error)
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	n := &narrator{out: stdout, fail: fail}
+	n := &narrator{output: stdout, fail: fail}
 	f, err := newFolder(bin, grantedFile)
 	if err != nil {
 		return err
@@ -76,13 +76,13 @@ func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error)
 	if err != nil {
 		return err
 	}
-	n.say("The three agents left one after another; the folder and %s are gone. %.1f seconds.", f.writableDir, time.Since(begun).Seconds())
+	n.printLine("The three agents left one after another; the folder and %s are gone. %.1f seconds.", f.writableDir, time.Since(begun).Seconds())
 	return context.Cause(ctx)
 }
 
 // runSteps runs the steps of the demo. Each step verifies the claims that it prints.
 func runSteps(ctx context.Context, n *narrator, c *cluster) error {
-	n.say("Three agents run on this host. All their files are in %s.", c.Path)
+	n.printLine("Three agents run on this host. All their files are in %s.", c.Path)
 	steps := []func(context.Context, *narrator, *cluster) error{
 		startCluster, fireFirst, sendUnauthenticatedTraffic, callWithoutRights, fireUngranted, rotate, fireAgain,
 	}
@@ -106,7 +106,7 @@ func startCluster(ctx context.Context, n *narrator, c *cluster) error {
 		return err
 	}
 	n.step("`init` created the cluster and its keeper web-1. `pki issue` created web-2, web-3 and the client memo,")
-	n.say("which may fire the event memresponse and list members. Each agent lists all three nodes as alive:")
+	n.printLine("which may fire the event memresponse and list members. Each agent lists all three nodes as alive:")
 	for _, node := range c.nodes {
 		n.show("%s  gossip %s  rpc %s", node.Name, node.Gossip, node.RPC)
 	}

@@ -13,9 +13,9 @@ import (
 
 // narrator prints the text of the demo. A write error fails the demo.
 type narrator struct {
-	out   io.Writer
-	fail  context.CancelCauseFunc
-	steps int
+	output io.Writer
+	fail   context.CancelCauseFunc
+	steps  int
 }
 
 // step begins the next numbered step.
@@ -24,8 +24,8 @@ func (n *narrator) step(format string, args ...any) {
 	n.line(fmt.Sprintf("%d. ", n.steps), format, args)
 }
 
-// say prints a line of explanation, indented if a step has begun.
-func (n *narrator) say(format string, args ...any) {
+// printLine prints a line of explanation, indented if a step has begun.
+func (n *narrator) printLine(format string, args ...any) {
 	indent := "   "
 	if n.steps == 0 {
 		indent = ""
@@ -37,7 +37,7 @@ func (n *narrator) say(format string, args ...any) {
 func (n *narrator) show(format string, args ...any) { n.line("     ", format, args) }
 
 func (n *narrator) line(indent, format string, args []any) {
-	if _, err := fmt.Fprintf(n.out, indent+format+"\n", args...); err != nil {
+	if _, err := fmt.Fprintf(n.output, indent+format+"\n", args...); err != nil {
 		n.fail(fmt.Errorf("writing the output: %w", err))
 	}
 }
@@ -67,7 +67,7 @@ func (c *cluster) showOutputs(ctx context.Context, n *narrator) error {
 	if err != nil {
 		return err
 	}
-	n.say("%s, which handler.sh writes on all three: %s", c.writableDir, strings.Join(lines, " "))
+	n.printLine("%s, which handler.sh writes on all three: %s", c.writableDir, strings.Join(lines, " "))
 	return nil
 }
 

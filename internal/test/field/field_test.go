@@ -60,9 +60,9 @@ const (
 type field struct {
 	*testing.T
 	*lab.Lab
-	net   *lab.Network
-	hosts []*host
-	fired []string // payloads that the handlers of all hosts must receive
+	net           *lab.Network
+	hosts         []*host
+	firedPayloads []string // payloads that the handlers of all hosts must receive
 }
 
 // host is an agent and its network namespace.
@@ -287,12 +287,12 @@ func (f *field) fire(at *host, payload string) {
 	f.Helper()
 	_, err := f.Ask(f.Context(), operator, at.Node, "event", "--coalesce=false", "story", payload)
 	f.must(err)
-	f.fired = append(f.fired, payload)
+	f.firedPayloads = append(f.firedPayloads, payload)
 }
 
 func (f *field) awaitHandlers() {
 	f.Helper()
-	want := slices.Sorted(slices.Values(f.fired))
+	want := slices.Sorted(slices.Values(f.firedPayloads))
 	f.await(lab.Patience, func(context.Context) error {
 		for _, h := range f.hosts {
 			got, err := lab.ReadLines(f.Output(h.name))

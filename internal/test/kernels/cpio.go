@@ -9,8 +9,8 @@ import (
 // cpio writes an initramfs archive in the "newc" format. See driver-api/early-userspace/buffer-format in the
 // kernel documentation.
 type cpio struct {
-	out io.Writer
-	err error // first write error; later writes are skipped
+	output io.Writer
+	err    error // first write error; later writes are skipped
 }
 
 // fileTypes maps tar types to the file type bits of a mode; see inode(7).
@@ -25,7 +25,7 @@ func (c *cpio) add(h tar.Header, content io.Reader) error {
 	}
 	c.header(h.Name, kind|h.Mode&0o7777, int64(h.Uid), int64(h.Gid), h.Size)
 	if c.err == nil {
-		_, c.err = io.CopyN(c.out, content, h.Size)
+		_, c.err = io.CopyN(c.output, content, h.Size)
 	}
 	c.pad(h.Size)
 	return c.err
@@ -46,7 +46,7 @@ func (c *cpio) header(name string, mode, uid, gid, size int64) {
 }
 func (c *cpio) print(format string, args ...any) (n int, err error) {
 	if c.err == nil {
-		n, c.err = fmt.Fprintf(c.out, format, args...)
+		n, c.err = fmt.Fprintf(c.output, format, args...)
 	}
 	return n, c.err
 }

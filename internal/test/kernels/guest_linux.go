@@ -180,7 +180,7 @@ func tryEscapes(ctx context.Context) outcome {
 		fmt.Print(all.count(string(text)))
 		if err != nil {
 			fmt.Println(program, err)
-			all.failed = max(all.failed, 1) // a panic prints no FAIL line for a test
+			all.failCount = max(all.failCount, 1) // a panic prints no FAIL line for a test
 		}
 	}
 	return all.outcome()

@@ -61,7 +61,7 @@ func writeImage(ctx context.Context, file string, debs []string, dir string) err
 	}
 	defer out.Close()
 	buffer := bufio.NewWriter(out)
-	image := &cpio{out: buffer}
+	image := &cpio{output: buffer}
 	// Use the merged /usr layout of current Debian releases.
 	err = image.add(tar.Header{Typeflag: tar.TypeDir, Name: "usr", Mode: 0o755}, nil)
 	for _, name := range mergedFolders {

@@ -9,7 +9,7 @@ import (
 
 func TestImageIsAsTheKernelReadsIt(t *testing.T) {
 	var got bytes.Buffer
-	image := &cpio{out: &got}
+	image := &cpio{output: &got}
 	for _, file := range []struct {
 		tar.Header
 		content string

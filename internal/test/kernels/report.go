@@ -73,7 +73,7 @@ func cause(text string) string {
 }
 
 // testCounts counts tests by result.
-type testCounts struct{ passed, skipped, failed int }
+type testCounts struct{ passCount, skipCount, failCount int }
 
 // count adds the results in the output of `go test -v`, and returns the output without the lines of passed
 // tests.
@@ -81,16 +81,16 @@ func (t *testCounts) count(text string) (rest string) {
 	for line := range strings.Lines(text) {
 		switch word := strings.TrimSpace(line); {
 		case strings.HasPrefix(word, "--- PASS"):
-			t.passed++
+			t.passCount++
 			continue
 		case strings.HasPrefix(word, "=== "), word == "PASS":
 			continue
 		case strings.HasPrefix(line, "--- SKIP"), strings.HasPrefix(word, "--- FAIL"):
 			// A subtest may be skipped because the kernel lacks a feature. A skipped top-level test counts as
 			// a failure.
-			t.failed++
+			t.failCount++
 		case strings.HasPrefix(word, "--- SKIP"):
-			t.skipped++
+			t.skipCount++
 		}
 		rest += line
 	}
@@ -98,12 +98,12 @@ func (t *testCounts) count(text string) (rest string) {
 }
 
 func (t *testCounts) outcome() outcome {
-	text := fmt.Sprintf("%d pass", t.passed)
-	if t.skipped > 0 {
-		text += fmt.Sprintf(", %d do not apply", t.skipped)
+	text := fmt.Sprintf("%d pass", t.passCount)
+	if t.skipCount > 0 {
+		text += fmt.Sprintf(", %d do not apply", t.skipCount)
 	}
-	if t.failed > 0 {
-		text += fmt.Sprintf(", %d fail", t.failed)
+	if t.failCount > 0 {
+		text += fmt.Sprintf(", %d fail", t.failCount)
 	}
-	return outcome{t.passed > 0 && t.failed == 0, text}
+	return outcome{t.passCount > 0 && t.failCount == 0, text}
 }

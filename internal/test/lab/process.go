@@ -10,9 +10,9 @@ import (
 
 // process is an agent process that the lab has started.
 type process struct {
-	cmd  *exec.Cmd
-	done chan struct{} // closed after the process has exited and err is set
-	err  error
+	cmd    *exec.Cmd
+	doneCh chan struct{} // closed after the process has exited and err is set
+	err    error
 }
 
 // launch starts an agent that writes to a new log.
@@ -22,7 +22,7 @@ func (l *Lab) launch(log string, argv ...string) (*process, error) {
 		return nil, err
 	}
 	defer file.Close() // the agent has its own descriptor
-	p := &process{cmd: exec.Command(argv[0], argv[1:]...), done: make(chan struct{})}
+	p := &process{cmd: exec.Command(argv[0], argv[1:]...), doneCh: make(chan struct{})}
 	p.cmd.Stdout, p.cmd.Stderr = file, file
 	// Handlers run in directories below TMPDIR. Keep these inside the lab, so that they are removed even if
 	// an agent is killed.
@@ -33,14 +33,14 @@ func (l *Lab) launch(log string, argv ...string) (*process, error) {
 	}
 	go func() {
 		p.err = p.cmd.Wait()
-		close(p.done)
+		close(p.doneCh)
 	}()
 	return p, nil
 }
 
 func (p *process) hasExited() bool {
 	select {
-	case <-p.done:
+	case <-p.doneCh:
 		return true
 	default:
 		return false
@@ -59,7 +59,7 @@ func (p *process) stop() error {
 		return errors.Join(err, p.kill())
 	}
 	select {
-	case <-p.done:
+	case <-p.doneCh:
 		return p.err
 	case <-time.After(leaveTime):
 		return errors.Join(errors.New("did not leave in time and was killed"), p.kill())
@@ -69,7 +69,7 @@ func (p *process) stop() error {
 func (p *process) kill() error {
 	err := p.cmd.Process.Kill()
 	if err == nil {
-		<-p.done
+		<-p.doneCh
 	}
 	return err
 }

@@ -28,7 +28,7 @@ type Machine struct {
 
 	folder    string
 	namespace *lab.Namespace
-	shared    string
+	sharedDir string
 	cgroup    string
 	systemd   *exec.Cmd
 	stderr    strings.Builder // standard error of the process that starts systemd
@@ -63,7 +63,7 @@ func New(t testing.TB, folder string, at *lab.Namespace, shared string) *Machine
 			t.Skip(err)
 		}
 	}
-	m := &Machine{T: t, folder: folder, namespace: at, shared: shared}
+	m := &Machine{T: t, folder: folder, namespace: at, sharedDir: shared}
 	var err error
 	if m.cgroup, err = makeCgroup(); err != nil {
 		t.Skip("no cgroup for a systemd of its own: ", err)
@@ -180,7 +180,7 @@ func (m *Machine) Boot() {
 	defer group.Close()
 	m.stderr.Reset()
 	m.systemd = &exec.Cmd{
-		Path: "/proc/self/exe", Args: []string{processName, m.folder, m.namespace.Name, m.shared},
+		Path: "/proc/self/exe", Args: []string{processName, m.folder, m.namespace.Name, m.sharedDir},
 		Env: []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, Stderr: &m.stderr,
 		SysProcAttr: &syscall.SysProcAttr{
 			Cloneflags:  unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC,

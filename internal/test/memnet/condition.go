@@ -29,7 +29,7 @@ func (n *Network) Delay(min, max time.Duration) {
 func (n *Network) arrivalLocked() time.Time {
 	delay := n.minDelay
 	if spread := n.maxDelay - n.minDelay; spread > 0 {
-		delay += time.Duration(n.random.Int64N(int64(spread) + 1))
+		delay += time.Duration(n.rng.Int64N(int64(spread) + 1))
 	}
 	return time.Now().Add(delay)
 }
@@ -37,5 +37,5 @@ func (n *Network) arrivalLocked() time.Time {
 // chanceLocked returns true with probability p. For p = 0 it draws no random number, so that disabled
 // conditions do not change the random sequence.
 func (n *Network) chanceLocked(p float64) bool {
-	return p > 0 && n.random.Float64() < p
+	return p > 0 && n.rng.Float64() < p
 }

@@ -76,7 +76,7 @@ func (n *Network) transmit(d Datagram) {
 	defer n.mu.Unlock()
 	n.traffic.Datagrams++
 	n.traffic.Bytes += uint64(len(d.Data))
-	if n.closed || !n.isUDPOpenLocked(d.From.Addr(), d.To.Addr()) || n.chanceLocked(n.loss) {
+	if n.isClosed || !n.isUDPOpenLocked(d.From.Addr(), d.To.Addr()) || n.chanceLocked(n.loss) {
 		return
 	}
 	copies := 1

@@ -106,14 +106,14 @@ func TestTapSeesLostButNotInjectedDatagrams(t *testing.T) {
 		n.Block(addrA, addrB)
 		time.Sleep(time.Minute)
 		mustSend(t, from, addrB, "lost")
-		n.Inject(Datagram{From: at(addrC), To: at(addrB), Data: []byte("forged")})
+		n.Inject(Datagram{From: endpointOf(addrC), To: endpointOf(addrB), Data: []byte("forged")})
 		wantTexts(t, "arrived", arrived.take(), "2001:db8::3: forged")
 		if len(seen) != 1 {
 			t.Fatalf("tap saw %d datagrams, want 1", len(seen))
 		}
 		d := seen[0]
-		if d.From != at(addrA) || d.To != at(addrB) || string(d.Data) != "lost" || !d.At.Equal(time.Now()) {
-			t.Errorf("tap saw %v > %v %q at %v, want %v > %v %q at %v", d.From, d.To, d.Data, d.At, at(addrA), at(addrB), "lost", time.Now())
+		if d.From != endpointOf(addrA) || d.To != endpointOf(addrB) || string(d.Data) != "lost" || !d.At.Equal(time.Now()) {
+			t.Errorf("tap saw %v > %v %q at %v, want %v > %v %q at %v", d.From, d.To, d.Data, d.At, endpointOf(addrA), endpointOf(addrB), "lost", time.Now())
 		}
 	})
 }
@@ -141,12 +141,12 @@ func TestInjectPassesEveryRuleAndReportsArrival(t *testing.T) {
 		n.Block(addrC, addrB)
 		n.Hold()
 		data := []byte("forged")
-		if !n.Inject(Datagram{From: at(addrC), To: at(addrB), Data: data}) {
+		if !n.Inject(Datagram{From: endpointOf(addrC), To: endpointOf(addrB), Data: data}) {
 			t.Errorf("Inject to an open socket: got false, want true")
 		}
 		copy(data, "xxxxxx")
 		wantTexts(t, "arrived", arrived.take(), "2001:db8::3: forged")
-		if n.Inject(Datagram{From: at(addrB), To: at(addrC)}) {
+		if n.Inject(Datagram{From: endpointOf(addrB), To: endpointOf(addrC)}) {
 			t.Errorf("Inject to no host: got true, want false")
 		}
 	})
@@ -209,7 +209,7 @@ func TestConcurrentTapsNeedNoLock(t *testing.T) {
 		for range 8 {
 			go func() {
 				for range 100 {
-					from.WriteToUDPAddrPort([]byte("x"), at(addrB))
+					from.WriteToUDPAddrPort([]byte("x"), endpointOf(addrB))
 				}
 			}()
 		}

@@ -22,7 +22,7 @@ type listener struct {
 	host      *Host
 	addr      netip.AddrPort // bind address; may be unspecified
 	queue     []*conn
-	closed    bool
+	isClosed  bool
 	queueCond *sync.Cond
 }
 
@@ -44,10 +44,10 @@ func (h *Host) Listen(addr netip.AddrPort) (net.Listener, error) {
 func (l *listener) Accept() (net.Conn, error) {
 	l.host.net.mu.Lock()
 	defer l.host.net.mu.Unlock()
-	for len(l.queue) == 0 && !l.closed {
+	for len(l.queue) == 0 && !l.isClosed {
 		l.queueCond.Wait()
 	}
-	if l.closed {
+	if l.isClosed {
 		return nil, l.errorOf("accept", net.ErrClosed)
 	}
 	c := l.queue[0]
@@ -60,7 +60,7 @@ func (l *listener) Accept() (net.Conn, error) {
 func (l *listener) Close() error {
 	l.host.net.mu.Lock()
 	defer l.host.net.mu.Unlock()
-	if l.closed {
+	if l.isClosed {
 		return l.errorOf("close", net.ErrClosed)
 	}
 	l.closeLocked()
@@ -69,7 +69,7 @@ func (l *listener) Close() error {
 }
 
 func (l *listener) closeLocked() {
-	l.closed = true
+	l.isClosed = true
 	delete(l.host.listeners, l.addr.Port())
 	for _, c := range l.queue {
 		c.abortLocked()

@@ -15,15 +15,15 @@ func TestDialWithoutAListenerIsRefused(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		a, b := n.Host(addrA), n.Host(addrB)
 		l := mustListen(t, b)
-		if _, err := a.Dial(t.Context(), at(addrB)); err != nil {
+		if _, err := a.Dial(t.Context(), endpointOf(addrB)); err != nil {
 			t.Fatal(err)
 		}
 		l.Close()
-		_, err := a.Dial(t.Context(), at(addrB))
+		_, err := a.Dial(t.Context(), endpointOf(addrB))
 		wantError(t, "listener closed", err, syscall.ECONNREFUSED)
 		_, err = a.Dial(t.Context(), netip.AddrPortFrom(addrB, 1))
 		wantError(t, "no listener", err, syscall.ECONNREFUSED)
-		_, err = a.Dial(t.Context(), at(addrC))
+		_, err = a.Dial(t.Context(), endpointOf(addrC))
 		wantError(t, "no host", err, syscall.ECONNREFUSED)
 		var missing *net.AddrError
 		if _, err = a.Dial(t.Context(), netip.AddrPort{}); !errors.As(err, &missing) {
@@ -35,7 +35,7 @@ func TestDialWithoutAListenerIsRefused(t *testing.T) {
 // Code under test may match the text of the error.
 func TestRefusalHasTheSameTextAsOnLinux(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
-		_, err := n.Host(addrA).Dial(t.Context(), at(addrB))
+		_, err := n.Host(addrA).Dial(t.Context(), endpointOf(addrB))
 		if got, want := err.Error(), "dial tcp 192.0.2.2:7946: connect: connection refused"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -48,7 +48,7 @@ func TestAcceptWaitsForADial(t *testing.T) {
 		accepted := make(chan net.Conn)
 		go func() { c, _ := l.Accept(); accepted <- c }()
 		synctest.Wait()
-		a, err := n.Host(addrA).Dial(t.Context(), at(addrB))
+		a, err := n.Host(addrA).Dial(t.Context(), endpointOf(addrB))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestDialTakesOneRoundTrip(t *testing.T) {
 		n.Delay(time.Second, time.Second)
 		mustListen(t, n.Host(addrB))
 		start := time.Now()
-		if _, err := n.Host(addrA).Dial(t.Context(), at(addrB)); err != nil {
+		if _, err := n.Host(addrA).Dial(t.Context(), endpointOf(addrB)); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(start); took != 2*time.Second {
@@ -71,7 +71,7 @@ func TestDialTakesOneRoundTrip(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		_, err := n.Host(addrA).Dial(ctx, at(addrB))
+		_, err := n.Host(addrA).Dial(ctx, endpointOf(addrB))
 		wantError(t, "context shorter than the round trip", err, context.DeadlineExceeded)
 	})
 }
@@ -88,7 +88,7 @@ func TestDialIntoABlockHonoursItsContext(t *testing.T) {
 			start := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			_, err := n.Host(addrA).Dial(ctx, at(addrB))
+			_, err := n.Host(addrA).Dial(ctx, endpointOf(addrB))
 			wantError(t, name, err, context.DeadlineExceeded)
 			var timeout net.Error
 			if !errors.As(err, &timeout) || !timeout.Timeout() {
@@ -100,11 +100,11 @@ func TestDialIntoABlockHonoursItsContext(t *testing.T) {
 
 			ctx, cancel = context.WithCancel(t.Context())
 			done := make(chan error)
-			go func() { _, err := n.Host(addrA).Dial(ctx, at(addrB)); done <- err }()
+			go func() { _, err := n.Host(addrA).Dial(ctx, endpointOf(addrB)); done <- err }()
 			synctest.Wait()
 			cancel()
 			wantError(t, name, <-done, context.Canceled)
-			_, err = n.Host(addrA).Dial(ctx, at(addrB))
+			_, err = n.Host(addrA).Dial(ctx, endpointOf(addrB))
 			wantError(t, name+": cancelled before", err, context.Canceled)
 		})
 	}
@@ -115,7 +115,7 @@ func TestDialWithoutDeadlineGivesUp(t *testing.T) {
 		mustListen(t, n.Host(addrB))
 		n.Block(addrA, addrB)
 		start := time.Now()
-		_, err := n.Host(addrA).Dial(context.Background(), at(addrB))
+		_, err := n.Host(addrA).Dial(context.Background(), endpointOf(addrB))
 		wantError(t, "blocked for good", err, syscall.ETIMEDOUT)
 		if took := time.Since(start); took != dialTimeout {
 			t.Errorf("took %v, want %v", took, dialTimeout)
@@ -131,7 +131,7 @@ func TestDialGoesOnWhenThePathOpens(t *testing.T) {
 			time.Sleep(time.Minute)
 			n.Heal()
 		}()
-		a, err := n.Host(addrA).Dial(t.Context(), at(addrB))
+		a, err := n.Host(addrA).Dial(t.Context(), endpointOf(addrB))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -148,12 +148,12 @@ func TestDialWaitsWhenTheBacklogIsFull(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		a, l := n.Host(addrA), mustListen(t, n.Host(addrB))
 		for range backlog {
-			if _, err := a.Dial(t.Context(), at(addrB)); err != nil {
+			if _, err := a.Dial(t.Context(), endpointOf(addrB)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		done := make(chan error, 1)
-		go func() { _, err := a.Dial(t.Context(), at(addrB)); done <- err }()
+		go func() { _, err := a.Dial(t.Context(), endpointOf(addrB)); done <- err }()
 		synctest.Wait()
 		if len(done) != 0 {
 			t.Fatalf("dial beyond the backlog returned %v, want it to wait", <-done)
@@ -164,7 +164,7 @@ func TestDialWaitsWhenTheBacklogIsFull(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Errorf("dial after Accept made room: %v", err)
 		}
-		go func() { _, err := a.Dial(t.Context(), at(addrB)); done <- err }()
+		go func() { _, err := a.Dial(t.Context(), endpointOf(addrB)); done <- err }()
 		synctest.Wait()
 		l.Close()
 		wantError(t, "dial when the listener closes", <-done, syscall.ECONNREFUSED)
@@ -174,7 +174,7 @@ func TestDialWaitsWhenTheBacklogIsFull(t *testing.T) {
 func TestClosedListenerUnblocksAcceptAndResetsItsBacklog(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		l := mustListen(t, n.Host(addrB))
-		waiting, err := n.Host(addrA).Dial(t.Context(), at(addrB))
+		waiting, err := n.Host(addrA).Dial(t.Context(), endpointOf(addrB))
 		if err != nil {
 			t.Fatal(err)
 		}

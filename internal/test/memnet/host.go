@@ -66,7 +66,7 @@ func (h *Host) closeSocketsLocked(end func(*conn)) {
 	}
 }
 
-func (h *Host) isGoneLocked() bool { return h.isKilled || h.net.closed }
+func (h *Host) isGoneLocked() bool { return h.isKilled || h.net.isClosed }
 
 // bindLocked validates the address of a new socket, and selects a port if the port is 0.
 func (h *Host) bindLocked(addr netip.AddrPort, taken func(port uint16) bool) (netip.AddrPort, error) {

@@ -44,13 +44,13 @@ func TestEveryCallOnAKilledHostFails(t *testing.T) {
 		a, b := n.Host(addrA), n.Host(addrB)
 		mustListen(t, a)
 		packets, listener := mustListenPacket(t, b), mustListen(t, b)
-		stream, err := b.Dial(t.Context(), at(addrA))
+		stream, err := b.Dial(t.Context(), endpointOf(addrA))
 		if err != nil {
 			t.Fatal(err)
 		}
 		n.Block(addrB, addrA)
 		dialling := make(chan error)
-		go func() { _, err := b.Dial(t.Context(), at(addrA)); dialling <- err }()
+		go func() { _, err := b.Dial(t.Context(), endpointOf(addrA)); dialling <- err }()
 		synctest.Wait()
 
 		start := time.Now()
@@ -62,16 +62,16 @@ func TestEveryCallOnAKilledHostFails(t *testing.T) {
 		}
 		_, _, err = packets.ReadFromUDPAddrPort(nil)
 		wantError(t, "ReadFromUDPAddrPort", err, net.ErrClosed)
-		_, err = packets.WriteToUDPAddrPort(nil, at(addrA))
+		_, err = packets.WriteToUDPAddrPort(nil, endpointOf(addrA))
 		wantError(t, "WriteToUDPAddrPort", err, net.ErrClosed)
 		_, err = listener.Accept()
 		wantError(t, "Accept", err, net.ErrClosed)
 		wantError(t, "Read", readError(stream), net.ErrClosed)
-		_, err = b.Dial(t.Context(), at(addrA))
+		_, err = b.Dial(t.Context(), endpointOf(addrA))
 		wantError(t, "Dial", err, net.ErrClosed)
-		_, err = b.Listen(at(addrB))
+		_, err = b.Listen(endpointOf(addrB))
 		wantError(t, "Listen", err, net.ErrClosed)
-		_, err = b.ListenPacket(at(addrB))
+		_, err = b.ListenPacket(endpointOf(addrB))
 		wantError(t, "ListenPacket", err, net.ErrClosed)
 	})
 }

@@ -28,10 +28,10 @@ import (
 // I/O. crypto/tls does so during the handshake, so finish the handshake before a second goroutine uses the
 // connection.
 type Network struct {
-	mu     sync.Mutex
-	closed bool
-	random *rand.Rand
-	hosts  map[netip.Addr]*Host
+	mu       sync.Mutex
+	isClosed bool
+	rng      *rand.Rand
+	hosts    map[netip.Addr]*Host
 
 	// Loss, duplication and delay; see condition.go.
 	loss, duplicate    float64
@@ -68,7 +68,7 @@ type Option func(*Network)
 // Seed sets the seed for loss, duplicates and delays. The default is 1. The scheduler still decides the order
 // in which goroutines send, so two runs with one seed can differ.
 func Seed(seed uint64) Option {
-	return func(n *Network) { n.random = rand.New(rand.NewPCG(seed, 0)) }
+	return func(n *Network) { n.rng = rand.New(rand.NewPCG(seed, 0)) }
 }
 
 // New returns a network without loss, duplicates or delay.
@@ -105,7 +105,7 @@ func (n *Network) Host(addr netip.Addr) *Host {
 func (n *Network) Close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.closed = true
+	n.isClosed = true
 	for _, h := range n.hosts {
 		h.closeSocketsLocked(func(c *conn) { c.shutLocked() })
 	}

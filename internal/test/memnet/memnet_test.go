@@ -20,7 +20,7 @@ var (
 
 const port = 7946
 
-func at(addr netip.Addr) netip.AddrPort { return netip.AddrPortFrom(addr, port) }
+func endpointOf(addr netip.Addr) netip.AddrPort { return netip.AddrPortFrom(addr, port) }
 
 // runInBubble runs a test in virtual time with a new network. A leaked goroutine fails the test.
 func runInBubble(t *testing.T, test func(t *testing.T, n *Network)) {
@@ -34,7 +34,7 @@ func runInBubble(t *testing.T, test func(t *testing.T, n *Network)) {
 
 func mustListenPacket(t *testing.T, h *Host) PacketConn {
 	t.Helper()
-	c, err := h.ListenPacket(at(h.Addr()))
+	c, err := h.ListenPacket(endpointOf(h.Addr()))
 	if err != nil {
 		t.Fatalf("ListenPacket on %v: %v", h.Addr(), err)
 	}
@@ -43,7 +43,7 @@ func mustListenPacket(t *testing.T, h *Host) PacketConn {
 
 func mustSend(t *testing.T, from PacketConn, to netip.Addr, text string) {
 	t.Helper()
-	n, err := from.WriteToUDPAddrPort([]byte(text), at(to))
+	n, err := from.WriteToUDPAddrPort([]byte(text), endpointOf(to))
 	if n != len(text) || err != nil {
 		t.Fatalf("sending %q to %v: got %d, %v", text, to, n, err)
 	}
@@ -92,7 +92,7 @@ func wantTexts(t *testing.T, when string, got []string, want ...string) {
 
 func mustListen(t *testing.T, h *Host) net.Listener {
 	t.Helper()
-	l, err := h.Listen(at(h.Addr()))
+	l, err := h.Listen(endpointOf(h.Addr()))
 	if err != nil {
 		t.Fatalf("Listen on %v: %v", h.Addr(), err)
 	}
@@ -104,7 +104,7 @@ func mustConnect(t *testing.T, from, to *Host) (net.Conn, net.Conn) {
 	t.Helper()
 	l := mustListen(t, to)
 	defer l.Close()
-	dialled, err := from.Dial(t.Context(), at(to.Addr()))
+	dialled, err := from.Dial(t.Context(), endpointOf(to.Addr()))
 	if err != nil {
 		t.Fatalf("Dial %v: %v", to.Addr(), err)
 	}
@@ -129,7 +129,7 @@ func TestCloseUnblocksEveryCallWithErrClosed(t *testing.T) {
 			"Accept":              func() error { _, err := listener.Accept(); return err },
 			"Read":                func() error { _, err := dialled.Read(make([]byte, 1)); return err },
 			"Write":               func() error { _, err := accepted.Write(make([]byte, streamBuffer+1)); return err },
-			"Dial":                func() error { _, err := a.Dial(t.Context(), at(addrB)); return err },
+			"Dial":                func() error { _, err := a.Dial(t.Context(), endpointOf(addrB)); return err },
 		}
 		results := make(map[string]chan error)
 		for name, call := range calls {
@@ -153,7 +153,7 @@ func TestCloseUnblocksEveryCallWithErrClosed(t *testing.T) {
 		}
 		_, err := a.ListenPacket(netip.AddrPort{})
 		wantError(t, "ListenPacket on a closed network", err, net.ErrClosed)
-		_, err = a.Dial(t.Context(), at(addrB))
+		_, err = a.Dial(t.Context(), endpointOf(addrB))
 		wantError(t, "Dial on a closed network", err, net.ErrClosed)
 	})
 }
@@ -227,7 +227,7 @@ func TestThousandHostsTalkInVirtualTime(t *testing.T) {
 				mustSend(t, socket, addr(i+step+1), "hello")
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			if _, err := n.Host(addr(i)).Dial(ctx, at(addr(i+1))); err == nil {
+			if _, err := n.Host(addr(i)).Dial(ctx, endpointOf(addr(i+1))); err == nil {
 				t.Errorf("host %d: dialled a host without listener", i)
 			}
 			cancel()

@@ -32,7 +32,7 @@ type packetConn struct {
 	host      *Host
 	addr      netip.AddrPort // bind address; may be unspecified
 	queue     []Datagram
-	closed    bool
+	isClosed  bool
 	queueCond *sync.Cond
 }
 
@@ -64,10 +64,10 @@ func (c *packetConn) enqueueLocked(d Datagram) bool {
 func (c *packetConn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
-	for len(c.queue) == 0 && !c.closed {
+	for len(c.queue) == 0 && !c.isClosed {
 		c.queueCond.Wait()
 	}
-	if c.closed {
+	if c.isClosed {
 		return 0, netip.AddrPort{}, c.errorOf("read", nil, net.ErrClosed)
 	}
 	d := c.queue[0]
@@ -94,7 +94,7 @@ func (c *packetConn) checkWrite(b []byte, to netip.AddrPort) error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
 	switch {
-	case c.closed:
+	case c.isClosed:
 		return net.ErrClosed
 	case !to.Addr().IsValid():
 		return &net.AddrError{Err: "missing address"}
@@ -113,7 +113,7 @@ func (c *packetConn) LocalAddr() net.Addr { return net.UDPAddrFromAddrPort(c.add
 func (c *packetConn) Close() error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
-	if c.closed {
+	if c.isClosed {
 		return c.errorOf("close", nil, net.ErrClosed)
 	}
 	c.closeLocked()
@@ -121,7 +121,7 @@ func (c *packetConn) Close() error {
 }
 
 func (c *packetConn) closeLocked() {
-	c.closed = true
+	c.isClosed = true
 	delete(c.host.packets, c.addr.Port())
 	c.queueCond.Broadcast()
 }

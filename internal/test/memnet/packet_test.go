@@ -28,14 +28,14 @@ func TestDatagramArrivesWithItsSource(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		a, b := mustListenPacket(t, n.Host(addrA)), mustListenPacket(t, n.Host(addrB))
 		buffer := []byte("first")
-		if _, err := a.WriteToUDPAddrPort(buffer, at(addrB)); err != nil {
+		if _, err := a.WriteToUDPAddrPort(buffer, endpointOf(addrB)); err != nil {
 			t.Fatal(err)
 		}
 		copy(buffer, "later") // the network has a copy
 		got := make([]byte, 10)
 		count, from, err := b.ReadFromUDPAddrPort(got)
-		if string(got[:count]) != "first" || from != at(addrA) || err != nil {
-			t.Errorf("got %q from %v, %v, want %q from %v", got[:count], from, err, "first", at(addrA))
+		if string(got[:count]) != "first" || from != endpointOf(addrA) || err != nil {
+			t.Errorf("got %q from %v, %v, want %q from %v", got[:count], from, err, "first", endpointOf(addrA))
 		}
 	})
 }
@@ -99,9 +99,9 @@ func TestImpossibleDatagramsAreRefused(t *testing.T) {
 		}
 		_, err := a.WriteToUDPAddrPort(nil, netip.AddrPortFrom(addrB, 0))
 		wantError(t, "port 0", err, syscall.EINVAL)
-		_, err = a.WriteToUDPAddrPort(make([]byte, maxDatagram+1), at(addrB))
+		_, err = a.WriteToUDPAddrPort(make([]byte, maxDatagram+1), endpointOf(addrB))
 		wantError(t, "too long", err, syscall.EMSGSIZE)
-		if _, err := a.WriteToUDPAddrPort(make([]byte, maxDatagram), at(addrB)); err != nil {
+		if _, err := a.WriteToUDPAddrPort(make([]byte, maxDatagram), endpointOf(addrB)); err != nil {
 			t.Errorf("longest datagram: got %v, want none", err)
 		}
 	})
@@ -115,7 +115,7 @@ func TestClosedPacketConnRefusesEverything(t *testing.T) {
 		}
 		_, _, err := a.ReadFromUDPAddrPort(nil)
 		wantError(t, "read", err, net.ErrClosed)
-		_, err = a.WriteToUDPAddrPort(nil, at(addrB))
+		_, err = a.WriteToUDPAddrPort(nil, endpointOf(addrB))
 		wantError(t, "write", err, net.ErrClosed)
 		wantError(t, "close", a.Close(), net.ErrClosed)
 		mustListenPacket(t, n.Host(addrA)) // the port is free again
@@ -144,11 +144,11 @@ func TestBindReturnsTheErrorsOfLinux(t *testing.T) {
 			},
 		}
 		for network, open := range open {
-			_, err := open(at(addrA))
+			_, err := open(endpointOf(addrA))
 			wantError(t, network+": port in use", err, syscall.EADDRINUSE)
 			_, err = open(netip.AddrPortFrom(netip.IPv4Unspecified(), port))
 			wantError(t, network+": port in use, any address", err, syscall.EADDRINUSE)
-			_, err = open(at(addrB))
+			_, err = open(endpointOf(addrB))
 			wantError(t, network+": another host's address", err, syscall.EADDRNOTAVAIL)
 			for _, ip := range []netip.Addr{addrA, netip.IPv6Unspecified()} {
 				first, err := open(netip.AddrPortFrom(ip, 0))
@@ -176,7 +176,7 @@ func TestAHostRunsOutOfPorts(t *testing.T) {
 		_, err := h.ListenPacket(netip.AddrPort{})
 		wantError(t, "one port too many", err, syscall.EADDRINUSE)
 		mustListen(t, n.Host(addrB))
-		_, err = h.Dial(t.Context(), at(addrB))
+		_, err = h.Dial(t.Context(), endpointOf(addrB))
 		wantError(t, "dial without a port", err, syscall.EADDRNOTAVAIL)
 	})
 }

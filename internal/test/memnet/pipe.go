@@ -12,15 +12,15 @@ const streamBuffer = 64 << 10
 // pipe is one direction of a stream. All unread bytes stay in order in one buffer. Counts record how many of
 // them have arrived and how many wait for a blocked path.
 type pipe struct {
-	net            *Network
-	from, to       *conn
-	buffer         bytes.Buffer
-	arrivedBytes   int     // number of bytes in buffer that may be read
-	hasEnded       bool    // the end of the stream has arrived
-	stalledSegment segment // data that waits for a blocked path
-	isCut          bool    // the sending end was reset, so the pipe delivers nothing more
-	lastArrival    time.Time
-	cond           *sync.Cond // signals an arrival, a read or a failure
+	net              *Network
+	sender, receiver *conn
+	buffer           bytes.Buffer
+	arrivedBytes     int     // number of bytes in buffer that may be read
+	hasEnded         bool    // the end of the stream has arrived
+	stalledSegment   segment // data that waits for a blocked path
+	isCut            bool    // the sending end was reset, so the pipe delivers nothing more
+	lastArrival      time.Time
+	cond             *sync.Cond // signals an arrival, a read or a failure
 }
 
 // segment is the unit of transfer in a pipe: a number of bytes from the buffer, the end of the stream (FIN),
@@ -67,15 +67,15 @@ func (p *pipe) arriveLocked(seg segment) {
 	case p.isCut:
 	case !p.isOpenLocked():
 		p.stallLocked(seg)
-	case p.to.closed:
+	case p.receiver.isClosed:
 		if seg.bytes > 0 {
-			p.to.out.sendLocked(segment{reset: true}) // data for a closed socket causes a reset
+			p.receiver.writePipe.sendLocked(segment{reset: true}) // data for a closed socket causes a reset
 		}
 	default:
 		p.arrivedBytes += seg.bytes
 		p.hasEnded = p.hasEnded || seg.end
 		if seg.reset {
-			p.to.failLocked()
+			p.receiver.failLocked()
 		}
 		p.cond.Broadcast()
 	}
@@ -102,5 +102,5 @@ func (p *pipe) resumeLocked() {
 }
 
 func (p *pipe) isOpenLocked() bool {
-	return p.net.isOpenLocked(p.from.local.Addr(), p.to.local.Addr())
+	return p.net.isOpenLocked(p.sender.localAddr.Addr(), p.receiver.localAddr.Addr())
 }

@@ -3,7 +3,7 @@ package memnet
 import "net/netip"
 
 // path is one direction between two hosts.
-type path struct{ from, to netip.Addr }
+type path struct{ source, destination netip.Addr }
 
 // Block blocks all traffic from one host to another. Datagrams are dropped, including datagrams in transit.
 // Stream data waits and arrives after Unblock. The opposite direction stays open, but a dial needs both
@@ -58,9 +58,9 @@ func (n *Network) CutStreams(a, b netip.Addr) {
 	defer n.mu.Unlock()
 	a, b = a.Unmap(), b.Unmap()
 	for _, way := range []path{{a, b}, {b, a}} {
-		if h := n.hosts[way.from]; h != nil {
+		if h := n.hosts[way.source]; h != nil {
 			for c := range h.conns {
-				if c.remote.Addr() == way.to {
+				if c.remoteAddr.Addr() == way.destination {
 					c.failLocked()
 				}
 			}

@@ -7,7 +7,7 @@ import (
 
 // flight is a scheduled arrival of a datagram or segment. arrive runs under the network's lock.
 type flight struct {
-	at     time.Time
+	dueAt  time.Time
 	seq    uint64
 	arrive func()
 }
@@ -18,8 +18,8 @@ type flights []flight
 
 func (f flights) Len() int { return len(f) }
 func (f flights) Less(i, j int) bool {
-	if !f[i].at.Equal(f[j].at) {
-		return f[i].at.Before(f[j].at)
+	if !f[i].dueAt.Equal(f[j].dueAt) {
+		return f[i].dueAt.Before(f[j].dueAt)
 	}
 	return f[i].seq < f[j].seq
 }
@@ -39,7 +39,7 @@ func (n *Network) sendLocked(at time.Time, arrive func()) {
 		return
 	}
 	n.flightCount++
-	heap.Push(&n.flights, flight{at: at, seq: n.flightCount, arrive: arrive})
+	heap.Push(&n.flights, flight{dueAt: at, seq: n.flightCount, arrive: arrive})
 	if n.flights[0].seq == n.flightCount {
 		n.rearmLocked()
 	}
@@ -49,13 +49,13 @@ func (n *Network) sendLocked(at time.Time, arrive func()) {
 func (n *Network) rearmLocked() {
 	n.stopTimerLocked(n.flightTimer)
 	if len(n.flights) > 0 {
-		n.flightTimer = n.startTimerLocked(time.Until(n.flights[0].at), n.deliverDueLocked)
+		n.flightTimer = n.startTimerLocked(time.Until(n.flights[0].dueAt), n.deliverDueLocked)
 	}
 }
 
 // deliverDueLocked completes all flights whose time has come.
 func (n *Network) deliverDueLocked() {
-	for now := time.Now(); len(n.flights) > 0 && !n.flights[0].at.After(now); {
+	for now := time.Now(); len(n.flights) > 0 && !n.flights[0].dueAt.After(now); {
 		heap.Pop(&n.flights).(flight).arrive()
 	}
 	n.rearmLocked()

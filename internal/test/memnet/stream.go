@@ -11,24 +11,24 @@ import (
 
 // conn is one end of a stream. It implements net.Conn, and has CloseWrite like *net.TCPConn.
 type conn struct {
-	host          *Host
-	local, remote netip.AddrPort
-	in, out       *pipe
-	closed        bool // this end was closed
-	writeClosed   bool
-	isReset       bool // a reset has arrived
-	isWriting     bool // a Write is running; other Writes wait
-	readDeadline  deadline
-	writeDeadline deadline
+	host                  *Host
+	localAddr, remoteAddr netip.AddrPort
+	readPipe, writePipe   *pipe
+	isClosed              bool // this end was closed
+	writeClosed           bool
+	isReset               bool // a reset has arrived
+	isWriting             bool // a Write is running; other Writes wait
+	readDeadline          deadline
+	writeDeadline         deadline
 }
 
 // newStreamLocked returns both ends of a new stream, the dialler's end first.
 func newStreamLocked(dialler *Host, from netip.AddrPort, acceptor *Host, to netip.AddrPort) (*conn, *conn) {
 	there, back := newPipe(dialler.net), newPipe(dialler.net)
-	a := &conn{host: dialler, local: from, remote: to, in: back, out: there}
-	b := &conn{host: acceptor, local: to, remote: from, in: there, out: back}
-	there.from, there.to = a, b
-	back.from, back.to = b, a
+	a := &conn{host: dialler, localAddr: from, remoteAddr: to, readPipe: back, writePipe: there}
+	b := &conn{host: acceptor, localAddr: to, remoteAddr: from, readPipe: there, writePipe: back}
+	there.sender, there.receiver = a, b
+	back.sender, back.receiver = b, a
 	dialler.conns[a] = true
 	acceptor.conns[b] = true
 	return a, b
@@ -41,20 +41,20 @@ func (c *conn) Read(b []byte) (int, error) {
 	defer c.host.net.mu.Unlock()
 	for {
 		switch {
-		case c.closed:
+		case c.isClosed:
 			return 0, c.errorOf("read", net.ErrClosed)
 		case c.readDeadline.hasPassed():
 			return 0, c.errorOf("read", os.ErrDeadlineExceeded)
 		case len(b) == 0:
 			return 0, nil
-		case c.in.arrivedBytes > 0:
-			return c.in.readLocked(b), nil
-		case c.in.hasEnded && c.in.buffer.Len() == 0:
+		case c.readPipe.arrivedBytes > 0:
+			return c.readPipe.readLocked(b), nil
+		case c.readPipe.hasEnded && c.readPipe.buffer.Len() == 0:
 			return 0, io.EOF
 		case c.isReset:
 			return 0, c.errorOf("read", os.NewSyscallError("read", syscall.ECONNRESET))
 		}
-		c.in.cond.Wait()
+		c.readPipe.cond.Wait()
 	}
 }
 
@@ -63,38 +63,38 @@ func (c *conn) Write(b []byte) (int, error) {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
 	for c.isWriting { // a deadline or Close also ends the running Write, and so this wait
-		c.out.cond.Wait()
+		c.writePipe.cond.Wait()
 	}
 	c.isWriting = true
 	defer func() {
 		c.isWriting = false
-		c.out.cond.Broadcast()
+		c.writePipe.cond.Broadcast()
 	}()
 	written := 0
 	for {
 		if err := c.writeErrorLocked(); err != nil {
 			return written, err
 		}
-		if count := min(c.out.roomLocked(), len(b)-written); count > 0 {
-			c.out.writeLocked(b[written : written+count])
+		if count := min(c.writePipe.roomLocked(), len(b)-written); count > 0 {
+			c.writePipe.writeLocked(b[written : written+count])
 			written += count
 		}
 		if written == len(b) {
 			return written, nil
 		}
-		if c.out.roomLocked() == 0 {
-			c.out.cond.Wait()
+		if c.writePipe.roomLocked() == 0 {
+			c.writePipe.cond.Wait()
 		}
 	}
 }
 
 func (c *conn) writeErrorLocked() error {
 	switch {
-	case c.closed:
+	case c.isClosed:
 		return c.errorOf("write", net.ErrClosed)
 	case c.writeDeadline.hasPassed():
 		return c.errorOf("write", os.ErrDeadlineExceeded)
-	case c.writeClosed, c.isReset && c.in.hasEnded:
+	case c.writeClosed, c.isReset && c.readPipe.hasEnded:
 		return c.errorOf("write", os.NewSyscallError("write", syscall.EPIPE))
 	case c.isReset:
 		return c.errorOf("write", os.NewSyscallError("write", syscall.ECONNRESET))
@@ -107,7 +107,7 @@ func (c *conn) writeErrorLocked() error {
 func (c *conn) CloseWrite() error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
-	if c.closed {
+	if c.isClosed {
 		return c.errorOf("close", net.ErrClosed)
 	}
 	c.endLocked()
@@ -117,8 +117,8 @@ func (c *conn) CloseWrite() error {
 func (c *conn) endLocked() {
 	if !c.writeClosed && !c.isReset {
 		c.writeClosed = true
-		c.out.sendLocked(segment{end: true})
-		c.out.cond.Broadcast()
+		c.writePipe.sendLocked(segment{end: true})
+		c.writePipe.cond.Broadcast()
 	}
 }
 
@@ -128,9 +128,9 @@ func (c *conn) Close() error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
 	switch {
-	case c.closed:
+	case c.isClosed:
 		return c.errorOf("close", net.ErrClosed)
-	case c.in.arrivedBytes > 0:
+	case c.readPipe.arrivedBytes > 0:
 		c.abortLocked()
 	default:
 		c.endLocked()
@@ -143,20 +143,20 @@ func (c *conn) Close() error {
 // discarded.
 func (c *conn) abortLocked() {
 	c.shutLocked()
-	c.out.stalledSegment = segment{}
-	c.out.sendLocked(segment{reset: true})
+	c.writePipe.stalledSegment = segment{}
+	c.writePipe.sendLocked(segment{reset: true})
 }
 
 // failLocked marks this end as reset.
 func (c *conn) failLocked() {
 	c.isReset = true
-	c.out.isCut = true
+	c.writePipe.isCut = true
 	c.wakeLocked()
 }
 
 // shutLocked closes this end without notifying the peer.
 func (c *conn) shutLocked() {
-	c.closed = true
+	c.isClosed = true
 	delete(c.host.conns, c)
 	c.readDeadline.stopLocked(c.host.net)
 	c.writeDeadline.stopLocked(c.host.net)
@@ -164,15 +164,15 @@ func (c *conn) shutLocked() {
 }
 
 func (c *conn) wakeLocked() {
-	c.in.cond.Broadcast()
-	c.out.cond.Broadcast()
+	c.readPipe.cond.Broadcast()
+	c.writePipe.cond.Broadcast()
 }
 
 // LocalAddr returns a *net.TCPAddr.
-func (c *conn) LocalAddr() net.Addr { return net.TCPAddrFromAddrPort(c.local) }
+func (c *conn) LocalAddr() net.Addr { return net.TCPAddrFromAddrPort(c.localAddr) }
 
 // RemoteAddr returns a *net.TCPAddr.
-func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remoteAddr) }
 
 // SetDeadline sets both deadlines.
 func (c *conn) SetDeadline(t time.Time) error {
@@ -188,7 +188,7 @@ func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(t, &c
 func (c *conn) setDeadlines(t time.Time, deadlines ...*deadline) error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
-	if c.closed {
+	if c.isClosed {
 		return c.errorOf("set", net.ErrClosed)
 	}
 	for _, d := range deadlines {
@@ -203,19 +203,19 @@ func (c *conn) errorOf(op string, err error) error {
 
 // deadline is the time at which blocked calls fail. The zero value means no deadline.
 type deadline struct {
-	at    time.Time
+	dueAt time.Time
 	timer *time.Timer
 }
 
-func (d *deadline) hasPassed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
+func (d *deadline) hasPassed() bool { return !d.dueAt.IsZero() && !time.Now().Before(d.dueAt) }
 
 func (d *deadline) setLocked(n *Network, t time.Time, wake func()) {
 	d.stopLocked(n)
-	d.at = time.Time{}
+	d.dueAt = time.Time{}
 	if !t.IsZero() {
 		// Convert t to the monotonic clock, so that the deadline has certainly passed when the timer fires.
 		left := time.Until(t)
-		d.at = time.Now().Add(left)
+		d.dueAt = time.Now().Add(left)
 		d.timer = n.startTimerLocked(left, wake) // fires immediately if t has passed
 	}
 }

@@ -69,8 +69,8 @@ func TestStreamHasTCPAddresses(t *testing.T) {
 		if a.LocalAddr().String() != b.RemoteAddr().String() || a.RemoteAddr().String() != b.LocalAddr().String() {
 			t.Errorf("ends disagree: %v > %v and %v > %v", a.LocalAddr(), a.RemoteAddr(), b.LocalAddr(), b.RemoteAddr())
 		}
-		if got := b.LocalAddr().String(); got != at(addrB).String() {
-			t.Errorf("accepting end is %v, want %v", got, at(addrB))
+		if got := b.LocalAddr().String(); got != endpointOf(addrB).String() {
+			t.Errorf("accepting end is %v, want %v", got, endpointOf(addrB))
 		}
 	})
 }

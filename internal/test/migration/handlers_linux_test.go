@@ -83,9 +83,9 @@ func TestHandlersForSerfDoTheirWork(t *testing.T) {
 	served := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "served") })
 	byTCP, err := net.Listen("tcp", "127.0.0.1:0")
 	h.must(err)
-	bySocket, err := net.Listen("unix", filepath.Join(h.out, "../service"))
+	bySocket, err := net.Listen("unix", filepath.Join(h.outputDir, "../service"))
 	h.must(err)
-	h.must(os.Chmod(filepath.Join(h.out, "../service"), 0o666))
+	h.must(os.Chmod(filepath.Join(h.outputDir, "../service"), 0o666))
 	for _, l := range []net.Listener{byTCP, bySocket} {
 		server := &http.Server{Handler: served}
 		t.Cleanup(func() { server.Close() })

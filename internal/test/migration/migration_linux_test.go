@@ -21,10 +21,10 @@ func TestMain(m *testing.M) { os.Exit(program.Run(m)) }
 type host struct {
 	*testing.T
 	*lab.Lab
-	node *lab.Node
-	dir  string // folder for programs; writable only by the test's user
-	out  string // folder that handlers may write
-	text func(string) string
+	node      *lab.Node
+	dir       string // folder for programs; writable only by the test's user
+	outputDir string // folder that handlers may write
+	text      func(string) string
 }
 
 // newHost creates a host without starting its agent. In scripts and settings, DIR and OUT are placeholders
@@ -36,9 +36,9 @@ func newHost(t *testing.T) *host {
 	}
 	h := &host{T: t, Lab: program.ForTest(t, "migration"), node: &lab.Node{Name: "web-1"}}
 	h.must(h.Init(t.Context(), "demo", h.node.Name))
-	h.dir, h.out = h.In("handlers"), h.In("output/granted")
-	h.must(errors.Join(os.Mkdir(h.out, 0o755), os.Chown(h.out, h.Handlers.UID, h.Handlers.GID), os.Symlink(h.Bin, h.Program("serf"))))
-	h.text = strings.NewReplacer("DIR", h.dir, "OUT", h.out).Replace
+	h.dir, h.outputDir = h.In("handlers"), h.In("output/granted")
+	h.must(errors.Join(os.Mkdir(h.outputDir, 0o755), os.Chown(h.outputDir, h.Handlers.UID, h.Handlers.GID), os.Symlink(h.Bin, h.Program("serf"))))
+	h.text = strings.NewReplacer("DIR", h.dir, "OUT", h.outputDir).Replace
 	return h
 }
 

@@ -14,11 +14,11 @@ import (
 // payload of the event x to a file. The operator's client is in the home of web-1.
 type cluster struct {
 	*testing.T
-	*lab.Lab             // runs the commands of the working tree
-	release     release  // the release under test
-	oldCommands *lab.Lab // runs the commands of that release, in the same folder
-	nodes       []*lab.Node
-	fired       []string // payloads of all events so far
+	*lab.Lab               // runs the commands of the working tree
+	release       release  // the release under test
+	oldCommands   *lab.Lab // runs the commands of that release, in the same folder
+	nodes         []*lab.Node
+	firedPayloads []string // payloads of all events so far
 }
 
 // newCluster returns an empty cluster for tests with the first release.
@@ -98,13 +98,13 @@ func (c *cluster) fire(commands *lab.Lab, at *lab.Node, payload string, flags ..
 	c.Helper()
 	_, err := commands.Ask(c.Context(), "web-1", at, slices.Concat([]string{"event", "--coalesce=false"}, flags, []string{"x", payload})...)
 	c.must(err)
-	c.fired = append(c.fired, payload)
+	c.firedPayloads = append(c.firedPayloads, payload)
 }
 
 // awaitEvents waits until the handler of each agent has run exactly once for each event.
 func (c *cluster) awaitEvents() {
 	c.Helper()
-	want := slices.Sorted(slices.Values(c.fired))
+	want := slices.Sorted(slices.Values(c.firedPayloads))
 	c.must(lab.Await(c.Context(), func(context.Context) error {
 		for _, n := range c.nodes {
 			got, err := lab.ReadLines(c.Output(n.Name))

@@ -167,7 +167,7 @@ const callTimeout = 10 * time.Second
 // rotation holds the result and the timings of a rotation.
 type rotation struct {
 	*secgossipv1.RotationSummary
-	installed, using, took time.Duration // time until all nodes had reached each step, measured by the client
+	installTime, useTime, totalTime time.Duration // time until all nodes had reached each step, measured by the client
 }
 
 // rotate runs a rotation on a keeper.
@@ -192,13 +192,13 @@ func (c *cluster) rotate(ctx context.Context, keeper *lab.Node) (r rotation, err
 		for _, p := range message.GetProgress() {
 			switch p.GetState() {
 			case "installed":
-				r.installed = time.Since(begun)
+				r.installTime = time.Since(begun)
 			case "using":
-				r.using = time.Since(begun)
+				r.useTime = time.Since(begun)
 			}
 		}
 		if r.RotationSummary == nil {
-			r.RotationSummary, r.took = message.GetSummary(), time.Since(begun)
+			r.RotationSummary, r.totalTime = message.GetSummary(), time.Since(begun)
 		}
 	}
 }

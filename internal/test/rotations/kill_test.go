@@ -31,7 +31,7 @@ func TestKilledAgentsEndWithOneEpoch(t *testing.T) {
 	c := newCluster(t, 2, 2)
 	c.addJoinAddresses()
 	first := c.mustRotate(c.nodes[0])
-	usual, before := first.took, first.GetEpoch()
+	usual, before := first.totalTime, first.GetEpoch()
 	keeper := c.nodes[0]
 	for point, part := range chance.Perm(killPoints) {
 		var victims []*lab.Node

@@ -16,19 +16,19 @@ import (
 type listener struct {
 	node   *lab.Node
 	cancel context.CancelFunc
-	done   chan struct{}
+	doneCh chan struct{}
 
-	mu       sync.Mutex
-	received map[string]int // number of deliveries, by event ID
-	dropped  uint64         // events that the agent dropped because the test read too slowly
-	ended    error
+	mu         sync.Mutex
+	deliveries map[string]int // number of deliveries, by event ID
+	dropCount  uint64         // events that the agent dropped because the test read too slowly
+	endErr     error
 }
 
 // listen opens an event stream at an agent, and returns when the stream is open.
 func (c *cluster) listen(n *lab.Node) *listener {
 	c.Helper()
 	ctx, cancel := context.WithCancel(c.Context())
-	l := &listener{node: n, cancel: cancel, done: make(chan struct{}), received: make(map[string]int)}
+	l := &listener{node: n, cancel: cancel, doneCh: make(chan struct{}), deliveries: make(map[string]int)}
 	client := c.client(n)
 	stream, err := client.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: []string{"user:" + eventName}})
 	if err == nil {
@@ -39,19 +39,19 @@ func (c *cluster) listen(n *lab.Node) *listener {
 		c.Fatalf("listening at %s: %v", n.Name, err)
 	}
 	go func() {
-		defer close(l.done)
+		defer close(l.doneCh)
 		defer client.Close()
 		for {
 			batch, err := stream.Receive()
 			l.mu.Lock()
 			if err != nil {
-				l.ended = err
+				l.endErr = err
 				l.mu.Unlock()
 				return
 			}
-			l.dropped += batch.GetDropped()
+			l.dropCount += batch.GetDropped()
 			for _, record := range batch.GetRecords() {
-				l.received[record.GetUser().GetEventId()]++
+				l.deliveries[record.GetUser().GetEventId()]++
 			}
 			l.mu.Unlock()
 		}
@@ -63,7 +63,7 @@ func (c *cluster) listen(n *lab.Node) *listener {
 // end closes the stream. It may be called more than once.
 func (l *listener) end() {
 	l.cancel()
-	<-l.done
+	<-l.doneCh
 }
 
 // check returns an error unless each fired event was received exactly once.
@@ -72,7 +72,7 @@ func (l *listener) check(fired []string) error {
 	defer l.mu.Unlock()
 	lost, doubled := 0, 0
 	for _, id := range fired {
-		switch l.received[id] {
+		switch l.deliveries[id] {
 		case 0:
 			lost++
 		case 1:
@@ -81,12 +81,12 @@ func (l *listener) check(fired []string) error {
 		}
 	}
 	switch {
-	case l.dropped > 0:
-		return lab.MarkFinal(fmt.Errorf("%d events at %s were not read in time", l.dropped, l.node.Name))
+	case l.dropCount > 0:
+		return lab.MarkFinal(fmt.Errorf("%d events at %s were not read in time", l.dropCount, l.node.Name))
 	case doubled > 0:
 		return lab.MarkFinal(fmt.Errorf("%d of %d events came more than once at %s", doubled, len(fired), l.node.Name))
 	case lost > 0:
-		return fmt.Errorf("%d of %d events have not come at %s (stream: %v)", lost, len(fired), l.node.Name, l.ended)
+		return fmt.Errorf("%d of %d events have not come at %s (stream: %v)", lost, len(fired), l.node.Name, l.endErr)
 	}
 	return nil
 }

@@ -24,12 +24,12 @@ import (
 
 // needle is a secret to search for. It is split into pieces of 8 bytes, so that partial copies are found too.
 type needle struct {
-	what   string
-	pieces []uint64
+	description string
+	pieces      []uint64
 }
 
 func newNeedle(what string, raw []byte) needle {
-	n := needle{what: what}
+	n := needle{description: what}
 	for piece := range slices.Chunk(raw, 8) {
 		n.pieces = append(n.pieces, binary.LittleEndian.Uint64(piece))
 	}
@@ -148,7 +148,7 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 			}
 			for i, places := range found {
 				if len(places) > 0 {
-					return fmt.Errorf("%s has %s: %q", n.Name, retired[i].what, places)
+					return fmt.Errorf("%s has %s: %q", n.Name, retired[i].description, places)
 				}
 			}
 			return nil
@@ -157,7 +157,7 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 		c.must(err)
 		for i, places := range found {
 			if len(places) != len(live[i].pieces) {
-				t.Errorf("%s: %s is there in %d pieces, want %d: %q", n.Name, live[i].what, len(places), len(live[i].pieces), places)
+				t.Errorf("%s: %s is there in %d pieces, want %d: %q", n.Name, live[i].description, len(places), len(live[i].pieces), places)
 			}
 		}
 	}

@@ -42,9 +42,9 @@ func BenchmarkRotation(b *testing.B) {
 // reportRotations reports the timings of rotations, and returns the median time in seconds until all nodes
 // use the new epoch.
 func (c *cluster) reportRotations(b *testing.B, when string, all []rotation) float64 {
-	installed, _ := medianAndMax(all, func(r rotation) time.Duration { return r.installed })
-	using, usingMost := medianAndMax(all, func(r rotation) time.Duration { return r.using })
-	took, tookMost := medianAndMax(all, func(r rotation) time.Duration { return r.took })
+	installed, _ := medianAndMax(all, func(r rotation) time.Duration { return r.installTime })
+	using, usingMost := medianAndMax(all, func(r rotation) time.Duration { return r.useTime })
+	took, tookMost := medianAndMax(all, func(r rotation) time.Duration { return r.totalTime })
 	b.Logf("%s: %d rotations: installed %s, used by all %s (most %s), the last removed %s (most %s)",
 		when, len(all), installed, using, usingMost, took, tookMost)
 	b.ReportMetric(using.Seconds()*1000, when+"-used-p50-ms")

@@ -64,21 +64,21 @@ func holdConnections(b *testing.B) {
 	files := openFiles(target.NetworkPID())
 	report := honest.runAll(b)
 	select {
-	case <-time.After(holdTime - time.Since(w.before.at)):
+	case <-time.After(holdTime - time.Since(w.startUsage.sampledAt)):
 	case <-b.Context().Done():
 	}
 	files = max(files, openFiles(target.NetworkPID()))
 	costs := w.end()
 	s.end()
 	b.Logf("%d connections to each port, %.0f/s opened, %.0f/s failed to open, %d open at most; the agent had %d files open; %s",
-		each, float64(s.opened.Load())/costs.took.Seconds(), float64(s.unopened.Load())/costs.took.Seconds(), s.highest.Load(), files, costs)
+		each, float64(s.dialCount.Load())/costs.duration.Seconds(), float64(s.failedDials.Load())/costs.duration.Seconds(), s.peakCount.Load(), files, costs)
 	b.Logf("attacked: %s", report)
 	costs.check(b, "attacked")
 	b.ReportMetric(costs.cores, "cores")
-	b.ReportMetric(float64(costs.grown)/mib, "MiB-grown")
+	b.ReportMetric(float64(costs.memoryGrowth)/mib, "MiB-grown")
 	b.ReportMetric(float64(costs.logLines), "log-lines")
 	b.ReportMetric(float64(files), "files")
-	b.ReportMetric(float64(s.opened.Load())/costs.took.Seconds(), "opened/s")
+	b.ReportMetric(float64(s.dialCount.Load())/costs.duration.Seconds(), "opened/s")
 }
 
 // openFileLimit returns the open file limit of this process. Go raises it to the maximum at startup, but
@@ -195,10 +195,10 @@ func (h legitimateTraffic) event(b *testing.B) string {
 
 // connectionFlood holds unauthenticated connections open.
 type connectionFlood struct {
-	opened, unopened atomic.Int64
-	open, highest    atomic.Int64
-	stop             context.CancelFunc
-	running          sync.WaitGroup
+	dialCount, failedDials atomic.Int64
+	openCount, peakCount   atomic.Int64
+	stop                   context.CancelFunc
+	goroutines             sync.WaitGroup
 }
 
 // startConnectionFlood opens the given number of connections to each port of an agent.
@@ -208,8 +208,8 @@ func startConnectionFlood(b *testing.B, each int, target *lab.Node) *connectionF
 	for i := range each {
 		// Legitimate clients use 127.0.0.1, and the flood uses addresses from 127.1.0.1.
 		from := net.IPv4(127, 1, 0, byte(1+i%sourceAddresses))
-		s.running.Go(func() { s.hold(ctx, from, target.Gossip, gossipPayloads[i%len(gossipPayloads)]()) })
-		s.running.Go(func() { s.hold(ctx, from, target.RPC, rpcPayloads[i%len(rpcPayloads)]()) })
+		s.goroutines.Go(func() { s.hold(ctx, from, target.Gossip, gossipPayloads[i%len(gossipPayloads)]()) })
+		s.goroutines.Go(func() { s.hold(ctx, from, target.RPC, rpcPayloads[i%len(rpcPayloads)]()) })
 	}
 	b.Cleanup(s.end)
 	return s
@@ -218,7 +218,7 @@ func startConnectionFlood(b *testing.B, each int, target *lab.Node) *connectionF
 // end closes all connections.
 func (s *connectionFlood) end() {
 	s.stop()
-	s.running.Wait()
+	s.goroutines.Wait()
 }
 
 // hold repeatedly opens a connection, sends words and waits for the agent to close it.
@@ -227,11 +227,11 @@ func (s *connectionFlood) hold(ctx context.Context, from net.IP, to string, word
 	for ctx.Err() == nil {
 		conn, err := dialer.DialContext(ctx, "tcp", to)
 		if err != nil {
-			s.unopened.Add(1)
+			s.failedDials.Add(1)
 		} else {
-			s.opened.Add(1)
-			if now := s.open.Add(1); now > s.highest.Load() {
-				s.highest.Store(now) // racy, but accurate enough for a statistic
+			s.dialCount.Add(1)
+			if now := s.openCount.Add(1); now > s.peakCount.Load() {
+				s.peakCount.Store(now) // racy, but accurate enough for a statistic
 			}
 			// The write may fail, because the agent may close the connection at once.
 			_, _ = conn.Write(words)
@@ -239,7 +239,7 @@ func (s *connectionFlood) hold(ctx context.Context, from net.IP, to string, word
 			_, _ = conn.Read(make([]byte, 1))
 			closed()
 			conn.Close()
-			s.open.Add(-1)
+			s.openCount.Add(-1)
 		}
 		select {
 		case <-time.After(reconnectAfter):
@@ -255,8 +255,8 @@ const claimedLength = 20_000_000
 var (
 	gossipPayloads = []func() []byte{
 		func() []byte { return nil },
-		func() []byte { return random(16) }, // half a preamble
-		func() []byte { return append(random(32), frame(1, claimedLength)...) },
+		func() []byte { return randomBytes(16) }, // half a preamble
+		func() []byte { return append(randomBytes(32), frame(1, claimedLength)...) },
 	}
 	rpcPayloads = []func() []byte{
 		func() []byte { return nil },
@@ -265,7 +265,7 @@ var (
 	}
 )
 
-func random(n int) []byte {
+func randomBytes(n int) []byte {
 	b := make([]byte, n)
 	rand.Read(b)
 	return b
@@ -280,5 +280,5 @@ func frame(kind byte, length uint32) []byte {
 // ClientHello declares the given length in its three-byte length field.
 func hello(length int) []byte {
 	head := []byte{22, 3, 1, 16_000 >> 8, 16_000 & 0xff, 1, byte(length >> 16), byte(length >> 8), byte(length)}
-	return append(head, random(1000)...)
+	return append(head, randomBytes(1000)...)
 }

@@ -48,7 +48,7 @@ func junkFlood(b *testing.B) {
 		case <-time.After(floodTime):
 		case <-b.Context().Done():
 		}
-		sent := f.sent.Load()
+		sent := f.sentCount.Load()
 		costs := w.end()
 		now, err := c.Counters(b.Context(), keeper, target)
 		c.must(err)
@@ -61,7 +61,7 @@ func junkFlood(b *testing.B) {
 		f.end()
 		dropped := now["drop_size"] + now["drop_door"] - before["drop_size"] - before["drop_door"]
 		genuine := now["packets_received"] - before["packets_received"]
-		seconds := costs.took.Seconds()
+		seconds := costs.duration.Seconds()
 		b.Logf("%s: %.0f datagrams/s sent, %.0f/s looked at and dropped, %.0f/s lost in the full socket, %.1f/s of members accepted; %s",
 			what, float64(sent)/seconds, float64(dropped)/seconds, float64(lost-lostBefore)/seconds, float64(genuine)/seconds, costs)
 		if len(wrong) > 0 {
@@ -73,7 +73,7 @@ func junkFlood(b *testing.B) {
 		b.ReportMetric(float64(genuine)/seconds, what+"-accepted/s")
 		b.ReportMetric(float64(len(wrong)), what+"-false-failures")
 		b.ReportMetric(costs.cores, what+"-cores")
-		b.ReportMetric(float64(costs.grown)/mib, what+"-MiB-grown")
+		b.ReportMetric(float64(costs.memoryGrowth)/mib, what+"-MiB-grown")
 		b.ReportMetric(float64(costs.logLines)/seconds, what+"-log-lines/s")
 		b.ReportMetric(float64(costs.logBytes), what+"-log-bytes")
 		return costs
@@ -111,8 +111,8 @@ func junkLength(n uint64) int {
 
 // flooder sends junk packets from one goroutine.
 type flooder struct {
-	sent       atomic.Uint64
-	stop, done chan struct{}
+	sentCount    atomic.Uint64
+	stop, doneCh chan struct{}
 }
 
 // startFlood starts a flood with pace packets per second. If pace is 0, it sends as fast as possible.
@@ -126,9 +126,9 @@ func startFlood(b *testing.B, to string, pace int) *flooder {
 	if err != nil {
 		b.Fatal(err)
 	}
-	f := &flooder{stop: make(chan struct{}), done: make(chan struct{})}
+	f := &flooder{stop: make(chan struct{}), doneCh: make(chan struct{})}
 	go func() {
-		defer close(f.done)
+		defer close(f.doneCh)
 		defer conn.Close()
 		junk := make([]byte, batch*1400)
 		rand.Read(junk)
@@ -146,7 +146,7 @@ func startFlood(b *testing.B, to string, pace int) *flooder {
 				_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_UDP, udpSegment, length)
 			})
 			if _, err := conn.Write(junk[:batch*length]); err == nil {
-				f.sent.Add(batch)
+				f.sentCount.Add(batch)
 			}
 			if pace > 0 {
 				due := begun.Add(time.Duration(n*batch) * time.Second / time.Duration(pace))
@@ -161,9 +161,9 @@ func startFlood(b *testing.B, to string, pace int) *flooder {
 // end stops the flood. It may be called more than once.
 func (f *flooder) end() {
 	select {
-	case <-f.done:
+	case <-f.doneCh:
 		return
 	case f.stop <- struct{}{}:
-		<-f.done
+		<-f.doneCh
 	}
 }

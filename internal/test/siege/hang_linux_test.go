@@ -69,12 +69,12 @@ func hangHandlers(b *testing.B) {
 	info, err := c.Info(b.Context(), keeper, target)
 	c.must(err)
 	b.Logf("handlers: %v", info["event_handlers"])
-	b.ReportMetric(float64(costs.grown)/mib, "MiB-grown")
+	b.ReportMetric(float64(costs.memoryGrowth)/mib, "MiB-grown")
 	b.ReportMetric(median(quiet).Seconds(), "quiet-s-to-find")
 	b.ReportMetric(median(loud).Seconds(), "hanging-s-to-find")
 	b.ReportMetric(median(loud).Seconds()/median(quiet).Seconds(), "times-quiet")
-	if most := int64(256 * mib); costs.grown > most {
-		b.Errorf("the agent grew by %d MiB, want at most %d", costs.grown/mib, most/mib)
+	if most := int64(256 * mib); costs.memoryGrowth > most {
+		b.Errorf("the agent grew by %d MiB, want at most %d", costs.memoryGrowth/mib, most/mib)
 	}
 }
 

@@ -17,14 +17,14 @@ const mib = 1 << 20
 
 // usage is a snapshot of the CPU time and memory of a process.
 type usage struct {
-	at       time.Time
-	cpu      time.Duration
-	resident int64 // resident memory in bytes
+	sampledAt     time.Time
+	cpu           time.Duration
+	residentBytes int64 // resident memory in bytes
 }
 
 // usageOf reads the usage of a process from /proc.
 func usageOf(pid int) (u usage, err error) {
-	u.at = time.Now()
+	u.sampledAt = time.Now()
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return u, err
@@ -44,33 +44,33 @@ func usageOf(pid int) (u usage, err error) {
 		return u, err
 	}
 	const tick = time.Second / 100 // USER_HZ is 100 on all Linux ports of Go
-	u.cpu, u.resident = time.Duration(ticks)*tick, resident*int64(os.Getpagesize())
+	u.cpu, u.residentBytes = time.Duration(ticks)*tick, resident*int64(os.Getpagesize())
 	return u, nil
 }
 
 // watch tracks the resource usage of an agent's network process.
 type watch struct {
-	b       *testing.B
-	node    *lab.Node
-	lab     *lab.Lab
-	before  usage
-	highest int64 // peak resident memory in bytes
-	log     int64 // size of the log at the start, in bytes
-	lines   int
-	stop    chan struct{}
-	done    chan struct{}
+	b          *testing.B
+	node       *lab.Node
+	lab        *lab.Lab
+	startUsage usage
+	peakMemory int64 // peak resident memory in bytes
+	log        int64 // size of the log at the start, in bytes
+	lines      int
+	stop       chan struct{}
+	doneCh     chan struct{}
 }
 
 func (c *cluster) watch(node *lab.Node) *watch {
 	c.b.Helper()
-	w := &watch{b: c.b, node: node, lab: c.Lab, stop: make(chan struct{}), done: make(chan struct{})}
+	w := &watch{b: c.b, node: node, lab: c.Lab, stop: make(chan struct{}), doneCh: make(chan struct{})}
 	var err error
-	w.before, err = usageOf(node.NetworkPID())
+	w.startUsage, err = usageOf(node.NetworkPID())
 	c.must(err)
-	w.highest = w.before.resident
+	w.peakMemory = w.startUsage.residentBytes
 	w.log, w.lines = w.logSize()
 	go func() {
-		defer close(w.done)
+		defer close(w.doneCh)
 		often := time.NewTicker(100 * time.Millisecond)
 		defer often.Stop()
 		for {
@@ -79,7 +79,7 @@ func (c *cluster) watch(node *lab.Node) *watch {
 				return
 			case <-often.C:
 				if now, err := usageOf(node.NetworkPID()); err == nil {
-					w.highest = max(w.highest, now.resident)
+					w.peakMemory = max(w.peakMemory, now.residentBytes)
 				}
 			}
 		}
@@ -97,45 +97,45 @@ func (w *watch) logSize() (size int64, lines int) {
 
 // cost holds the resources that an agent used during a watch.
 type cost struct {
-	took     time.Duration
-	cores    float64
-	grown    int64 // peak growth of resident memory, in bytes
-	logBytes int64
-	logLines int
+	duration     time.Duration
+	cores        float64
+	memoryGrowth int64 // peak growth of resident memory, in bytes
+	logBytes     int64
+	logLines     int
 }
 
 // end stops the watch and returns the cost. Call it only once.
 func (w *watch) end() cost {
 	w.b.Helper()
 	close(w.stop)
-	<-w.done
+	<-w.doneCh
 	now, err := usageOf(w.node.NetworkPID())
 	if err != nil {
 		w.b.Fatal(err)
 	}
 	size, lines := w.logSize()
-	took := now.at.Sub(w.before.at)
+	took := now.sampledAt.Sub(w.startUsage.sampledAt)
 	return cost{
-		took:     took,
-		cores:    (now.cpu - w.before.cpu).Seconds() / took.Seconds(),
-		grown:    max(w.highest, now.resident) - w.before.resident,
-		logBytes: size - w.log,
-		logLines: lines - w.lines,
+		duration:     took,
+		cores:        (now.cpu - w.startUsage.cpu).Seconds() / took.Seconds(),
+		memoryGrowth: max(w.peakMemory, now.residentBytes) - w.startUsage.residentBytes,
+		logBytes:     size - w.log,
+		logLines:     lines - w.lines,
 	}
 }
 
 func (c cost) String() string {
 	return fmt.Sprintf("%.2f cores, memory +%.1f MiB, %d log lines with %d bytes, in %.0f s",
-		c.cores, float64(c.grown)/mib, c.logLines, c.logBytes, c.took.Seconds())
+		c.cores, float64(c.memoryGrowth)/mib, c.logLines, c.logBytes, c.duration.Seconds())
 }
 
 // check verifies the limits on memory growth and log rate, which do not depend on the machine.
 func (c cost) check(b *testing.B, what string) {
 	b.Helper()
-	if c.grown >= 32*mib {
-		b.Errorf("%s: memory grew by %.1f MiB, want less than 32", what, float64(c.grown)/mib)
+	if c.memoryGrowth >= 32*mib {
+		b.Errorf("%s: memory grew by %.1f MiB, want less than 32", what, float64(c.memoryGrowth)/mib)
 	}
-	if most := int(10 * c.took.Seconds()); c.logLines > most {
+	if most := int(10 * c.duration.Seconds()); c.logLines > most {
 		b.Errorf("%s: %d log lines, want at most 10 a second", what, c.logLines)
 	}
 }

@@ -171,7 +171,7 @@ type clockWarnings map[string]*wrongClock
 // wrongClock holds the current warning about one clock and since when it applies.
 type wrongClock struct {
 	message       string
-	since         time.Time
+	detectedAt    time.Time
 	lastSeen      time.Time // when the clock was last found wrong
 	loggedMessage string    // last logged warning; empty if none
 }
@@ -184,10 +184,10 @@ func (w clockWarnings) warnOfClock(logger *slog.Logger, node string, offset time
 		w[node] = clock
 	}
 	if clock.message != what {
-		clock.message, clock.since = what, now
+		clock.message, clock.detectedAt = what, now
 	}
 	clock.lastSeen = now
-	if clock.loggedMessage != what && now.Sub(clock.since) >= warnDelay {
+	if clock.loggedMessage != what && now.Sub(clock.detectedAt) >= warnDelay {
 		clock.loggedMessage = what
 		logger.Warn(what, slog.String("node", node), slog.Duration("offset", offset.Round(time.Second)))
 	}

@@ -13,9 +13,9 @@ import (
 )
 
 // peers is a Members whose list the test can change.
-type peers struct{ all *[]*guard.Peer }
+type peers struct{ list *[]*guard.Peer }
 
-func (p peers) Peers() []*guard.Peer { return *p.all }
+func (p peers) Peers() []*guard.Peer { return *p.list }
 
 // clocks is a Transport that returns the offset of each member's clock.
 type clocks func(*guard.Peer) time.Duration

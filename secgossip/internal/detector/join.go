@@ -71,8 +71,8 @@ type joinAttempt struct {
 
 // joinResult holds the result of contacting one endpoint. err is valid after done is closed.
 type joinResult struct {
-	done chan struct{}
-	err  error
+	doneCh chan struct{}
+	err    error
 }
 
 // joinAddress resolves an address and tries its endpoints in order, until an endpoint answers.
@@ -108,14 +108,14 @@ func (a *joinAttempt) joinAddress(ctx context.Context, address string) error {
 
 // joinEndpoint contacts an endpoint. If several addresses have the same endpoint, they share one connection.
 func (a *joinAttempt) joinEndpoint(ctx context.Context, at netip.AddrPort) error {
-	own := &joinResult{done: make(chan struct{})}
+	own := &joinResult{doneCh: make(chan struct{})}
 	stored, isShared := a.results.LoadOrStore(at, own)
 	if isShared {
 		first := stored.(*joinResult)
-		<-first.done
+		<-first.doneCh
 		return first.err
 	}
-	defer close(own.done)
+	defer close(own.doneCh)
 	a.dials <- struct{}{}
 	defer func() { <-a.dials }()
 	own.err = a.detector.joinBy(ctx, at)

@@ -24,7 +24,7 @@ type logWriter struct {
 
 	mu              sync.Mutex
 	second          time.Time // when the current second began
-	written         int       // warnings written in the current second
+	warningCount    int       // warnings written in the current second
 	skippedWarnings int       // warnings skipped since the last written warning
 }
 
@@ -38,13 +38,13 @@ func (l *logWriter) admitWarning(now time.Time) (skipped int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if since := now.Sub(l.second); since < 0 || since >= time.Second {
-		l.second, l.written = now, 0
+		l.second, l.warningCount = now, 0
 	}
-	if l.written >= maxWarnings {
+	if l.warningCount >= maxWarnings {
 		l.skippedWarnings++
 		return 0, false
 	}
-	l.written++
+	l.warningCount++
 	skipped, l.skippedWarnings = l.skippedWarnings, 0
 	return skipped, true
 }

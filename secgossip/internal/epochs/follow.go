@@ -47,7 +47,7 @@ func (r *Rotator) Follow() {
 // UsedSince returns when this node switched to its primary epoch, or the zero time if it has no epoch.
 func (r *Rotator) UsedSince() time.Time {
 	if inUse := r.inUse.Load(); inUse != nil {
-		return inUse.since
+		return inUse.startedAt
 	}
 	return time.Time{}
 }
@@ -175,8 +175,8 @@ func (r *Rotator) ReceiveStatements(from *guard.Peer, _ wire.PacketType, items [
 
 // receivedStatements holds the epoch statements of one packet and their sender.
 type receivedStatements struct {
-	from  *guard.Peer
-	items [][]byte
+	sender *guard.Peer
+	items  [][]byte
 }
 
 // statementQueue is the size of the queues in which received statements wait for signature verification and,
@@ -193,7 +193,7 @@ func (r *Rotator) statementLoop() {
 		case sent := <-r.statements.Items():
 			t := r.statements.Release(sent)
 			if wanted := r.config.Ledger.Learn(t.items); len(wanted) > 0 {
-				r.catchUp(t.from, wanted)
+				r.catchUp(t.sender, wanted)
 			}
 		}
 	}

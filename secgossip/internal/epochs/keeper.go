@@ -57,7 +57,7 @@ func (r *Rotator) Keep() {
 		}
 		before, acts := r.keepersBefore()
 		if !acts {
-			clear(turns.since)
+			clear(turns.dueSince)
 			continue
 		}
 		if r.config.Ledger.IsBehind() { // another keeper may have done the due work already

@@ -105,7 +105,7 @@ func (r *Rotator) runAllSteps(ctx context.Context, reason string, report func(Pr
 	if err != nil {
 		return rotation, err
 	}
-	_, behind = r.Distribute(ctx, remove, StepRemoved, report, hasRemoved(old.Number))
+	_, behind = r.Distribute(ctx, remove, StepRemoved, report, hasRemovedEpoch(old.Number))
 	rotation.Removed = !behind
 	return rotation, nil
 }
@@ -198,7 +198,7 @@ func isUsing(number uint64) func(transport.State) bool {
 	return func(s transport.State) bool { return s.Primary >= number }
 }
 
-func hasRemoved(number uint64) func(transport.State) bool {
+func hasRemovedEpoch(number uint64) func(transport.State) bool {
 	return func(s transport.State) bool { return s.Lowest > number }
 }
 

@@ -37,11 +37,11 @@ type Rotator struct {
 	ctx       context.Context // canceled when the node closes
 	transport Transport
 
-	statements     *slots.Queue[pki.Name, receivedStatements] // received epoch statements that await verification
-	revocationsIn  *slots.Queue[pki.Name, [][]byte]           // received revocations that await verification
-	epochsToReport chan struct{}                              // wakes reportLoop when the epochs have changed
-	epochsToKeep   chan struct{}                              // wakes Keep when the epochs have changed
-	progress       chan struct{}                              // wakes Distribute when a member has reported its state
+	statements     *slots.FairQueue[pki.Name, receivedStatements] // received epoch statements that await verification
+	revocationsIn  *slots.FairQueue[pki.Name, [][]byte]           // received revocations that await verification
+	epochsToReport chan struct{}                                  // wakes reportLoop when the epochs have changed
+	epochsToKeep   chan struct{}                                  // wakes Keep when the epochs have changed
+	progress       chan struct{}                                  // wakes Distribute when a member has reported its state
 
 	rotateMu sync.Mutex // held during a rotation or a single step
 	signMu   sync.Mutex // held during a rotation, a step, or the cleanup after a rotation
@@ -59,8 +59,8 @@ type Rotator struct {
 
 // epochInUse holds the number of the primary epoch and the time at which this node switched to it.
 type epochInUse struct {
-	number uint64
-	since  time.Time
+	number    uint64
+	startedAt time.Time
 }
 
 // Config holds the settings and dependencies of a Rotator.

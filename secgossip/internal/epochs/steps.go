@@ -78,7 +78,7 @@ func (r *Rotator) Remove(ctx context.Context, number uint64, report func(Progres
 		if err != nil {
 			return Rotation{}, err
 		}
-		reached, behind := r.Distribute(ctx, remove, StepRemoved, report, hasRemoved(number))
+		reached, behind := r.Distribute(ctx, remove, StepRemoved, report, hasRemovedEpoch(number))
 		done := r.stepDone(number, reached)
 		done.Previous, done.Removed = number, !behind
 		return done, nil

@@ -33,26 +33,26 @@ const (
 // keeperTurns tracks since when each task is due and which tasks keep failing. It is not safe for concurrent
 // use.
 type keeperTurns struct {
-	since      map[task]time.Time // when this node first saw that the task is due
+	dueSince   map[task]time.Time // when this node first saw that the task is due
 	failures   map[task]*retry.Reminder
 	rotatedFor [wire.RevocationsDigestSize]byte // revocation checksum at this node's last automatic rotation
 }
 
 func newKeeperTurns() *keeperTurns {
-	return &keeperTurns{since: make(map[task]time.Time), failures: make(map[task]*retry.Reminder)}
+	return &keeperTurns{dueSince: make(map[task]time.Time), failures: make(map[task]*retry.Reminder)}
 }
 
 // shouldAct reports whether a task is due and the preceding keepers have had their time. before is the number
 // of these keepers.
 func (t *keeperTurns) shouldAct(what task, due bool, before int) bool {
 	if !due {
-		delete(t.since, what)
+		delete(t.dueSince, what)
 		return false
 	}
-	if _, known := t.since[what]; !known {
-		t.since[what] = time.Now()
+	if _, known := t.dueSince[what]; !known {
+		t.dueSince[what] = time.Now()
 	}
-	return time.Since(t.since[what]) >= time.Duration(before)*TakeoverDelay
+	return time.Since(t.dueSince[what]) >= time.Duration(before)*TakeoverDelay
 }
 
 // hasRotatedFor reports whether this node has already rotated for these revocations and is not the first
@@ -70,7 +70,7 @@ func (t *keeperTurns) noteAttempt(what task, logger *slog.Logger, message string
 		logger.Error(message, slog.Any("error", err))
 	}
 	if err == nil {
-		delete(t.since, what) // the preceding keepers get their full delay again
+		delete(t.dueSince, what) // the preceding keepers get their full delay again
 	}
 }
 
@@ -122,5 +122,5 @@ func (r *Rotator) actingOrder() []string {
 func (r *Rotator) isLagging(p *guard.Peer) bool {
 	inUse := r.inUse.Load()
 	seen := r.transport.PeerStatus(p)
-	return inUse != nil && seen.State.Primary < inUse.number && seen.StateTime.Sub(inUse.since) >= UnfinishedAfter
+	return inUse != nil && seen.State.Primary < inUse.number && seen.StateTime.Sub(inUse.startedAt) >= UnfinishedAfter
 }

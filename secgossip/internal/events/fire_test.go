@@ -106,11 +106,11 @@ func TestEventsAreWithdrawnFromTheLastOneOn(t *testing.T) {
 		b := newTestBus(t.Context())
 		all := make([]arrival, 5)
 		for i := range all {
-			all[i] = arrival{done: make(chan error, 1), isClaimed: new(atomic.Bool)}
+			all[i] = arrival{resultCh: make(chan error, 1), isClaimed: new(atomic.Bool)}
 		}
 		for i := range 2 { // the disk writes two events, and answers late
 			all[i].claim()
-			time.AfterFunc(acceptTimeout+time.Second, func() { all[i].done <- nil })
+			time.AfterFunc(acceptTimeout+time.Second, func() { all[i].resultCh <- nil })
 		}
 		problems := make([]error, len(all))
 		b.awaitAll(all, problems)

@@ -130,7 +130,7 @@ var fullHintRange = [2][8]byte{1: {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xf
 // of further random members.
 func (b *Bus) catchUp(first *guard.Peer) {
 	read, asked := 0, map[string]bool{string(b.config.Name): true}
-	for _, from := range append([]*guard.Peer{first}, b.config.Members.Random(wire.MaxRecords)...) {
+	for _, from := range append([]*guard.Peer{first}, b.config.Members.RandomPeers(wire.MaxRecords)...) {
 		if asked[string(from.Name)] || !from.Record.Version().Understands(wire.History) {
 			continue
 		}
@@ -158,7 +158,7 @@ func (b *Bus) catchUp(first *guard.Peer) {
 func (b *Bus) handleExpired(raw []byte) {
 	marked, err := wire.ParseOriginEvent(raw)
 	if err != nil {
-		b.counts.refused.Add(1)
+		b.counts.refusedEvents.Add(1)
 		return
 	}
 	lacking, isKnown := b.store.lacksSequence(marked.OriginSequence)
@@ -167,7 +167,7 @@ func (b *Bus) handleExpired(raw []byte) {
 	}
 	event, err := b.config.VerifyExpired(marked.Event)
 	if err != nil {
-		b.counts.refused.Add(1)
+		b.counts.refusedEvents.Add(1)
 		return
 	}
 	if b.config.Now().Before(event.Expires) { // not expired by the local clock
@@ -178,7 +178,7 @@ func (b *Bus) handleExpired(raw []byte) {
 	had := b.journal.Has(event.Key())
 	if origin := b.origins.node(marked.Origin); origin != nil {
 		if marked.Verify(origin.Key(), b.config.State.Cluster) != nil {
-			b.counts.refused.Add(1)
+			b.counts.refusedEvents.Add(1)
 			return
 		}
 		event.Origin = string(origin.Name)

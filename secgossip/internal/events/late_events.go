@@ -22,8 +22,8 @@ const (
 // delivers the events origin by origin, so a later deploy could otherwise run before an earlier deploy. Only eventLoop
 // uses it.
 type lateBuffer struct {
-	events      []Event
-	first, last time.Time // when the first and the latest event arrived
+	events                    []Event
+	firstArrival, lastArrival time.Time // when the first and the latest event arrived
 }
 
 // isLate reports whether an event that repair has delivered was missed while this node was off or cut off.
@@ -40,14 +40,14 @@ func (b *Bus) orderLateEvents(events []Event) []Event {
 		if len(events) == 0 || !isStarting && !slices.ContainsFunc(events, func(e Event) bool { return e.isLate }) {
 			return events
 		}
-		l.first, l.last = now, time.Time{}
+		l.firstArrival, l.lastArrival = now, time.Time{}
 	}
 	l.events = append(l.events, events...)
 	if slices.ContainsFunc(events, func(e Event) bool { return e.isLate }) {
-		l.last = now
+		l.lastArrival = now
 	}
-	isComplete := !isStarting && now.Sub(l.last) >= lateQuiet && !b.store.hasWaitingEvents()
-	if !isComplete && len(l.events) < maxLateEvents && now.Sub(l.first) < lateDelay {
+	isComplete := !isStarting && now.Sub(l.lastArrival) >= lateQuiet && !b.store.hasWaitingEvents()
+	if !isComplete && len(l.events) < maxLateEvents && now.Sub(l.firstArrival) < lateDelay {
 		return nil
 	}
 	events, l.events = l.events, nil

@@ -42,7 +42,7 @@ func openAndList(t *testing.T, folder string, cluster pki.ClusterID, now time.Ti
 		seen = append(seen, e)
 	})
 	isValid := make(map[persist.Key]bool)
-	for _, e := range content.valid {
+	for _, e := range content.validEntries {
 		isValid[e.Key] = true
 	}
 	for _, e := range seen {

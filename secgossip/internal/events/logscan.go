@@ -12,7 +12,7 @@ import (
 // logContent holds the events of a log that are still needed at a start.
 type logContent struct {
 	unacknowledgedEvents []loggedEvent   // not acknowledged, also if expired; in the order of acceptance
-	valid                []persist.Entry // not expired; an event that was written again is listed twice
+	validEntries         []persist.Entry // not expired; an event that was written again is listed twice
 }
 
 // logScan collects the logContent from the entries of a log. Its memory does not grow with events that are both
@@ -21,10 +21,10 @@ type logScan struct {
 	log *log
 	now time.Time
 
-	valid                []persist.Entry
+	validEntries         []persist.Entry
 	unacknowledgedEvents map[persist.Key]scannedEvent
 	addedCount           int      // number of events that were added to waiting
-	spare                [][]byte // buffers of acknowledged events
+	spareBuffers         [][]byte // buffers of acknowledged events
 }
 
 // scannedEvent is an event with its position in the order of acceptance.
@@ -42,19 +42,19 @@ func (s *logScan) addEntry(kind byte, e loggedEvent) {
 	if kind == logAccepted || kind == logNeedsAck {
 		delete(s.log.withdrawnEvents, e.key)
 		if s.now.Before(e.expires) {
-			s.valid = append(s.valid, persist.Entry{Key: e.key, Expires: e.expires})
+			s.validEntries = append(s.validEntries, persist.Entry{Key: e.key, Expires: e.expires})
 			s.log.countLiveLocked(e)
 		}
 	}
 	earlier, isWaiting := s.unacknowledgedEvents[e.key]
 	switch {
 	case isWaiting && !e.needsAck:
-		s.spare = append(s.spare, earlier.raw[:0])
+		s.spareBuffers = append(s.spareBuffers, earlier.raw[:0])
 		delete(s.unacknowledgedEvents, e.key)
 	case !isWaiting && e.needsAck:
 		var buffer []byte
-		if last := len(s.spare) - 1; last >= 0 {
-			buffer, s.spare = s.spare[last], s.spare[:last]
+		if last := len(s.spareBuffers) - 1; last >= 0 {
+			buffer, s.spareBuffers = s.spareBuffers[last], s.spareBuffers[:last]
 		}
 		s.unacknowledgedEvents[e.key] = scannedEvent{s.addedCount, e.expires, append(buffer, e.raw...)}
 		s.addedCount++
@@ -63,7 +63,7 @@ func (s *logScan) addEntry(kind byte, e loggedEvent) {
 
 // withdraw removes an event that the node has refused after it had written the event. Only earlier releases did that.
 func (s *logScan) withdraw(key persist.Key) {
-	s.valid = slices.DeleteFunc(s.valid, func(e persist.Entry) bool {
+	s.validEntries = slices.DeleteFunc(s.validEntries, func(e persist.Entry) bool {
 		if e.Key == key {
 			s.log.withdrawnEvents[key] = e.Expires
 		}
@@ -73,7 +73,7 @@ func (s *logScan) withdraw(key persist.Key) {
 
 // content returns the result of the scan.
 func (s *logScan) content() logContent {
-	c := logContent{valid: s.valid}
+	c := logContent{validEntries: s.validEntries}
 	byPosition := func(a, b persist.Key) int {
 		return cmp.Compare(s.unacknowledgedEvents[a].position, s.unacknowledgedEvents[b].position)
 	}

@@ -180,7 +180,7 @@ func (w *pull) scheduleRetry(now time.Time) {
 func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon bool) {
 	free := func(p *guard.Peer) bool { return b.pulls.activeByMember[string(p.Name)] < PullsPerMember }
 	if origin := pki.Name(w.event.Origin); w.tries%2 == 0 && origin != b.config.Name {
-		switch p, _ := b.config.Members.Live(origin); {
+		switch p, _ := b.config.Members.LivePeer(origin); {
 		case p == nil, w.tries%4 == 0 && !b.transport.CanDial(p):
 		case free(p):
 			return p, false
@@ -188,8 +188,8 @@ func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon boo
 			return nil, true
 		}
 	}
-	for _, p := range b.config.Members.Random(wire.MaxRecords) { // all live members
-		_, tags := b.config.Members.Live(p.Name)
+	for _, p := range b.config.Members.RandomPeers(wire.MaxRecords) { // all live members
+		_, tags := b.config.Members.LivePeer(p.Name)
 		if !free(p) || !w.event.isFor(string(p.Name), tags) {
 			continue
 		}

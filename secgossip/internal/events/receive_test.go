@@ -24,16 +24,16 @@ import (
 // fakeMembers implements Members for a fixed list of live members.
 type fakeMembers []pki.Name
 
-func (c fakeMembers) Peers() []*guard.Peer { return c.Random(len(c)) }
+func (c fakeMembers) Peers() []*guard.Peer { return c.RandomPeers(len(c)) }
 
-func (c fakeMembers) Random(count int) (all []*guard.Peer) {
+func (c fakeMembers) RandomPeers(count int) (all []*guard.Peer) {
 	for _, name := range c {
 		all = append(all, &guard.Peer{Name: name})
 	}
 	return all[:min(count, len(all))]
 }
 
-func (c fakeMembers) Live(name pki.Name) (*guard.Peer, map[string]string) {
+func (c fakeMembers) LivePeer(name pki.Name) (*guard.Peer, map[string]string) {
 	if !slices.Contains(c, name) {
 		return nil, nil
 	}
@@ -90,8 +90,8 @@ func TestFloodingMemberLeavesQueueRoomForOthers(t *testing.T) {
 		// eventLoop must process every event that fitted in the queue.
 		b.tasks.Go(b.eventLoop)
 		time.Sleep(pace.BatchWindow)
-		if b.counts.refused.Load() != incomingQueueSize {
-			t.Errorf("%d events were looked at, want the %d for which there was room", b.counts.refused.Load(), incomingQueueSize)
+		if b.counts.refusedEvents.Load() != incomingQueueSize {
+			t.Errorf("%d events were looked at, want the %d for which there was room", b.counts.refusedEvents.Load(), incomingQueueSize)
 		}
 		cancel()
 		b.tasks.Wait()
@@ -149,7 +149,7 @@ func TestOneClientCannotUseAllFollowSlots(t *testing.T) {
 			t.Errorf("the first one: %v", err)
 		}
 		for range many.most {
-			if !b.follows.add(persist.Key{1}, &follow{client: [32]byte(many.client)}) {
+			if !b.followCalls.add(persist.Key{1}, &follow{client: [32]byte(many.client)}) {
 				t.Fatal("there is no room for one")
 			}
 		}

@@ -38,7 +38,7 @@ const (
 
 // summaryPacket is an event summary that a member has sent.
 type summaryPacket struct {
-	from       *guard.Peer
+	sender     *guard.Peer
 	summary    wire.Summary
 	wantsReply bool // the sender wants a summary back if this node lacks events
 }
@@ -82,7 +82,7 @@ func (b *Bus) repairLoop() {
 				b.verifiedEvents.Age()
 				b.store.shrink()
 			}
-			for _, peer := range b.config.Members.Random(1) {
+			for _, peer := range b.config.Members.RandomPeers(1) {
 				b.sendSummaries(peer, wire.PacketSummary)
 			}
 			if tick, news = time.After(summaryInterval), nil; b.store.isQuiet(b.config.Now()) {
@@ -94,7 +94,7 @@ func (b *Bus) repairLoop() {
 				since = now
 			}
 			// Threat C10: the rate of answers to each member is limited.
-			if answered[t.from.Name]++; answered[t.from.Name] > maxSummariesPerSecond {
+			if answered[t.sender.Name]++; answered[t.sender.Name] > maxSummariesPerSecond {
 				b.counts.summariesDropped.Add(1)
 				continue
 			}
@@ -107,7 +107,7 @@ func (b *Bus) repairLoop() {
 func (b *Bus) askForMissingEvents() {
 	origin, since := b.store.originWithMissing()
 	if since.IsZero() && b.config.Relay.IsLossy() {
-		for _, peer := range b.config.Members.Random(1) {
+		for _, peer := range b.config.Members.RandomPeers(1) {
 			b.sendSummaries(peer, wire.PacketSummary)
 		}
 	}
@@ -117,7 +117,7 @@ func (b *Bus) askForMissingEvents() {
 	from := b.pickRepairSource(origin)
 	b.sendSummaries(from, wire.PacketSummary)
 	if from != nil && b.config.Now().Sub(since) >= gapHistoryDelay {
-		b.requestSync(syncRequest{from: from, gapOrigin: &origin})
+		b.requestSync(syncRequest{peer: from, gapOrigin: &origin})
 	}
 }
 
@@ -136,7 +136,7 @@ func (b *Bus) answerSummary(t summaryPacket) {
 		if err != nil {
 			panic("internal error: an event larger than its limit: " + err.Error())
 		}
-		if b.transport.Send(t.from, wire.PacketRepair, payload) != nil {
+		if b.transport.Send(t.sender, wire.PacketRepair, payload) != nil {
 			return // the member will ask again
 		}
 		items = items[count:]
@@ -144,7 +144,7 @@ func (b *Bus) answerSummary(t summaryPacket) {
 	// Never reply to a reply with another summary. Otherwise two nodes that cannot fill each other's gaps
 	// would loop forever.
 	if lacking && t.wantsReply {
-		b.sendSummaries(t.from, wire.PacketSummaryReply)
+		b.sendSummaries(t.sender, wire.PacketSummaryReply)
 	}
 }
 
@@ -167,11 +167,11 @@ func (b *Bus) sendSummaries(peer *guard.Peer, kind wire.PacketType) {
 // time if the origin is alive, and otherwise a random member.
 func (b *Bus) pickRepairSource(origin wire.Origin) *guard.Peer {
 	if p := b.origins.node(origin); p != nil && rand.IntN(2) == 0 {
-		if live, _ := b.config.Members.Live(p.Name); live != nil {
+		if live, _ := b.config.Members.LivePeer(p.Name); live != nil {
 			return live
 		}
 	}
-	for _, p := range b.config.Members.Random(1) {
+	for _, p := range b.config.Members.RandomPeers(1) {
 		return p
 	}
 	return nil

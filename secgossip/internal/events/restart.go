@@ -39,7 +39,7 @@ func (b *Bus) loadEvents() error {
 	b.log.onWrite = func(err error) { b.config.Unwritten.Note(LogFiles, err) }
 	b.payloads.isNeeded = b.log.backlog.needsPayload
 	b.undeliveredEvents = content.unacknowledgedEvents
-	b.journal.Remember(content.valid) // the node may have crashed between the writes of log and journal
+	b.journal.Remember(content.validEntries) // the node may have crashed between the writes of log and journal
 	return nil
 }
 

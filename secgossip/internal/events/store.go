@@ -48,8 +48,8 @@ func (s *share) weight() int { return max(s.bytes, s.byAge.Len()*(maxStoredBytes
 
 // originEvents holds the ordering state and the stored events of one origin.
 type originEvents struct {
-	next            uint32    // lowest missing sequence number
-	above           sequences // received sequence numbers above next
+	nextSequence    uint32    // lowest missing sequence number
+	laterSequences  sequences // received sequence numbers above next
 	missedFrom      uint32    // gaps below this number do not count as missed events
 	oldBelow        uint32    // events below this number were fired before this run
 	waitFrom        uint32    // delivery does not wait for events below this number; at least next
@@ -85,7 +85,7 @@ type storedEvent struct {
 type waitingEvent struct {
 	sequence uint32
 	event    Event
-	since    time.Time
+	queuedAt time.Time
 }
 
 const (
@@ -173,7 +173,7 @@ func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time)
 	if starts >= maxRuns {
 		s.dropLocked(oldest)
 	}
-	o := &originEvents{next: 1, missedFrom: before.missedFrom, waitFrom: 1, bySequence: make(map[uint32]*storedEvent), unsavedExpiries: make(map[uint32]time.Time), lastActive: now}
+	o := &originEvents{nextSequence: 1, missedFrom: before.missedFrom, waitFrom: 1, bySequence: make(map[uint32]*storedEvent), unsavedExpiries: make(map[uint32]time.Time), lastActive: now}
 	s.origins[origin] = o
 	return o
 }
@@ -200,7 +200,7 @@ func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, be
 	if held := o.bySequence[m.Sequence]; held != nil && !bytes.Equal(held.raw[wire.OriginSignatureSize:], m.Event) {
 		// The origin used one sequence number for two events. Deliver both, because a client signed each.
 		// Only the first is stored for repair.
-		s.counts.forked.Add(1)
+		s.counts.sequenceForks.Add(1)
 		return alone, !known
 	}
 	at, waits := slices.BinarySearchFunc(o.waitingEvents, m.Sequence, func(w waitingEvent, sequence uint32) int { return cmp.Compare(w.sequence, sequence) })
@@ -251,8 +251,8 @@ func (s *store) addOwn(m wire.OriginSequence, key persist.Key, raw []byte, expir
 	defer s.mu.Unlock()
 	o := s.originLocked(m.Origin, baseline{}, now)
 	s.touchLocked(o, now)
-	o.next = m.Sequence + 1
-	o.stopWaitingLocked(o.next)
+	o.nextSequence = m.Sequence + 1
+	o.stopWaitingLocked(o.nextSequence)
 	if _, known := s.keys[key]; !known {
 		s.storeLocked(o, wire.OriginEvent{OriginSequence: m}, key, raw, expires)
 	}
@@ -283,9 +283,9 @@ func (s *store) restoreSummary(t wire.Summary, at time.Time) {
 	for _, e := range t.Entries {
 		o := s.restoreOriginLocked(e.Origin, e.Next, at)
 		o.missedFrom = e.Next
-		if e.Next > o.next {
-			o.next = e.Next
-			o.above.forgetBelow(e.Next)
+		if e.Next > o.nextSequence {
+			o.nextSequence = e.Next
+			o.laterSequences.forgetBelow(e.Next)
 		}
 		for ahead := uint32(1); ahead < 64 && ahead <= math.MaxUint32-e.Next; ahead++ {
 			if e.Bitmap>>ahead&1 == 1 {
@@ -308,10 +308,14 @@ func (s *store) restoreOriginLocked(origin wire.Origin, sequence uint32, heard t
 }
 
 // has reports whether a sequence number was received or skipped.
-func (o *originEvents) has(sequence uint32) bool { return sequence < o.next || o.above.has(sequence) }
+func (o *originEvents) has(sequence uint32) bool {
+	return sequence < o.nextSequence || o.laterSequences.has(sequence)
+}
 
 // hasGap reports whether a sequence number is missing below a received number.
-func (o *originEvents) hasGap() bool { return len(o.above) > 0 && o.above[0].first > o.next }
+func (o *originEvents) hasGap() bool {
+	return len(o.laterSequences) > 0 && o.laterSequences[0].first > o.nextSequence
+}
 
 // addSequenceLocked records a received sequence number. If the origin has more than maxGaps gaps, it skips
 // the lowest gaps.
@@ -319,36 +323,36 @@ func (s *store) addSequenceLocked(o *originEvents, sequence uint32) {
 	if o.has(sequence) {
 		return
 	}
-	o.above.add(sequence)
-	for s.advanceLocked(o); len(o.above) > maxGaps; s.hasPendingWork = true {
+	o.laterSequences.add(sequence)
+	for s.advanceLocked(o); len(o.laterSequences) > maxGaps; s.hasPendingWork = true {
 		s.skipGapLocked(o)
 	}
 }
 
 // advanceLocked moves next past all consecutive received sequence numbers.
 func (s *store) advanceLocked(o *originEvents) {
-	if next := o.above.firstMissing(o.next); next > o.next {
-		o.next, o.missingSince = next, time.Time{} // the next gap gets its own timeout
-		o.above.forgetBelow(next)
+	if next := o.laterSequences.firstMissing(o.nextSequence); next > o.nextSequence {
+		o.nextSequence, o.missingSince = next, time.Time{} // the next gap gets its own timeout
+		o.laterSequences.forgetBelow(next)
 	}
-	o.stopWaitingLocked(o.next)
+	o.stopWaitingLocked(o.nextSequence)
 }
 
 // skipGapLocked moves next past the first gap, and counts the events in the gap as lost.
 func (s *store) skipGapLocked(o *originEvents) {
-	to := o.above[0].first
-	if from := max(o.next, o.missedFrom); to > from {
+	to := o.laterSequences[0].first
+	if from := max(o.nextSequence, o.missedFrom); to > from {
 		o.lostCount += uint64(to - from)
-		s.counts.missing.Add(uint64(to - from))
+		s.counts.missingEvents.Add(uint64(to - from))
 	}
-	o.next, o.missingSince = to, time.Time{}
+	o.nextSequence, o.missingSince = to, time.Time{}
 	s.advanceLocked(o)
 }
 
 // stopWaitingLocked ends the wait for events below the given number. It moves waitFrom to the first missing
 // number from there on.
 func (o *originEvents) stopWaitingLocked(to uint32) {
-	o.waitFrom = o.above.firstMissing(max(o.waitFrom, o.next, to))
+	o.waitFrom = o.laterSequences.firstMissing(max(o.waitFrom, o.nextSequence, to))
 }
 
 // stopWaitingForOld ends the wait for events from before this run if none has arrived for OrderWait. Repair
@@ -367,15 +371,15 @@ func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
 	o.stopWaitingForOld(now)
 	count := 0
 	for i, w := range o.waitingEvents {
-		if w.event.needsPayload && now.Sub(w.since) < PayloadOrderWait {
+		if w.event.needsPayload && now.Sub(w.queuedAt) < PayloadOrderWait {
 			break
 		} else if w.event.needsPayload {
 			continue
 		}
 		if w.sequence < o.waitFrom {
 			count = i + 1
-		} else if now.Sub(w.since) >= OrderWait && now.Sub(o.lastGapFilled) >= OrderWait || len(o.waitingEvents)-i > maxWaiting {
-			s.counts.unordered.Add(uint64(i + 1 - count))
+		} else if now.Sub(w.queuedAt) >= OrderWait && now.Sub(o.lastGapFilled) >= OrderWait || len(o.waitingEvents)-i > maxWaiting {
+			s.counts.unorderedEvents.Add(uint64(i + 1 - count))
 			count = i + 1
 		}
 	}
@@ -528,7 +532,7 @@ func (s *store) expire(runs func(wire.Origin) bool, now time.Time) {
 		}
 		if !runs(origin) {
 			delete(s.origins, origin)
-		} else if !o.isIdle && len(o.above) == 0 { // keep the sequence number for the next event
+		} else if !o.isIdle && len(o.laterSequences) == 0 { // keep the sequence number for the next event
 			o.isIdle = true
 		}
 	}
@@ -541,7 +545,7 @@ func (s *store) shrink() {
 	s.keys = maps.Collect(maps.All(s.keys))
 	for _, o := range s.origins {
 		if !o.isIdle {
-			o.bySequence, o.above = maps.Collect(maps.All(o.bySequence)), slices.Clone(o.above)
+			o.bySequence, o.laterSequences = maps.Collect(maps.All(o.bySequence)), slices.Clone(o.laterSequences)
 			o.waitingEvents = slices.Clone(o.waitingEvents)
 			o.unsavedExpiries = maps.Collect(maps.All(o.unsavedExpiries))
 		}
@@ -659,13 +663,13 @@ func (s *store) buildSummary(entry func(*originEvents, wire.Origin) wire.Summary
 }
 
 func (o *originEvents) entry(origin wire.Origin) wire.SummaryEntry {
-	return o.entryFrom(origin, o.next)
+	return o.entryFrom(origin, o.nextSequence)
 }
 
 // entryFrom returns the summary entry of an origin as if all events below from had been received.
 func (o *originEvents) entryFrom(origin wire.Origin, from uint32) wire.SummaryEntry {
-	e := wire.SummaryEntry{Origin: origin, Next: o.above.firstMissing(max(o.next, from))}
-	for _, there := range o.above[o.above.findSpan(e.Next):] {
+	e := wire.SummaryEntry{Origin: origin, Next: o.laterSequences.firstMissing(max(o.nextSequence, from))}
+	for _, there := range o.laterSequences[o.laterSequences.findSpan(e.Next):] {
 		for ahead := max(1, there.first-e.Next); ahead < 64 && ahead <= there.last-e.Next; ahead++ {
 			e.Bitmap |= 1 << ahead
 		}
@@ -705,7 +709,7 @@ func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now 
 			continue
 		}
 		e, known := theirs[origin]
-		if known && e.Next >= o.next && len(o.above) == 0 {
+		if known && e.Next >= o.nextSequence && len(o.laterSequences) == 0 {
 			continue
 		}
 		for _, sequence := range slices.Sorted(maps.Keys(o.bySequence)) {
@@ -737,7 +741,7 @@ func (s *store) lacksLocked(e wire.SummaryEntry) bool {
 	if o == nil {
 		return e.Next > 1 || e.Bitmap != 0
 	}
-	if o.next < e.Next {
+	if o.nextSequence < e.Next {
 		return true
 	}
 	for ahead := uint32(1); ahead < 64; ahead++ {

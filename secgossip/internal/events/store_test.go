@@ -310,7 +310,7 @@ func TestOriginThatLeavesGapsIsRememberedWithinBounds(t *testing.T) {
 		put(s, 1, 1, 2+2*i, now.Add(time.Duration(i)*10*time.Millisecond))
 	}
 	put(s, 1, 1, math.MaxUint32, now)
-	if o := s.origins[wire.Origin{Node: [8]byte{1}, RunID: 1}]; len(o.above) > maxGaps || o.lostCount != maxGaps+1 {
-		t.Errorf("%d gaps are remembered and %d events given up, want %d at most and the rest", len(o.above), o.lostCount, maxGaps)
+	if o := s.origins[wire.Origin{Node: [8]byte{1}, RunID: 1}]; len(o.laterSequences) > maxGaps || o.lostCount != maxGaps+1 {
+		t.Errorf("%d gaps are remembered and %d events given up, want %d at most and the rest", len(o.laterSequences), o.lostCount, maxGaps)
 	}
 }

@@ -42,7 +42,7 @@ func (b *Bus) EventsMissingFrom(theirs wire.Summary, most int) [][]byte {
 
 // syncRequest asks syncLoop to contact a member that may have missing events.
 type syncRequest struct {
-	from         *guard.Peer
+	peer         *guard.Peer
 	hadNewEvents bool         // the member has just sent new events
 	gapOrigin    *wire.Origin // origin whose gap packets have not filled; nil if no specific origin
 }
@@ -62,7 +62,7 @@ func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) 
 	if len(items) == 0 {
 		b.origins.recordComplete(theirs)
 		if b.needsCatchUp.Load() || b.store.lacks(theirs) {
-			b.requestSync(syncRequest{from: from})
+			b.requestSync(syncRequest{peer: from})
 		}
 		return
 	}
@@ -83,17 +83,17 @@ func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) 
 	lacks := b.store.lacks(theirs)
 	brought := b.repairedCount.Load() > before && !slices.Equal(b.store.fullSummary().Entries, mine.Entries)
 	if b.needsCatchUp.Load() || lacks {
-		b.requestSync(syncRequest{from: from, hadNewEvents: brought && lacks})
+		b.requestSync(syncRequest{peer: from, hadNewEvents: brought && lacks})
 	}
 }
 
 // retryState schedules the next request to a member that had no new events. Nil allows a request now.
 type retryState struct {
-	at   time.Time
-	wait time.Duration
+	retryAt time.Time
+	wait    time.Duration
 }
 
-func (v *retryState) mayAskAgain(now time.Time) bool { return v == nil || now.Sub(v.at) >= v.wait }
+func (v *retryState) mayAskAgain(now time.Time) bool { return v == nil || now.Sub(v.retryAt) >= v.wait }
 
 func (v *retryState) planAgain(now time.Time, brought bool) *retryState {
 	if v == nil || brought {
@@ -113,34 +113,34 @@ func (b *Bus) syncLoop() {
 			return
 		case m = <-b.syncRequests:
 		}
-		now, hasHistory := time.Now(), m.from.Record.Version().Understands(wire.History)
+		now, hasHistory := time.Now(), m.peer.Record.Version().Understands(wire.History)
 		wasBehind := b.needsCatchUp.Load()
 		if wasBehind {
-			b.catchUp(m.from)
+			b.catchUp(m.peer)
 		}
 		var err error
 		switch {
 		case wasBehind && hasHistory: // catchUp has read the member's log
 		case m.gapOrigin != nil && hasHistory && now.Sub(readForGap) >= gapHistoryInterval:
-			err = b.readHistory(m.from, b.config.Now(), m.gapOrigin.Node, m.gapOrigin.Node)
+			err = b.readHistory(m.peer, b.config.Now(), m.gapOrigin.Node, m.gapOrigin.Node)
 			readForGap = time.Now()
 		case m.gapOrigin != nil: // leave the gap to repair by packets
 			continue
 		case !hasHistory && m.hadNewEvents:
-			err = b.transport.Repair(b.ctx, m.from)
-		case hasHistory && (m.hadNewEvents || b.mayHaveMissedEvents() && asked[m.from.Name].mayAskAgain(now)):
+			err = b.transport.Repair(b.ctx, m.peer)
+		case hasHistory && (m.hadNewEvents || b.mayHaveMissedEvents() && asked[m.peer.Name].mayAskAgain(now)):
 			// Threat C10: a member may falsely claim to have more events. Unless the member sends valid new events,
 			// this node waits longer before each further request.
 			if len(asked) >= wire.MaxRecords {
 				clear(asked)
 			}
-			asked[m.from.Name] = asked[m.from.Name].planAgain(now, m.hadNewEvents)
-			err = b.readHistory(m.from, b.historyCutoff(), fullHintRange[0], fullHintRange[1])
+			asked[m.peer.Name] = asked[m.peer.Name].planAgain(now, m.hadNewEvents)
+			err = b.readHistory(m.peer, b.historyCutoff(), fullHintRange[0], fullHintRange[1])
 		default:
 			continue
 		}
 		if err != nil { // the next stream tries again
-			b.logger.Debug("cannot fetch missing events", slog.String("node", string(m.from.Name)), slog.Any("error", err))
+			b.logger.Debug("cannot fetch missing events", slog.String("node", string(m.peer.Name)), slog.Any("error", err))
 		}
 		if !retry.Sleep(b.ctx, SyncPause) {
 			return

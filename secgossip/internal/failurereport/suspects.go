@@ -28,7 +28,7 @@ type suspicion struct {
 	guard.Message
 	reminders int // how often the suspicion was sent to its subject
 	isLocal   bool
-	since     time.Time
+	startedAt time.Time
 }
 
 const (
@@ -96,7 +96,7 @@ func (s *suspects) recordState(name pki.Name, m guard.Message, isLocal bool) boo
 		if s.byName == nil {
 			s.byName = make(map[pki.Name]*suspicion)
 		}
-		s.byName[name] = &suspicion{Message: m.Clone(), isLocal: isLocal, since: time.Now()}
+		s.byName[name] = &suspicion{Message: m.Clone(), isLocal: isLocal, startedAt: time.Now()}
 		return true
 	}
 	return false
@@ -128,7 +128,7 @@ func (s *suspects) nextReminder(name pki.Name) (guard.Message, bool) {
 func (s *suspects) listSuspects() []pki.Name {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.byName, func(_ pki.Name, entry *suspicion) bool { return time.Since(entry.since) >= suspicionLifetime })
+	maps.DeleteFunc(s.byName, func(_ pki.Name, entry *suspicion) bool { return time.Since(entry.startedAt) >= suspicionLifetime })
 	return slices.Collect(maps.Keys(s.byName))
 }
 

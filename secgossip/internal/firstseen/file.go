@@ -54,7 +54,7 @@ func (s *Store) Records() Records {
 }
 
 func (s *Store) recordsLocked() Records {
-	r := Records{Began: s.began.Since()}
+	r := Records{Began: s.firstObservation.Since()}
 	for _, one := range s.identities {
 		r.Identities = append(r.Identities, *one)
 	}
@@ -106,7 +106,7 @@ func (s *Store) Load() error {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.began = observation{Milli: records.Began.UnixMilli()}
+		s.firstObservation = observation{Milli: records.Began.UnixMilli()}
 		for _, one := range records.Identities {
 			s.identities[identityKey{one.Kind, one.Name, one.Key}] = &one
 		}

@@ -58,7 +58,7 @@ func (s *Store) correctLocked() {
 		return
 	}
 	s.wallAtOpen, s.isChanged = shown, true
-	s.began.correct(moved)
+	s.firstObservation.correct(moved)
 	for _, one := range s.identities {
 		one.correct(moved)
 	}

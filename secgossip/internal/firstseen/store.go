@@ -81,12 +81,12 @@ type Store struct {
 	openedAt        time.Time     // monotonic time when the store was created
 	suspendedAtOpen time.Duration // total suspend time of the host when the store was created
 
-	mu          sync.Mutex
-	began       observation // when this host began to record
-	identities  map[identityKey]*Identity
-	revocations map[revocationKey]*Revocation
-	isChanged   bool
-	wallAtOpen  time.Time // host's clock at opened, including all later corrections
+	mu               sync.Mutex
+	firstObservation observation // when this host began to record
+	identities       map[identityKey]*Identity
+	revocations      map[revocationKey]*Revocation
+	isChanged        bool
+	wallAtOpen       time.Time // host's clock at opened, including all later corrections
 
 	saveMu sync.Mutex // held during a write
 }
@@ -116,7 +116,7 @@ func New(state persist.Folder, unwritten *persist.Unwritten, trust Trust, now fu
 		state: state, unwritten: unwritten, now: now, trust: trust, openedAt: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now().Round(0),
 		identities: make(map[identityKey]*Identity), revocations: make(map[revocationKey]*Revocation), isChanged: true,
 	}
-	s.began = s.seenNow()
+	s.firstObservation = s.seenNow()
 	return s
 }
 
@@ -171,9 +171,9 @@ func (s *Store) forgetEndedLocked() {
 	}
 }
 
-// MayReturn reports whether a known identity with this name is a keeper, or has a certificate that a keeper
+// HasRenewableIdentity reports whether a known identity with this name is a keeper, or has a certificate that a keeper
 // would still renew. Keepers always count, because an issuing key lasts as long as the root key.
-func (s *Store) MayReturn(kind pki.Kind, name pki.Name) bool {
+func (s *Store) HasRenewableIdentity(kind pki.Kind, name pki.Name) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, one := range s.identities {

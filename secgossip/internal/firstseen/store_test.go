@@ -18,9 +18,9 @@ import (
 
 // hostFiles is the state folder of a host that starts several times.
 type hostFiles struct {
-	t     *testing.T
-	state persist.Folder
-	ahead time.Duration // how far the host's clock is ahead
+	t           *testing.T
+	state       persist.Folder
+	clockOffset time.Duration // how far the host's clock is ahead
 }
 
 func newHost(t *testing.T) *hostFiles {
@@ -28,7 +28,7 @@ func newHost(t *testing.T) *hostFiles {
 	return &hostFiles{t: t, state: persist.Folder{Path: t.TempDir(), Cluster: pki.ClusterID{7}, Logger: logger}}
 }
 
-func (h *hostFiles) now() time.Time { return time.Now().Add(h.ahead) }
+func (h *hostFiles) now() time.Time { return time.Now().Add(h.clockOffset) }
 
 func (h *hostFiles) start() *Store {
 	h.t.Helper()
@@ -65,8 +65,8 @@ func node(name string, key byte) *pki.Credential {
 	return &pki.Credential{Name: pki.Name(name), Kind: pki.KindNode, SigningKey: append(make([]byte, 31), key), NotAfter: time.Now().Add(time.Hour)}
 }
 
-// since returns when the host first verified an identity with the given name.
-func (r Records) since(t *testing.T, name string) time.Time {
+// firstSeenAt returns when the host first verified an identity with the given name.
+func (r Records) firstSeenAt(t *testing.T, name string) time.Time {
 	t.Helper()
 	for _, one := range r.Identities {
 		if string(one.Name) == name {
@@ -101,7 +101,7 @@ func TestRecordsKeepTheirTimesAfterARestart(t *testing.T) {
 		if first.Name != "web-1" || !first.Since().Equal(began.Add(time.Hour)) || string(first.Credential) != "another credential" || first.Kind != pki.KindNode {
 			t.Errorf("got %+v, want the latest credential of web-1, and the time after an hour", first)
 		}
-		if got := r.since(t, "alice"); !got.Equal(began.Add(2 * time.Hour)) {
+		if got := r.firstSeenAt(t, "alice"); !got.Equal(began.Add(2 * time.Hour)) {
 			t.Errorf("alice is recorded since %s, want %s", got, began.Add(2*time.Hour))
 		}
 		if got := r.Revocations[0]; got.Keeper != "web-1" || got.Name != "web-9" || !got.Since().Equal(began.Add(time.Hour)) {
@@ -119,18 +119,18 @@ func TestCorrectionOfTheClockMovesNewRecordsOnly(t *testing.T) {
 		s.Save()
 		before := time.Now()
 		time.Sleep(21 * 24 * time.Hour)
-		h.ahead = -21 * 24 * time.Hour
+		h.clockOffset = -21 * 24 * time.Hour
 		s = h.start()
 		s.AddNode(node("new", 2), wire.Record{})
 		s.Save()
 		time.Sleep(time.Minute)
-		h.ahead = 0
+		h.clockOffset = 0
 		s.Save()
 		r := h.read()
-		if got := r.since(t, "new"); !got.Equal(before.Add(21 * 24 * time.Hour)) {
+		if got := r.firstSeenAt(t, "new"); !got.Equal(before.Add(21 * 24 * time.Hour)) {
 			t.Errorf("the new node is recorded since %s, want %s", got, before.Add(21*24*time.Hour))
 		}
-		if got := r.since(t, "old"); !got.Equal(before) {
+		if got := r.firstSeenAt(t, "old"); !got.Equal(before) {
 			t.Errorf("the old node is recorded since %s, want %s", got, before)
 		}
 	})
@@ -157,7 +157,7 @@ func TestFullDiskKeepsRecordsUntilThereIsRoom(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		s.Save()
-		if got := h.read().since(t, "b"); !got.Equal(want) || s.unwritten.Has(File) {
+		if got := h.read().firstSeenAt(t, "b"); !got.Equal(want) || s.unwritten.Has(File) {
 			t.Errorf("b is recorded since %s, want %s", got, want)
 		}
 	})
@@ -205,7 +205,7 @@ func TestManyIdentitiesOfOneSignerReplaceNoOthers(t *testing.T) {
 			t.Errorf("got %d identities, want %d", len(r.Identities), MaxIdentities)
 		}
 		for _, name := range []string{"enrolled-by-stolen-keeper", "alice", "bob"} {
-			r.since(t, name)
+			r.firstSeenAt(t, name)
 		}
 
 		time.Sleep(time.Hour + forgetAfter + time.Second)

@@ -28,8 +28,8 @@ type Config struct {
 type Members interface {
 	// Count returns the number of live members, including this node.
 	Count() int
-	// Random returns up to count other live members in random order.
-	Random(count int) []*guard.Peer
+	// RandomPeers returns up to count other live members in random order.
+	RandomPeers(count int) []*guard.Peer
 }
 
 // Transport sends packets to members.
@@ -128,7 +128,7 @@ func (s *Spreader) sendRound() (sent bool) {
 	if s.maxQueueLen() == 0 { // the usual case; avoid picking members
 		return false
 	}
-	others, peers := s.members.Count()-1, s.members.Random(s.config.Fanout)
+	others, peers := s.members.Count()-1, s.members.RandomPeers(s.config.Fanout)
 	for _, q := range s.queues {
 		q.beginRound(others)
 	}

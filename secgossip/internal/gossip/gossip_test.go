@@ -22,7 +22,7 @@ type network struct {
 
 	mu          sync.Mutex
 	unreachable map[pki.Name]bool // members for which Send fails
-	sent        []wire.PacketType
+	sentTypes   []wire.PacketType
 	eventCounts map[pki.Name]int // number of events that each member has received
 }
 
@@ -42,8 +42,8 @@ func (n *network) spreader() (s *Spreader, events, queries *Queue) {
 // Count implements Members.
 func (n *network) Count() int { return n.members + 1 }
 
-// Random implements Members.
-func (n *network) Random(count int) []*guard.Peer {
+// RandomPeers implements Members.
+func (n *network) RandomPeers(count int) []*guard.Peer {
 	var peers []*guard.Peer
 	for _, i := range rand.Perm(n.members)[:min(count, n.members)] {
 		peers = append(peers, &guard.Peer{Name: pki.Name(fmt.Sprintf("web-%d", i))})
@@ -58,7 +58,7 @@ func (n *network) Send(to *guard.Peer, kind wire.PacketType, payload []byte) err
 	if n.unreachable[to.Name] {
 		return errors.New("no keys")
 	}
-	n.sent = append(n.sent, kind)
+	n.sentTypes = append(n.sentTypes, kind)
 	items, err := kind.Batch().Parse(payload)
 	if kind == wire.PacketEvents {
 		if n.eventCounts == nil {
@@ -114,7 +114,7 @@ func TestNewItemsGoAtOnceAndInOrderOfTheQueues(t *testing.T) {
 		go s.Run(ctx, n, n)
 		synctest.Wait()
 		n.mu.Lock()
-		got := slices.Clone(n.sent)
+		got := slices.Clone(n.sentTypes)
 		n.mu.Unlock()
 		if !slices.Equal(got, []wire.PacketType{wire.PacketQueries, wire.PacketEvents}) {
 			t.Errorf("sent %v, want the query before the event", got)
@@ -235,8 +235,8 @@ func TestDirectlySentItemsAreGossipedInOneRound(t *testing.T) {
 		time.Sleep(time.Minute)
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		told := slices.DeleteFunc(slices.Clone(n.sent), func(kind wire.PacketType) bool { return kind != wire.PacketEpochs })
-		if asked := len(n.sent) - len(told); len(told) != 3 || asked != retransmitFactor*4*3 {
+		told := slices.DeleteFunc(slices.Clone(n.sentTypes), func(kind wire.PacketType) bool { return kind != wire.PacketEpochs })
+		if asked := len(n.sentTypes) - len(told); len(told) != 3 || asked != retransmitFactor*4*3 {
 			t.Errorf("the statement was sent %d times and the query %d times, want %d and %d", len(told), asked, 3, retransmitFactor*4*3)
 		}
 	})

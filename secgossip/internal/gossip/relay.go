@@ -18,9 +18,9 @@ import (
 // rotated by the event's sequence number. Nearly every member gets one copy per tree. Repair fetches an event
 // that is lost in all trees.
 type Relay struct {
-	self    pki.Name
-	members PeerLister
-	wake    chan struct{} // signals that events are ready to be sent
+	localName pki.Name
+	members   PeerLister
+	wake      chan struct{} // signals that events are ready to be sent
 
 	mu         sync.Mutex
 	lossyUntil time.Time                // events use lossyTrees trees until this time
@@ -52,7 +52,7 @@ const (
 
 // NewRelay returns a Relay for the node with the name self.
 func NewRelay(self pki.Name, members PeerLister) *Relay {
-	return &Relay{self: self, members: members, wake: make(chan struct{}, 1), queues: make(map[*guard.Peer][][]byte)}
+	return &Relay{localName: self, members: members, wake: make(chan struct{}, 1), queues: make(map[*guard.Peer][][]byte)}
 }
 
 // Event is an event that a Relay forwards.
@@ -130,12 +130,12 @@ func (r *Relay) nextInTrees(event Event, trees int) (to []*guard.Peer) {
 	}
 	// The members, including this node, form a ring that is sorted by name and starts after the origin.
 	all, others := len(peers)+1, len(peers)+1
-	self, _ := find(r.self)
+	self, _ := find(r.localName)
 	first, isLive := find(event.Origin)
-	if event.Origin > r.self {
+	if event.Origin > r.localName {
 		first++
 	}
-	if isLive || event.Origin == r.self {
+	if isLive || event.Origin == r.localName {
 		first, others = first+1, all-1
 	}
 	width := min(fanout, (others+1)/2)
@@ -144,7 +144,7 @@ func (r *Relay) nextInTrees(event Event, trees int) (to []*guard.Peer) {
 		// each root.
 		turn := (int(event.Number%uint32(others)) + others*int(bits.Reverse8(uint8(tree)))>>8) % others
 		place := 0
-		if event.Origin != r.self {
+		if event.Origin != r.localName {
 			place = 1 + ((self-first+all)%all+turn)%others
 		}
 		for child := place*width + 1; child <= min((place+1)*width, others); child++ {
@@ -185,8 +185,8 @@ func (r *Relay) Run(ctx context.Context, transport Transport) {
 
 // packet is a payload and its recipient.
 type packet struct {
-	to      *guard.Peer
-	payload []byte
+	receiver *guard.Peer
+	payload  []byte
 }
 
 // sendRound sends up to relayPackets packets, and reports whether events remain in the queues.
@@ -208,7 +208,7 @@ func (r *Relay) sendRound(transport Transport) (left bool) {
 	left = len(r.queues) > 0
 	r.mu.Unlock()
 	for _, p := range out {
-		_ = transport.Send(p.to, wire.PacketEvents, p.payload) // repair covers a new member that has no session keys yet
+		_ = transport.Send(p.receiver, wire.PacketEvents, p.payload) // repair covers a new member that has no session keys yet
 	}
 	return left
 }

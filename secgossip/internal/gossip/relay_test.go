@@ -115,8 +115,8 @@ func TestMemberGetsManyEventsInOrderAndInFewPackets(t *testing.T) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		each := wire.MaxPayload / (wire.LengthSize + 101)
-		if n.eventCounts["web-0001"] != MaxQueued || len(n.sent) > MaxQueued/each+1 || r.Len() != 0 {
-			t.Errorf("it got %d of %d events in %d packets", n.eventCounts["web-0001"], MaxQueued, len(n.sent))
+		if n.eventCounts["web-0001"] != MaxQueued || len(n.sentTypes) > MaxQueued/each+1 || r.Len() != 0 {
+			t.Errorf("it got %d of %d events in %d packets", n.eventCounts["web-0001"], MaxQueued, len(n.sentTypes))
 		}
 	})
 }

@@ -15,8 +15,8 @@ import (
 type suspicionCounter map[pki.Name]map[pki.Name]suspicionCount // by accuser, then by suspect
 
 type suspicionCount struct {
-	count int
-	last  time.Time
+	count    int
+	lastTime time.Time
 }
 
 const (
@@ -46,7 +46,7 @@ func IsFalseSuspicion(err error) bool { return errors.Is(err, errFalseSuspicions
 // isPaused reports whether suspicions of subject by accuser are ignored at the moment.
 func (c suspicionCounter) isPaused(accuser, subject pki.Name, now time.Time) bool {
 	m, ok := c[accuser][subject]
-	return ok && now.Sub(m.last) < suspicionPause
+	return ok && now.Sub(m.lastTime) < suspicionPause
 }
 
 // addFalseSuspicion records a false suspicion of subject by accuser. It reports whether the accuser has now reached the
@@ -57,7 +57,7 @@ func (c suspicionCounter) addFalseSuspicion(accuser, subject pki.Name, nodeCount
 		all = make(map[pki.Name]suspicionCount)
 		c[accuser] = all
 	}
-	maps.DeleteFunc(all, func(_ pki.Name, m suspicionCount) bool { return now.Sub(m.last) >= suspicionLifetime })
+	maps.DeleteFunc(all, func(_ pki.Name, m suspicionCount) bool { return now.Sub(m.lastTime) >= suspicionLifetime })
 	m := suspicionCount{all[subject].count, now}
 	if !isExcused {
 		m.count++

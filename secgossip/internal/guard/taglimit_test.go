@@ -15,7 +15,7 @@ func TestTagChangesAreLimited(t *testing.T) {
 	b, now := newTestFilter("b", roster), testNow
 	hears := func(node, tags string, incarnation uint32) bool {
 		t.Helper()
-		packet := encodeMessage(msgAlive, modify(aliveMessage, func(m *alive) { m.Node, m.Incarnation, m.Meta = node, incarnation, []byte(tags) }))
+		packet := encodeMessage(msgAlive, modify(aliveMessage, func(m *aliveBody) { m.Node, m.Incarnation, m.Meta = node, incarnation, []byte(tags) }))
 		messages, err := CheckPacket(packet, node)
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +67,7 @@ func TestForwardedTagChangesAreLimited(t *testing.T) {
 	a, b, d := newTestFilter("a", roster), newTestFilter("b", roster), newTestFilter("d", roster)
 	heard := 0
 	for i := range uint32(2 * maxChanges) {
-		packet := encodeMessage(msgAlive, modify(aliveMessage, func(m *alive) { m.Incarnation, m.Meta = i+1, []byte{byte(i)} }))
+		packet := encodeMessage(msgAlive, modify(aliveMessage, func(m *aliveBody) { m.Incarnation, m.Meta = i+1, []byte{byte(i)} }))
 		forwardPacket(t, d, a, packet)
 		if forwardPacket(t, a, b, packet) == fmt.Sprintf("d is alive as of %d", i+1) {
 			heard++

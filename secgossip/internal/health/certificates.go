@@ -16,7 +16,7 @@ const ownExpires = "own certificate"
 
 // OwnCredential returns this node's current credential.
 func (m *Monitor) OwnCredential() *pki.Credential {
-	own, err := m.config.Trust.ReadVerified(m.config.Self.Credential())
+	own, err := m.config.Trust.ReadVerified(m.config.LocalNode.Credential())
 	if err != nil {
 		return new(pki.Credential) // unreachable: the credential was verified before use
 	}
@@ -84,7 +84,7 @@ func (m *Monitor) expiringCertificates() []problem {
 			key: ownExpires, severity: problems.Warning,
 			summary: fmt.Sprintf("the certificate of this node ends at %s: then no member accepts it", minuteText(own.NotAfter)),
 			cause:   "this node has reached no keeper since the renewal became due",
-			next:    "make sure that this node reaches a keeper, which renews the certificate. Or, before it expires, " + reenrollHint(own),
+			hint:    "make sure that this node reaches a keeper, which renews the certificate. Or, before it expires, " + reenrollHint(own),
 		})
 	}
 	var others []string
@@ -96,7 +96,7 @@ func (m *Monitor) expiringCertificates() []problem {
 			key: "others' certificates", severity: problems.Warning,
 			summary: "certificates end: " + joinFirst(others),
 			cause:   "these hosts are off, or reach no keeper",
-			next:    "a keeper renews them when these hosts reach it: see their logs. A host that is off for more than 30 days after the expiry must be enrolled again",
+			hint:    "a keeper renews them when these hosts reach it: see their logs. A host that is off for more than 30 days after the expiry must be enrolled again",
 		})
 	}
 	return append(all, m.expiringAuthorities(now)...)
@@ -110,7 +110,7 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 			key: "two roots", severity: problems.Warning,
 			summary: "the root of the cluster is being replaced, and the old one is still trusted",
 			cause:   "`secgossip pki rotate` runs, was interrupted, or waits for hosts that are away",
-			next:    "if it is not running, repeat `other: secgossip pki rotate` on the host where it began; --status shows the progress of each host",
+			hint:    "if it is not running, repeat `other: secgossip pki rotate` on the host where it began; --status shows the progress of each host",
 		})
 	}
 	var issuers []string
@@ -123,7 +123,7 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 				key: "root", severity: problems.Warning,
 				summary: fmt.Sprintf("the root of the cluster %s, and all its certificates with it", endsAt(one.NotAfter, now)),
 				cause:   "a root lasts for ten years",
-				next:    "on the host with the root key, replace it: `root: secgossip pki rotate`",
+				hint:    "on the host with the root key, replace it: `root: secgossip pki rotate`",
 			})
 		default:
 			issuers = append(issuers, fmt.Sprintf("that of %s %s", one.Name, endsAt(one.NotAfter, now)))
@@ -134,7 +134,7 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 			key: "issuers", severity: problems.Warning,
 			summary: "issuing CAs of keepers end: " + joinFirst(issuers),
 			cause:   "only the root key can renew them",
-			next:    "on each of them, run `other: secgossip pki renew --root-file FILE` with a backup that has the root, and restart the agent",
+			hint:    "on each of them, run `other: secgossip pki renew --root-file FILE` with a backup that has the root, and restart the agent",
 		})
 	}
 	return all

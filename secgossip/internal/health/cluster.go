@@ -23,7 +23,7 @@ func (m *Monitor) hostProblems() (all []problem) {
 			key: "files", kind: problems.Disk, isShared: true, isDerived: true,
 			summary: "files cannot be written: " + strings.Join(reasons, ", "),
 			cause:   "the disk of this host is full or read-only",
-			next:    m.config.Unwritten.Remedy() + "; the agent retries every few seconds",
+			hint:    m.config.Unwritten.Remedy() + "; the agent retries every few seconds",
 		})
 	}
 	view := m.config.Clock.View()
@@ -33,14 +33,14 @@ func (m *Monitor) hostProblems() (all []problem) {
 			key: "clock", kind: problems.Clock, isShared: true, isDerived: true,
 			summary: fmt.Sprintf("the clock of this host is wrong: the clocks of most members are %v ahead of it", view.Offset.Round(time.Second)),
 			cause:   "the clock is not synchronized",
-			next:    "set the clock of that host: `timedatectl set-ntp true`",
+			hint:    "set the clock of that host: `timedatectl set-ntp true`",
 		})
 	case !view.IsSure():
 		all = append(all, problem{
 			key: "clocks", kind: problems.Clock, isDerived: true,
 			summary: "clocks differ, and most of them do not agree with this agent's",
 			cause:   "the clocks of some hosts are not synchronized",
-			next:    "set the clocks; `secgossip info` shows how many were compared",
+			hint:    "set the clocks; `secgossip info` shows how many were compared",
 		})
 	}
 	// An unauthenticated peer can fake this condition by replaying a recorded connection. Report it only
@@ -51,7 +51,7 @@ func (m *Monitor) hostProblems() (all []problem) {
 			key: "untimely", kind: problems.Clock, isDerived: true,
 			summary: fmt.Sprintf("members do not reach this host because clocks differ: theirs are %v ahead of it", ahead),
 			cause:   "the clock of this host is wrong, or the clocks of the other hosts are",
-			next:    "set the clock of this host: `timedatectl set-ntp true`. If it is right, set the clocks of the other hosts",
+			hint:    "set the clock of this host: `timedatectl set-ntp true`. If it is right, set the clocks of the other hosts",
 		})
 	}
 	if m.config.AgentProblems == nil {
@@ -60,7 +60,7 @@ func (m *Monitor) hostProblems() (all []problem) {
 	for _, p := range m.config.AgentProblems() {
 		all = append(all, problem{
 			key: "agent: " + p.What, kind: p.Kind, isShared: true,
-			summary: p.What, cause: p.Cause, next: p.Next, severity: p.Severity,
+			summary: p.What, cause: p.Cause, hint: p.Next, severity: p.Severity,
 		})
 	}
 	return all
@@ -74,7 +74,7 @@ func (m *Monitor) clusterProblems() (all []problem) {
 			key: "no epoch", kind: problems.Keys, isDerived: true,
 			summary: "this agent has no gossip key yet: it fetches one from the first member it meets",
 			cause:   "this agent has not reached a member yet",
-			next:    "add members to retry-join in its config.yaml, and read its log",
+			hint:    "add members to retry-join in its config.yaml, and read its log",
 		})
 	}
 	all = append(all, m.missingKeeper()...)
@@ -83,7 +83,7 @@ func (m *Monitor) clusterProblems() (all []problem) {
 			key: "old epoch", kind: problems.Keys, isDerived: true,
 			summary: fmt.Sprintf("epoch %d should have been replaced", epoch),
 			cause:   "the keepers cannot write their keyrings, or do not reach most members",
-			next:    "on a keeper, find the cause in the agent's log, and run `keeper: secgossip keys rotate`",
+			hint:    "on a keeper, find the cause in the agent's log, and run `keeper: secgossip keys rotate`",
 		})
 	}
 	if caught := slices.Sorted(maps.Keys(m.config.Members.ListQuarantined())); len(caught) > 0 {
@@ -91,7 +91,7 @@ func (m *Monitor) clusterProblems() (all []problem) {
 			key: "quarantine", kind: problems.Security, isDerived: true,
 			summary: "in quarantine for false reports or invalid data: " + strings.Join(caught, ", "),
 			cause:   "these hosts, or their networks, are compromised or faulty",
-			next:    "check these hosts; `secgossip evict NAME` revokes one. This agent's log shows the data that each has sent",
+			hint:    "check these hosts; `secgossip evict NAME` revokes one. This agent's log shows the data that each has sent",
 		})
 	}
 	return append(all, m.unansweredMembers(epoch)...)
@@ -110,16 +110,16 @@ func (m *Monitor) missingKeeper() []problem {
 		key: "keeper", kind: problems.Keys, isDerived: true,
 		summary: "no live keeper with a correct clock: gossip keys are not rotated",
 		cause:   "the agents of all keepers are off, or their clocks are wrong",
-		next:    "start the agent of a keeper; on the host with the root key, `root: secgossip pki issue node NAME --role keeper --out DIR` creates another keeper",
+		hint:    "start the agent of a keeper; on the host with the root key, `root: secgossip pki issue node NAME --role keeper --out DIR` creates another keeper",
 	}
 	// Another keeper would not help if the cause is on this host.
 	switch isAlone := m.config.Members.Count() == 1; {
 	case m.config.Clock.View().IsOff(), isAlone && m.config.Transport.Acceptance().ClockOffset != 0:
 		missing.cause = "the clock of this host differs from the clocks of the members"
-		missing.next = "set the clock of this host: `timedatectl set-ntp true`"
+		missing.hint = "set the clock of this host: `timedatectl set-ntp true`"
 	case isAlone:
 		missing.cause = "this host reaches no member: their agents are off, a firewall blocks them, or the clock of this host is wrong"
-		missing.next = "start the agent of a keeper. If it runs, check the clock of this host with `timedatectl`, and its network with `secgossip doctor`"
+		missing.hint = "start the agent of a keeper. If it runs, check the clock of this host with `timedatectl`, and its network with `secgossip doctor`"
 	}
 	return []problem{missing}
 }
@@ -160,7 +160,7 @@ func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
 			key: "silent", kind: problems.Members, isUnanswered: true, isDerived: true,
 			summary: "no answer from " + strings.Join(silent, ", "),
 			cause:   "their agents are off, or a firewall is between them and this host",
-			next:    "`secgossip members --detailed` shows their addresses; check their agents",
+			hint:    "`secgossip members --detailed` shows their addresses; check their agents",
 		})
 	}
 	if len(flapping) > 0 {
@@ -168,7 +168,7 @@ func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
 			key: "flapping", kind: problems.Members, severity: problems.Advice, isDerived: true, // advice only: the members answer now
 			summary: "flapping: " + strings.Join(flapping, ", ") + " failed and came back within a minute, three times in an hour",
 			cause:   "their agents crash, or they or their networks are overloaded",
-			next:    "read the log of their agents, and check their load. This warning ends an hour after the first of the three failures",
+			hint:    "read the log of their agents, and check their load. This warning ends an hour after the first of the three failures",
 		})
 	}
 	if len(behind) > 0 {
@@ -176,7 +176,7 @@ func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
 			key: "behind", kind: problems.Keys, isUnanswered: true, isDerived: true,
 			summary: fmt.Sprintf("not known to use epoch %d: %s", epoch, strings.Join(behind, ", ")),
 			cause:   "they were away when it was distributed, or are busy",
-			next:    "they fetch it automatically within seconds; `secgossip status --wait converged` waits for it",
+			hint:    "they fetch it automatically within seconds; `secgossip status --wait converged` waits for it",
 		})
 	}
 	return all

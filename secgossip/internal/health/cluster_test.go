@@ -30,7 +30,7 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 		{name: "nothing", change: func(*node, *Monitor) {}},
 		{name: "no keeper", change: func(n *node, _ *Monitor) { n.keeper = "" }, says: "no live keeper"},
 		{name: "no epoch", change: func(_ *node, m *Monitor) { m.config.Epoch = func() uint64 { return 0 } }, says: "no gossip key yet"},
-		{name: "an old epoch", change: func(n *node, _ *Monitor) { n.created = time.Now().Add(-2*time.Hour - time.Second) }, says: "epoch 1 should have been replaced"},
+		{name: "an old epoch", change: func(n *node, _ *Monitor) { n.epochCreatedAt = time.Now().Add(-2*time.Hour - time.Second) }, says: "epoch 1 should have been replaced"},
 		{name: "a wrong clock", change: func(n *node, _ *Monitor) { n.clocks = clock.View{Offset: time.Hour, Clocks: 3, Agree: 1} }, says: "1h0m0s ahead", shared: true},
 		{name: "clocks that differ", change: func(n *node, _ *Monitor) { n.clocks = clock.View{Clocks: 3, Agree: 1} }, says: "clocks differ"},
 		{name: "a full disk", change: func(_ *node, m *Monitor) { m.config.Unwritten.Mark("journal", errors.New("no space")) }, says: "journal (no space)", shared: true},
@@ -52,8 +52,8 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 				t.Errorf("%s: unanswered %t, want %t", test.name, all[0].Unanswered, test.silent)
 			}
 			m.reportProblems(m.findProblems())
-			if (len(n.reported) > 0) != test.shared {
-				t.Errorf("%s: the others are told %+v", test.name, n.reported)
+			if (len(n.reportedProblems) > 0) != test.shared {
+				t.Errorf("%s: the others are told %+v", test.name, n.reportedProblems)
 			}
 		})
 	}
@@ -65,7 +65,7 @@ func TestInfoOmitsProblemsThatOldClientsDerive(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		n.keeper = ""
 		n.found = []problems.Problem{{What: "the root is here", Next: "export it", Severity: problems.Advice}}
-		n.others = []problems.Problem{{Nodes: []string{"b"}, What: "its disk is full", Next: "free space", Severity: problems.Critical}}
+		n.remoteProblems = []problems.Problem{{Nodes: []string{"b"}, What: "its disk is full", Next: "free space", Severity: problems.Critical}}
 		if all := m.List(); len(all) != 3 || all[2].Severity != problems.Advice {
 			t.Errorf("the list is %+v", all)
 		}
@@ -145,8 +145,8 @@ func TestReportContainsTheLatestJoinTime(t *testing.T) {
 			{Name: "c", Status: members.StatusFailed, Since: now},
 		}
 		m.reportProblems(nil)
-		if !n.joined.Equal(now.Add(-time.Minute)) {
-			t.Errorf("got %v, want when b joined", n.joined)
+		if !n.joinedAt.Equal(now.Add(-time.Minute)) {
+			t.Errorf("got %v, want when b joined", n.joinedAt)
 		}
 	})
 }
@@ -154,7 +154,7 @@ func TestReportContainsTheLatestJoinTime(t *testing.T) {
 // The log level ERROR is reserved for problems that require action.
 func TestAdviceIsNoErrorInTheLog(t *testing.T) {
 	var out bytes.Buffer
-	make(problemLog).logChanged(slog.New(slog.NewTextHandler(&out, nil)), []problem{{key: "x", summary: "the root is here", next: "move it", severity: problems.Advice}})
+	make(problemLog).logChanged(slog.New(slog.NewTextHandler(&out, nil)), []problem{{key: "x", summary: "the root is here", hint: "move it", severity: problems.Advice}})
 	if !strings.Contains(out.String(), "level=WARN") {
 		t.Errorf("logged %q", out.String())
 	}

@@ -68,7 +68,7 @@ func (m *Monitor) NoteConcurrentRun(held, other *guard.Peer) {
 }
 
 func (m *Monitor) spreadCopyEvidence(earlier, later *guard.Peer) {
-	for _, p := range m.config.Members.Random(copyFanout) {
+	for _, p := range m.config.Members.RandomPeers(copyFanout) {
 		m.config.Transport.SendRecords(p, earlier.Raw, later.Raw)
 	}
 }
@@ -150,7 +150,7 @@ func (c *copyDetector) copyProblems(roster Roster) []problem {
 			key:     "copy of " + string(name),
 			summary: fmt.Sprintf("two hosts run as node %s, %s: one is a copy of the other", name, where),
 			cause:   "a home, or the disk of a host, was copied with its identity",
-			next:    "stop the agent of the copy, remove its home, and run `secgossip enroll` there with an invitation for another name from `secgossip invite NAME`",
+			hint:    "stop the agent of the copy, remove its home, and run `secgossip enroll` there with an invitation for another name from `secgossip invite NAME`",
 		})
 	}
 	slices.SortFunc(all, func(a, b problem) int { return strings.Compare(a.key, b.key) })

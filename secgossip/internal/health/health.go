@@ -32,7 +32,7 @@ import (
 // Monitor detects the problems of a node and its cluster.
 type Monitor struct {
 	config       Config
-	started      time.Time
+	startedAt    time.Time
 	replacement  replacement
 	copies       copyDetector
 	port         portCheck
@@ -49,7 +49,7 @@ type Config struct {
 	Trust       Trust
 	Roster      Roster
 	Revocations Revocations
-	Self        Self
+	LocalNode   LocalNode
 	Members     Members
 	Transport   Transport
 
@@ -83,7 +83,7 @@ type Clock interface {
 // Exchange is the part of problems.Exchange that a Monitor uses.
 type Exchange interface {
 	Report(keys []string, own []problems.Problem, joined time.Time)
-	Others() []problems.Problem
+	RemoteProblems() []problems.Problem
 }
 
 // Trust is the part of pki.Trust that a Monitor uses.
@@ -112,11 +112,11 @@ type Roster interface {
 
 // Revocations looks up the revocations that are in effect.
 type Revocations interface {
-	About(name pki.Name, key ed25519.PublicKey) []*ledger.Revocation
+	ListForNode(name pki.Name, key ed25519.PublicKey) []*ledger.Revocation
 }
 
-// Self provides the credential and the advertised address of this node.
-type Self interface {
+// LocalNode provides the credential and the advertised address of this node.
+type LocalNode interface {
 	Credential() []byte
 	Endpoint() netip.AddrPort
 }
@@ -133,8 +133,8 @@ type Members interface {
 	Count() int
 	// Peers returns the other live members, sorted by name.
 	Peers() []*guard.Peer
-	// Random returns up to count other live members in random order.
-	Random(count int) []*guard.Peer
+	// RandomPeers returns up to count other live members in random order.
+	RandomPeers(count int) []*guard.Peer
 }
 
 // Transport reports the connectivity between this node and the other members.
@@ -149,7 +149,7 @@ type Transport interface {
 }
 
 // New returns a Monitor for a node that is starting.
-func New(config Config) *Monitor { return &Monitor{config: config, started: config.Now()} }
+func New(config Config) *Monitor { return &Monitor{config: config, startedAt: config.Now()} }
 
 // problem is a condition that an operator should fix. `secgossip status` shows all current problems, and the
 // log repeats each problem once a day.
@@ -157,7 +157,7 @@ type problem struct {
 	key     string // stable identifier; the summary may change while the problem lasts
 	summary string
 	cause   string // likely cause
-	next    string // next step for the operator, in the format of shell.ReadStep
+	hint    string // next step for the operator, in the format of shell.ReadStep
 	kind    problems.Kind
 
 	severity     problems.Severity // default: problems.Critical
@@ -168,7 +168,7 @@ type problem struct {
 	// such a problem, because the affected component logs it.
 	isDerived bool
 
-	replaces string // key of an earlier problem that has turned into this problem
+	replacedKey string // key of an earlier problem that has turned into this problem
 }
 
 // logRepeatInterval is the interval at which the log repeats a lasting problem.
@@ -180,7 +180,7 @@ func (m *Monitor) List() []problems.Problem {
 	for _, p := range m.findProblems() {
 		own = append(own, m.describeProblem(p))
 	}
-	return problems.Merge(string(m.config.Name), own, m.config.Exchange.Others())
+	return problems.Merge(string(m.config.Name), own, m.config.Exchange.RemoteProblems())
 }
 
 // Info returns the next step and the cause of each problem, keyed by its text, for clients that do not call
@@ -194,7 +194,7 @@ func (m *Monitor) Info() (next, causes map[string]string) {
 		}
 	}
 	next, causes = make(map[string]string), make(map[string]string)
-	for _, p := range problems.Merge(string(m.config.Name), all, m.config.Exchange.Others()) {
+	for _, p := range problems.Merge(string(m.config.Name), all, m.config.Exchange.RemoteProblems()) {
 		if p.Severity != problems.Advice {
 			next[p.String()], causes[p.String()] = p.Step(), p.Cause
 		}
@@ -203,7 +203,7 @@ func (m *Monitor) Info() (next, causes map[string]string) {
 }
 
 func (m *Monitor) describeProblem(p problem) problems.Problem {
-	next, commands := shell.ReadStep(p.next)
+	next, commands := shell.ReadStep(p.hint)
 	return problems.Problem{
 		What: p.summary, Cause: p.cause, Next: next, Commands: commands, Severity: cmp.Or(p.severity, problems.Critical), Kind: cmp.Or(p.kind, problems.Other),
 		Since: m.problemTimes.sinceWhen(p.key), Unanswered: p.isUnanswered,
@@ -232,7 +232,7 @@ func (m *Monitor) findProblems() []problem {
 	var all []problem
 	out := m.ShutOut()
 	if out != nil {
-		all = append(all, problem{key: "shut out", summary: out.Error(), cause: out.causeText(), next: out.Step(), replaces: ownExpires, kind: problems.Members})
+		all = append(all, problem{key: "shut out", summary: out.Error(), cause: out.causeText(), hint: out.Step(), replacedKey: ownExpires, kind: problems.Members})
 	}
 	all = append(all, problemsOfKind(problems.Security, m.copies.copyProblems(m.config.Roster))...)
 	all = append(all, m.impostorProblems()...)
@@ -318,9 +318,9 @@ func (m *Monitor) Run(ctx context.Context) {
 type problemLog map[string]*loggedProblem
 
 type loggedProblem struct {
-	at      time.Time // when the problem was last logged
-	summary string
-	isOpen  bool // "problem solved" has not been logged yet
+	loggedAt time.Time // when the problem was last logged
+	summary  string
+	isOpen   bool // "problem solved" has not been logged yet
 }
 
 // logChanged logs new problems, solved problems, and problems that were last logged a day ago. A problem that
@@ -329,14 +329,14 @@ func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
 	now := time.Now()
 	there := make(map[string]bool)
 	for _, p := range all {
-		there[p.key], there[p.replaces] = true, true
-		if s := l[p.key]; s == nil || now.Sub(s.at) >= logRepeatInterval {
+		there[p.key], there[p.replacedKey] = true, true
+		if s := l[p.key]; s == nil || now.Sub(s.loggedAt) >= logRepeatInterval {
 			l[p.key] = &loggedProblem{now, p.summary, true}
 			level := slog.LevelError
 			if cmp.Or(p.severity, problems.Critical) != problems.Critical {
 				level = slog.LevelWarn
 			}
-			next, _ := shell.ReadStep(p.next)
+			next, _ := shell.ReadStep(p.hint)
 			logger.Log(context.Background(), level, p.summary, slog.String("next", next))
 		}
 	}
@@ -346,5 +346,7 @@ func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
 			logger.Info("problem solved", slog.String("problem", s.summary))
 		}
 	}
-	maps.DeleteFunc(l, func(key string, s *loggedProblem) bool { return !there[key] && now.Sub(s.at) >= logRepeatInterval })
+	maps.DeleteFunc(l, func(key string, s *loggedProblem) bool {
+		return !there[key] && now.Sub(s.loggedAt) >= logRepeatInterval
+	})
 }

@@ -27,26 +27,26 @@ import (
 
 // node fakes all dependencies of the Monitor of node a, in a cluster with node b.
 type node struct {
-	own         *pki.Credential
-	b           *guard.Peer
-	revocations []*ledger.Revocation
-	standing    transport.Acceptance
-	seen        transport.PeerStatus
-	endpoint    string // advertised address; default: a public address
-	calls       int
-	missed      []persist.Missed
-	authorities []pki.Description
+	ownCredential *pki.Credential
+	b             *guard.Peer
+	revocations   []*ledger.Revocation
+	acceptance    transport.Acceptance
+	peerStatus    transport.PeerStatus
+	endpoint      string // advertised address; default: a public address
+	calls         int
+	missedEvents  []persist.Missed
+	authorities   []pki.Description
 
-	created    time.Time // creation time of the epoch
-	keeper     string
-	clocks     clock.View
-	members    []members.Member
-	quarantine map[string]string
-	found      []problems.Problem
-	reported   []problems.Problem
-	others     []problems.Problem
-	joined     time.Time // join time passed to Report
-	epochUsed  time.Time // when the node switched to its epoch
+	epochCreatedAt   time.Time // creation time of the epoch
+	keeper           string
+	clocks           clock.View
+	members          []members.Member
+	quarantine       map[string]string
+	found            []problems.Problem
+	reportedProblems []problems.Problem
+	remoteProblems   []problems.Problem
+	joinedAt         time.Time // join time passed to Report
+	epochUsed        time.Time // when the node switched to its epoch
 
 	issuerRevoked bool
 	rootChanging  bool
@@ -62,21 +62,21 @@ func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor))
 	synctest.Test(t, func(t *testing.T) {
 		issued := time.Now().Add(-pki.Backdate)
 		n := &node{
-			own: &pki.Credential{Name: "a", NotBefore: issued, NotAfter: issued.Add(90 * 24 * time.Hour)},
+			ownCredential: &pki.Credential{Name: "a", NotBefore: issued, NotAfter: issued.Add(90 * 24 * time.Hour)},
 			b: &guard.Peer{
 				Name: "b", Credential: &pki.Credential{Name: "b", SigningKey: make([]byte, 32), NotBefore: issued, NotAfter: issued.Add(60 * 24 * time.Hour)},
 				Record: wire.Record{Boot: [wire.BootSize]byte{1}, Endpoints: []netip.AddrPort{netip.MustParseAddrPort("203.0.113.2:7946")}},
 			},
-			seen:    transport.PeerStatus{Epoch: 1},
-			created: time.Now().Add(24 * 365 * 10 * time.Hour), keeper: "a", clocks: clock.View{Clocks: 1, Agree: 1},
+			peerStatus:     transport.PeerStatus{Epoch: 1},
+			epochCreatedAt: time.Now().Add(24 * 365 * 10 * time.Hour), keeper: "a", clocks: clock.View{Clocks: 1, Agree: 1},
 		}
 		logger := slog.New(slog.DiscardHandler)
 		story(t, n, New(Config{
 			Name: "a", Logger: logger, Now: time.Now, State: persist.Folder{}, Unwritten: persist.NewUnwritten(logger),
-			Trust: n, Roster: n, Revocations: n, Self: n, Members: n, Transport: n,
+			Trust: n, Roster: n, Revocations: n, LocalNode: n, Members: n, Transport: n,
 			Epoch: func() uint64 { return 1 }, RotateEvery: time.Hour, Suspicion: func(int) time.Duration { return 24 * time.Second },
-			MissedEvents: func() []persist.Missed { return n.missed },
-			Clock:        n, EpochCreated: func() time.Time { return n.created }, ActingKeeper: func() string { return n.keeper },
+			MissedEvents: func() []persist.Missed { return n.missedEvents },
+			Clock:        n, EpochCreated: func() time.Time { return n.epochCreatedAt }, ActingKeeper: func() string { return n.keeper },
 			AgentProblems: func() []problems.Problem { return n.found }, Exchange: n,
 			EpochUsedSince: func() time.Time { return n.epochUsed },
 		}))
@@ -91,7 +91,7 @@ func (m *Monitor) expectProblem(t *testing.T, when, text string) {
 	if text == "" && len(all) == 0 {
 		return
 	}
-	if len(all) != 1 || text == "" || !strings.Contains(all[0].summary, text) || all[0].next == "" || all[0].cause == "" {
+	if len(all) != 1 || text == "" || !strings.Contains(all[0].summary, text) || all[0].hint == "" || all[0].cause == "" {
 		t.Errorf("%s: got %+v, want %q", when, all, text)
 	}
 }
@@ -124,8 +124,8 @@ func TestCertificatesThatExpireSoonAreNamed(t *testing.T) {
 // Root CAs and issuers are reported like node certificates. Only the latest issuer of a keeper counts.
 func TestAuthoritiesThatExpireSoonAreNamed(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
-		n.own.NotAfter = n.own.NotAfter.Add(24 * 365 * time.Hour) // keep node certificates out of this test
-		n.b.Credential.NotAfter, n.b.Credential.Roles = n.own.NotAfter, []pki.Role{pki.RoleKeeper}
+		n.ownCredential.NotAfter = n.ownCredential.NotAfter.Add(24 * 365 * time.Hour) // keep node certificates out of this test
+		n.b.Credential.NotAfter, n.b.Credential.Roles = n.ownCredential.NotAfter, []pki.Role{pki.RoleKeeper}
 		lives := func(class string, name pki.Name, life time.Duration) pki.Description {
 			now := time.Now()
 			return pki.Description{Class: class, Name: name, NotAfter: now.Add(life), Term: pki.Term{Signed: now, Life: life}}
@@ -151,11 +151,11 @@ func TestBanOlderThanTheIdentityCountsOnlyAfterARefusal(t *testing.T) {
 		if err := m.findRevoked(false); err != nil {
 			t.Errorf("before anybody refused it: %v", err)
 		}
-		n.standing.Refusals = 1
+		n.acceptance.Refusals = 1
 		if s := m.ShutOut(); s != nil {
 			t.Errorf("when a member closed one connection: %v", s)
 		}
-		n.standing.IsDismissed = true
+		n.acceptance.IsDismissed = true
 		if s := m.ShutOut(); !errors.Is(s, pki.ErrRevoked) || !strings.Contains(s.Error(), "banned") || strings.Contains(s.Error(), "stolen\x1b") {
 			t.Errorf("got %q, want that it is banned, in printable text", s)
 		}
@@ -178,7 +178,7 @@ func TestRefusalsCountIfNoMemberAcceptsTheNode(t *testing.T) {
 			{transport.Acceptance{LastAccepted: now, Refusals: minRefusals, LastRefused: now.Add(time.Second), RefusedSince: now}, false},
 			{transport.Acceptance{LastAccepted: now, Refusals: minRefusals, LastRefused: now.Add(minRefusalTime), RefusedSince: now}, true},
 		} {
-			n.standing = test.standing
+			n.acceptance = test.standing
 			if s := m.ShutOut(); (s != nil) != test.out || s != nil && !errors.Is(s, ErrRefused) {
 				t.Errorf("%+v: got %v, want out %t", test.standing, s, test.out)
 			}
@@ -190,14 +190,14 @@ func TestRefusalsCountIfNoMemberAcceptsTheNode(t *testing.T) {
 // replaced.
 func TestReplacementIsForgottenIfMembersAcceptTheNode(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
-		m.Replaced(n.b)
+		m.NoteReplacement(n.b)
 		for _, step := range []struct {
 			letIn bool
 			out   bool
 		}{{false, true}, {true, false}} {
 			time.Sleep(replacedGrace + time.Second)
 			if step.letIn {
-				n.standing.LastAccepted = time.Now()
+				n.acceptance.LastAccepted = time.Now()
 			}
 			if s := m.ShutOut(); (s != nil) != step.out || s != nil && !errors.Is(s, ErrReplaced) {
 				t.Errorf("let in %t: got %v", step.letIn, s)
@@ -243,7 +243,7 @@ func TestPortIsReportedClosedIfNoMemberCallsBack(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		for range 2 * minCalls {
 			m.expectProblem(t, "until all were asked", "")
-			n.standing.LastDatagram = time.Now()
+			n.acceptance.LastDatagram = time.Now()
 			m.port.testPort(n.Peers(), n)
 			time.Sleep(checkInterval)
 		}
@@ -254,10 +254,10 @@ func TestPortIsReportedClosedIfNoMemberCallsBack(t *testing.T) {
 		}
 		n.endpoint = "192.168.7.2:7946"
 		for at, want := range map[string]string{"192.168.7.3:7946": "no member can open a TCP connection", "203.0.113.2:7946": ""} {
-			n.seen.Endpoint = netip.MustParseAddrPort(at)
+			n.peerStatus.Endpoint = netip.MustParseAddrPort(at)
 			m.expectProblem(t, "at a private address, with a member at "+at, want)
 		}
-		n.standing.LastStream = time.Now()
+		n.acceptance.LastStream = time.Now()
 		m.expectProblem(t, "when one comes", "")
 	})
 }
@@ -266,7 +266,7 @@ func TestProblemsAreLoggedOnceADayAndWhenTheyAreOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		logger, said := slog.New(slog.NewTextHandler(&out, nil)), make(problemLog)
-		there := []problem{{key: "x", summary: "it burns", next: "put it out"}}
+		there := []problem{{key: "x", summary: "it burns", hint: "put it out"}}
 		var got []int // number of log lines after each hour
 		for hour := range 30 {
 			if hour == 26 {
@@ -288,13 +288,13 @@ func TestProblemsAreLoggedOnceADayAndWhenTheyAreOver(t *testing.T) {
 func TestMissedEventsAreNamed(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		at := time.Date(2026, 12, 22, 11, 40, 0, 0, time.UTC)
-		n.missed = []persist.Missed{{Name: "deploy", Principal: "alice", Count: 1, Issued: at}}
+		n.missedEvents = []persist.Missed{{Name: "deploy", Principal: "alice", Count: 1, Issued: at}}
 		m.expectProblem(t, "one", "1 event expired while this host was down or cut off: deploy by alice at 2026-12-22 11:40 UTC")
-		n.missed = append(n.missed, persist.Missed{Name: "tick", Principal: "memo", Count: 7, Issued: at})
+		n.missedEvents = append(n.missedEvents, persist.Missed{Name: "tick", Principal: "memo", Count: 7, Issued: at})
 		m.expectProblem(t, "more", "8 events expired while this host was down or cut off: 7 of tick, the last by memo at 2026-12-22 11:40 UTC; deploy by")
-		n.missed = []persist.Missed{{Origin: "b", Count: 300}}
+		n.missedEvents = []persist.Missed{{Origin: "b", Count: 300}}
 		m.expectProblem(t, "without names", "300 events missing that no member has any more, accepted by other hosts: 300 from b")
-		n.missed = nil
+		n.missedEvents = nil
 		m.expectProblem(t, "none", "")
 	})
 }
@@ -313,12 +313,12 @@ func (n *node) IsRootChanging() bool               { return n.rootChanging }
 func (n *node) CheckRevoked(pki.Kind, pki.Name, ed25519.PublicKey, time.Time) error {
 	return nil
 }
-func (n *node) ReadVerified([]byte) (*pki.Credential, error) { return n.own, nil }
+func (n *node) ReadVerified([]byte) (*pki.Credential, error) { return n.ownCredential, nil }
 func (n *node) Authorities() []pki.Description               { return n.authorities }
 func (n *node) Get(pki.Name) *guard.Peer                     { return n.b }
 func (n *node) ValidPeers() []*guard.Peer                    { return []*guard.Peer{n.b} }
 func (n *node) Admit([]byte, time.Time) (*guard.Peer, error) { return nil, nil }
-func (n *node) About(pki.Name, ed25519.PublicKey) []*ledger.Revocation {
+func (n *node) ListForNode(pki.Name, ed25519.PublicKey) []*ledger.Revocation {
 	return slices.Clone(n.revocations)
 }
 func (n *node) Credential() []byte { return nil }
@@ -328,17 +328,17 @@ func (n *node) Endpoint() netip.AddrPort {
 func (n *node) Status(pki.Name) members.Status              { return members.StatusAlive }
 func (n *node) Count() int                                  { return 2 }
 func (n *node) Peers() []*guard.Peer                        { return n.ValidPeers() }
-func (n *node) Random(int) []*guard.Peer                    { return n.ValidPeers() }
+func (n *node) RandomPeers(int) []*guard.Peer               { return n.ValidPeers() }
 func (n *node) SendRecords(*guard.Peer, ...[]byte)          {}
 func (n *node) Port() uint16                                { return 7946 }
-func (n *node) Acceptance() transport.Acceptance            { return n.standing }
-func (n *node) PeerStatus(*guard.Peer) transport.PeerStatus { return n.seen }
+func (n *node) Acceptance() transport.Acceptance            { return n.acceptance }
+func (n *node) PeerStatus(*guard.Peer) transport.PeerStatus { return n.peerStatus }
 func (n *node) RequestCallback(*guard.Peer) bool            { n.calls++; return true }
 func (n *node) View() clock.View                            { return n.clocks }
 func (n *node) Cluster() time.Time                          { return time.Now() }
 func (n *node) All() []members.Member                       { return n.members }
 func (n *node) ListQuarantined() map[string]string          { return n.quarantine }
-func (n *node) Others() []problems.Problem                  { return n.others }
+func (n *node) RemoteProblems() []problems.Problem          { return n.remoteProblems }
 func (n *node) Report(_ []string, own []problems.Problem, joined time.Time) {
-	n.reported, n.joined = own, joined
+	n.reportedProblems, n.joinedAt = own, joined
 }

@@ -22,7 +22,7 @@ func (m *Monitor) impostorProblems() []problem {
 		key:      "impostor",
 		summary:  fmt.Sprintf("another host uses the keys of node %s: %s saw it at %s", m.config.Name, impostor.Witness, impostor.Source),
 		cause:    "the home of this node was copied, and the copy can fetch gossip keys",
-		next:     fmt.Sprintf("run `secgossip evict %s`, find out how its home was copied, and enroll the host again", m.config.Name),
+		hint:     fmt.Sprintf("run `secgossip evict %s`, find out how its home was copied, and enroll the host again", m.config.Name),
 		kind:     problems.Security,
 		isShared: true,
 	}}

@@ -27,7 +27,7 @@ func (m *Monitor) missedEvents() (all []problem) {
 			key: "expired events", severity: problems.Warning, isShared: true,
 			summary: fmt.Sprintf("%s expired while this host was down or cut off: %s", missedEventsText(expiredCount), latestFirst(expired)),
 			cause:   "an event expires after 5 minutes unless the client sets another lifetime",
-			next:    "fire them again if they still matter. This warning ends then, or after 3 days. `event --ttl` gives hosts more time",
+			hint:    "fire them again if they still matter. This warning ends then, or after 3 days. `event --ttl` gives hosts more time",
 		})
 	}
 	if len(lost) > 0 {
@@ -35,7 +35,7 @@ func (m *Monitor) missedEvents() (all []problem) {
 			key: "lost events", severity: problems.Warning, isShared: true,
 			summary: fmt.Sprintf("%s missing that no member has any more, accepted by other hosts: %s", missedEventsText(lostCount), latestFirst(lost)),
 			cause:   "this host was cut off for longer than members keep events, or the host that accepted them was lost",
-			next:    "if this host should have run these events, fire them again. This warning ends after 3 days",
+			hint:    "if this host should have run these events, fire them again. This warning ends after 3 days",
 		})
 	}
 	return all

@@ -52,6 +52,6 @@ func (m *Monitor) revokedIssuerProblems() []problem {
 		key:     "revoked issuers",
 		summary: fmt.Sprintf("%s was evicted, and members go on to accept what its issuing CA signs: %s", strings.Join(keepers, ", "), strings.Join(by, ", ")),
 		cause:   "the first release does not revoke a CA together with its keeper: an attacker who has the key can add hosts through these members",
-		next:    "upgrade secgossip on " + strings.Join(by, ", "),
+		hint:    "upgrade secgossip on " + strings.Join(by, ", "),
 	}}
 }

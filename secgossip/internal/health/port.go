@@ -61,7 +61,7 @@ func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 // address. Such a host is behind NAT, so it receives no streams, and receives packets only in reply to its
 // own packets.
 func (m *Monitor) isBehindRouter() bool {
-	return m.config.Self.Endpoint().Addr().IsPrivate() && slices.ContainsFunc(m.config.Members.Peers(), func(p *guard.Peer) bool {
+	return m.config.LocalNode.Endpoint().Addr().IsPrivate() && slices.ContainsFunc(m.config.Members.Peers(), func(p *guard.Peer) bool {
 		at := m.config.Transport.PeerStatus(p).Endpoint.Addr()
 		return at.IsGlobalUnicast() && !at.IsPrivate()
 	})
@@ -76,11 +76,11 @@ func (m *Monitor) networkProblems() []problem {
 		return nil
 	}
 	var all []problem
-	transport, at := m.config.Transport, m.config.Self.Endpoint()
+	transport, at := m.config.Transport, m.config.LocalNode.Endpoint()
 	standing := transport.Acceptance()
 	open := fmt.Sprintf("open port %d, TCP and UDP, in the firewall of this host; behind port mapping, forward both and set the public address with --advertise", transport.Port())
 	if calls >= minCalls && time.Since(called) >= callTimeout && standing.LastStream.Before(called) && !m.isBehindRouter() {
-		all = append(all, problem{key: "tcp", summary: fmt.Sprintf("no member can open a TCP connection to this host at %s", at), cause: "a firewall, or port mapping that does not lead here", next: open, severity: problems.Warning, isShared: true})
+		all = append(all, problem{key: "tcp", summary: fmt.Sprintf("no member can open a TCP connection to this host at %s", at), cause: "a firewall, or port mapping that does not lead here", hint: open, severity: problems.Warning, isShared: true})
 	}
 	// Only members with the same epoch can exchange packets with this node.
 	heard, blocked, epoch := false, true, m.config.Epoch()
@@ -99,18 +99,18 @@ func (m *Monitor) networkProblems() []problem {
 	// After this time, memberlist would have declared a silent member failed.
 	patience := m.config.Suspicion(m.config.Members.Count()) + 2*checkInterval
 	if time.Since(company) >= patience && time.Since(standing.LastDatagram) >= patience {
-		all = append(all, problem{key: "udp", summary: fmt.Sprintf("no UDP packet of the other members reaches this host at %s", at), cause: "a firewall, or port mapping that forwards only TCP", next: open, severity: problems.Warning, isShared: true})
+		all = append(all, problem{key: "udp", summary: fmt.Sprintf("no UDP packet of the other members reaches this host at %s", at), cause: "a firewall, or port mapping that forwards only TCP", hint: open, severity: problems.Warning, isShared: true})
 	}
 	if blocked {
 		p := problem{
 			key: "udp out", severity: problems.Warning, isShared: true,
 			summary: "no UDP packet of this host reaches another member: all traffic uses TCP, which is slower",
 			cause:   "a firewall drops UDP, or a link on the path drops packets of 1,244 bytes",
-			next:    fmt.Sprintf("let UDP through the firewalls between this host and the others, from and to port %d", transport.Port()),
+			hint:    fmt.Sprintf("let UDP through the firewalls between this host and the others, from and to port %d", transport.Port()),
 		}
 		if own := m.config.Roster.Get(m.config.Name); own != nil && !shareFamily(own, m.config.Members.Peers()) {
 			p.cause = "this host and the others have no address family in common, IPv4 or IPv6"
-			p.next = fmt.Sprintf("make the hosts that have IPv4 and IPv6 listen on both: `bind: \"[::]:%d\"` in their settings", transport.Port())
+			p.hint = fmt.Sprintf("make the hosts that have IPv4 and IPv6 listen on both: `bind: \"[::]:%d\"` in their settings", transport.Port())
 		}
 		all = append(all, p)
 	}

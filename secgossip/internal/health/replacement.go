@@ -22,8 +22,8 @@ const ReplacedFile = "replaced"
 // These members may not have received the new record yet.
 const replacedGrace = 10 * time.Minute
 
-// Replaced records that another node has this node's name, with a different key and a later certificate.
-func (m *Monitor) Replaced(by *guard.Peer) {
+// NoteReplacement records that another node has this node's name, with a different key and a later certificate.
+func (m *Monitor) NoteReplacement(by *guard.Peer) {
 	r := &m.replacement
 	r.mu.Lock()
 	defer r.mu.Unlock()

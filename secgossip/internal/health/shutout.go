@@ -18,7 +18,7 @@ import (
 // ShutOut is the error of a node that the cluster does not accept as a member. It wraps pki.ErrRevoked,
 // pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrRefused.
 type ShutOut struct {
-	message, next string
+	message, hint string
 	cause         error
 }
 
@@ -27,12 +27,12 @@ func (s *ShutOut) Unwrap() error { return s.cause }
 
 // Hint returns the next step for the operator, as plain text.
 func (s *ShutOut) Hint() string {
-	text, _ := shell.ReadStep(s.next)
+	text, _ := shell.ReadStep(s.hint)
 	return text
 }
 
 // Step is like Hint, but keeps the prefixes that mark on which host each command runs. See shell.ReadStep.
-func (s *ShutOut) Step() string { return s.next }
+func (s *ShutOut) Step() string { return s.hint }
 
 // causeText returns the cause as text for the operator.
 func (s *ShutOut) causeText() string {
@@ -76,7 +76,7 @@ func (m *Monitor) ShutOut() *ShutOut {
 		return &ShutOut{
 			message: fmt.Sprintf("the name %s was issued anew at %s, and the host at %s uses it: this host is not a member any more",
 				by.Name, minuteText(issuedAt(by.Credential)), by.Record.Endpoints[0]),
-			next:  "if that host replaces this one, stop this agent; to keep both, enroll this one under another name: `keeper: secgossip invite NAME` on a keeper, and `secgossip enroll` here once this home is moved away",
+			hint:  "if that host replaces this one, stop this agent; to keep both, enroll this one under another name: `keeper: secgossip invite NAME` on a keeper, and `secgossip enroll` here once this home is moved away",
 			cause: ErrReplaced,
 		}
 	}
@@ -88,7 +88,7 @@ func (m *Monitor) ShutOut() *ShutOut {
 
 func (m *Monitor) findRevoked(refused bool) *ShutOut {
 	own := m.OwnCredential()
-	return RevocationError(m.config.Revocations.About(own.Name, own.SigningKey), own, refused)
+	return RevocationError(m.config.Revocations.ListForNode(own.Name, own.SigningKey), own, refused)
 }
 
 // RevocationError returns the error for the latest revocation in about that applies to own, or nil. about
@@ -111,7 +111,7 @@ func RevocationError(about []*ledger.Revocation, own *pki.Credential, refused bo
 	}
 	return &ShutOut{
 		message: fmt.Sprintf("this node was %s by keeper %s at %s (%s)", done, one.Keeper, minuteText(one.Issued), printableReason(one.Reason)),
-		next:    unban + reenrollHint(own),
+		hint:    unban + reenrollHint(own),
 		cause:   pki.ErrRevoked,
 	}
 }
@@ -132,12 +132,12 @@ func validityError(own *pki.Credential, now time.Time) *ShutOut {
 	case errors.Is(err, pki.ErrExpired):
 		return &ShutOut{
 			message: fmt.Sprintf("the certificate of this node has expired, at %s", minuteText(own.NotAfter)),
-			next:    fmt.Sprintf("make sure that this node reaches a member: until %s a keeper renews it; after that, %s", minuteText(own.NotAfter.Add(pki.ReturnTime)), reenrollHint(own)), cause: err,
+			hint:    fmt.Sprintf("make sure that this node reaches a member: until %s a keeper renews it; after that, %s", minuteText(own.NotAfter.Add(pki.ReturnTime)), reenrollHint(own)), cause: err,
 		}
 	case errors.Is(err, pki.ErrNotYetValid):
 		return &ShutOut{
 			message: fmt.Sprintf("the certificate of this node is valid from %s, and the clock of this host shows %s", minuteText(own.NotBefore), minuteText(now)),
-			next:    "set the clock of this host", cause: err,
+			hint:    "set the clock of this host", cause: err,
 		}
 	}
 	return nil
@@ -160,14 +160,14 @@ func (m *Monitor) refusalError(s transport.Acceptance) *ShutOut {
 	if own := m.OwnCredential(); m.config.Trust.IssuerRevoked(own) {
 		return &ShutOut{
 			message: fmt.Sprintf("the keeper that issued this node was revoked, and members that had not met the node before refuse it, the last one was %s", s.RefusedBy),
-			next:    "make sure that this node reaches a keeper, which renews its certificate within a minute; or " + reenrollHint(own),
+			hint:    "make sure that this node reaches a keeper, which renews its certificate within a minute; or " + reenrollHint(own),
 			cause:   ErrRefused,
 		}
 	}
 	return &ShutOut{
 		message: fmt.Sprintf("members close the connections of this node when they see its certificate, the last one was %s: "+
 			"it was probably evicted, or its name was issued again", s.RefusedBy),
-		next: fmt.Sprintf("at another host, `other: secgossip evict --list` and `other: secgossip members --name %s` show the cause; for a new identity, %s",
+		hint: fmt.Sprintf("at another host, `other: secgossip evict --list` and `other: secgossip members --name %s` show the cause; for a new identity, %s",
 			m.config.Name, reenrollHint(m.OwnCredential())),
 		cause: ErrRefused,
 	}

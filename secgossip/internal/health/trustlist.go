@@ -24,7 +24,7 @@ func UnlistedError(trust Trust, own *pki.Credential) *ShutOut {
 	}
 	return &ShutOut{
 		message: fmt.Sprintf("this node is not on the trust list that the root key signed after a theft, at %s", minuteText(trust.MarkedSince())),
-		next:    reenrollHint(own),
+		hint:    reenrollHint(own),
 		cause:   pki.ErrNotListed,
 	}
 }
@@ -41,7 +41,7 @@ func (m *Monitor) trustListProblems() (all []problem) {
 			key:     "trust lists",
 			summary: "too old for trust lists, and may still accept the attacker: " + older,
 			cause:   "older versions ignore the trust list. Invitations and evictions by an older keeper do not count",
-			next:    "upgrade secgossip on " + older,
+			hint:    "upgrade secgossip on " + older,
 		})
 	}
 	if m.config.Now().Sub(marked) > repeatWithin || !m.OwnCredential().HasRole(pki.RoleKeeper) {
@@ -53,7 +53,7 @@ func (m *Monitor) trustListProblems() (all []problem) {
 			key: "before the trust list", isShared: true, severity: problems.Warning,
 			summary: "the trust list has ended statements that this keeper signed without it: " + strings.Join(ended[:min(len(ended), 8)], ", "),
 			cause:   "a keeper without the list may have obeyed a client of the attacker",
-			next:    "if you ordered them, repeat them: `keeper: secgossip invite NAME`, `keeper: secgossip evict NAME`. Otherwise this warning ends after a week",
+			hint:    "if you ordered them, repeat them: `keeper: secgossip invite NAME`, `keeper: secgossip evict NAME`. Otherwise this warning ends after a week",
 		})
 	}
 	return all

@@ -97,7 +97,7 @@ func TestEpochsConvergeInAnyOrder(t *testing.T) {
 		}
 		l := c.epochs(file)
 		for round := range 4 { // members repeat their statements
-			for _, message := range shuffled(random, said) {
+			for _, message := range shuffleMessages(random, said) {
 				for _, wanted := range l.Learn(message) {
 					i := slices.IndexFunc(all, func(e epoch) bool { return e.SecretRequest == wanted })
 					if round > 0 || random.IntN(2) == 0 {

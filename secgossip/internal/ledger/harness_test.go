@@ -129,8 +129,8 @@ type statementRecorder struct{ items [][]byte }
 func (p *statementRecorder) Follow()               {}
 func (p *statementRecorder) PassOn(items [][]byte) { p.items = append(p.items, items...) }
 
-// shuffled shuffles pairs and splits them into messages of one or more pairs.
-func shuffled(random *rand.Rand, pairs [][][]byte) (messages [][][]byte) {
+// shuffleMessages shuffles pairs and splits them into messages of one or more pairs.
+func shuffleMessages(random *rand.Rand, pairs [][][]byte) (messages [][][]byte) {
 	for _, i := range random.Perm(len(pairs)) {
 		if len(messages) == 0 || random.IntN(2) == 0 {
 			messages = append(messages, nil)

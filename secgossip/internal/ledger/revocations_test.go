@@ -69,7 +69,7 @@ func (r *Revocations) texts() (all []string) {
 func (r *Revocations) learnAll(random *rand.Rand, pairs [][][]byte) {
 	for range 10 {
 		before := r.Digest()
-		for _, message := range shuffled(random, pairs) {
+		for _, message := range shuffleMessages(random, pairs) {
 			r.Learn(message)
 		}
 		if r.Digest() == before {
@@ -312,7 +312,7 @@ func TestFormerRevocationsAreFew(t *testing.T) {
 		r.Learn(c.sign(by, parseRevocation(fmt.Sprintf("%s evict x %d", by.name, ms))))
 	}
 	var got []string
-	for one := r.List()[0]; one != nil; one = one.former {
+	for one := r.List()[0]; one != nil; one = one.predecessor {
 		got = append(got, one.Keeper)
 	}
 	if want := []string{"k9", "k8", "k7", "k6"}; !slices.Equal(got, want) {
@@ -349,7 +349,7 @@ func TestRevocationsHaveALimit(t *testing.T) {
 	byRoot.isByRoot = true
 	for i := range wire.MaxRevocations { // unsigned copies, because signing is too slow
 		another := *one
-		another.former = &byRoot
+		another.predecessor = &byRoot
 		another.Subject = parseRevocation(fmt.Sprintf("a ban x%d 0", i)).Subject
 		r.bySubject[another.Subject] = &another
 	}

@@ -28,7 +28,7 @@ func (r *Revocations) LearnTrustLists(lists [][]byte) {
 	r.mu.Lock()
 	next := r.dropOutlivedLocked(r.config.Now())
 	r.noteWrite(r.saveAll(r.folder, next))
-	r.active.Store(next)
+	r.setInForce.Store(next)
 	r.mu.Unlock()
 	r.notifyChanged(nil)
 	if r.onList != nil {

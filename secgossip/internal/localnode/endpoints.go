@@ -23,7 +23,7 @@ func (r *Record) checkAddresses() {
 	if len(endpoints) == 0 || endpoints[0].Addr().IsLoopback() && !r.Endpoint().Addr().IsLoopback() {
 		return
 	}
-	if !r.Leaving() && r.setEndpoints(endpoints) {
+	if !r.IsLeaving() && r.setEndpoints(endpoints) {
 		r.config.Logger.Info("the addresses of this host have changed", slog.Any("endpoints", endpoints))
 	}
 }

@@ -137,7 +137,7 @@ func (r *Record) Run(ctx context.Context) {
 func (r *Record) isOutdated() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.record.Sequence <= r.sequenceFloor || r.record.Leaving != r.Leaving() || r.record.Boot != r.boot ||
+	return r.record.Sequence <= r.sequenceFloor || r.record.Leaving != r.IsLeaving() || r.record.Boot != r.boot ||
 		!slices.Equal(r.record.Endpoints, r.endpoints) || !bytes.Equal(r.record.Credential, r.credential)
 }
 
@@ -235,8 +235,8 @@ func (r *Record) SignLeaveMessage() ([]byte, error) {
 	return wire.SignLeaveMessage(r.config.SigningKey, r.config.Cluster, wire.LeaveMessage{Name: string(r.config.Name), Sequence: last})
 }
 
-// Leaving reports whether Leave was called.
-func (r *Record) Leaving() bool { return r.isLeaving.Load() }
+// IsLeaving reports whether Leave was called.
+func (r *Record) IsLeaving() bool { return r.isLeaving.Load() }
 
 // publishAndAnnounce signs a record and announces it. If the announcement fails, the next sync spreads the
 // record.
@@ -288,7 +288,7 @@ func (r *Record) signNextRecord(above uint64, now time.Time) (wire.Record, error
 		Boot:       r.boot,
 		Endpoints:  r.endpoints,
 		Credential: r.credential,
-		Leaving:    r.Leaving(),
+		Leaving:    r.IsLeaving(),
 	}
 	raw, err := wire.SignRecord(r.config.SigningKey, r.config.Cluster, record)
 	if err != nil {

@@ -32,15 +32,15 @@ type lab struct {
 type fakeNode struct {
 	gossip *gossip.Queue // queue of removals
 
-	mu            sync.Mutex
-	records       map[pki.Name]*guard.Peer
-	revoked       map[pki.Name]bool
-	signed        map[string]Removal   // valid removals, by their raw form
-	paths         transport.PeerStatus // result of PeerStatus for every member
-	observed      []string             // events that the observer has received
-	list          *List
-	refuted       []uint64
-	overtakeCount int
+	mu             sync.Mutex
+	records        map[pki.Name]*guard.Peer
+	revokedNames   map[pki.Name]bool
+	validRemovals  map[string]Removal   // valid removals, by their raw form
+	paths          transport.PeerStatus // result of PeerStatus for every member
+	observedEvents []string             // events that the observer has received
+	list           *List
+	refutations    []uint64
+	overtakeCount  int
 }
 
 // inLab runs a test in virtual time on node a, whose members b and d are alive.
@@ -49,10 +49,10 @@ func inLab(t *testing.T, story func(t *testing.T, l lab)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeNode{
 			gossip:  gossip.New(gossip.Config{}).Queue(wire.PacketRemovals, gossip.NoFallback),
-			records: make(map[pki.Name]*guard.Peer), revoked: make(map[pki.Name]bool), signed: make(map[string]Removal),
+			records: make(map[pki.Name]*guard.Peer), revokedNames: make(map[pki.Name]bool), validRemovals: make(map[string]Removal),
 		}
 		l := lab{world: w, List: New(Config{
-			Name: "a", Logger: slog.New(slog.DiscardHandler), Now: time.Now, Roster: w, Self: w,
+			Name: "a", Logger: slog.New(slog.DiscardHandler), Now: time.Now, Roster: w, LocalNode: w,
 			Tags:      func() map[string]string { return map[string]string{"role": "own"} },
 			Epoch:     func() uint64 { return 7 },
 			Suspicion: func(int) time.Duration { return 24 * time.Second },
@@ -96,8 +96,8 @@ func (l lab) removal(client byte, node string, sequence uint64, prune bool) []by
 	key := append([]byte(node), make([]byte, 32-len(node))...)
 	l.world.mu.Lock()
 	defer l.world.mu.Unlock()
-	raw := []byte{client, byte(len(l.world.signed))}
-	l.world.signed[string(raw)] = Removal{
+	raw := []byte{client, byte(len(l.world.validRemovals))}
+	l.world.validRemovals[string(raw)] = Removal{
 		Node: node, Key: sha256.Sum256(key), Sequence: sequence, Prune: prune, Issued: time.Now(), ClientKey: [32]byte{client},
 	}
 	return raw
@@ -109,7 +109,7 @@ func (l lab) removalOf(client byte, r Removal, more ...byte) []byte {
 	l.world.mu.Lock()
 	defer l.world.mu.Unlock()
 	r.ClientKey = [32]byte{client}
-	l.world.signed[string(raw)] = r
+	l.world.validRemovals[string(raw)] = r
 	return raw
 }
 
@@ -126,21 +126,21 @@ func (l lab) statuses() string {
 func (l lab) takeObserved() string {
 	l.world.mu.Lock()
 	defer l.world.mu.Unlock()
-	all := strings.Join(l.world.observed, ", ")
-	l.world.observed = nil
+	all := strings.Join(l.world.observedEvents, ", ")
+	l.world.observedEvents = nil
 	return all
 }
 
 func (w *fakeNode) observe(kind string, m Member) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.observed = append(w.observed, kind+" "+m.Name)
+	w.observedEvents = append(w.observedEvents, kind+" "+m.Name)
 }
 
 func (w *fakeNode) verify(raw []byte, _ time.Time) (Removal, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if r, ok := w.signed[string(raw)]; ok {
+	if r, ok := w.validRemovals[string(raw)]; ok {
 		return r, nil
 	}
 	return Removal{}, errors.New("no client signed that")
@@ -166,7 +166,7 @@ func (w *fakeNode) PeerStatus(*guard.Peer) transport.PeerStatus {
 func (w *fakeNode) revoke(name pki.Name, revoked bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.revoked[name] = revoked
+	w.revokedNames[name] = revoked
 }
 
 // Get implements Roster.
@@ -191,7 +191,7 @@ func (w *fakeNode) Peers() (all []*guard.Peer) {
 func (w *fakeNode) IsRevoked(p *guard.Peer) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.revoked[p.Name]
+	return w.revokedNames[p.Name]
 }
 
 // Forget implements Roster.
@@ -203,14 +203,14 @@ func (w *fakeNode) Forget(name pki.Name, _ time.Time) {
 	w.list.ForgetMember(p)
 }
 
-// Leaving implements Self.
-func (w *fakeNode) Leaving() bool { return false }
+// IsLeaving implements Self.
+func (w *fakeNode) IsLeaving() bool { return false }
 
 // Refute implements Self.
 func (w *fakeNode) Refute(above uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.refuted = append(w.refuted, above)
+	w.refutations = append(w.refutations, above)
 }
 
 // Overtake implements Self.

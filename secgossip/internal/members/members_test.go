@@ -141,7 +141,7 @@ func TestOnlyLiveMembersAreChosen(t *testing.T) {
 			t.Errorf("got %d, want d alone", len(got))
 		}
 		for range 20 {
-			if got := l.Random(3); len(got) != 1 || got[0].Name != "d" {
+			if got := l.RandomPeers(3); len(got) != 1 || got[0].Name != "d" {
 				t.Fatalf("got %d at random, want d alone", len(got))
 			}
 		}
@@ -190,7 +190,7 @@ func TestRandomMembersAreChosenUniformly(t *testing.T) {
 		const rounds = 6000
 		first, chosen := make(map[pki.Name]int), make(map[pki.Name]int)
 		for range rounds {
-			two := l.Random(2)
+			two := l.RandomPeers(2)
 			if len(two) != 2 || two[0] == two[1] {
 				t.Fatalf("got %v, want two", two)
 			}
@@ -203,7 +203,7 @@ func TestRandomMembersAreChosenUniformly(t *testing.T) {
 				t.Errorf("%s comes first in %.2f and at all in %.2f of the rounds, want 0.25 and 0.5", name, f, c)
 			}
 		}
-		if got := len(l.Random(100)); got != 4 {
+		if got := len(l.RandomPeers(100)); got != 4 {
 			t.Errorf("got %d of four", got)
 		}
 	})

@@ -34,9 +34,9 @@ func (l *List) Peers() []*guard.Peer {
 	return l.peers.peers
 }
 
-// Random returns up to count members of Peers in random order. Its cost does not depend on the cluster size,
+// RandomPeers returns up to count members of Peers in random order. Its cost does not depend on the cluster size,
 // because it runs hundreds of times per second.
-func (l *List) Random(count int) []*guard.Peer {
+func (l *List) RandomPeers(count int) []*guard.Peer {
 	all := l.Peers()
 	picked := make([]*guard.Peer, 0, min(count, len(all)))
 	for last := len(all) - cap(picked); last < len(all); last++ { // Floyd's algorithm for a uniform sample
@@ -59,8 +59,8 @@ func (l *List) peer(name string) *guard.Peer {
 	return nil
 }
 
-// Live returns a member and its tags, or nil if the member is not alive.
-func (l *List) Live(name pki.Name) (*guard.Peer, map[string]string) {
+// LivePeer returns a member and its tags, or nil if the member is not alive.
+func (l *List) LivePeer(name pki.Name) (*guard.Peer, map[string]string) {
 	status, tags := l.states.get(string(name))
 	if status != StatusAlive {
 		return nil, nil

@@ -87,18 +87,18 @@ func (l *List) presence(p *guard.Peer) (status Status, state State, since time.T
 	case one.status == StatusAlive:
 		status = StatusAlive
 	case one.isGone:
-		return StatusLeft, StateGone, one.since
+		return StatusLeft, StateGone, one.changedAt
 	case p.Record.Leaving, one.status == StatusLeft: // StatusLeft here means a new record, but no rejoin yet
-		if since = one.since; one.status == "" {
-			since = l.signedAt(p.Record, one.since)
+		if since = one.changedAt; one.status == "" {
+			since = l.signedAt(p.Record, one.changedAt)
 		}
 		return statusWithTimeout(StatusLeft, since, awayTimeout), StateAway, since
 	case one.status == "":
-		return statusWithTimeout(StatusSuspect, one.since, unseenTimeout), StateUnseen, one.since
+		return statusWithTimeout(StatusSuspect, one.changedAt, unseenTimeout), StateUnseen, one.changedAt
 	default:
 		status = StatusFailed
 	}
-	return status, State(status), one.since
+	return status, State(status), one.changedAt
 }
 
 // statusWithTimeout returns StatusFailed if the member has been absent for at least patience. Otherwise it

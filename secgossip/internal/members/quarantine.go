@@ -14,20 +14,20 @@ import (
 // Threat C20: without a quarantine, a member that was caught lying could continue to spread false reports
 // about others.
 type quarantine struct {
-	mu    sync.Mutex
-	until map[pki.Name]time.Time // end of each member's quarantine; bounded by the number of members
+	mu       sync.Mutex
+	endTimes map[pki.Name]time.Time // end of each member's quarantine; bounded by the number of members
 }
 
 // quarantineTime equals the default duration of an epoch. It gives an operator time to evict the member.
 const quarantineTime = time.Hour
 
-func newQuarantine() *quarantine { return &quarantine{until: make(map[pki.Name]time.Time)} }
+func newQuarantine() *quarantine { return &quarantine{endTimes: make(map[pki.Name]time.Time)} }
 
 // isQuarantined reports whether a member is in quarantine.
 func (q *quarantine) isQuarantined(name pki.Name) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	until, ok := q.until[name]
+	until, ok := q.endTimes[name]
 	return ok && time.Now().Before(until)
 }
 
@@ -36,8 +36,8 @@ func (q *quarantine) quarantineMember(name pki.Name) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	until, ok := q.until[name]
-	q.until[name] = now.Add(quarantineTime)
+	until, ok := q.endTimes[name]
+	q.endTimes[name] = now.Add(quarantineTime)
 	return !ok || !now.Before(until)
 }
 
@@ -45,7 +45,7 @@ func (q *quarantine) quarantineMember(name pki.Name) bool {
 func (q *quarantine) releaseMember(name pki.Name) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	delete(q.until, name)
+	delete(q.endTimes, name)
 }
 
 // listQuarantined returns the remaining quarantine time of each quarantined member, as text.
@@ -53,7 +53,7 @@ func (q *quarantine) listQuarantined() map[string]string {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	all := make(map[string]string)
-	for name, until := range q.until {
+	for name, until := range q.endTimes {
 		if left := time.Until(until); left > 0 {
 			all[string(name)] = "for " + left.Round(time.Second).String()
 		}

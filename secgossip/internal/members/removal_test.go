@@ -75,8 +75,8 @@ func TestRemovalOfAnEarlierRecordIsIgnored(t *testing.T) {
 		l.record("d", 5, false)
 		l.receiveRemovals("b", [][]byte{l.removal(1, "a", 4, false), l.removal(1, "d", 4, false)})
 		synctest.Wait()
-		if got := l.world.gossip.Len(); got != 0 || len(l.world.refuted) != 0 {
-			t.Errorf("%d removals are forwarded, and %d refuted; want none", got, len(l.world.refuted))
+		if got := l.world.gossip.Len(); got != 0 || len(l.world.refutations) != 0 {
+			t.Errorf("%d removals are forwarded, and %d refuted; want none", got, len(l.world.refutations))
 		}
 	})
 }
@@ -132,8 +132,8 @@ func TestRemovalIsRefuted(t *testing.T) {
 		if got, want := l.statuses(), "a alive, b failed"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
-		if !slices.Equal(l.world.refuted, []uint64{3}) {
-			t.Errorf("a signed records after %d, want one after 3", l.world.refuted)
+		if !slices.Equal(l.world.refutations, []uint64{3}) {
+			t.Errorf("a signed records after %d, want one after 3", l.world.refutations)
 		}
 	})
 }

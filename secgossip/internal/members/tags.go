@@ -145,7 +145,7 @@ func (l *List) fetchAll(ctx context.Context) bool {
 // fetchTags downloads the tags of a member from that member, or else from one random member. It reports
 // whether that succeeded.
 func (l *List) fetchTags(ctx context.Context, name string, whole tags.Reference) bool {
-	sources := slices.DeleteFunc(l.Random(2), func(p *guard.Peer) bool { return string(p.Name) == name })
+	sources := slices.DeleteFunc(l.RandomPeers(2), func(p *guard.Peer) bool { return string(p.Name) == name })
 	if p := l.config.Roster.Get(pki.Name(name)); p != nil {
 		sources = append([]*guard.Peer{p}, sources...)
 	}

@@ -12,7 +12,7 @@ import (
 func TestFeatureForAllWaitsForTheLastMember(t *testing.T) {
 	second := wire.Feature{Since: 2, NeedsAllMembers: true, Name: "x"}
 	all := Versions{"a": {Minor: 2}, "b": {Minor: 0}, "d": {Minor: 1}, "e": {Minor: 0}}
-	least, who := all.Least()
+	least, who := all.LowestVersion()
 	if least.Protocol() != "1.0" || least.Understands(second) || !slices.Equal(who, []string{"b", "e"}) {
 		t.Errorf("the least version is %s, of %q; want 1.0, of b and e", least.Protocol(), who)
 	}
@@ -36,7 +36,7 @@ func TestGoneMembersDoNotLowerTheLeastVersion(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		held := func(when string, want ...string) {
 			t.Helper()
-			if _, got := l.Versions().Least(); !slices.Equal(got, want) {
+			if _, got := l.Versions().LowestVersion(); !slices.Equal(got, want) {
 				t.Errorf("%s: got %q, want %q", when, got, want)
 			}
 		}
@@ -45,7 +45,7 @@ func TestGoneMembersDoNotLowerTheLeastVersion(t *testing.T) {
 		held("b failed", "a", "b", "d")
 		l.record("b", 2, true)
 		held("b has left", "a", "d")
-		l.world.revoked["d"] = true
+		l.world.revokedNames["d"] = true
 		held("d was evicted", "a")
 	})
 }

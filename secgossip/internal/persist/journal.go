@@ -44,7 +44,7 @@ type Journal struct {
 	file           *os.File      // nil if the journal is in memory only
 	size           int64         // total size of the complete entries in file, in bytes
 	compactAt      int64         // file size that triggers a rewrite
-	since          time.Time     // events accepted before this time may be missing; zero if complete
+	completeSince  time.Time     // events accepted before this time may be missing; zero if complete
 	loadedSince    time.Time     // value of since at startup
 	isNew          bool          // the journal was new or damaged at startup
 
@@ -113,7 +113,7 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 			j.damageErr = errors.Join(j.damageErr, os.Link(path, bad))
 		}
 	}
-	j.loadedSince = j.since
+	j.loadedSince = j.completeSince
 	// The previous run may have been killed after it replaced the file, and before the new name was on disk.
 	if isReusable && disk.SyncFolder(filepath.Dir(path)) == nil && j.reopenJournal() {
 		return j, nil
@@ -127,7 +127,7 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 }
 
 // beginLocked records that the events accepted before this run are unknown.
-func (j *Journal) beginLocked(now time.Time) { j.since, j.isNew = now, true }
+func (j *Journal) beginLocked(now time.Time) { j.completeSince, j.isNew = now, true }
 
 // DamageError returns the damage that OpenJournal found in the file, or nil. Damage does not allow replays,
 // because Since then returns the startup time.
@@ -147,15 +147,15 @@ func (j *Journal) Since(now time.Time) time.Time {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.followClockLocked(now)
-	return j.since
+	return j.completeSince
 }
 
 // followClockLocked recomputes since after a change of the host's clock. since is never later than the
 // startup time, because the journal has all events of this run.
 func (j *Journal) followClockLocked(now time.Time) {
-	j.since = j.loadedSince
+	j.completeSince = j.loadedSince
 	if start := now.Add(-j.clock.elapsed()); j.isNew || j.loadedSince.After(start) {
-		j.since = start
+		j.completeSince = start
 	}
 }
 

@@ -161,7 +161,7 @@ func TestJournalKnowsForAnHourSinceWhenItIsComplete(t *testing.T) {
 	path := filepath.Join(dir, "events.journal")
 	since := func(now time.Time, want time.Time, claim string) {
 		t.Helper()
-		if got := openTestJournal(t, path, now).since; !got.Equal(want) {
+		if got := openTestJournal(t, path, now).completeSince; !got.Equal(want) {
 			t.Errorf("%s: complete since %v, want %v", claim, got, want)
 		}
 	}
@@ -228,8 +228,8 @@ func TestEmptiedJournalCountsAsLost(t *testing.T) {
 		}
 		for start := range 2 { // the second startup keeps j.since, but reports no damage
 			j = open(later)
-			if !j.since.Equal(test.since) {
-				t.Errorf("%s: complete since %v, want %v", claim, j.since, test.since)
+			if !j.completeSince.Equal(test.since) {
+				t.Errorf("%s: complete since %v, want %v", claim, j.completeSince, test.since)
 			}
 			if err := j.DamageError(); (err != nil) != (test.damaged && start == 0) {
 				t.Errorf("%s: at start %d: %v", claim, start, err)
@@ -242,12 +242,12 @@ func TestEmptiedJournalCountsAsLost(t *testing.T) {
 // A memory-only journal is complete only since its creation. A journal that was created while the clock was
 // ahead must not reject all events until that time.
 func TestNoJournalBeginsInTheFuture(t *testing.T) {
-	if got := openTestJournal(t, "", journalNow).since; !got.Equal(journalNow) {
+	if got := openTestJournal(t, "", journalNow).completeSince; !got.Equal(journalNow) {
 		t.Errorf("in memory: complete since %v, want %v", got, journalNow)
 	}
 	path := filepath.Join(t.TempDir(), JournalFile)
 	openTestJournal(t, path, journalNow.Add(24*time.Hour)).Close()
-	if got := openTestJournal(t, path, journalNow).since; !got.Equal(journalNow) {
+	if got := openTestJournal(t, path, journalNow).completeSince; !got.Equal(journalNow) {
 		t.Errorf("with the clock set back: complete since %v, want %v", got, journalNow)
 	}
 }
@@ -550,8 +550,8 @@ func TestZerosOfAPowerCutAreNoDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := openTestJournal(t, path, journalNow)
-	if again.DamageError() != nil || !again.since.Equal(j.since) {
-		t.Errorf("the journal is damaged (%v), and complete since %v", again.DamageError(), again.since)
+	if again.DamageError() != nil || !again.completeSince.Equal(j.completeSince) {
+		t.Errorf("the journal is damaged (%v), and complete since %v", again.DamageError(), again.completeSince)
 	}
 	accept(t, again, 1, false)
 	accept(t, again, 2, true)

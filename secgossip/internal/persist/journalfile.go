@@ -71,8 +71,8 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 			if expires.After(now) { // the clock was ahead in an earlier run
 				expires = now
 			}
-			if expires.After(j.since) && expires.Add(maxEventLife).After(now) {
-				j.since = expires
+			if expires.After(j.completeSince) && expires.Add(maxEventLife).After(now) {
+				j.completeSince = expires
 			}
 		case expires.After(now):
 			j.acceptedEvents[key] = expires.UnixMilli()
@@ -126,8 +126,8 @@ func trim(all map[Key]int64, most int) {
 func (j *Journal) rewriteLocked() error {
 	content := make([]byte, 0, (len(j.acceptedEvents)+len(j.expiredEvents)+3)*EntrySize)
 	content = appendEntry(content, j.ownerKey(), neverExpires)
-	if !j.since.IsZero() {
-		content = appendEntry(content, sinceKey, j.since)
+	if !j.completeSince.IsZero() {
+		content = appendEntry(content, sinceKey, j.completeSince)
 	}
 	for _, all := range []map[Key]int64{j.expiredEvents, j.acceptedEvents} {
 		for key, expires := range all {

@@ -21,7 +21,7 @@ import (
 // Exchange gossips the problems of this host in signed health reports, and stores the reports of other hosts.
 type Exchange struct {
 	config Config
-	inbox  *slots.Queue[pki.Name, []byte] // health reports that await verification
+	inbox  *slots.FairQueue[pki.Name, []byte] // health reports that await verification
 
 	mu            sync.Mutex
 	localReport   ownReport
@@ -52,16 +52,16 @@ type Gossip interface {
 
 // ownReport describes the latest report that this host has sent.
 type ownReport struct {
-	number uint64
-	at     time.Time
-	keys   string // joined keys of the reported problems; a change triggers a new report
+	number     uint64
+	reportedAt time.Time
+	keys       string // joined keys of the reported problems; a change triggers a new report
 }
 
 // report is the latest report of another host.
 type report struct {
 	boot          [wire.BootSize]byte
 	number        uint64
-	at            time.Time // when the report was received
+	receivedAt    time.Time // when the report was received
 	lastForwarded time.Time // when a report of this host was last forwarded
 	list          []Problem
 }
@@ -101,11 +101,11 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now, names := time.Now(), strings.Join(keys, "\n")
-	isKnown := now.Sub(e.localReport.at) < repeatEvery && !joined.After(e.localReport.at)
+	isKnown := now.Sub(e.localReport.reportedAt) < repeatEvery && !joined.After(e.localReport.reportedAt)
 	if names == e.localReport.keys && (len(own) == 0 || isKnown) {
 		return
 	}
-	e.localReport.keys, e.localReport.at = names, now
+	e.localReport.keys, e.localReport.reportedAt = names, now
 	e.localReport.number++
 	r := wire.HealthReport{Name: string(e.config.Name), Boot: e.config.Boot(), Number: e.localReport.number}
 	for _, p := range byUrgency(own) { // the last problems may not fit the packet
@@ -173,7 +173,7 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 		return false
 	}
 	now := time.Now()
-	latest := &report{boot: r.Boot, number: r.Number, at: now, lastForwarded: before.lastForwarded, list: listOf(r.HealthReport, now)}
+	latest := &report{boot: r.Boot, number: r.Number, receivedAt: now, lastForwarded: before.lastForwarded, list: listOf(r.HealthReport, now)}
 	isDue := now.Sub(before.lastForwarded) >= minForwardInterval
 	if isDue {
 		latest.lastForwarded = now
@@ -206,7 +206,7 @@ func (e *Exchange) countLocked() (count int) {
 		if p == nil {
 			return true
 		}
-		if p.Record.Boot != r.boot || now.Sub(r.at) >= reportLifetime || e.config.Roster.IsRevoked(p) {
+		if p.Record.Boot != r.boot || now.Sub(r.receivedAt) >= reportLifetime || e.config.Roster.IsRevoked(p) {
 			r.list = nil
 		}
 		if len(r.list) > 0 {
@@ -217,8 +217,8 @@ func (e *Exchange) countLocked() (count int) {
 	return count
 }
 
-// Others returns the problems that the other hosts report.
-func (e *Exchange) Others() (all []Problem) {
+// RemoteProblems returns the problems that the other hosts report.
+func (e *Exchange) RemoteProblems() (all []Problem) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.countLocked()

@@ -16,17 +16,17 @@ import (
 
 // cluster fakes the Roster and the Gossip of all test hosts, and records the sent reports.
 type cluster struct {
-	peers   map[pki.Name]*guard.Peer
-	keys    map[pki.Name]ed25519.PrivateKey
-	revoked pki.Name
-	sent    [][]byte
-	joined  time.Time // when the latest member joined
+	peers       map[pki.Name]*guard.Peer
+	keys        map[pki.Name]ed25519.PrivateKey
+	revokedName pki.Name
+	sentPackets [][]byte
+	joinedAt    time.Time // when the latest member joined
 }
 
 func (c *cluster) Get(name pki.Name) *guard.Peer { return c.peers[name] }
-func (c *cluster) IsRevoked(p *guard.Peer) bool  { return p.Name == c.revoked }
+func (c *cluster) IsRevoked(p *guard.Peer) bool  { return p.Name == c.revokedName }
 func (c *cluster) SpreadUntil(_ time.Time, items ...[]byte) []byte {
-	c.sent = append(c.sent, items...)
+	c.sentPackets = append(c.sentPackets, items...)
 	return nil
 }
 
@@ -48,16 +48,16 @@ func (c *cluster) start(name pki.Name, boot byte) *Exchange {
 
 // report calls Report with one problem, or with none if what is empty. It returns the sent packet, or nil.
 func (c *cluster) report(e *Exchange, what string) []byte {
-	c.sent = nil
+	c.sentPackets = nil
 	if what == "" {
-		e.Report(nil, nil, c.joined)
+		e.Report(nil, nil, c.joinedAt)
 	} else {
-		e.Report([]string{what}, []Problem{{What: what, Next: "mend it", Severity: Warning, Kind: Disk, Since: time.Now().Add(-time.Minute)}}, c.joined)
+		e.Report([]string{what}, []Problem{{What: what, Next: "mend it", Severity: Warning, Kind: Disk, Since: time.Now().Add(-time.Minute)}}, c.joinedAt)
 	}
-	if len(c.sent) == 0 {
+	if len(c.sentPackets) == 0 {
 		return nil
 	}
-	return c.sent[0]
+	return c.sentPackets[0]
 }
 
 func texts(all []Problem) (texts []string) {
@@ -77,7 +77,7 @@ func TestRemoteProblemsAreReportedUntilSolved(t *testing.T) {
 		if !a.acceptReport(c.report(b, "disk full")) {
 			t.Error("the report is not passed on")
 		}
-		got := a.Others()
+		got := a.RemoteProblems()
 		if len(got) != 1 || got[0].String() != "b: disk full" || got[0].Next != "mend it" || got[0].Severity != Warning || got[0].Kind != Disk || time.Since(got[0].Since) != time.Minute {
 			t.Errorf("got %+v", got)
 		}
@@ -85,7 +85,7 @@ func TestRemoteProblemsAreReportedUntilSolved(t *testing.T) {
 			t.Error("it is repeated at once")
 		}
 		time.Sleep(5 * time.Second)
-		c.joined = time.Now().Add(-time.Second)
+		c.joinedAt = time.Now().Add(-time.Second)
 		if !a.acceptReport(c.report(b, "disk full")) {
 			t.Error("it is not repeated for a member that has joined")
 		}
@@ -97,7 +97,7 @@ func TestRemoteProblemsAreReportedUntilSolved(t *testing.T) {
 			t.Error("it is not repeated later")
 		}
 		a.acceptReport(c.report(b, ""))
-		if got := a.Others(); len(got) != 0 {
+		if got := a.RemoteProblems(); len(got) != 0 {
 			t.Errorf("when all is well there: %+v", got)
 		}
 	})
@@ -106,7 +106,7 @@ func TestRemoteProblemsAreReportedUntilSolved(t *testing.T) {
 func TestMostUrgentProblemsAreReportedFirst(t *testing.T) {
 	c := new(cluster)
 	c.start("a", 1).Report([]string{"x"}, []Problem{{What: "x", Severity: Advice}, {What: "y", Severity: Warning}, {What: "z", Severity: Critical}}, time.Time{})
-	got, err := wire.ParseHealthReport(c.sent[0])
+	got, err := wire.ParseHealthReport(c.sentPackets[0])
 	if err != nil || len(got.Problems) != 3 || got.Problems[0].Description != "z" || got.Problems[2].Description != "x" {
 		t.Errorf("got %+v, %v, want z first and x last", got.Problems, err)
 	}
@@ -119,31 +119,31 @@ func TestStaleAndForgedReportsAreDropped(t *testing.T) {
 		old := c.report(b, "old problem")
 		a.acceptReport(old)
 		a.acceptReport(c.report(b, ""))
-		if a.acceptReport(old) || len(a.Others()) > 0 {
+		if a.acceptReport(old) || len(a.RemoteProblems()) > 0 {
 			t.Error("an earlier report counts again")
 		}
 		forged := c.report(b, "forged")
 		forged[len(forged)-1] ^= 1
-		if a.acceptReport(forged) || len(a.Others()) > 0 {
+		if a.acceptReport(forged) || len(a.RemoteProblems()) > 0 {
 			t.Error("a report with a wrong signature counts")
 		}
 		last := c.report(b, "before the restart")
 		a.acceptReport(last)
 		b = c.start("b", 2)
-		if a.acceptReport(last) || len(a.Others()) > 0 {
+		if a.acceptReport(last) || len(a.RemoteProblems()) > 0 {
 			t.Error("a report of an earlier start counts")
 		}
 		a.acceptReport(c.report(b, "after the restart"))
-		if got := texts(a.Others()); !slices.Equal(got, []string{"b: after the restart"}) {
+		if got := texts(a.RemoteProblems()); !slices.Equal(got, []string{"b: after the restart"}) {
 			t.Errorf("got %q", got)
 		}
 		time.Sleep(reportLifetime)
-		if got := a.Others(); len(got) != 0 {
+		if got := a.RemoteProblems(); len(got) != 0 {
 			t.Errorf("a host that no longer repeats its report: %+v", got)
 		}
 		a.acceptReport(c.report(b, "evicted"))
-		c.revoked = "b"
-		if got := a.Others(); len(got) != 0 {
+		c.revokedName = "b"
+		if got := a.RemoteProblems(); len(got) != 0 {
 			t.Errorf("a host that was evicted: %+v", got)
 		}
 	})
@@ -165,7 +165,7 @@ func TestFloodOfReportsIsNotPassedOn(t *testing.T) {
 		if passed != 5 {
 			t.Errorf("%d reports in 10 s were passed on, want 5", passed)
 		}
-		if got := texts(a.Others()); !slices.Equal(got, []string{"b: 2499"}) {
+		if got := texts(a.RemoteProblems()); !slices.Equal(got, []string{"b: 2499"}) {
 			t.Errorf("got %q, want the latest", got)
 		}
 	})
@@ -179,10 +179,10 @@ func TestNumberOfHostsWithProblemsIsLimited(t *testing.T) {
 			b := c.start(pki.Name(fmt.Sprintf("b%d", i)), 1)
 			a.acceptReport(c.report(b, "no UDP"))
 		}
-		if got := a.Others(); len(got) != maxHosts {
+		if got := a.RemoteProblems(); len(got) != maxHosts {
 			t.Errorf("%d hosts, want %d", len(got), maxHosts)
 		}
-		merged := Merge("a", []Problem{{What: "no UDP", Next: "mend it", Severity: Warning}}, a.Others())
+		merged := Merge("a", []Problem{{What: "no UDP", Next: "mend it", Severity: Warning}}, a.RemoteProblems())
 		if len(merged) != 1 || len(merged[0].Nodes) != maxHosts+1 || merged[0].String() != "a, b0, b1, b10, b11, b12, b13, b14, others: no UDP" {
 			t.Errorf("got %d problems, %q", len(merged), merged[0])
 		}

@@ -112,7 +112,7 @@ func TestTooLargeAQueryIsRefused(t *testing.T) {
 		short := l.sign(1, a, nil)
 		long := append(slices.Clone(short), make([]byte, wire.MaxQueryRaw)...)
 		l.mu.Lock()
-		l.signed[string(long)] = l.signed[string(short)]
+		l.validQueries[string(long)] = l.validQueries[string(short)]
 		l.mu.Unlock()
 		if _, err := a.Ask(long, clientKey(1)); !errors.Is(err, persist.ErrTooLarge) {
 			t.Errorf("got %v, want ErrTooLarge", err)

@@ -32,9 +32,9 @@ type Exchange struct {
 	journal   *persist.Journal // ids of accepted queries; shared with events
 	transport Transport
 
-	inbox           *slots.Queue[pki.Name, packet] // queries and replies that wait for verification
-	verifiedDigests slots.DigestCache              // recently verified queries, to skip duplicates
-	wake            chan struct{}                  // wakes receiveLoop, so that it starts its timer
+	inbox           *slots.FairQueue[pki.Name, packet] // queries and replies that wait for verification
+	verifiedDigests slots.DigestCache                  // recently verified queries, to skip duplicates
+	wake            chan struct{}                      // wakes receiveLoop, so that it starts its timer
 
 	mu              sync.Mutex
 	acceptedQueries map[ID]*acceptedQuery  // queries that this node replies to or relays replies for
@@ -77,8 +77,8 @@ type Roster interface {
 type Members interface {
 	// Count returns the number of live members, including this node.
 	Count() int
-	// Random returns up to count live members in random order.
-	Random(count int) []*guard.Peer
+	// RandomPeers returns up to count live members in random order.
+	RandomPeers(count int) []*guard.Peer
 	// Understand reports whether every member supports a feature.
 	Understand(wire.Feature) bool
 	// OwnTags returns the tags of this node.
@@ -97,9 +97,9 @@ type Transport interface {
 
 // counts holds the counters of an Exchange.
 type counts struct {
-	accepted atomic.Uint64
-	refused  atomic.Uint64 // queries that failed verification or were stale
-	overflow atomic.Uint64 // items dropped because a queue or the journal was full
+	acceptedQueries atomic.Uint64
+	refusedQueries  atomic.Uint64 // queries that failed verification or were stale
+	overflow        atomic.Uint64 // items dropped because a queue or the journal was full
 
 	repliesTaken   atomic.Uint64 // replies accepted for local clients
 	repliesRefused atomic.Uint64 // replies that were invalid or matched no local query
@@ -110,8 +110,8 @@ type counts struct {
 // Counters returns the counters by metric name.
 func (x *Exchange) Counters() map[string]uint64 {
 	return map[string]uint64{
-		"queries_accepted": x.counts.accepted.Load(),
-		"queries_refused":  x.counts.refused.Load(),
+		"queries_accepted": x.counts.acceptedQueries.Load(),
+		"queries_refused":  x.counts.refusedQueries.Load(),
 		"queries_overflow": x.counts.overflow.Load(),
 		"replies_taken":    x.counts.repliesTaken.Load(),
 		"replies_refused":  x.counts.repliesRefused.Load(),

@@ -24,13 +24,13 @@ import (
 // lab is a cluster of Exchanges that pass packets to each other directly. It needs no memberlist, sockets or
 // certificates.
 type lab struct {
-	running sync.WaitGroup
-	nodes   []*node
+	goroutines sync.WaitGroup
+	nodes      []*node
 
-	mu       sync.Mutex
-	signed   map[string]Query // valid queries, by their raw form
-	isCutOff map[pki.Name]bool
-	revoked  map[pki.Name]bool
+	mu           sync.Mutex
+	validQueries map[string]Query // valid queries, by their raw form
+	isCutOff     map[pki.Name]bool
+	revokedNames map[pki.Name]bool
 }
 
 // node is an Exchange with fake dependencies.
@@ -43,8 +43,8 @@ type node struct {
 	answer func(Query) // called by the observer for each query; may be nil
 
 	// Guarded by lab.mu.
-	observed           []Query // queries that the observer has received
-	sent               []wire.PacketType
+	receivedQueries    []Query // queries that the observer has received
+	sentTypes          []wire.PacketType
 	streamDelay        time.Duration  // how long SendReply takes
 	streams            map[string]int // running SendReply calls, by reply
 	maxStreams         int            // highest number of concurrent streams so far
@@ -55,14 +55,14 @@ type node struct {
 func withThreeNodes(t *testing.T, story func(t *testing.T, l *lab, a, b, d *node)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		l := &lab{signed: make(map[string]Query), isCutOff: make(map[pki.Name]bool), revoked: make(map[pki.Name]bool)}
+		l := &lab{validQueries: make(map[string]Query), isCutOff: make(map[pki.Name]bool), revokedNames: make(map[pki.Name]bool)}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer func() {
 			cancel()
 			for _, n := range l.nodes {
 				n.Close()
 			}
-			l.running.Wait()
+			l.goroutines.Wait()
 		}()
 		story(t, l, l.start(ctx, t, "a"), l.start(ctx, t, "b"), l.start(ctx, t, "d"))
 	})
@@ -83,9 +83,9 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 		Record: wire.Record{Boot: wire.NewBootNonce([8]byte{}, wire.Version{Minor: wire.Minor})},
 	}, streams: make(map[string]int)}
 	spreader := gossip.New(gossip.Config{Interval: 200 * time.Millisecond, Fanout: 3, Retransmit: 4})
-	n.Exchange = New(ctx, &l.running, Config{
+	n.Exchange = New(ctx, &l.goroutines, Config{
 		Name: name, SigningKey: key, Logger: slog.New(slog.DiscardHandler), Now: time.Now, Verify: l.verify,
-		Observe: func(q Query) { l.running.Go(func() { n.observe(q) }) },
+		Observe: func(q Query) { l.goroutines.Go(func() { n.observe(q) }) },
 		Clocks:  persist.NewClocks(persist.Folder{}, time.Now), Gossip: spreader.Queue(wire.PacketQueries, gossip.NoFallback),
 		Roster: l, Members: n,
 	})
@@ -93,7 +93,7 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 	l.nodes = append(l.nodes, n)
 	l.mu.Unlock()
 	n.Start(journal, n)
-	l.running.Go(func() { spreader.Run(ctx, n, n) })
+	l.goroutines.Go(func() { spreader.Run(ctx, n, n) })
 	return n
 }
 
@@ -101,7 +101,7 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 func (l *lab) sign(client byte, at *node, change func(*Query)) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	raw := []byte{client, byte(len(l.signed) >> 8), byte(len(l.signed))}
+	raw := []byte{client, byte(len(l.validQueries) >> 8), byte(len(l.validQueries))}
 	q := Query{
 		ID: ID(append(make([]byte, 13), raw...)), Name: "load", Issued: time.Now(), Expires: time.Now().Add(time.Hour),
 		Timeout: 3 * time.Second, Ack: true, Origin: string(at.peer.Name), ClientKey: [32]byte{client}, Raw: raw,
@@ -112,7 +112,7 @@ func (l *lab) sign(client byte, at *node, change func(*Query)) []byte {
 	q.For = func(node string, _ map[string]string) bool {
 		return len(q.Nodes) == 0 || slices.Contains(q.Nodes, node)
 	}
-	l.signed[string(raw)] = q
+	l.validQueries[string(raw)] = q
 	return raw
 }
 
@@ -156,7 +156,7 @@ func replies(asked *Asked) []string {
 func (l *lab) verify(raw []byte, _ time.Time) (Query, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if q, ok := l.signed[string(raw)]; ok {
+	if q, ok := l.validQueries[string(raw)]; ok {
 		return q, nil
 	}
 	return Query{}, errors.New("no client signed that")
@@ -185,7 +185,7 @@ func (l *lab) cut(n *node, off bool) {
 func (l *lab) revoke(name pki.Name, revoked bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.revoked[name] = revoked
+	l.revokedNames[name] = revoked
 }
 
 // Get implements Roster.
@@ -204,14 +204,14 @@ func (l *lab) Get(name pki.Name) *guard.Peer {
 func (l *lab) IsRevoked(peer *guard.Peer) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.revoked[peer.Name]
+	return l.revokedNames[peer.Name]
 }
 
 // Count implements Members.
 func (n *node) Count() int { return 3 }
 
-// Random implements Members. It returns the other nodes in the order in which they were started.
-func (n *node) Random(count int) (peers []*guard.Peer) {
+// RandomPeers implements Members. It returns the other nodes in the order in which they were started.
+func (n *node) RandomPeers(count int) (peers []*guard.Peer) {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
 	for _, other := range n.lab.nodes {
@@ -242,7 +242,7 @@ func (n *node) Targets(named []string, isFor func(string, map[string]string) boo
 // Send implements Transport.
 func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error {
 	n.lab.mu.Lock()
-	n.sent = append(n.sent, kind)
+	n.sentTypes = append(n.sentTypes, kind)
 	n.lab.mu.Unlock()
 	at := n.lab.find(to.Name)
 	if at == nil || n.lab.find(n.peer.Name) == nil {
@@ -284,7 +284,7 @@ func (n *node) SendReply(_ context.Context, to *guard.Peer, raw []byte) error {
 func (n *node) count(kind wire.PacketType) (count int) {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
-	for _, sent := range n.sent {
+	for _, sent := range n.sentTypes {
 		if sent == kind {
 			count++
 		}
@@ -294,7 +294,7 @@ func (n *node) count(kind wire.PacketType) (count int) {
 
 func (n *node) observe(q Query) {
 	n.lab.mu.Lock()
-	n.observed = append(n.observed, q)
+	n.receivedQueries = append(n.receivedQueries, q)
 	n.lab.mu.Unlock()
 	if n.answer != nil {
 		n.answer(q)
@@ -305,7 +305,7 @@ func (n *node) observe(q Query) {
 func (n *node) observedQueries() []Query {
 	n.lab.mu.Lock()
 	defer n.lab.mu.Unlock()
-	return slices.Clone(n.observed)
+	return slices.Clone(n.receivedQueries)
 }
 
 // answerWith makes the observers of nodes answer every query with text.

@@ -31,9 +31,9 @@ const (
 
 // packet is one query or reply from a received packet.
 type packet struct {
-	from *guard.Peer
-	kind wire.PacketType
-	raw  []byte
+	sender *guard.Peer
+	kind   wire.PacketType
+	raw    []byte
 }
 
 // acceptedQuery holds the state of an accepted query until its deadline.
@@ -81,7 +81,7 @@ func (x *Exchange) receiveLoop() {
 			case wire.PacketReplies:
 				_ = x.handleReply(in.raw) // the sender repeats the reply until it is confirmed
 			case wire.PacketRelay:
-				x.relay(in.from, in.raw)
+				x.relay(in.sender, in.raw)
 			}
 		}
 	}
@@ -136,7 +136,7 @@ func (x *Exchange) verifyQuery(raw []byte) (Query, error) {
 func (x *Exchange) handleQuery(raw []byte) {
 	query, err := x.verifyQuery(raw)
 	if err != nil {
-		x.counts.refused.Add(1)
+		x.counts.refusedQueries.Add(1)
 		return
 	}
 	err = x.acceptQuery(raw, query)
@@ -146,7 +146,7 @@ func (x *Exchange) handleQuery(raw []byte) {
 		x.verifiedDigests.Add(raw)
 	case errors.Is(err, persist.ErrStale):
 		x.verifiedDigests.Add(raw)
-		x.counts.refused.Add(1)
+		x.counts.refusedQueries.Add(1)
 	default:
 		x.counts.overflow.Add(1)
 		x.logger.Debug("query not accepted", slog.String("query", query.Name), slog.Any("error", err))
@@ -173,7 +173,7 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 		}
 		return err
 	}
-	x.counts.accepted.Add(1)
+	x.counts.acceptedQueries.Add(1)
 	x.config.Clocks.WitnessQuery(query.LTime)
 	x.verifiedDigests.Add(raw) // gossip will send it back to this node
 	x.config.Gossip.SpreadUntil(query.Deadline, raw)

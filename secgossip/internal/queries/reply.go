@@ -211,7 +211,7 @@ func (x *Exchange) sendByPacket(h *acceptedQuery, raw []byte, relays int) {
 	if relays == 0 {
 		return
 	}
-	others := x.config.Members.Random(relays + 1) // one extra, because the origin may be among them
+	others := x.config.Members.RandomPeers(relays + 1) // one extra, because the origin may be among them
 	others = slices.DeleteFunc(others, func(p *guard.Peer) bool { return string(p.Name) == h.query.Origin })
 	for _, other := range others[:min(len(others), relays)] {
 		_ = x.transport.Send(other, wire.PacketRelay, payload)

@@ -24,9 +24,9 @@ func (p *planner) chooseByTime() error {
 	p.addOwn(members)
 	p.findEvictions(members)
 	for _, n := range members {
-		n.wasMember, n.stays = true, n.eviction == nil
+		n.wasMember, n.isStaying = true, n.eviction == nil
 	}
-	if own := members[p.LocalCredential.Name]; !own.stays {
+	if own := members[p.LocalCredential.Name]; !own.isStaying {
 		return fmt.Errorf("%w: keeper %s has evicted this host, so it would not stay", ErrNoRecords, own.eviction.Keeper)
 	}
 	return nil
@@ -51,7 +51,7 @@ func (p *planner) chooseByName() error {
 	}
 	p.findEvictions(members)
 	for _, n := range members {
-		n.stays = named[n.Name] == n || n.eviction == nil
+		n.isStaying = named[n.Name] == n || n.eviction == nil
 	}
 	return nil
 }

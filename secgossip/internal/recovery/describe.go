@@ -13,7 +13,7 @@ import (
 func (p *planner) describe() {
 	for _, n := range p.nodes {
 		one := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.Since(), IsKeeper: n.isKeeper()}
-		if n.stays {
+		if n.isStaying {
 			p.Plan.Stay = append(p.Plan.Stay, one)
 			p.List.Nodes = append(p.List.Nodes, pki.NodeEntry(n.Name, n.credential.SigningKey))
 		} else if one.Why = p.endReason(n); one.Why != "" {

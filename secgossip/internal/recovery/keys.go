@@ -71,7 +71,7 @@ func (p *planner) endIssuers() {
 	// Hosts forget an issuing key that is unused for a year. Only the eviction of its keeper stops such a key.
 	for _, n := range p.nodes {
 		isKnown := slices.ContainsFunc(issuers, func(one pki.Description) bool { return one.Name == n.Name })
-		if n.eviction != nil && n.wasKeeperAt(p.Since) && !n.stays && !isKnown && n.Name != p.Name {
+		if n.eviction != nil && n.wasKeeperAt(p.Since) && !n.isStaying && !isKnown && n.Name != p.Name {
 			p.Evictions = append(p.Evictions, wire.Revocation{
 				Subject: wire.Subject{Kind: wire.KindNode, Name: string(n.Name), Key: n.Key}, Verb: wire.VerbEvict,
 				Before: time.UnixMilli(min(n.eviction.Before, p.now.UnixMilli())),

@@ -76,7 +76,7 @@ type node struct {
 	credential *pki.Credential
 	wasMember  bool                  // the node was a member at Theft.Since
 	eviction   *firstseen.Revocation // the revocation of this node, or nil
-	stays      bool
+	isStaying  bool
 }
 
 // NewPlan returns the plan for a theft. trust holds the issuers and trust lists of this host. Errors wrap ErrTheft.
@@ -134,7 +134,7 @@ func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // stayingNode returns the node that has this name and stays in the cluster, or nil.
 func (p *planner) stayingNode(name pki.Name) *node {
-	if i := slices.IndexFunc(p.nodes, func(n *node) bool { return n.stays && n.Name == name }); i >= 0 {
+	if i := slices.IndexFunc(p.nodes, func(n *node) bool { return n.isStaying && n.Name == name }); i >= 0 {
 		return p.nodes[i]
 	}
 	return nil

@@ -49,7 +49,7 @@ type Config struct {
 	Unwritten *persist.Unwritten
 	Trust     Trust
 	Roster    Roster
-	Self      Self
+	LocalNode LocalNode
 	Members   Members
 	Transport Transport
 	// Reach runs a memberlist push/pull with the node at address.
@@ -74,10 +74,10 @@ type Roster interface {
 	ValidPeers() []*guard.Peer
 }
 
-// Self provides the addresses of this node and reports whether it is leaving.
-type Self interface {
+// LocalNode provides the addresses of this node and reports whether it is leaving.
+type LocalNode interface {
 	Endpoints() []netip.AddrPort
-	Leaving() bool
+	IsLeaving() bool
 }
 
 // Members is this node's view of the cluster membership.
@@ -96,8 +96,8 @@ type Members interface {
 	Count() int
 	// Peers returns the other live members, sorted by name.
 	Peers() []*guard.Peer
-	// Random returns up to count other live members in random order.
-	Random(count int) []*guard.Peer
+	// RandomPeers returns up to count other live members in random order.
+	RandomPeers(count int) []*guard.Peer
 }
 
 // Transport reports when and from which address packets of a node arrived.
@@ -176,7 +176,7 @@ func (f *Finder) Run(ctx context.Context) {
 			omitted = 0
 			to := f.nextAbsent()
 			if to == nil && time.Since(begin) < FreshFor {
-				for _, p := range f.config.Members.Random(1) {
+				for _, p := range f.config.Members.RandomPeers(1) {
 					to = p
 				}
 			}
@@ -224,7 +224,7 @@ func (f *Finder) rejoinKnownNodes(ctx context.Context) {
 func (f *Finder) startTry(reach func() bool, reached chan<- struct{}) {
 	f.tasks.Go(func() {
 		defer func() { <-f.tries }()
-		if !f.config.Self.Leaving() && reach() && reached != nil {
+		if !f.config.LocalNode.IsLeaving() && reach() && reached != nil {
 			reached <- struct{}{}
 		}
 	})
@@ -321,7 +321,7 @@ func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 
 // isKnownAt reports whether endpoint belongs to this node or a live member.
 func (f *Finder) isKnownAt(endpoint netip.AddrPort) bool {
-	return slices.Contains(f.config.Self.Endpoints(), endpoint) || slices.ContainsFunc(f.config.Members.Peers(), func(p *guard.Peer) bool {
+	return slices.Contains(f.config.LocalNode.Endpoints(), endpoint) || slices.ContainsFunc(f.config.Members.Peers(), func(p *guard.Peer) bool {
 		return f.config.Transport.PeerStatus(p).Endpoint == endpoint
 	})
 }

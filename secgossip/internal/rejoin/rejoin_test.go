@@ -26,27 +26,27 @@ import (
 
 // cluster fakes the dependencies of the Finder of node a.
 type cluster struct {
-	mu         sync.Mutex
-	nodes      []*guard.Peer
-	status     map[pki.Name]members.Status
-	lastPacket map[pki.Name]time.Time // arrival time of each node's last packet
-	taken      map[pki.Name]netip.AddrPort
-	answers    map[string]pki.Name // node that answers at each address
-	joined     []string            // the addresses that were tried
-	dialDelay  time.Duration       // duration of each join attempt
-	renews     bool                // whether this node's record changes at each call of ValidPeers
-	changes    uint64              // number of changes of this node's record
-	gone       map[pki.Name]bool   // nodes that have left for good or were removed
-	tags       map[pki.Name]map[string]string
-	leaving    bool
-	starved    bool // whether this node is short of CPU time
+	mu             sync.Mutex
+	nodes          []*guard.Peer
+	status         map[pki.Name]members.Status
+	lastPacket     map[pki.Name]time.Time // arrival time of each node's last packet
+	takenEndpoints map[pki.Name]netip.AddrPort
+	answers        map[string]pki.Name // node that answers at each address
+	triedAddresses []string            // the addresses that were tried
+	dialDelay      time.Duration       // duration of each join attempt
+	isRenewing     bool                // whether this node's record changes at each call of ValidPeers
+	changes        uint64              // number of changes of this node's record
+	goneNodes      map[pki.Name]bool   // nodes that have left for good or were removed
+	tags           map[pki.Name]map[string]string
+	isLeaving      bool
+	isStarved      bool // whether this node is short of CPU time
 }
 
 // newTestFinder returns the Finder of node a, whose roster contains others.
 func newTestFinder(folder string, others ...pki.Name) (*Finder, *cluster) {
 	c := &cluster{
 		status: map[pki.Name]members.Status{"a": members.StatusAlive}, lastPacket: make(map[pki.Name]time.Time),
-		taken: make(map[pki.Name]netip.AddrPort), answers: make(map[string]pki.Name), tags: make(map[pki.Name]map[string]string),
+		takenEndpoints: make(map[pki.Name]netip.AddrPort), answers: make(map[string]pki.Name), tags: make(map[pki.Name]map[string]string),
 	}
 	for i, name := range append([]pki.Name{"a"}, others...) {
 		c.nodes = append(c.nodes, &guard.Peer{Name: name, Raw: []byte(name), VirtualAddr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}), 7946)})
@@ -54,7 +54,7 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *cluster) {
 	logger := slog.New(slog.DiscardHandler)
 	return New(Config{
 		Name: "a", Logger: logger, Now: time.Now, State: persist.Folder{Path: folder, Logger: logger}, Unwritten: persist.NewUnwritten(logger),
-		Trust: c, Roster: c, Self: c, Members: c, Transport: c, Reach: c.reach,
+		Trust: c, Roster: c, LocalNode: c, Members: c, Transport: c, Reach: c.reach,
 	}), c
 }
 
@@ -92,7 +92,7 @@ func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 	}{{false, false, 50}, {true, false, 5}, {true, true, 50}} {
 		synctest.Test(t, func(t *testing.T) {
 			f, c := newTestFinder(t.TempDir(), "b", "d")
-			c.starved, c.status["b"], c.status["d"] = row.starved, members.StatusAlive, members.StatusFailed
+			c.isStarved, c.status["b"], c.status["d"] = row.starved, members.StatusAlive, members.StatusFailed
 			c.lastPacket["d"] = time.Now().Add(time.Hour) // d keeps sending packets, so it is tried in every round
 			if row.alone {
 				c.status["b"] = members.StatusLeft
@@ -102,7 +102,7 @@ func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 			time.Sleep(50 * Interval)
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if got := len(c.joined); got < row.tries-1 || got > row.tries+2 {
+			if got := len(c.triedAddresses); got < row.tries-1 || got > row.tries+2 {
 				t.Errorf("starved %t, alone %t: %d tries, want %d", row.starved, row.alone, got, row.tries)
 			}
 			cancel()
@@ -136,13 +136,13 @@ func TestNodesThatLeftAreTriedLastAndOnlyWhenAlone(t *testing.T) {
 func TestStartingNodeTriesAllKnownNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c := newTestFinder("", "b", "d")
-		c.taken["d"] = netip.MustParseAddrPort("203.0.113.4:7946")
+		c.takenEndpoints["d"] = netip.MustParseAddrPort("203.0.113.4:7946")
 		c.answers["203.0.113.4:7946"] = "b"
 		ctx, cancel := context.WithCancel(t.Context())
 		go f.Run(ctx)
 		time.Sleep(time.Second)
 		if c.Status("b") != members.StatusAlive {
-			t.Errorf("it tried %q and found nobody", c.joined)
+			t.Errorf("it tried %q and found nobody", c.triedAddresses)
 		}
 		cancel()
 		synctest.Wait()
@@ -173,7 +173,7 @@ func TestNodeCanBeJoinedWhileItTriesManyAbsentNodes(t *testing.T) {
 			}
 			time.Sleep(20 * time.Second)
 			c.mu.Lock()
-			if got := len(c.joined); got > len(others)/2 {
+			if got := len(c.triedAddresses); got > len(others)/2 {
 				t.Errorf("%d nodes that are off were tried within half a minute, want a few", got)
 			}
 			c.mu.Unlock()
@@ -187,7 +187,7 @@ func TestNodeCanBeJoinedWhileItTriesManyAbsentNodes(t *testing.T) {
 func TestNodeThatLeftKeepsNoRecords(t *testing.T) {
 	folder := t.TempDir()
 	f, c := newTestFinder(folder, "b")
-	c.renews = true
+	c.isRenewing = true
 	f.Save()
 	if got, err := f.config.State.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("b")) {
 		t.Fatalf("got %q, %v", got, err)
@@ -201,7 +201,7 @@ func TestNodeThatLeftKeepsNoRecords(t *testing.T) {
 		})
 	}
 	c.mu.Lock()
-	c.leaving = true
+	c.isLeaving = true
 	c.mu.Unlock()
 	if err := f.Forget(); err != nil {
 		t.Error(err)
@@ -218,7 +218,7 @@ func TestNodeThatLeftKeepsNoRecords(t *testing.T) {
 func TestRemovedMemberIsNotKept(t *testing.T) {
 	f, c := newTestFinder(t.TempDir(), "b", "d")
 	f.Save()
-	c.gone = map[pki.Name]bool{"d": true}
+	c.goneNodes = map[pki.Name]bool{"d": true}
 	f.Save()
 	if got, err := f.config.State.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("b")) || bytes.Contains(got, []byte("d")) {
 		t.Errorf("got %q, %v, want a and b", got, err)
@@ -245,7 +245,7 @@ func (c *cluster) reach(address string) error {
 	time.Sleep(c.dialDelay)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.joined = append(c.joined, address)
+	c.triedAddresses = append(c.triedAddresses, address)
 	if name, ok := c.answers[address]; ok {
 		c.status[name] = members.StatusAlive
 		return nil
@@ -267,7 +267,7 @@ func (c *cluster) Admit([]byte, time.Time) (*guard.Peer, error) { return nil, ni
 func (c *cluster) ValidPeers() []*guard.Peer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.renews {
+	if !c.isRenewing {
 		return c.nodes
 	}
 	c.changes++
@@ -279,10 +279,10 @@ func (c *cluster) ValidPeers() []*guard.Peer {
 
 func (c *cluster) Endpoints() []netip.AddrPort { return nil }
 
-func (c *cluster) Leaving() bool {
+func (c *cluster) IsLeaving() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.leaving
+	return c.isLeaving
 }
 
 func (c *cluster) Status(name pki.Name) members.Status {
@@ -297,7 +297,7 @@ func (c *cluster) MemberTags(name pki.Name) map[string]string { return c.tags[na
 
 func (c *cluster) RestoreTags(name pki.Name, last map[string]string) { c.tags[name] = last }
 
-func (c *cluster) IsExpected(name pki.Name) bool { return !c.gone[name] }
+func (c *cluster) IsExpected(name pki.Name) bool { return !c.goneNodes[name] }
 
 func (c *cluster) Count() (count int) {
 	c.mu.Lock()
@@ -312,7 +312,7 @@ func (c *cluster) Count() (count int) {
 
 func (c *cluster) Peers() []*guard.Peer { return nil }
 
-func (c *cluster) Random(int) []*guard.Peer { return nil }
+func (c *cluster) RandomPeers(int) []*guard.Peer { return nil }
 
 func (c *cluster) IdleTime(p *guard.Peer) (time.Duration, bool) {
 	at, ok := c.lastPacket[p.Name]
@@ -320,10 +320,10 @@ func (c *cluster) IdleTime(p *guard.Peer) (time.Duration, bool) {
 }
 
 func (c *cluster) ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool) {
-	at, ok := c.taken[p.Name]
+	at, ok := c.takenEndpoints[p.Name]
 	return at, ok
 }
 
 func (c *cluster) PeerStatus(*guard.Peer) transport.PeerStatus { return transport.PeerStatus{} }
 
-func (c *cluster) IsStarved(time.Time) bool { return c.starved }
+func (c *cluster) IsStarved(time.Time) bool { return c.isStarved }

@@ -13,7 +13,7 @@ func TestTagsOfMembersAreKnownAfterACrash(t *testing.T) {
 	c.tags = map[pki.Name]map[string]string{"a": {"role": "proxy"}, "b": {"role": "web"}, "d": {"role": "db"}}
 	before.Save()
 	c.tags["b"] = map[string]string{"role": "web", "zone": "1"}
-	c.gone = map[pki.Name]bool{"d": true}
+	c.goneNodes = map[pki.Name]bool{"d": true}
 	before.Save()
 
 	after, restored := newTestFinder(folder, "b", "d", "e")

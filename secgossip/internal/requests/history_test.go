@@ -42,7 +42,7 @@ func TestHistoryIsReadByStreamUntilItEnds(t *testing.T) {
 // Threat C10: a member can have only one history request served at a time.
 func TestMemberReadsOneHistoryAtATime(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
-		b.log, b.slow = [][]byte{[]byte("one")}, time.Second
+		b.log, b.eventDelay = [][]byte{[]byte("one")}, time.Second
 		results := make(chan error)
 		for range 2 {
 			go func() { results <- a.readHistory(t, b, func([][]byte, bool) error { return nil }) }()

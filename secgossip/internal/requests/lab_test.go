@@ -21,22 +21,22 @@ import (
 type node struct {
 	*Service
 	peer    *guard.Peer
-	others  map[pki.Name]*node
+	peers   map[pki.Name]*node
 	streams map[wire.Purpose]transport.StreamHandler
 	packets map[wire.PacketType]transport.PacketHandler
 
-	refuses bool // dials to this node are refused
-	silent  bool // dials and packets to this node are dropped silently
-	lossy   bool // one packet in twenty is lost, and the rest are delayed
+	isRefusing bool // dials to this node are refused
+	isSilent   bool // dials and packets to this node are dropped silently
+	isLossy    bool // one packet in twenty is lost, and the rest are delayed
 
 	mu             sync.Mutex
 	payload        func() []byte
 	queuedPayloads [][]byte // payloads to serve, one per request
-	asked          int
+	requestCount   int
 	replies        [][]byte
-	full           bool // all replies are refused
+	isFull         bool // all replies are refused
 	log            [][]byte
-	slow           time.Duration // delay before each event of the log
+	eventDelay     time.Duration // delay before each event of the log
 }
 
 // withPair runs a test with two members in virtual time.
@@ -47,7 +47,7 @@ func withPair(t *testing.T, story func(t *testing.T, a, b *node)) {
 		for _, name := range []pki.Name{"a", "b"} {
 			n := &node{
 				peer:    &guard.Peer{Name: name, Record: wire.Record{Boot: wire.NewBootNonce([8]byte{}, wire.Version{Minor: wire.Minor})}},
-				others:  all,
+				peers:   all,
 				streams: make(map[wire.Purpose]transport.StreamHandler), packets: make(map[wire.PacketType]transport.PacketHandler),
 			}
 			n.Service = New(Config{Transport: n, Payload: n.givePayload, Reply: n.takeReply, Events: n})
@@ -69,12 +69,12 @@ func (n *node) HandlePackets(handle transport.PacketHandler, kinds ...wire.Packe
 
 // open returns a stream to a member, in the state after the dial and the sync.
 func (n *node) open(ctx context.Context, to *guard.Peer, purpose wire.Purpose) (net.Conn, error) {
-	at := n.others[to.Name]
-	if at.silent {
+	at := n.peers[to.Name]
+	if at.isSilent {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	if at.refuses {
+	if at.isRefusing {
 		return nil, syscall.ECONNREFUSED
 	}
 	near, far := net.Pipe()
@@ -100,12 +100,12 @@ func (n *node) WithStream(ctx context.Context, to *guard.Peer, purpose wire.Purp
 }
 
 func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error {
-	at := n.others[to.Name]
-	if at.silent || at.lossy && rand.IntN(20) == 0 {
+	at := n.peers[to.Name]
+	if at.isSilent || at.isLossy && rand.IntN(20) == 0 {
 		return nil
 	}
 	go func() {
-		if at.lossy {
+		if at.isLossy {
 			time.Sleep(10*time.Millisecond + rand.N(50*time.Millisecond))
 		}
 		_ = at.packets[kind](n.peer, kind, payload)
@@ -124,7 +124,7 @@ func (n *node) RunInBackground(f func(context.Context)) bool {
 func (n *node) givePayload([32]byte) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.asked++
+	n.requestCount++
 	if n.payload != nil {
 		return n.payload()
 	}
@@ -139,7 +139,7 @@ func (n *node) givePayload([32]byte) []byte {
 func (n *node) takeReply(_ *guard.Peer, raw []byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.full {
+	if n.isFull {
 		return ErrNotTaken
 	}
 	n.replies = append(n.replies, raw)
@@ -149,7 +149,7 @@ func (n *node) takeReply(_ *guard.Peer, raw []byte) error {
 // History sends all events of the log, the first one as expired.
 func (n *node) History(_ wire.HistoryRequest, send func(items [][]byte, expired bool) error) error {
 	for i, item := range n.log {
-		time.Sleep(n.slow)
+		time.Sleep(n.eventDelay)
 		if err := send([][]byte{item}, i == 0); err != nil {
 			return err
 		}

@@ -40,7 +40,7 @@ type partsPulls struct {
 }
 
 type partsKey struct {
-	from         pki.Name
+	sender       pki.Name
 	digestPrefix [8]byte
 }
 
@@ -95,7 +95,7 @@ func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]by
 	got := newPartialPayload(size)
 	within := firstPartTimeout
 	for tries := 0; ; {
-		first := slices.Index(got.have, false)
+		first := slices.Index(got.hasPart, false)
 		if first < 0 {
 			break
 		}
@@ -123,7 +123,7 @@ func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]by
 // partialPayload is a payload that is being assembled from parts.
 type partialPayload struct {
 	content []byte
-	have    []bool // whether each part has arrived, by part number
+	hasPart []bool // whether each part has arrived, by part number
 }
 
 func newPartialPayload(size int) *partialPayload {
@@ -133,7 +133,7 @@ func newPartialPayload(size int) *partialPayload {
 // missingFrom returns a bitmap of the missing parts among the partsAtOnce parts from number first, for
 // wire.PartsRequest.
 func (p *partialPayload) missingFrom(first int) (wanted uint16) {
-	for i, have := range p.have[first:min(first+partsAtOnce, len(p.have))] {
+	for i, have := range p.hasPart[first:min(first+partsAtOnce, len(p.hasPart))] {
 		if !have {
 			wanted |= 1 << i
 		}
@@ -164,11 +164,11 @@ func (p *partialPayload) receiveParts(ctx context.Context, coming <-chan wire.Pa
 // part.
 func (p *partialPayload) add(part wire.Part) bool {
 	number, at := int(part.Number), int(part.Number)*wire.PartSize
-	if number >= len(p.have) || p.have[number] || len(part.Content) != min(wire.PartSize, len(p.content)-at) {
+	if number >= len(p.hasPart) || p.hasPart[number] || len(part.Content) != min(wire.PartSize, len(p.content)-at) {
 		return false
 	}
 	copy(p.content[at:], part.Content)
-	p.have[number] = true
+	p.hasPart[number] = true
 	return true
 }
 

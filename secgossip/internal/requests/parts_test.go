@@ -14,7 +14,7 @@ import (
 // A firewall drops all traffic to a member. The pull must fail early, so that another member can be asked.
 func TestPullFromAnUnreachableMemberFailsEarly(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
-		b.silent = true
+		b.isSilent = true
 		begun := time.Now()
 		if _, err := a.Pull(t.Context(), b.peer, [32]byte{1}, 5_000); err == nil || time.Since(begun) > payloadTimeout/3 {
 			t.Errorf("it took %v, %v", time.Since(begun), err)
@@ -24,7 +24,7 @@ func TestPullFromAnUnreachableMemberFailsEarly(t *testing.T) {
 
 func TestPayloadOfAHostThatCannotBeDialledComesByPackets(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
-		b.refuses, a.lossy, b.lossy = true, true, true
+		b.isRefusing, a.isLossy, b.isLossy = true, true, true
 		pull := func(payload []byte, size int) ([]byte, error) {
 			return a.Pull(t.Context(), b.peer, sha256.Sum256(payload), size)
 		}

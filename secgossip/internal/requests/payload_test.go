@@ -81,8 +81,8 @@ func TestOneMemberHoldsFewPayloadSlots(t *testing.T) {
 		if _, err := a.Pull(t.Context(), b.peer, digest, len(payload)); err != nil {
 			t.Errorf("when the silent ones are cut off: %v", err)
 		}
-		if b.asked != 3 {
-			t.Errorf("b was asked for %d payloads, want 3", b.asked)
+		if b.requestCount != 3 {
+			t.Errorf("b was asked for %d payloads, want 3", b.requestCount)
 		}
 	})
 }

@@ -29,12 +29,12 @@ func TestALongReplyComesByStream(t *testing.T) {
 // The sender of a refused reply gets an error and can try again.
 func TestAReplyThatIsNotTakenIsRefused(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *node) {
-		b.full = true
+		b.isFull = true
 		var refusal wire.Refusal
 		if err := a.SendReply(t.Context(), b.peer, []byte("x")); !errors.Is(err, ErrNotTaken) || !errors.As(err, &refusal) {
 			t.Errorf("got %v, want a refusal", err)
 		}
-		b.full = false
+		b.isFull = false
 		if err := a.SendReply(t.Context(), b.peer, []byte("x")); err != nil {
 			t.Errorf("the next time: %v", err)
 		}

@@ -30,26 +30,26 @@ func party(key, boot byte) Party {
 // A conversation is a sender, alice, and a receiver, bob, in one epoch. All values are fixed unless a test
 // changes them.
 type conversation struct {
-	t          testing.TB
-	shared     [32]byte
-	secret     plainSecret
-	cluster    [32]byte
-	epoch      uint64
-	alice, bob Party
-	sender     *Sender
-	inbox      *Inbox[string] // bob's inbox
+	t            testing.TB
+	sharedSecret [32]byte
+	secret       plainSecret
+	cluster      [32]byte
+	epoch        uint64
+	alice, bob   Party
+	sender       *Sender
+	inbox        *Inbox[string] // bob's inbox
 }
 
 func newConversation(t testing.TB, changes ...func(*conversation)) *conversation {
 	t.Helper()
 	c := &conversation{
-		t:       t,
-		shared:  fillBytes[[32]byte](0x55),
-		secret:  fillBytes[plainSecret](0xee),
-		cluster: fillBytes[[32]byte](0xc1),
-		epoch:   7,
-		alice:   party(0xa1, 0xa0),
-		bob:     party(0xb1, 0xb0),
+		t:            t,
+		sharedSecret: fillBytes[[32]byte](0x55),
+		secret:       fillBytes[plainSecret](0xee),
+		cluster:      fillBytes[[32]byte](0xc1),
+		epoch:        7,
+		alice:        party(0xa1, 0xa0),
+		bob:          party(0xb1, 0xb0),
 	}
 	for _, change := range changes {
 		change(c)
@@ -68,7 +68,7 @@ func newConversation(t testing.TB, changes ...func(*conversation)) *conversation
 // senderTo returns a new sender from alice to peer.
 func (c *conversation) senderTo(peer Party) *Sender {
 	c.t.Helper()
-	s, err := NewSender(c.shared[:], c.secret, c.cluster, c.epoch, c.alice, peer)
+	s, err := NewSender(c.sharedSecret[:], c.secret, c.cluster, c.epoch, c.alice, peer)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func (c *conversation) senderTo(peer Party) *Sender {
 // receiverOf returns a new receiver at bob for datagrams from peer.
 func (c *conversation) receiverOf(peer Party) *Receiver {
 	c.t.Helper()
-	r, err := NewReceiver(c.shared[:], c.secret, c.cluster, c.epoch, c.bob, peer)
+	r, err := NewReceiver(c.sharedSecret[:], c.secret, c.cluster, c.epoch, c.bob, peer)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func (c *conversation) receiverOf(peer Party) *Receiver {
 }
 
 func (c *conversation) reference() reference {
-	return reference{c.shared, c.secret, c.cluster, c.epoch, c.alice, c.bob}
+	return reference{c.sharedSecret, c.secret, c.cluster, c.epoch, c.alice, c.bob}
 }
 
 func (c *conversation) seal(payload string) []byte {

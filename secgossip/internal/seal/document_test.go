@@ -26,35 +26,35 @@ type document struct {
 	Sender    sideParameters `json:"sender"`
 	Receiver  sideParameters `json:"receiver"`
 	Datagrams []struct {
-		Type       byte        `json:"type"`
-		Counter    uint64      `json:"counter"`
-		TrafficKey hexadecimal `json:"traffic_key"`
-		Plaintext  hexadecimal `json:"plaintext"`
-		Datagram   hexadecimal `json:"datagram"`
-		Outcome    string      `json:"outcome"`
-		Payload    hexadecimal `json:"payload"`
+		Type       byte     `json:"type"`
+		Counter    uint64   `json:"counter"`
+		TrafficKey hexField `json:"traffic_key"`
+		Plaintext  hexField `json:"plaintext"`
+		Datagram   hexField `json:"datagram"`
+		Outcome    string   `json:"outcome"`
+		Payload    hexField `json:"payload"`
 	} `json:"datagrams"`
 }
 
 type sideParameters struct {
-	Cluster          hexadecimal `json:"cluster"`
-	Epoch            uint64      `json:"epoch"`
-	Secret           hexadecimal `json:"epoch_secret"`
-	AgreementPrivate hexadecimal `json:"own_agreement_private_key"`
-	AgreementPublic  hexadecimal `json:"peer_agreement_public_key"`
-	SenderKey        hexadecimal `json:"sender_key"`
-	SenderBoot       hexadecimal `json:"sender_boot"`
-	ReceiverKey      hexadecimal `json:"receiver_key"`
-	ReceiverBoot     hexadecimal `json:"receiver_boot"`
+	Cluster          hexField `json:"cluster"`
+	Epoch            uint64   `json:"epoch"`
+	Secret           hexField `json:"epoch_secret"`
+	AgreementPrivate hexField `json:"own_agreement_private_key"`
+	AgreementPublic  hexField `json:"peer_agreement_public_key"`
+	SenderKey        hexField `json:"sender_key"`
+	SenderBoot       hexField `json:"sender_boot"`
+	ReceiverKey      hexField `json:"receiver_key"`
+	ReceiverBoot     hexField `json:"receiver_boot"`
 
-	Agreement hexadecimal `json:"agreement"`
-	HeaderKey hexadecimal `json:"door_key"`
-	Hint      hexadecimal `json:"hint"`
+	Agreement hexField `json:"agreement"`
+	HeaderKey hexField `json:"door_key"`
+	Hint      hexField `json:"hint"`
 }
 
-type hexadecimal []byte
+type hexField []byte
 
-func (b *hexadecimal) UnmarshalText(digits []byte) (err error) {
+func (b *hexField) UnmarshalText(digits []byte) (err error) {
 	*b, err = hex.DecodeString(string(digits))
 	return err
 }
@@ -102,9 +102,9 @@ func (k sideParameters) derive(t *testing.T) keys {
 
 // receiver opens the datagrams of one peer in one epoch.
 type receiver struct {
-	keys    keys
-	highest uint64
-	seen    map[uint64]bool // the replay window, section 4.7
+	keys           keys
+	highestCounter uint64
+	seenCounters   map[uint64]bool // the replay window, section 4.7
 }
 
 // open implements section 4.6, and returns the name of the result from that section.
@@ -121,7 +121,7 @@ func (r *receiver) open(datagram []byte) (kind byte, payload []byte, drop string
 		return 0, nil, "sender"
 	}
 	counter := binary.BigEndian.Uint64(append(make([]byte, 3), block[7:12]...))
-	if counter >= 1<<32 || r.seen[counter] || counter+8192 <= r.highest {
+	if counter >= 1<<32 || r.seenCounters[counter] || counter+8192 <= r.highestCounter {
 		return 0, nil, "replay"
 	}
 	nonce := binary.BigEndian.AppendUint64(make([]byte, 4), counter)
@@ -129,8 +129,8 @@ func (r *receiver) open(datagram []byte) (kind byte, payload []byte, drop string
 	if err != nil {
 		return 0, nil, "seal"
 	}
-	r.seen[counter] = true
-	r.highest = max(r.highest, counter)
+	r.seenCounters[counter] = true
+	r.highestCounter = max(r.highestCounter, counter)
 
 	length := int(binary.BigEndian.Uint16(plaintext))
 	if length > 1182 || 2+length > len(plaintext) || len(plaintext)-2-length >= 64 {
@@ -168,7 +168,7 @@ func TestDocumentIsEnoughToOpenTheVectors(t *testing.T) {
 			var v document
 			must(t, json.Unmarshal(raw, &v))
 			sender := v.Sender.derive(t)
-			r := receiver{keys: v.Receiver.derive(t), seen: make(map[uint64]bool)}
+			r := receiver{keys: v.Receiver.derive(t), seenCounters: make(map[uint64]bool)}
 			for i, d := range v.Datagrams {
 				kind, payload, drop := r.open(d.Datagram)
 				if drop != d.Outcome || !bytes.Equal(payload, d.Payload) {

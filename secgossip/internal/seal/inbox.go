@@ -27,8 +27,8 @@ var (
 // An Inbox is the receiving side of a node. It identifies the sender of each datagram and decrypts the
 // datagram. P is the caller's handle for a peer. An Inbox is safe for concurrent use.
 type Inbox[P any] struct {
-	cluster [32]byte
-	self    Party
+	cluster    [32]byte
+	localParty Party
 
 	epochs       atomic.Pointer[[]*inboxEpoch[P]] // newest first; the slice is replaced, never modified
 	spareScratch atomic.Pointer[scratch]          // for the usual single reader; faster than the pool
@@ -48,7 +48,7 @@ type Packet[P any] struct {
 
 // NewInbox returns an empty inbox for one run of a node.
 func NewInbox[P any](cluster [32]byte, self Party) *Inbox[P] {
-	in := &Inbox[P]{cluster: cluster, self: self}
+	in := &Inbox[P]{cluster: cluster, localParty: self}
 	in.epochs.Store(new([]*inboxEpoch[P]))
 	in.scratch.New = func() any { return new(scratch) }
 	return in
@@ -103,7 +103,7 @@ func (in *Inbox[P]) decryptHeader(scratch *scratch, datagram []byte) (*inboxEpoc
 
 // AddEpoch adds an epoch without peers. It does not retain the secret.
 func (in *Inbox[P]) AddEpoch(number uint64, secret EpochSecret) error {
-	headerCipher, err := newHeaderCipher(secret, in.cluster, number, in.self.Key)
+	headerCipher, err := newHeaderCipher(secret, in.cluster, number, in.localParty.Key)
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (in *Inbox[P]) RemoveEpoch(number uint64) {
 func (in *Inbox[P]) AddPeer(r *Receiver, handle P) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if r.cluster != in.cluster || r.self != in.self {
+	if r.cluster != in.cluster || r.localParty != in.localParty {
 		return ErrForeignReceiver
 	}
 	target := in.findLocked(r.epoch)
@@ -171,7 +171,7 @@ func (in *Inbox[P]) AddPeer(r *Receiver, handle P) error {
 func (in *Inbox[P]) SetBoot(boot [wire.BootSize]byte) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.self.Boot = boot
+	in.localParty.Boot = boot
 	var emptied []*inboxEpoch[P]
 	for _, epoch := range *in.epochs.Load() {
 		emptied = append(emptied, newInboxEpoch[P](epoch.number, epoch.headerCipher))

@@ -165,14 +165,14 @@ func TestPeersWithCollidingHintsAreDistinguished(t *testing.T) {
 	peers := map[string]Party{"alice": c.alice, "carol": party(0xc3, 0xc4), "dave": party(0xd3, 0xd4)}
 	senders := make(map[string]*Sender)
 	for name, peer := range peers {
-		r, err := NewReceiver(c.shared[:], secret, c.cluster, 7, c.bob, peer)
+		r, err := NewReceiver(c.sharedSecret[:], secret, c.cluster, 7, c.bob, peer)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := inbox.AddPeer(r, name); err != nil {
 			t.Fatal(err)
 		}
-		if senders[name], err = NewSender(c.shared[:], secret, c.cluster, 7, peer, c.bob); err != nil {
+		if senders[name], err = NewSender(c.sharedSecret[:], secret, c.cluster, 7, peer, c.bob); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -220,10 +220,10 @@ func TestBrokenSecretIsAnError(t *testing.T) {
 		} else if secret.err != nil && !errors.Is(err, destroyed) {
 			t.Errorf("%s: AddEpoch: got %v, want the cause", name, err)
 		}
-		if _, err := NewSender(c.shared[:], secret, c.cluster, 7, c.alice, c.bob); err == nil {
+		if _, err := NewSender(c.sharedSecret[:], secret, c.cluster, 7, c.alice, c.bob); err == nil {
 			t.Errorf("%s: NewSender took it", name)
 		}
-		if _, err := NewReceiver(c.shared[:], secret, c.cluster, 7, c.bob, c.alice); err == nil {
+		if _, err := NewReceiver(c.sharedSecret[:], secret, c.cluster, 7, c.bob, c.alice); err == nil {
 			t.Errorf("%s: NewReceiver took it", name)
 		}
 	}
@@ -232,12 +232,12 @@ func TestBrokenSecretIsAnError(t *testing.T) {
 // recordingSecret records the derived keys, so that a test can check that they are wiped.
 type recordingSecret struct {
 	plainSecret
-	derived *[][]byte
+	derivedKeys *[][]byte
 }
 
 func (s recordingSecret) Derive(prefix, info []byte, size int) ([]byte, error) {
 	key, err := s.plainSecret.Derive(prefix, info, size)
-	*s.derived = append(*s.derived, key)
+	*s.derivedKeys = append(*s.derivedKeys, key)
 	return key, err
 }
 
@@ -248,10 +248,10 @@ func TestDerivedKeysAreWiped(t *testing.T) {
 	if err := c.inbox.AddEpoch(8, secret); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := NewSender(c.shared[:], secret, c.cluster, 8, c.alice, c.bob); err != nil {
+	if _, err := NewSender(c.sharedSecret[:], secret, c.cluster, 8, c.alice, c.bob); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := NewReceiver(c.shared[:], secret, c.cluster, 8, c.bob, c.alice); err != nil {
+	if _, err := NewReceiver(c.sharedSecret[:], secret, c.cluster, 8, c.bob, c.alice); err != nil {
 		t.Fatal(err)
 	}
 	if len(derived) != 4 {
@@ -266,13 +266,13 @@ func TestDerivedKeysAreWiped(t *testing.T) {
 
 func TestBadAgreementIsAnError(t *testing.T) {
 	c := newConversation(t)
-	if _, err := NewSender(c.shared[:31], c.secret, c.cluster, 7, c.alice, c.bob); err == nil {
+	if _, err := NewSender(c.sharedSecret[:31], c.secret, c.cluster, 7, c.alice, c.bob); err == nil {
 		t.Error("31 bytes: accepted")
 	}
 	if _, err := NewReceiver(nil, c.secret, c.cluster, 7, c.bob, c.alice); err == nil {
 		t.Error("no bytes: accepted")
 	}
-	if _, err := NewSender(c.shared[:], c.secret, c.cluster, 7, c.alice, Party{Key: c.alice.Key}); err == nil {
+	if _, err := NewSender(c.sharedSecret[:], c.secret, c.cluster, 7, c.alice, Party{Key: c.alice.Key}); err == nil {
 		t.Error("with itself: accepted, and both directions would have one key")
 	}
 }
@@ -338,7 +338,7 @@ func TestInboxNeverModifiesPublishedSlices(t *testing.T) {
 	}
 	peers := []Party{c.alice, party(0xc3, 0xc4), party(0xd3, 0xd4)}
 	for _, peer := range peers {
-		r, err := NewReceiver(c.shared[:], secret, c.cluster, 1, c.bob, peer)
+		r, err := NewReceiver(c.sharedSecret[:], secret, c.cluster, 1, c.bob, peer)
 		if err != nil {
 			t.Fatal(err)
 		}

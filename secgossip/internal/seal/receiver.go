@@ -10,10 +10,10 @@ import (
 // A Receiver decrypts the datagrams of one peer in one epoch, and rejects replays. It is used through an
 // Inbox.
 type Receiver struct {
-	cluster    [32]byte
-	epoch      uint64
-	self, peer Party
-	hint       [wire.HintSize]byte
+	cluster          [32]byte
+	epoch            uint64
+	localParty, peer Party
+	hint             [wire.HintSize]byte
 
 	mu     sync.Mutex
 	window window
@@ -24,7 +24,7 @@ type Receiver struct {
 // NewReceiver returns the receiver for datagrams from peer to self. shared, secret, cluster and epoch must be
 // the same as for the peer's Sender.
 func NewReceiver(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64, self, peer Party) (*Receiver, error) {
-	r := &Receiver{cluster: cluster, epoch: epoch, self: self, peer: peer}
+	r := &Receiver{cluster: cluster, epoch: epoch, localParty: self, peer: peer}
 	var err error
 	if r.chain, r.hint, err = newChain(shared, secret, cluster, epoch, peer, self); err != nil {
 		return nil, err

@@ -13,10 +13,10 @@ import (
 // A reference is an independent implementation of the sender. It shares no code with seal and wire, and can
 // produce invalid datagrams.
 type reference struct {
-	shared, secret   [32]byte
-	cluster          [32]byte
-	epoch            uint64
-	sender, receiver Party
+	sharedSecret, secret [32]byte
+	cluster              [32]byte
+	epoch                uint64
+	sender, receiver     Party
 }
 
 func (r reference) headerKey() []byte {
@@ -31,7 +31,7 @@ func (r reference) headerKey() []byte {
 func (r reference) secretAndHint() (secret, hint []byte) {
 	info := "secgossip/1 traffic" + string(r.cluster[:]) + string(binary.BigEndian.AppendUint64(nil, r.epoch)) +
 		string(r.sender.Key[:]) + string(r.receiver.Key[:]) + string(r.sender.Boot[:]) + string(r.receiver.Boot[:])
-	out, err := hkdf.Key(sha256.New, append(r.shared[:], r.secret[:]...), nil, info, 38)
+	out, err := hkdf.Key(sha256.New, append(r.sharedSecret[:], r.secret[:]...), nil, info, 38)
 	if err != nil {
 		panic(err)
 	}

@@ -38,11 +38,11 @@ func TestReplayedHeaderWithOtherBodyIsDroppedAtTheWindow(t *testing.T) {
 
 type countedAEAD struct {
 	cipher.AEAD
-	opened *int
+	openCount *int
 }
 
 func (a countedAEAD) Open(dst, nonce, sealed, additional []byte) ([]byte, error) {
-	*a.opened++
+	*a.openCount++
 	return a.AEAD.Open(dst, nonce, sealed, additional)
 }
 
@@ -146,7 +146,7 @@ func TestReplayIntoAnotherContextIsDropped(t *testing.T) {
 		{"another number of the same secret", func(c *conversation) { c.epoch = 8 }, DropHeader},
 		{"another cluster of the same secret", func(c *conversation) { c.cluster = fillBytes[[32]byte](0xc2) }, DropHeader},
 		{"another receiver", func(c *conversation) { c.bob = party(0xd1, 0xb0) }, DropHeader},
-		{"another agreement", func(c *conversation) { c.shared = fillBytes[[32]byte](0x56) }, DropSender},
+		{"another agreement", func(c *conversation) { c.sharedSecret = fillBytes[[32]byte](0x56) }, DropSender},
 		{"another sender", func(c *conversation) { c.alice = party(0xd1, 0xa0) }, DropSender},
 		{"the same place", func(*conversation) {}, Accepted},
 	} {
@@ -162,7 +162,7 @@ func TestReflectedDatagramIsDropped(t *testing.T) {
 	if err := alices.AddEpoch(c.epoch, c.secret); err != nil {
 		t.Fatal(err)
 	}
-	r, err := NewReceiver(c.shared[:], c.secret, c.cluster, c.epoch, c.alice, c.bob)
+	r, err := NewReceiver(c.sharedSecret[:], c.secret, c.cluster, c.epoch, c.alice, c.bob)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +177,7 @@ func TestEpochSecretAloneSealsNothing(t *testing.T) {
 	c := newConversation(t)
 	r := c.reference()
 	_, hint := r.secretAndHint() // the attacker could decrypt the hint from a recorded header
-	r.shared = [32]byte{}
+	r.sharedSecret = [32]byte{}
 	forged := r.datagram(1, 0, padPayload([]byte("forged")))
 	wantDrop(t, "with a hint of its own", c.inbox, forged, DropSender)
 

@@ -157,7 +157,7 @@ func TestKeysAreNotPrinted(t *testing.T) {
 	for _, value := range []any{c.sender, receiver, c.inbox, *c.inbox.epochs.Load()} {
 		encoded, _ := json.Marshal(value) // an error prints no key either
 		text := fmt.Sprintf("%v %+v %#v %x %s", value, value, value, value, encoded)
-		for _, secret := range [][]byte{key, chainSecret, c.sender.chain.secret[:], c.reference().headerKey(), c.shared[:], c.secret[:]} {
+		for _, secret := range [][]byte{key, chainSecret, c.sender.chain.secret[:], c.reference().headerKey(), c.sharedSecret[:], c.secret[:]} {
 			decimal := strings.Trim(fmt.Sprint(secret[:8]), "[]")
 			if strings.Contains(text, hex.EncodeToString(secret[:8])) || strings.Contains(text, decimal) {
 				t.Errorf("%T prints a key: %s", value, text)

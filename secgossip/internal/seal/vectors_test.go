@@ -75,7 +75,7 @@ type scene struct {
 	alice, bob agreementKeys
 }
 
-type agreementKeys struct{ private, public [32]byte }
+type agreementKeys struct{ privateKey, publicKey [32]byte }
 
 func agreementOf(seed byte) agreementKeys {
 	private := mustAgreementKey(fillBytes[[32]byte](seed))
@@ -114,11 +114,11 @@ func (s scene) reference(private, public [32]byte) reference {
 		panic(err)
 	}
 	c := s.conversation
-	c.shared = [32]byte(shared)
+	c.sharedSecret = [32]byte(shared)
 	return c.reference()
 }
 
-func (s scene) asSender() reference { return s.reference(s.alice.private, s.bob.public) }
+func (s scene) asSender() reference { return s.reference(s.alice.privateKey, s.bob.publicKey) }
 
 func (s scene) side(private, public [32]byte) side {
 	r := s.reference(private, public)
@@ -129,13 +129,13 @@ func (s scene) side(private, public [32]byte) side {
 		AgreementPrivate: private[:], AgreementPublic: public[:],
 		SenderKey: c.alice.Key[:], SenderBoot: c.alice.Boot[:],
 		ReceiverKey: c.bob.Key[:], ReceiverBoot: c.bob.Boot[:],
-		Agreement: r.shared[:], HeaderKey: r.headerKey(), Hint: hint,
+		Agreement: r.sharedSecret[:], HeaderKey: r.headerKey(), Hint: hint,
 	}
 }
 
 // A scenario describes how to generate one vector.
 type scenario struct {
-	name, why        string
+	name, purpose    string
 	sender, receiver func(*scene) // changes the scene of that side; may be nil
 	steps            func(reference) []step
 }
@@ -149,9 +149,9 @@ func (s scenario) vector() vector {
 		s.receiver(&receiver)
 	}
 	return vector{
-		Why:       s.why,
-		Sender:    sender.side(sender.alice.private, sender.bob.public),
-		Receiver:  receiver.side(receiver.bob.private, receiver.alice.public),
+		Why:       s.purpose,
+		Sender:    sender.side(sender.alice.privateKey, sender.bob.publicKey),
+		Receiver:  receiver.side(receiver.bob.privateKey, receiver.alice.publicKey),
 		Datagrams: s.steps(sender.asSender()),
 	}
 }
@@ -224,96 +224,96 @@ func scenarios() []scenario {
 		return one(DropPlaintext, 1, 0, change(bytes.Clone(short)))
 	}
 	withoutAgreement := func(r reference) reference {
-		r.shared = [32]byte{}
+		r.sharedSecret = [32]byte{}
 		return r
 	}
 	return []scenario{
-		{name: "nothing", why: "a datagram without a byte", steps: damaged(DropSize, func([]byte) []byte { return []byte{} })},
-		{name: "short-by-a-byte", why: "the last byte is missing", steps: damaged(DropSize, func(d []byte) []byte { return d[:63] })},
-		{name: "long-by-a-byte", why: "a zero more", steps: damaged(DropSize, func(d []byte) []byte { return append(d, 0) })},
-		{name: "over-the-largest", why: "a step more than the largest datagram has", steps: func(r reference) []step {
+		{name: "nothing", purpose: "a datagram without a byte", steps: damaged(DropSize, func([]byte) []byte { return []byte{} })},
+		{name: "short-by-a-byte", purpose: "the last byte is missing", steps: damaged(DropSize, func(d []byte) []byte { return d[:63] })},
+		{name: "long-by-a-byte", purpose: "a zero more", steps: damaged(DropSize, func(d []byte) []byte { return append(d, 0) })},
+		{name: "over-the-largest", purpose: "a step more than the largest datagram has", steps: func(r reference) []step {
 			return []step{modifyStep(sealStep(r, Accepted, 1, 0, long), DropSize, func(d []byte) []byte { return append(d, make([]byte, 64)...) })}
 		}},
-		{name: "stranger", why: "64 bytes of chance", steps: damaged(DropHeader, func(d []byte) []byte {
+		{name: "stranger", purpose: "64 bytes of chance", steps: damaged(DropHeader, func(d []byte) []byte {
 			rand.NewChaCha8([32]byte{8}).Read(d)
 			return d
 		})},
-		{name: "damaged-door", why: "one bit of the door is flipped", steps: damaged(DropHeader, flip(0))},
-		{name: "check", why: "the last check byte of the door is 1", steps: withHeader(DropHeader, func(block []byte) { block[15] = 1 })},
-		{name: "unknown-type", why: "type 99", steps: one(DropHeader, 99, 0, short)},
-		{name: "type-zero", why: "type 0", steps: one(DropHeader, 0, 0, short)},
-		{name: "other-epoch", why: "the receiver holds epoch 8", receiver: func(s *scene) { s.epoch = 8 }, steps: one(DropHeader, 1, 0, short)},
-		{name: "other-secret", why: "the receiver holds another secret for this epoch",
+		{name: "damaged-door", purpose: "one bit of the door is flipped", steps: damaged(DropHeader, flip(0))},
+		{name: "check", purpose: "the last check byte of the door is 1", steps: withHeader(DropHeader, func(block []byte) { block[15] = 1 })},
+		{name: "unknown-type", purpose: "type 99", steps: one(DropHeader, 99, 0, short)},
+		{name: "type-zero", purpose: "type 0", steps: one(DropHeader, 0, 0, short)},
+		{name: "other-epoch", purpose: "the receiver holds epoch 8", receiver: func(s *scene) { s.epoch = 8 }, steps: one(DropHeader, 1, 0, short)},
+		{name: "other-secret", purpose: "the receiver holds another secret for this epoch",
 			receiver: func(s *scene) { s.secret[0]++ }, steps: one(DropHeader, 1, 0, short)},
-		{name: "other-node", why: "it reaches another node", receiver: func(s *scene) { s.conversation.bob.Key = signingKeyOf(0xd1) },
+		{name: "other-node", purpose: "it reaches another node", receiver: func(s *scene) { s.conversation.bob.Key = signingKeyOf(0xd1) },
 			steps: one(DropHeader, 1, 0, short)},
-		{name: "other-cluster", why: "it reaches another cluster", receiver: func(s *scene) { s.cluster[0]++ }, steps: one(DropHeader, 1, 0, short)},
-		{name: "reflected", why: "it comes back to the node that sealed it, which has a receiver for the other direction",
+		{name: "other-cluster", purpose: "it reaches another cluster", receiver: func(s *scene) { s.cluster[0]++ }, steps: one(DropHeader, 1, 0, short)},
+		{name: "reflected", purpose: "it comes back to the node that sealed it, which has a receiver for the other direction",
 			receiver: func(s *scene) {
 				s.conversation.alice, s.conversation.bob = s.conversation.bob, s.conversation.alice
 				s.alice, s.bob = s.bob, s.alice
 			}, steps: one(DropHeader, 1, 0, short)},
-		{name: "unknown-hint", why: "the door names a hint that no peer has",
+		{name: "unknown-hint", purpose: "the door names a hint that no peer has",
 			steps: withHeader(DropSender, func(block []byte) { block[1] ^= 1 })},
-		{name: "receiver-restarted", why: "the receiver's boot nonce is new",
+		{name: "receiver-restarted", purpose: "the receiver's boot nonce is new",
 			receiver: func(s *scene) { s.conversation.bob.Boot[0]++ }, steps: one(DropSender, 1, 0, short)},
-		{name: "sender-restarted", why: "the receiver knows of a new boot nonce of the sender",
+		{name: "sender-restarted", purpose: "the receiver knows of a new boot nonce of the sender",
 			receiver: func(s *scene) { s.conversation.alice.Boot[0]++ }, steps: one(DropSender, 1, 0, short)},
-		{name: "sender-set-up-anew", why: "the receiver knows of another signing key of the sender",
+		{name: "sender-set-up-anew", purpose: "the receiver knows of another signing key of the sender",
 			receiver: func(s *scene) { s.conversation.alice.Key = signingKeyOf(0xd1) }, steps: one(DropSender, 1, 0, short)},
-		{name: "other-agreement", why: "a member seals in the name of another: with its own agreement key",
+		{name: "other-agreement", purpose: "a member seals in the name of another: with its own agreement key",
 			sender: func(s *scene) { s.alice = agreementOf(0xd2) }, steps: one(DropSender, 1, 0, short)},
-		{name: "beyond-last", why: "a counter that no key may use", steps: one(DropReplay, 1, 1<<32, short)},
-		{name: "largest-counter", why: "the largest counter that a door holds",
+		{name: "beyond-last", purpose: "a counter that no key may use", steps: one(DropReplay, 1, 1<<32, short)},
+		{name: "largest-counter", purpose: "the largest counter that a door holds",
 			steps: withHeader(DropReplay, func(block []byte) { copy(block[7:12], bytes.Repeat([]byte{0xff}, 5)) })},
-		{name: "stolen-hint", why: "who has the epoch secret and a hint, and not the agreement, seals with an agreement of zeros",
+		{name: "stolen-hint", purpose: "who has the epoch secret and a hint, and not the agreement, seals with an agreement of zeros",
 			steps: func(r reference) []step { return []step{sealWithKey(r, withoutAgreement(r).trafficKey(0), 0, short)} }},
-		{name: "other-type", why: "a member puts type 3 into the door of another's datagram",
+		{name: "other-type", purpose: "a member puts type 3 into the door of another's datagram",
 			steps: withHeader(DropSeal, func(block []byte) { block[0] = 3 })},
-		{name: "other-counter", why: "a member puts counter 1 into the door of another's datagram",
+		{name: "other-counter", purpose: "a member puts counter 1 into the door of another's datagram",
 			steps: withHeader(DropSeal, func(block []byte) { block[11] = 1 })},
-		{name: "damaged-body", why: "one bit behind the door is flipped", steps: damaged(DropSeal, flip(20))},
-		{name: "damaged-tag", why: "one bit of the tag is flipped", steps: damaged(DropSeal, flip(-1))},
-		{name: "short-by-a-step", why: "the last 64 bytes are missing", steps: func(r reference) []step {
+		{name: "damaged-body", purpose: "one bit behind the door is flipped", steps: damaged(DropSeal, flip(20))},
+		{name: "damaged-tag", purpose: "one bit of the tag is flipped", steps: damaged(DropSeal, flip(-1))},
+		{name: "short-by-a-step", purpose: "the last 64 bytes are missing", steps: func(r reference) []step {
 			return []step{modifyStep(sealStep(r, Accepted, 1, 0, long), DropSeal, func(d []byte) []byte { return d[:len(d)-64] })}
 		}},
-		{name: "long-by-a-step", why: "64 zeros behind the tag",
+		{name: "long-by-a-step", purpose: "64 zeros behind the tag",
 			steps: damaged(DropSeal, func(d []byte) []byte { return append(d, make([]byte, 64)...) })},
-		{name: "earlier-key", why: "a counter of the second key, sealed with the first",
+		{name: "earlier-key", purpose: "a counter of the second key, sealed with the first",
 			steps: func(r reference) []step { return []step{sealWithKey(r, r.trafficKey(0), 1<<30, short)} }},
-		{name: "later-key", why: "a counter of the first key, sealed with the second",
+		{name: "later-key", purpose: "a counter of the first key, sealed with the second",
 			steps: func(r reference) []step { return []step{sealWithKey(r, r.trafficKey(1<<30), 0, short)} }},
-		{name: "padding", why: "the last byte of the padding is 1", steps: withPlaintext(flip(-1))},
-		{name: "extra-step", why: "64 bytes more padding than needed",
+		{name: "padding", purpose: "the last byte of the padding is 1", steps: withPlaintext(flip(-1))},
+		{name: "extra-step", purpose: "64 bytes more padding than needed",
 			steps: withPlaintext(func(p []byte) []byte { return append(p, make([]byte, 64)...) })},
-		{name: "length-beyond", why: "a length that ends a byte behind the plaintext",
+		{name: "length-beyond", purpose: "a length that ends a byte behind the plaintext",
 			steps: withPlaintext(func(p []byte) []byte { p[1] = 31; return p })},
-		{name: "replay", why: "a datagram comes twice", steps: func(r reference) []step {
+		{name: "replay", purpose: "a datagram comes twice", steps: func(r reference) []step {
 			return []step{sealStep(r, Accepted, 1, 0, short), sealStep(r, DropReplay, 1, 0, short)}
 		}},
-		{name: "behind-the-window", why: "8,192 counters behind the newest is too late, 8,191 is not", steps: func(r reference) []step {
+		{name: "behind-the-window", purpose: "8,192 counters behind the newest is too late, 8,191 is not", steps: func(r reference) []step {
 			return []step{sealStep(r, Accepted, 1, 8192, short), sealStep(r, DropReplay, 1, 0, short), sealStep(r, Accepted, 1, 1, short)}
 		}},
-		{name: "forged-counter", why: "a forged datagram uses up no counter: the genuine one opens after it", steps: func(r reference) []step {
+		{name: "forged-counter", purpose: "a forged datagram uses up no counter: the genuine one opens after it", steps: func(r reference) []step {
 			genuine := sealStep(r, Accepted, 1, 5, short)
 			return []step{modifyStep(genuine, DropSeal, flip(-1)), genuine}
 		}},
-		{name: "forged-generation", why: "a forged datagram of the last key costs the receiver none of the others", steps: func(r reference) []step {
+		{name: "forged-generation", purpose: "a forged datagram of the last key costs the receiver none of the others", steps: func(r reference) []step {
 			return []step{modifyStep(sealStep(r, Accepted, 1, 3<<30, short), DropSeal, flip(-1)), sealStep(r, Accepted, 1, 0, short)}
 		}},
-		{name: "wrong-plaintext-uses-its-counter", why: "the peer sealed it, so its counter is used, though the padding is wrong",
+		{name: "wrong-plaintext-uses-its-counter", purpose: "the peer sealed it, so its counter is used, though the padding is wrong",
 			steps: func(r reference) []step {
 				return []step{sealStep(r, DropPlaintext, 1, 0, flip(-1)(bytes.Clone(short))), sealStep(r, DropReplay, 1, 0, short)}
 			}},
 
-		{name: "short", why: "one step", steps: one(Accepted, 1, 0, short)},
-		{name: "empty", why: "no payload at all", steps: one(Accepted, 2, 1, padPayload(nil))},
-		{name: "largest", why: "1182 bytes of payload fill 1216", steps: one(Accepted, 3, 2, long)},
-		{name: "path-challenge", why: "token 0102030405060708, the first try", steps: one(Accepted, 5, 3,
+		{name: "short", purpose: "one step", steps: one(Accepted, 1, 0, short)},
+		{name: "empty", purpose: "no payload at all", steps: one(Accepted, 2, 1, padPayload(nil))},
+		{name: "largest", purpose: "1182 bytes of payload fill 1216", steps: one(Accepted, 3, 2, long)},
+		{name: "path-challenge", purpose: "token 0102030405060708, the first try", steps: one(Accepted, 5, 3,
 			padPayload(wire.Challenge{Token: [8]byte{1, 2, 3, 4, 5, 6, 7, 8}}.Append(nil)))},
-		{name: "next-key", why: "the first counter of the second key", steps: one(Accepted, 1, 1<<30, short)},
-		{name: "last-counter", why: "the last counter there is", steps: one(Accepted, 1, 1<<32-1, short)},
-		{name: "out-of-order", why: "datagrams overtake each other, also where the key changes", steps: func(r reference) []step {
+		{name: "next-key", purpose: "the first counter of the second key", steps: one(Accepted, 1, 1<<30, short)},
+		{name: "last-counter", purpose: "the last counter there is", steps: one(Accepted, 1, 1<<32-1, short)},
+		{name: "out-of-order", purpose: "datagrams overtake each other, also where the key changes", steps: func(r reference) []step {
 			return []step{sealStep(r, Accepted, 1, 1<<30+1, short), sealStep(r, Accepted, 1, 1<<30-1, short), sealStep(r, Accepted, 1, 1<<30, short)}
 		}},
 	}
@@ -379,7 +379,7 @@ func (v vector) fails() bool {
 func (s side) conversation(t *testing.T) *conversation {
 	return newConversation(t, func(c *conversation) {
 		c.cluster, c.epoch = [32]byte(s.Cluster), s.Epoch
-		c.secret, c.shared = plainSecret(s.Secret), [32]byte(s.Agreement)
+		c.secret, c.sharedSecret = plainSecret(s.Secret), [32]byte(s.Agreement)
 		c.alice = Party{[32]byte(s.SenderKey), [16]byte(s.SenderBoot)}
 		c.bob = Party{[32]byte(s.ReceiverKey), [16]byte(s.ReceiverBoot)}
 	})

@@ -16,16 +16,16 @@ const (
 // check and mark are separate, because a counter may be marked only after its datagram was authenticated.
 // Otherwise forged datagrams could block future counters. Protocol 4.7.
 type window struct {
-	next uint64   // highest counter seen, plus one
-	bits []uint64 // grows to windowWords on demand, because most peers send few datagrams
+	nextCounter uint64   // highest counter seen, plus one
+	bits        []uint64 // grows to windowWords on demand, because most peers send few datagrams
 }
 
 // check reports whether counter is new and not older than the window.
 func (w *window) check(counter uint64) bool {
-	if counter >= w.next {
+	if counter >= w.nextCounter {
 		return true
 	}
-	if w.next-counter > wire.ReplayWindow {
+	if w.nextCounter-counter > wire.ReplayWindow {
 		return false
 	}
 	word, bit := bitOfCounter(counter)
@@ -34,18 +34,18 @@ func (w *window) check(counter uint64) bool {
 
 // mark records a counter that has passed check.
 func (w *window) mark(counter uint64) {
-	if counter >= w.next {
+	if counter >= w.nextCounter {
 		if words := int(min(counter/wordBits+1, windowWords)); words > len(w.bits) {
 			w.bits = append(w.bits, make([]uint64, words-len(w.bits))...)
 		}
 		// Clear the words that the window moves into, because they contain bits from the previous round of
 		// the ring.
-		first := (w.next + wordBits - 1) / wordBits
+		first := (w.nextCounter + wordBits - 1) / wordBits
 		last := counter / wordBits
 		for i := first; i <= last && i-first < windowWords; i++ {
 			w.bits[i%windowWords] = 0
 		}
-		w.next = counter + 1
+		w.nextCounter = counter + 1
 	}
 	word, bit := bitOfCounter(counter)
 	w.bits[word] |= bit

@@ -10,24 +10,24 @@ import (
 
 // A naiveWindow is an obviously correct model of a replay window.
 type naiveWindow struct {
-	seen   map[uint64]bool
-	newest uint64
+	seenCounters  map[uint64]bool
+	newestCounter uint64
 }
 
 func (w *naiveWindow) check(counter uint64) bool {
-	tooOld := len(w.seen) > 0 && counter+wire.ReplayWindow <= w.newest
-	return !w.seen[counter] && !tooOld
+	tooOld := len(w.seenCounters) > 0 && counter+wire.ReplayWindow <= w.newestCounter
+	return !w.seenCounters[counter] && !tooOld
 }
 
 func (w *naiveWindow) mark(counter uint64) {
-	w.seen[counter] = true
-	w.newest = max(w.newest, counter)
+	w.seenCounters[counter] = true
+	w.newestCounter = max(w.newestCounter, counter)
 }
 
 func TestWindowIsLikeASetOfTheNewestCounters(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var got window
-		want := naiveWindow{seen: make(map[uint64]bool)}
+		want := naiveWindow{seenCounters: make(map[uint64]bool)}
 		// Draw steps near the newest counter, at the edges of words and of the window, and far away.
 		step := rapid.OneOf(
 			rapid.Int64Range(-3, 3),
@@ -41,10 +41,10 @@ func TestWindowIsLikeASetOfTheNewestCounters(t *testing.T) {
 		for i := range 300 {
 			counter := start
 			if i > 0 {
-				counter = uint64(max(0, int64(want.newest)+step.Draw(t, "step")))
+				counter = uint64(max(0, int64(want.newestCounter)+step.Draw(t, "step")))
 			}
 			if g, w := got.check(counter), want.check(counter); g != w {
-				t.Fatalf("counter %d with %d the newest: got %t, want %t", counter, want.newest, g, w)
+				t.Fatalf("counter %d with %d the newest: got %t, want %t", counter, want.newestCounter, g, w)
 			}
 			// Skip some marks, as for forged datagrams. A check alone must change nothing.
 			if got.check(counter) && rapid.IntRange(0, 3).Draw(t, "mark") > 0 {

@@ -17,8 +17,8 @@ import (
 // Store holds the tags of this node. They consist of the tags in the settings, overlaid with the changes made
 // by clients.
 type Store struct {
-	config  Config
-	current atomic.Pointer[map[string]string] // the effective tags, which the cluster sees
+	config        Config
+	effectiveTags atomic.Pointer[map[string]string] // the effective tags, which the cluster sees
 
 	mu       sync.Mutex // held while tags change
 	settings map[string]string
@@ -38,7 +38,7 @@ type Config struct {
 func New(config Config) *Store {
 	o := &Store{config: config, settings: config.Settings}
 	tags := changes{}.applyOver(config.Settings)
-	o.current.Store(&tags)
+	o.effectiveTags.Store(&tags)
 	return o
 }
 
@@ -127,7 +127,7 @@ func (o *Store) Load() error {
 		return nil
 	}
 	o.changes = kept
-	o.current.Store(&tags)
+	o.effectiveTags.Store(&tags)
 	return nil
 }
 
@@ -166,7 +166,7 @@ func (o *Store) changeTags(set map[string]string, deleted []string) (map[string]
 		return nil, fmt.Errorf("saving tags: %w", err)
 	}
 	o.changes = changes
-	o.current.Store(&tags)
+	o.effectiveTags.Store(&tags)
 	return maps.Clone(tags), nil
 }
 
@@ -187,7 +187,7 @@ func (o *Store) replaceSettings(tags map[string]string) error {
 		return err
 	}
 	o.settings = maps.Clone(tags)
-	o.current.Store(&all)
+	o.effectiveTags.Store(&all)
 	return nil
 }
 
@@ -204,4 +204,4 @@ func (o *Store) announceTags() {
 }
 
 // Current returns the effective tags. The caller must not modify the map.
-func (o *Store) Current() map[string]string { return *o.current.Load() }
+func (o *Store) Current() map[string]string { return *o.effectiveTags.Load() }

@@ -36,15 +36,15 @@ type Acceptance struct {
 // acceptanceTracker collects all fields of Acceptance except LastDatagram, which comes from
 // Transport.lastDatagram. The zero value is ready to use.
 type acceptanceTracker struct {
-	mu      sync.Mutex
-	current Acceptance
+	mu                sync.Mutex
+	currentAcceptance Acceptance
 }
 
 // recordAccepted records that a member has accepted this node, and resets the refusals.
 func (s *acceptanceTracker) recordAccepted() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.current.LastAccepted, s.current.RefusedSince, s.current.Refusals, s.current.IsDismissed = time.Now(), time.Time{}, 0, false
+	s.currentAcceptance.LastAccepted, s.currentAcceptance.RefusedSince, s.currentAcceptance.Refusals, s.currentAcceptance.IsDismissed = time.Now(), time.Time{}, 0, false
 }
 
 // recordRefused records that a member has refused this node. dismissed is true if the member stated that this
@@ -52,10 +52,10 @@ func (s *acceptanceTracker) recordAccepted() {
 func (s *acceptanceTracker) recordRefused(by pki.Name, dismissed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.current.LastRefused, s.current.RefusedBy = time.Now(), by
-	s.current.IsDismissed = s.current.IsDismissed || dismissed
-	if s.current.Refusals++; s.current.Refusals == 1 {
-		s.current.RefusedSince = s.current.LastRefused
+	s.currentAcceptance.LastRefused, s.currentAcceptance.RefusedBy = time.Now(), by
+	s.currentAcceptance.IsDismissed = s.currentAcceptance.IsDismissed || dismissed
+	if s.currentAcceptance.Refusals++; s.currentAcceptance.Refusals == 1 {
+		s.currentAcceptance.RefusedSince = s.currentAcceptance.LastRefused
 	}
 }
 
@@ -63,26 +63,26 @@ func (s *acceptanceTracker) recordRefused(by pki.Name, dismissed bool) {
 func (s *acceptanceTracker) recordStream() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.current.LastStream = time.Now()
+	s.currentAcceptance.LastStream = time.Now()
 }
 
 func (s *acceptanceTracker) setClockOffset(ahead time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.current.ClockOffset = ahead
+	s.currentAcceptance.ClockOffset = ahead
 }
 
 func (s *acceptanceTracker) recordImpostor(impostor Impostor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.current.Impostor = impostor
+	s.currentAcceptance.Impostor = impostor
 }
 
 // Acceptance returns whether the other members currently accept and reach this node.
 func (t *Transport) Acceptance() Acceptance {
 	t.acceptance.mu.Lock()
 	defer t.acceptance.mu.Unlock()
-	now := t.acceptance.current
+	now := t.acceptance.currentAcceptance
 	if now.LastAccepted.IsZero() && now.LastStream.IsZero() {
 		now.ClockOffset = time.Duration(t.untimelyOffset.Load()).Round(time.Second)
 	}

@@ -132,7 +132,7 @@ func TestExpiredNodeIsAcceptedAgainAfterARenewal(t *testing.T) {
 		a, b := c.node("a"), c.node("b").start()
 		request, now := nodeRequest(a)
 		request.Life = pki.MinLife
-		a.issued = must(c.root.Node(request, now))(t)
+		a.identity = must(c.root.Node(request, now))(t)
 		a.start().addPeers(b)
 		b.addPeers(a)
 		a.gossip(b, ackOf(1))
@@ -142,7 +142,7 @@ func TestExpiredNodeIsAcceptedAgainAfterARenewal(t *testing.T) {
 		if got := len(b.takeDelivered()); got != 1 {
 			t.Errorf("%d packets arrived, want the one from before the end", got)
 		}
-		a.issued = must(c.root.Node(nodeRequest(a)))(t)
+		a.identity = must(c.root.Node(nodeRequest(a)))(t)
 		must(b.roster.Admit(a.publishRecord(func(*wire.Record) {}), time.Now()))(t)
 		a.gossip(b, ackOf(3))
 		if got := len(b.takeDelivered()); got != 1 {
@@ -166,9 +166,9 @@ func TestEveryHandshakeUsesTheCurrentCertificateAndRoots(t *testing.T) {
 		}
 		// Node a gets a certificate from a root key that b does not trust.
 		next := newCluster(t, "demo")
-		ours := a.issued
+		ours := a.identity
 		theirs := must(next.root.Node(nodeRequest(a)))(t)
-		a.issued = &pki.Issued{Chain: theirs.Chain, Credential: ours.Credential}
+		a.identity = &pki.Issued{Chain: theirs.Chain, Credential: ours.Credential}
 		if err := sync(); err == nil {
 			t.Error("b takes a certificate of a root it does not know")
 		}
@@ -188,7 +188,7 @@ func TestEveryHandshakeUsesTheCurrentCertificateAndRoots(t *testing.T) {
 		if err := sync(); err == nil {
 			t.Error("b still takes a certificate of a root that is gone")
 		}
-		a.issued = ours
+		a.identity = ours
 		if err := sync(); err != nil {
 			t.Errorf("with the certificate as it was: %v", err)
 		}

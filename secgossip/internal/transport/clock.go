@@ -10,7 +10,7 @@ import (
 // Transport.uptime, so the reading stays valid if the local clock is set or the host is suspended.
 type clockReading struct {
 	peerTime time.Time
-	at       time.Duration // Transport.uptime at the moment of the reading
+	readAt   time.Duration // Transport.uptime at the moment of the reading
 }
 
 // uptime returns the monotonic time since the transport was created, plus the time that the host was
@@ -24,12 +24,14 @@ func (t *Transport) uptime() time.Duration {
 // delay, so round trips longer than streamTimeout are ignored.
 func (p *session) readClock(theirs time.Time, took, now time.Duration) {
 	if took <= streamTimeout {
-		p.clock.Store(&clockReading{peerTime: theirs, at: now - took/2})
+		p.clock.Store(&clockReading{peerTime: theirs, readAt: now - took/2})
 	}
 }
 
 // clockNow estimates the time on the peer's clock at the given uptime.
-func (r *clockReading) clockNow(steady time.Duration) time.Time { return r.peerTime.Add(steady - r.at) }
+func (r *clockReading) clockNow(steady time.Duration) time.Time {
+	return r.peerTime.Add(steady - r.readAt)
+}
 
 // clockOf returns the latest reading of a node's clock, or nil.
 func (t *Transport) clockOf(name pki.Name) *clockReading {

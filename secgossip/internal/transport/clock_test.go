@@ -56,7 +56,7 @@ func TestClockReadingsSurviveASuspend(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		before := a.PeerStatus(a.peerOf(b))
 		const night = 8 * time.Hour
-		a.suspended.Store(int64(night))
+		a.suspendTime.Store(int64(night))
 		a.clockOffset.Store(int64(night)) // the bubble's clock cannot advance for only one host
 		if got := a.PeerStatus(a.peerOf(b)); got.ClockOffset != before.ClockOffset || !got.ClockReadAt.Equal(before.ClockReadAt.Add(-night)) {
 			t.Errorf("after a night b's clock is %v ahead, as of %v; want %v, and that it was read before the night", got.ClockOffset, got.ClockReadAt, before.ClockOffset)

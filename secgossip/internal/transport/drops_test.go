@@ -217,8 +217,8 @@ func TestPacketOfAForeignClusterIsDropped(t *testing.T) {
 			x, twin := foreign.node("x"), foreign.node("b")
 			x.addr, x.endpoints = foreignAddr, []netip.AddrPort{foreignAddr}
 			x.network = c.net.Host(foreignAddr.Addr())
-			twin.signing, twin.agreement, twin.boot, twin.endpoints = b.signing, b.agreement, b.boot, b.endpoints
-			twin.issued = must(foreign.root.Node(nodeRequest(twin)))(t)
+			twin.signingKey, twin.agreement, twin.boot, twin.endpoints = b.signingKey, b.agreement, b.boot, b.endpoints
+			twin.identity = must(foreign.root.Node(nodeRequest(twin)))(t)
 			x.start()
 			twin.sequence = 1
 			must(x.roster.Admit(twin.signRecord(func(*wire.Record) {}), time.Now()))(t)
@@ -274,7 +274,7 @@ func TestDroppedDatagramCostsNoMemory(t *testing.T) {
 		for claim, data := range map[string][]byte{
 			"junk": make([]byte, 128), "an odd length": make([]byte, 100), "a replay": original, "a forgery with a valid header": forged,
 		} {
-			if allocations := testing.AllocsPerRun(100, func() { b.handleDatagram(data, arrival{from: foreignAddr}) }); allocations != 0 {
+			if allocations := testing.AllocsPerRun(100, func() { b.handleDatagram(data, arrival{source: foreignAddr}) }); allocations != 0 {
 				t.Errorf("%s: %v allocations, want none", claim, allocations)
 			}
 		}

@@ -55,8 +55,8 @@ func TestEnrolleeIsServedWithoutACertificate(t *testing.T) {
 			almost[i] ^= 0x80
 			raw := dialFrom(t, c, "198.51.100.66", b)
 			raw.Write(append(almost[:], clientHello(t)...))
-			if got := readUntilClosed(raw); len(got.bytes) > 0 || got.after > 0 {
-				t.Errorf("byte %d: got %x after %v", i, got.bytes, got.after)
+			if got := readUntilClosed(raw); len(got.bytes) > 0 || got.duration > 0 {
+				t.Errorf("byte %d: got %x after %v", i, got.bytes, got.duration)
 			}
 			raw.Close()
 		}
@@ -86,8 +86,8 @@ func TestSilentEnrolleeIsCutOff(t *testing.T) {
 		raw.Close()
 		silent := dialFrom(t, c, "198.51.100.66", b)
 		silent.Write(make([]byte, wire.PreambleSize))
-		if got := readUntilClosed(silent); got.after != handshakeTimeout || len(got.bytes) > 0 {
-			t.Errorf("before the handshake: got %x after %v", got.bytes, got.after)
+		if got := readUntilClosed(silent); got.duration != handshakeTimeout || len(got.bytes) > 0 {
+			t.Errorf("before the handshake: got %x after %v", got.bytes, got.duration)
 		}
 		silent.Close()
 	})

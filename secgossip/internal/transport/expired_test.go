@@ -18,7 +18,7 @@ func (c *cluster) pairWithExpiredNode() (a, b *node) {
 	a = c.node("a")
 	request, now := nodeRequest(a)
 	request.Life = time.Hour
-	a.issued = must(c.root.Node(request, now))(c.t)
+	a.identity = must(c.root.Node(request, now))(c.t)
 	time.Sleep(2 * time.Hour)
 	b = c.node("b")
 	b.renewExpired = func(request []byte) ([]byte, error) { return append([]byte("for "), request...), nil }
@@ -51,7 +51,7 @@ func TestExpiredNodeGetsNothingElse(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pairWithExpiredNode()
 		thief := func() (*tls.Certificate, error) {
-			return &tls.Certificate{Certificate: a.issued.Chain, PrivateKey: c.node("thief").signing}, nil
+			return &tls.Certificate{Certificate: a.identity.Chain, PrivateKey: c.node("thief").signingKey}, nil
 		}
 		for name, own := range map[string]func() (*tls.Certificate, error){"with its key": a.certificate, "with another": thief} {
 			for _, kind := range []wire.FrameType{wire.FrameHello, wire.FrameSecretRequest, wire.FramePacket} {
@@ -70,7 +70,7 @@ func TestExpiredNodeGetsNothingElse(t *testing.T) {
 			}
 		}
 		// A valid credential in the record does not make up for the expired certificate.
-		a.issued.Credential = must(c.root.Node(nodeRequest(a)))(t).Credential
+		a.identity.Credential = must(c.root.Node(nodeRequest(a)))(t).Credential
 		a.start().addPeers(b)
 		if state, err := a.Sync(t.Context(), b.address()); err == nil {
 			t.Errorf("it syncs: %+v", state)

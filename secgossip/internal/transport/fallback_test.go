@@ -243,7 +243,7 @@ func TestPeerThatNeverReadsDelaysNoOtherPeer(t *testing.T) {
 // arrive. New connections work.
 type droppingFirewall struct {
 	Network
-	forgot *atomic.Bool
+	isForgotten *atomic.Bool
 }
 
 func (n droppingFirewall) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
@@ -251,17 +251,17 @@ func (n droppingFirewall) Dial(ctx context.Context, addr netip.AddrPort) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	return &droppedConn{Conn: conn, forgot: n.forgot, isNew: n.forgot.Load()}, nil
+	return &droppedConn{Conn: conn, isForgotten: n.isForgotten, isNew: n.isForgotten.Load()}, nil
 }
 
 type droppedConn struct {
 	net.Conn
-	forgot *atomic.Bool
-	isNew  bool
+	isForgotten *atomic.Bool
+	isNew       bool
 }
 
 func (c *droppedConn) Write(b []byte) (int, error) {
-	if !c.isNew && c.forgot.Load() {
+	if !c.isNew && c.isForgotten.Load() {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
@@ -411,7 +411,7 @@ func TestEpochOfAPeerIsKnownFromTheSync(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		b.ledger.mu.Lock()
-		b.ledger.highest, b.ledger.primary = 7, 7
+		b.ledger.highestEpoch, b.ledger.primaryEpoch = 7, 7
 		b.ledger.mu.Unlock()
 		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Fatal(err)
@@ -420,7 +420,7 @@ func TestEpochOfAPeerIsKnownFromTheSync(t *testing.T) {
 			t.Errorf("whoever dialled sees epoch %d, want 7", got)
 		}
 		a.ledger.mu.Lock()
-		a.ledger.highest, a.ledger.primary = 8, 8
+		a.ledger.highestEpoch, a.ledger.primaryEpoch = 8, 8
 		a.ledger.mu.Unlock()
 		if _, err := a.Sync(t.Context(), b.address()); err != nil {
 			t.Fatal(err)
@@ -537,7 +537,7 @@ func TestPeerOfAnotherFamilyIsReachedByStream(t *testing.T) {
 		b.endpoints = []netip.AddrPort{six}
 		b.start().addPeers(a)
 		a.addPeers(b)
-		a.config.Network = &mappedNetwork{Network: a.network, from: six, to: b.addr}
+		a.config.Network = &mappedNetwork{Network: a.network, originalAddr: six, mappedAddr: b.addr}
 		record := c.recordDatagrams()
 		for i := range 10 {
 			a.WriteToAddress(ackOf(uint32(i)), b.address())
@@ -676,11 +676,11 @@ func (n *node) countStreams() int {
 // refusingNetwork refuses dials to one address.
 type refusingNetwork struct {
 	Network
-	to netip.AddrPort
+	target netip.AddrPort
 }
 
 func (n refusingNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
-	if addr == n.to {
+	if addr == n.target {
 		return nil, syscall.ECONNREFUSED
 	}
 	return n.Network.Dial(ctx, addr)

@@ -33,13 +33,13 @@ const (
 // forwarder is a member that has forwarded a packet from a peer, with the time of that packet.
 type forwarder struct {
 	*session
-	at time.Time
+	forwardedAt time.Time
 }
 
 // isForwarded reports whether a forwarded packet from the peer has arrived within forwarderLifetime.
 func (p *session) isForwarded(now time.Time) bool {
 	by := p.forwarder.Load()
-	return by != nil && now.Sub(by.at) < forwarderLifetime
+	return by != nil && now.Sub(by.forwardedAt) < forwarderLifetime
 }
 
 // isDirect reports whether UDP or the TCP fallback is known to reach the peer.

@@ -26,7 +26,7 @@ func TestFewPacketsAreForwardedForOneMember(t *testing.T) {
 			synctest.Wait()
 		}
 		receipt, nothing := wire.Receipt{}.Append(nil), func([]byte) {}
-		toD, nobody := wire.OriginHint([32]byte(d.public())), [8]byte{1}
+		toD, nobody := wire.OriginHint([32]byte(d.publicKey())), [8]byte{1}
 		for claim, test := range map[string]struct {
 			do   func()
 			want int32

@@ -13,33 +13,33 @@ type multihomedConn interface {
 
 // arrival holds the two ends of a received datagram.
 type arrival struct {
-	from  netip.AddrPort
-	local netip.Addr // zero if the socket does not report it
+	source    netip.AddrPort
+	localAddr netip.Addr // zero if the socket does not report it
 }
 
 // readDatagram reads the next datagram into buffer.
 func (t *Transport) readDatagram(buffer []byte) (n int, ends arrival, err error) {
 	if conn, ok := t.packets.(multihomedConn); ok {
-		n, ends.from, ends.local, err = conn.ReadWithLocal(buffer)
+		n, ends.source, ends.localAddr, err = conn.ReadWithLocal(buffer)
 	} else {
-		n, ends.from, err = t.packets.ReadFromUDPAddrPort(buffer)
+		n, ends.source, err = t.packets.ReadFromUDPAddrPort(buffer)
 	}
 	return n, ends, err
 }
 
 // recordArrival stores the local address that has received an authenticated datagram of the peer.
 func (p *session) recordArrival(ends arrival) {
-	from := netip.AddrPortFrom(ends.from.Addr().Unmap(), ends.from.Port())
-	if last := p.arrival.Load(); ends.local.IsValid() && (last == nil || *last != arrival{from, ends.local}) {
-		p.arrival.Store(&arrival{from, ends.local})
+	from := netip.AddrPortFrom(ends.source.Addr().Unmap(), ends.source.Port())
+	if last := p.arrival.Load(); ends.localAddr.IsValid() && (last == nil || *last != arrival{from, ends.localAddr}) {
+		p.arrival.Store(&arrival{from, ends.localAddr})
 	}
 }
 
 // writeDatagram sends a datagram to an endpoint of a peer. If the peer's last datagram came from that
 // endpoint, the source is the address that received it. Otherwise the kernel chooses the source.
 func (t *Transport) writeDatagram(p *session, datagram []byte, to netip.AddrPort) error {
-	if last := p.arrival.Load(); last != nil && last.from == to {
-		if conn, ok := t.packets.(multihomedConn); ok && conn.WriteFromLocal(datagram, last.local, to) == nil {
+	if last := p.arrival.Load(); last != nil && last.source == to {
+		if conn, ok := t.packets.(multihomedConn); ok && conn.WriteFromLocal(datagram, last.localAddr, to) == nil {
 			return nil
 		}
 		// A floating or temporary address may have left this host.

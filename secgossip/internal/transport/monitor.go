@@ -16,9 +16,9 @@ import (
 // challenge arrives, the earlier responses were probably lost.
 const fallbackAnswerTry = 3
 
-// maxChecks is the maximum number of challenges in one second (40 KB). It matters if many paths are new at
+// maxChallengesPerSecond is the maximum number of challenges in one second (40 KB). It matters if many paths are new at
 // once.
-const maxChecks = 32
+const maxChallengesPerSecond = 32
 
 // credentialCheckInterval is the time between two checks of all peers' credentials for expiry and revocation.
 const credentialCheckInterval = time.Minute
@@ -102,7 +102,7 @@ func (t *Transport) checkPaths(turn bool) (took bool) {
 		case !due:
 		case checked > 0:
 			waiting = append(waiting, working{p, checked})
-		case sent < maxChecks && t.sendChallenge(p):
+		case sent < maxChallengesPerSecond && t.sendChallenge(p):
 			sent++
 		}
 	}
@@ -188,8 +188,8 @@ func (t *Transport) handleResponse(from *guard.Peer, payload []byte) error {
 	if !ok {
 		return nil // the response is late or matches no challenge
 	}
-	p.endpoint.Store(&sent.to)
-	p.readClock(response.Time, t.now().Sub(sent.at), t.uptime())
+	p.endpoint.Store(&sent.endpoint)
+	p.readClock(response.Time, t.now().Sub(sent.sentAt), t.uptime())
 	if reopened {
 		t.logger.Info("udp to a member works again", slog.String("node", string(from.Name)))
 	}

@@ -45,7 +45,7 @@ const (
 // value is an unused path.
 type path struct {
 	mu            sync.Mutex
-	blocked       bool
+	isUDPBlocked  bool
 	usesFallback  bool      // the TCP fallback was used since the path became blocked
 	isLogged      bool      // the current use of the fallback was logged
 	loggedAt      time.Time // time of the last warning
@@ -54,14 +54,14 @@ type path struct {
 	lastChallenge time.Time
 	tries         int                  // challenges since the last response
 	challenges    [pathTries]challenge // ring buffer of the latest challenges
-	next          int                  // next index in challenges
+	nextIndex     int                  // next index in challenges
 }
 
 // challenge is a sent challenge that has no response yet.
 type challenge struct {
-	token [8]byte
-	to    netip.AddrPort
-	at    time.Time
+	token    [8]byte
+	endpoint netip.AddrPort
+	sentAt   time.Time
 }
 
 // resetPath restarts the check, because the peer has a new endpoint.
@@ -73,7 +73,7 @@ func (p *path) resetPath() {
 }
 
 // resetTriesLocked discards the open challenges. Later responses to them are ignored.
-func (p *path) resetTriesLocked() { p.tries, p.next, p.challenges = 0, 0, [pathTries]challenge{} }
+func (p *path) resetTriesLocked() { p.tries, p.nextIndex, p.challenges = 0, 0, [pathTries]challenge{} }
 
 // useForPacket records that a packet is being sent, and reports whether UDP is blocked. If the path was idle,
 // an interrupted check starts again.
@@ -85,7 +85,7 @@ func (p *path) useForPacket(now time.Time) (blocked bool) {
 		p.resetTriesLocked()
 	}
 	p.lastUse = now
-	return p.blocked
+	return p.isUDPBlocked
 }
 
 // isUsed reports whether a packet was sent within pathIdleTimeout.
@@ -99,7 +99,7 @@ func (p *path) isUsed(now time.Time) bool {
 func (p *path) requestCheck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.blocked && p.tries == 0 {
+	if !p.isUDPBlocked && p.tries == 0 {
 		p.lastChallenge = time.Time{}
 	}
 }
@@ -109,7 +109,7 @@ func (p *path) requestCheck() {
 func (p *path) block() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.blocked, p.isConfirmed = true, false
+	p.isUDPBlocked, p.isConfirmed = true, false
 }
 
 // isChallengeDue reports whether a challenge is due. For a routine check of a working path, checked is the
@@ -121,14 +121,14 @@ func (p *path) block() {
 func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if starved && !p.blocked && p.tries >= fallbackAnswerTry {
+	if starved && !p.isUDPBlocked && p.tries >= fallbackAnswerTry {
 		p.tries = 1 // responses to the stored challenges still count
 	}
 	ago, wait := now.Sub(p.lastChallenge), time.Duration(0)
 	switch {
 	case now.Sub(p.lastUse) > pathIdleTimeout:
 		return false, 0
-	case p.blocked:
+	case p.isUDPBlocked:
 		wait = blockedRetryInterval
 	case p.tries > 0 && starved:
 		wait = starvedChallengeInterval
@@ -143,7 +143,7 @@ func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked ti
 		return false, 0
 	}
 	if p.tries >= pathTries {
-		p.blocked, p.isConfirmed = true, false
+		p.isUDPBlocked, p.isConfirmed = true, false
 	}
 	return true, 0
 }
@@ -153,8 +153,8 @@ func (p *path) nextChallenge(now time.Time, token [8]byte, endpoints []netip.Add
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at := endpoints[p.tries%len(endpoints)]
-	p.challenges[p.next] = challenge{token, at, now}
-	p.next = (p.next + 1) % pathTries
+	p.challenges[p.nextIndex] = challenge{token, at, now}
+	p.nextIndex = (p.nextIndex + 1) % pathTries
 	c := wire.Challenge{Token: token, Try: uint8(min(p.tries, 255))}
 	p.tries++
 	p.lastChallenge = now
@@ -167,9 +167,9 @@ func (p *path) recordResponse(token [8]byte) (sent challenge, reopened, ok bool)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.challenges {
-		if !c.at.IsZero() && c.token == token {
+		if !c.sentAt.IsZero() && c.token == token {
 			reopened = p.isLogged
-			p.blocked, p.usesFallback, p.isLogged, p.isConfirmed = false, false, false, true
+			p.isUDPBlocked, p.usesFallback, p.isLogged, p.isConfirmed = false, false, false, true
 			p.resetTriesLocked()
 			return c, reopened, true
 		}
@@ -182,8 +182,8 @@ func (p *path) recordResponse(token [8]byte) (sent challenge, reopened, ok bool)
 func (p *path) recordFallback(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.usesFallback = p.blocked
-	if !p.blocked || p.isLogged || !p.loggedAt.IsZero() && now.Sub(p.loggedAt) < warningInterval {
+	p.usesFallback = p.isUDPBlocked
+	if !p.isUDPBlocked || p.isLogged || !p.loggedAt.IsZero() && now.Sub(p.loggedAt) < warningInterval {
 		return false
 	}
 	p.isLogged, p.loggedAt = true, now
@@ -201,7 +201,7 @@ func (p *path) isWorking() bool {
 func (p *path) isBlocked() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.blocked
+	return p.isUDPBlocked
 }
 
 // route returns how packets reach the peer. It returns wire.RouteNone if UDP is blocked and the TCP fallback
@@ -210,9 +210,9 @@ func (p *path) route() wire.Route {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.blocked && p.usesFallback:
+	case p.isUDPBlocked && p.usesFallback:
 		return wire.RouteTCP
-	case p.blocked:
+	case p.isUDPBlocked:
 		return wire.RouteNone
 	case p.isConfirmed:
 		return wire.RouteUDP

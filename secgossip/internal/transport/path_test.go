@@ -116,8 +116,8 @@ func TestAnyAnswerOpensThePathAndNamesTheEndpoint(t *testing.T) {
 		}
 	}
 	sent, reopened, ok := p.recordResponse([8]byte{1, 3})
-	if !ok || !reopened || sent.to != two {
-		t.Errorf("got %v, %t, %t, want %v, true, true", sent.to, reopened, ok, two)
+	if !ok || !reopened || sent.endpoint != two {
+		t.Errorf("got %v, %t, %t, want %v, true, true", sent.endpoint, reopened, ok, two)
 	}
 	if p.useForPacket(now) || !p.isWorking() {
 		t.Error("still blocked, or not known to work")

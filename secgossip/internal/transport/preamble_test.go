@@ -52,15 +52,15 @@ func TestReplayedPreambleIsRejected(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		recorded := tap.first(wire.PreambleSize)
+		recorded := tap.firstBytes(wire.PreambleSize)
 		start := time.Now()
 		for _, age := range []time.Duration{0, time.Second, wire.PreambleTolerance, 2 * wire.PreambleTolerance, 2*wire.PreambleTolerance + time.Second, time.Hour} {
 			time.Sleep(time.Until(start.Add(age)))
 			before := b.Counters()
 			conn := dialFrom(t, c, a.addr.Addr().String(), b)
 			conn.Write(append(bytes.Clone(recorded), clientHello(t)...))
-			if got := readUntilClosed(conn); len(got.bytes) != 0 || got.after != 0 {
-				t.Errorf("%v later: answered with %d bytes after %v", age, len(got.bytes), got.after)
+			if got := readUntilClosed(conn); len(got.bytes) != 0 || got.duration != 0 {
+				t.Errorf("%v later: answered with %d bytes after %v", age, len(got.bytes), got.duration)
 			}
 			conn.Close()
 			synctest.Wait()
@@ -82,15 +82,15 @@ func TestPreambleForOneNodeIsRejectedByAnother(t *testing.T) {
 		tap := &tappedNetwork{Network: a.network}
 		a.config.Network = tap
 		for claim, join := range map[string]memberlist.Address{"by name": b.address(), "by address": {Addr: b.addr.String()}} {
-			tap.written.Reset()
+			tap.writtenBytes.Reset()
 			if _, err := a.Sync(t.Context(), join); err != nil {
 				t.Fatal(err)
 			}
 			before := d.Counters()
 			conn := dialFrom(t, c, a.addr.Addr().String(), d)
-			conn.Write(append(bytes.Clone(tap.first(wire.PreambleSize)), clientHello(t)...))
-			if got := readUntilClosed(conn); len(got.bytes) != 0 || got.after != 0 {
-				t.Errorf("%s: answered with %d bytes after %v", claim, len(got.bytes), got.after)
+			conn.Write(append(bytes.Clone(tap.firstBytes(wire.PreambleSize)), clientHello(t)...))
+			if got := readUntilClosed(conn); len(got.bytes) != 0 || got.duration != 0 {
+				t.Errorf("%s: answered with %d bytes after %v", claim, len(got.bytes), got.duration)
 			}
 			conn.Close()
 			synctest.Wait()
@@ -105,7 +105,7 @@ func TestPreambleForAnAdvertisedAddressIsAccepted(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.node("a").start(), c.node("b").start()
 		outside := netip.MustParseAddrPort("198.51.100.7:17946")
-		a.config.Network = &mappedNetwork{Network: a.network, from: outside, to: b.addr}
+		a.config.Network = &mappedNetwork{Network: a.network, originalAddr: outside, mappedAddr: b.addr}
 		seed := memberlist.Address{Addr: outside.String()}
 		if _, err := a.Sync(t.Context(), seed); err == nil {
 			t.Error("b answers to an address that it does not know as its own")
@@ -121,12 +121,12 @@ func TestPreambleForAnAdvertisedAddressIsAccepted(t *testing.T) {
 // mappedNetwork redirects dials from one address to another, like a router with port mapping.
 type mappedNetwork struct {
 	Network
-	from, to netip.AddrPort
+	originalAddr, mappedAddr netip.AddrPort
 }
 
 func (n *mappedNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
-	if addr == n.from {
-		addr = n.to
+	if addr == n.originalAddr {
+		addr = n.mappedAddr
 	}
 	return n.Network.Dial(ctx, addr)
 }
@@ -177,22 +177,22 @@ func TestPreambleCacheIsBounded(t *testing.T) {
 // tappedNetwork records the bytes that are written to its dialled connections.
 type tappedNetwork struct {
 	Network
-	written bytes.Buffer
+	writtenBytes bytes.Buffer
 }
 
 func (n *tappedNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
 	conn, err := n.Network.Dial(ctx, addr)
-	return &tappedConn{Conn: conn, written: &n.written}, err
+	return &tappedConn{Conn: conn, writtenBytes: &n.writtenBytes}, err
 }
 
-func (n *tappedNetwork) first(size int) []byte { return n.written.Bytes()[:size] }
+func (n *tappedNetwork) firstBytes(size int) []byte { return n.writtenBytes.Bytes()[:size] }
 
 type tappedConn struct {
 	net.Conn
-	written *bytes.Buffer
+	writtenBytes *bytes.Buffer
 }
 
 func (c *tappedConn) Write(b []byte) (int, error) {
-	c.written.Write(b)
+	c.writtenBytes.Write(b)
 	return c.Conn.Write(b)
 }

@@ -58,7 +58,7 @@ type openProbes struct {
 type probe struct {
 	member pki.Name
 	result ProbeResult // guarded by openProbes.mu
-	done   chan struct{}
+	doneCh chan struct{}
 	once   sync.Once
 }
 
@@ -105,7 +105,7 @@ func (t *Transport) Probe(ctx context.Context, member *guard.Peer, others []*gua
 	for _, other := range others[:min(len(others), wire.MaxProbeSubjects)] {
 		question.Subjects = append(question.Subjects, wire.OriginHint(other.Key()))
 	}
-	pending := &probe{member: member.Name, done: make(chan struct{})}
+	pending := &probe{member: member.Name, doneCh: make(chan struct{})}
 	for _, at := range self.Record.Endpoints {
 		pending.result.Endpoints = append(pending.result.Endpoints, ProbedEndpoint{At: at})
 	}
@@ -117,7 +117,7 @@ func (t *Transport) Probe(ctx context.Context, member *guard.Peer, others []*gua
 			t.sendByFallback(p, wire.PacketProbe, payload)
 		}
 		select {
-		case <-pending.done:
+		case <-pending.doneCh:
 			return t.probes.endProbe(question.Token), nil
 		case <-ctx.Done():
 			return t.probes.endProbe(question.Token), errNoReport
@@ -155,7 +155,7 @@ func (t *Transport) handleReport(from *guard.Peer, payload []byte) error {
 			for i, outcome := range report.DialResults[:min(len(report.DialResults), len(pending.result.Endpoints))] {
 				pending.result.Endpoints[i].DialResult = outcome
 			}
-			close(pending.done)
+			close(pending.doneCh)
 		})
 	})
 	return nil

@@ -110,14 +110,14 @@ func TestProbesAreBounded(t *testing.T) {
 			t.Errorf("b has opened %d streams for a hundred probes, want one", opened)
 		}
 		token := [8]byte{7}
-		pending := &probe{member: "b", done: make(chan struct{}), result: ProbeResult{Endpoints: make([]ProbedEndpoint, 1)}}
+		pending := &probe{member: "b", doneCh: make(chan struct{}), result: ProbeResult{Endpoints: make([]ProbedEndpoint, 1)}}
 		a.probes.add(token, pending)
 		_ = d.Send(d.peerOf(a), wire.PacketEcho, wire.Echo{Token: token}.Append(nil))
 		_ = d.Send(d.peerOf(a), wire.PacketReport, wire.Report{Token: token}.Append(nil))
 		synctest.Wait()
 		time.Sleep(time.Second)
 		select {
-		case <-pending.done:
+		case <-pending.doneCh:
 			t.Error("a report of somebody who was not asked was taken")
 		default:
 		}

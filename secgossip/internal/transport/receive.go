@@ -51,9 +51,9 @@ func (t *Transport) handleDatagram(datagram []byte, ends arrival) {
 	}
 	t.recordReceived(opened.Peer, opened.Type)
 	opened.Peer.recordArrival(ends)
-	opened.Peer.recordDatagram(ends.from, opened.Epoch)
+	opened.Peer.recordDatagram(ends.source, opened.Epoch)
 	t.lastDatagram.Store(int64(t.now().Sub(t.startTime)))
-	t.sources.recordSource(opened.Peer.peer.Load().Name, slots.SourceOf(ends.from.Addr()))
+	t.sources.recordSource(opened.Peer.peer.Load().Name, slots.SourceOf(ends.source.Addr()))
 	if err := t.dispatchPacket(opened.Peer.peer.Load(), opened.Type, opened.Payload); err != nil {
 		t.counters.add(dropForged)
 	}

@@ -26,7 +26,7 @@ func (n *node) newReplacement() *node {
 	time.Sleep(time.Minute)
 	next := n.c.node(string(n.name) + "-again")
 	next.name = n.name
-	next.issued = must(n.c.root.Node(nodeRequest(next)))(n.t)
+	next.identity = must(n.c.root.Node(nodeRequest(next)))(n.t)
 	return next
 }
 
@@ -79,8 +79,8 @@ func TestCredentialOfARevokedKeeperIsRefusedWithoutACrash(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		keeper := c.node("keeper")
-		der := must(c.root.Issuer("keeper", keeper.public(), time.Now()))(t)
-		issuer := must(pki.NewAuthority(must(x509.ParseCertificate(der))(t), keeper.signing, c.trust()))(t)
+		der := must(c.root.Issuer("keeper", keeper.publicKey(), time.Now()))(t)
+		issuer := must(pki.NewAuthority(must(x509.ParseCertificate(der))(t), keeper.signingKey, c.trust()))(t)
 		must(b.config.Trust.AddIssuer(der, time.Now()))(t)
 		b.revoke("keeper")
 		other := must(issuer.Node(nodeRequest(a)))(t)
@@ -123,7 +123,7 @@ func TestReplacedNodeReceivesTheRecordOfItsSuccessor(t *testing.T) {
 		if _, err := a.Sync(t.Context(), b.address()); err == nil {
 			t.Fatal("b takes the node that had the name before")
 		}
-		if got := a.roster.Get("a"); !got.Credential.SigningKey.Equal(next.public()) {
+		if got := a.roster.Get("a"); !got.Credential.SigningKey.Equal(next.publicKey()) {
 			t.Error("a was not shown the record of the node that has its name")
 		}
 	})

@@ -79,7 +79,7 @@ func TestRepairThatDoesNotParseEndsTheStream(t *testing.T) {
 			b, x := c.node("b").start(), c.node("x").start()
 			conn := x.handshakeWith(b)
 			x.sendHello(conn, x.hello(wire.PurposeRepair))
-			if _, _, err := x.readHello(conn, pki.Identity{Name: "b", Key: b.public()}); err != nil {
+			if _, _, err := x.readHello(conn, pki.Identity{Name: "b", Key: b.publicKey()}); err != nil {
 				t.Fatal(err)
 			}
 			x.sendMembership(conn)

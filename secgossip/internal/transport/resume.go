@@ -39,7 +39,7 @@ func (s *sessions) setBoot(boot [wire.BootSize]byte) {
 		for number := range s.epochs {
 			s.deriveKeysLocked(p, number)
 		}
-		p.primarySender.Store(p.senders[s.primary])
+		p.primarySender.Store(p.senders[s.primaryEpoch])
 		p.fallback.closeStreams()
 	}
 }

@@ -40,7 +40,7 @@ func (s *sessions) resumeLocked(name pki.Name) {
 			s.addReceiverLocked(p, number)
 		}
 	}
-	p.primarySender.Store(p.senders[s.primary])
+	p.primarySender.Store(p.senders[s.primaryEpoch])
 	s.putSession(name, p)
 }
 

@@ -164,8 +164,8 @@ func TestInvalidPacketOfAMemberIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		d := c.node("d").start()
-		forged := must(wire.SignRecord(a.signing, c.root.Trust().Cluster(), wire.Record{
-			Name: "d", Sequence: 1 << 60, Boot: a.boot, Endpoints: a.endpoints, Credential: d.issued.Credential,
+		forged := must(wire.SignRecord(a.signingKey, c.root.Trust().Cluster(), wire.Record{
+			Name: "d", Sequence: 1 << 60, Boot: a.boot, Endpoints: a.endpoints, Credential: d.identity.Credential,
 		}))(t)
 		gossip := func(packet []byte, evidence ...[]byte) []byte {
 			return must(wire.Gossip{Packet: packet, Evidence: evidence}.Append(nil))(t)
@@ -220,8 +220,8 @@ func TestInvalidPacketOfAMemberIsRefused(t *testing.T) {
 func TestForgedEvidenceIsCountedAndIgnored(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		forged := must(wire.SignRecord(a.signing, c.root.Trust().Cluster(), wire.Record{
-			Name: "a", Sequence: 1 << 60, Boot: a.boot, Endpoints: a.endpoints, Credential: b.issued.Credential,
+		forged := must(wire.SignRecord(a.signingKey, c.root.Trust().Cluster(), wire.Record{
+			Name: "a", Sequence: 1 << 60, Boot: a.boot, Endpoints: a.endpoints, Credential: b.identity.Credential,
 		}))(t)
 		payload := must(wire.Gossip{Packet: ackOf(1), Evidence: [][]byte{forged}}.Append(nil))(t)
 		if err := a.Send(a.peerOf(b), wire.PacketGossip, payload); err != nil {

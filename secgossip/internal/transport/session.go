@@ -68,7 +68,7 @@ func (p *session) moveEndpoint(at netip.AddrPort) {
 // timedState is the epoch state that a peer has reported, with the time of its latest report.
 type timedState struct {
 	State
-	at time.Time
+	reportedAt time.Time
 }
 
 // recordState stores the epoch state that the peer has reported. Reports may arrive out of order, so an older

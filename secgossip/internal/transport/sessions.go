@@ -22,7 +22,7 @@ type sessions struct {
 	// that sends packets never takes it.
 	mu            sync.Mutex
 	epochs        map[uint64]seal.EpochSecret
-	primary       uint64
+	primaryEpoch  uint64
 	runs          runSet
 	retiredCounts map[uint64]uint64      // datagrams that dropped senders have sealed, by epoch
 	lastWarnings  map[pki.Name]time.Time // time of the last key warning for each node
@@ -109,7 +109,7 @@ func (s *sessions) setPeerLocked(peer *guard.Peer) {
 	for number := range s.epochs {
 		s.deriveKeysLocked(next, number)
 	}
-	next.primarySender.Store(next.senders[s.primary])
+	next.primarySender.Store(next.senders[s.primaryEpoch])
 	s.putSession(peer.Name, next)
 }
 
@@ -149,7 +149,7 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 	if numbers := slices.Sorted(maps.Keys(s.epochs)); len(numbers) > 0 {
 		s.runs.removeRunsBefore(numbers[0])
 	}
-	s.primary = primary
+	s.primaryEpoch = primary
 	for _, p := range s.all() {
 		// A copy of the peer has run. Its epochs may be removed now, so try again to derive keys for the
 		// current record.

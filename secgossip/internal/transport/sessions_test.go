@@ -57,7 +57,7 @@ func TestIPv4InIPv6IsIPv4(t *testing.T) {
 		if !mapped.Addr().Is4In6() {
 			t.Fatalf("%s is no mapped address", mapped)
 		}
-		b.handleDatagram(packet, arrival{from: mapped})
+		b.handleDatagram(packet, arrival{source: mapped})
 		if at := b.PeerStatus(b.peerOf(a)).Endpoint; at != netip.AddrPortFrom(a.addr.Addr(), 999) {
 			t.Errorf("b reaches a at %s", at)
 		}
@@ -204,7 +204,7 @@ func TestOneRunOfAPeerKeepsOneSender(t *testing.T) {
 			"another epoch":    func() { a.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{2}}) },
 			"the same epochs":  func() { a.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{2}}) },
 			"another credential": func() {
-				b.issued = must(c.root.Node(nodeRequest(b)))(t)
+				b.identity = must(c.root.Node(nodeRequest(b)))(t)
 				b.publishRecord(func(*wire.Record) {})
 				a.addPeers(b)
 			},
@@ -275,8 +275,8 @@ func TestTwoNamesCannotShareTrafficKeys(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		twin := c.node("twin")
-		twin.signing, twin.agreement, twin.boot = b.signing, b.agreement, b.boot
-		twin.issued = must(c.root.Node(nodeRequest(twin)))(t)
+		twin.signingKey, twin.agreement, twin.boot = b.signingKey, b.agreement, b.boot
+		twin.identity = must(c.root.Node(nodeRequest(twin)))(t)
 		twin.setRecord(twin.signRecord(func(*wire.Record) {}))
 		sender := a.senderTo(b)
 		a.addPeers(twin)
@@ -330,9 +330,9 @@ func TestNodeSetUpAgainGetsNewKeys(t *testing.T) {
 		record := exchange(t, c, b, a)
 		before := a.senderTo(b)
 		b.stop()
-		_, b.signing, _ = ed25519.GenerateKey(nil)
+		_, b.signingKey, _ = ed25519.GenerateKey(nil)
 		request, at := nodeRequest(b)
-		b.issued = must(c.root.Node(request, at.Add(2*1e9)))(t)
+		b.identity = must(c.root.Node(request, at.Add(2*1e9)))(t)
 		b.restart().addPeers(a)
 		a.addPeers(b)
 		if now := a.senderTo(b); now == nil || now == before {

@@ -22,7 +22,7 @@ import (
 // countedNetwork counts its open connections.
 type countedNetwork struct {
 	Network
-	open atomic.Int64
+	openCount atomic.Int64
 }
 
 func (n *countedNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
@@ -39,7 +39,7 @@ func (n *countedNetwork) Listen(addr netip.AddrPort) (net.Listener, error) {
 }
 
 func (n *countedNetwork) count(conn net.Conn) net.Conn {
-	n.open.Add(1)
+	n.openCount.Add(1)
 	return &countedConn{Conn: conn, net: n}
 }
 
@@ -63,7 +63,7 @@ type countedConn struct {
 }
 
 func (c *countedConn) Close() error {
-	c.once.Do(func() { c.net.open.Add(-1) })
+	c.once.Do(func() { c.net.openCount.Add(-1) })
 	return c.Conn.Close()
 }
 
@@ -166,7 +166,7 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 			t.Errorf("Shutdown did not wait for %d unauthenticated peers and %d members", unauthenticated, members)
 		}
 		synctest.Wait()
-		if got := counted.open.Load(); got != 0 {
+		if got := counted.openCount.Load(); got != 0 {
 			t.Errorf("%d connections are open after Shutdown", got)
 		}
 		if got := failed.Load(); got != 3 {
@@ -187,7 +187,7 @@ func TestShutdownInTheMiddleOfEverythingLeavesNothing(t *testing.T) {
 		if err := b.Shutdown(); err != nil {
 			t.Errorf("Shutdown once more: %v", err)
 		}
-		if got := counted.open.Load(); got != 0 {
+		if got := counted.openCount.Load(); got != 0 {
 			t.Errorf("%d connections were opened after Shutdown", got)
 		}
 		for _, p := range []*node{a, d} {

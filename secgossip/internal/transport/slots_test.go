@@ -65,8 +65,8 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 				t.Errorf("%s: %d of the share are open, want %d", source, got, share)
 			}
 			conns.connect(t, c, 1, from, b, noBytes)
-			if got := readUntilClosed(conns[0]); got.after != 0 || len(got.bytes) != 0 {
-				t.Errorf("%s: with one too many, the oldest was closed after %v, want at once", source, got.after)
+			if got := readUntilClosed(conns[0]); got.duration != 0 || len(got.bytes) != 0 {
+				t.Errorf("%s: with one too many, the oldest was closed after %v, want at once", source, got.duration)
 			}
 			if got := conns.countOpen(t); got != share {
 				t.Errorf("%s: %d are open with one too many, want %d", source, got, share)
@@ -185,8 +185,8 @@ func TestSilentConnectionsAreClosedFirst(t *testing.T) {
 		var conns attackerConns
 		conns.connect(t, c, 1, "198.51.100.66", b, c.nodes["b"].validPreamble)
 		conns.connect(t, c, 3*slotsPerSource, "198.51.100.66", b, noBytes)
-		if got := readUntilClosed(conns[0]); got.after != handshakeTimeout {
-			t.Errorf("it was closed after %v, want %v", got.after, handshakeTimeout)
+		if got := readUntilClosed(conns[0]); got.duration != handshakeTimeout {
+			t.Errorf("it was closed after %v, want %v", got.duration, handshakeTimeout)
 		}
 		conns.close()
 	})
@@ -222,8 +222,8 @@ func TestUnauthenticatedConnectionEndsWithinSixSeconds(t *testing.T) {
 		} {
 			conn := dialFrom(t, c, "198.51.100.66", b)
 			go payload(conn)
-			if got := readUntilClosed(conn); got.after > 6*time.Second || len(got.bytes) > 7 || isTimeout(got.err) {
-				t.Errorf("%s: closed after %v with %x, %v; want it within 6 s", claim, got.after, got.bytes, got.err)
+			if got := readUntilClosed(conn); got.duration > 6*time.Second || len(got.bytes) > 7 || isTimeout(got.err) {
+				t.Errorf("%s: closed after %v with %x, %v; want it within 6 s", claim, got.duration, got.bytes, got.err)
 			}
 			conn.Close()
 			time.Sleep(time.Minute) // let the writer notice the closed connection

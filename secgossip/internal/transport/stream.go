@@ -14,11 +14,11 @@ import (
 // bytes that can be read, and filters them through package guard.
 type stream struct {
 	*tls.Conn
-	local, remote net.Addr
-	in            io.Reader
-	unregister    func()
-	done          chan struct{} // closed by Close
-	once          sync.Once
+	localAddr, remoteAddr net.Addr
+	reader                io.Reader
+	unregister            func()
+	doneCh                chan struct{} // closed by Close
+	once                  sync.Once
 }
 
 // memberStream wraps a connection for memberlist after the sync. It sets a new deadline, which applies until
@@ -29,17 +29,17 @@ func (t *Transport) memberStream(conn *tls.Conn, member *guard.Peer) (*stream, e
 	}
 	return &stream{
 		Conn:       conn,
-		local:      net.TCPAddrFromAddrPort(guard.VirtualAddr(t.config.Trust.Cluster(), t.config.Name)),
-		remote:     net.TCPAddrFromAddrPort(member.VirtualAddr),
-		in:         t.checker.NewStateReader(io.LimitReader(conn, wire.MaxStreamBytes), member),
+		localAddr:  net.TCPAddrFromAddrPort(guard.VirtualAddr(t.config.Trust.Cluster(), t.config.Name)),
+		remoteAddr: net.TCPAddrFromAddrPort(member.VirtualAddr),
+		reader:     t.checker.NewStateReader(io.LimitReader(conn, wire.MaxStreamBytes), member),
 		unregister: func() { t.openConns.remove(conn.NetConn()) },
-		done:       make(chan struct{}),
+		doneCh:     make(chan struct{}),
 	}, nil
 }
 
-func (s *stream) Read(b []byte) (int, error) { return s.in.Read(b) }
-func (s *stream) LocalAddr() net.Addr        { return s.local }
-func (s *stream) RemoteAddr() net.Addr       { return s.remote }
+func (s *stream) Read(b []byte) (int, error) { return s.reader.Read(b) }
+func (s *stream) LocalAddr() net.Addr        { return s.localAddr }
+func (s *stream) RemoteAddr() net.Addr       { return s.remoteAddr }
 
 // Close closes the TLS connection, which can take up to five seconds. It may be called more than once.
 func (s *stream) Close() error {
@@ -47,7 +47,7 @@ func (s *stream) Close() error {
 	s.once.Do(func() {
 		err = s.Conn.Close()
 		s.unregister()
-		close(s.done)
+		close(s.doneCh)
 	})
 	return err
 }

@@ -91,7 +91,7 @@ func TestMemberThatStallsIsCutOff(t *testing.T) {
 			start := time.Now()
 			conn := x.handshakeWith(b)
 			says(x, conn)
-			if got := readUntilClosed(conn.NetConn()); got.after != streamTimeout {
+			if got := readUntilClosed(conn.NetConn()); got.duration != streamTimeout {
 				t.Errorf("%s: cut off after %v, want %v", claim, time.Since(start), streamTimeout)
 			}
 			conn.NetConn().Close()
@@ -185,8 +185,8 @@ func TestStreamThatMemberlistDoesNotAcceptIsClosed(t *testing.T) {
 			t.Fatal(err)
 		}
 		conn.SetDeadline(time.Time{})
-		if got := readUntilClosed(conn); got.after != streamTimeout {
-			t.Errorf("closed after %v, want %v", got.after, streamTimeout)
+		if got := readUntilClosed(conn); got.duration != streamTimeout {
+			t.Errorf("closed after %v, want %v", got.duration, streamTimeout)
 		}
 		conn.Close()
 		synctest.Wait()

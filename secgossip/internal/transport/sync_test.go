@@ -22,9 +22,9 @@ func TestIssuerIsLearnedFromThePeersChain(t *testing.T) {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			b, x := c.node("b").start(), c.node("x")
 			keeper := c.node("keeper")
-			der := must(c.root.Issuer("keeper", keeper.public(), time.Now()))(t)
-			issuer := must(pki.NewAuthority(must(x509.ParseCertificate(der))(t), keeper.signing, c.trust()))(t)
-			x.issued = must(issuer.Node(nodeRequest(x)))(t)
+			der := must(c.root.Issuer("keeper", keeper.publicKey(), time.Now()))(t)
+			issuer := must(pki.NewAuthority(must(x509.ParseCertificate(der))(t), keeper.signingKey, c.trust()))(t)
+			x.identity = must(issuer.Node(nodeRequest(x)))(t)
 			x.issuer = der
 			x.start()
 			from, to := x, b
@@ -49,7 +49,7 @@ func TestMembershipDigestIgnoresTheOrderOfIssuers(t *testing.T) {
 		a, b := c.pair()
 		var issuers [][]byte
 		for _, name := range []pki.Name{"k1", "k2", "k3"} {
-			issuers = append(issuers, must(c.root.Issuer(name, c.node(string(name)).public(), time.Now()))(t))
+			issuers = append(issuers, must(c.root.Issuer(name, c.node(string(name)).publicKey(), time.Now()))(t))
 		}
 		for i, der := range issuers {
 			must(a.config.Trust.AddIssuer(der, time.Now()))(t)
@@ -89,8 +89,8 @@ func TestSyncFetchesMissingEpochsInEitherDirection(t *testing.T) {
 	for _, dialler := range []string{"the one that lacks it", "the one that has it"} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b := c.pair()
-			b.ledger.secrets[2], b.ledger.highest = bytes.Repeat([]byte{2}, 32), 2
-			a.ledger.wanted = []wire.SecretRequest{{Number: 2}}
+			b.ledger.secrets[2], b.ledger.highestEpoch = bytes.Repeat([]byte{2}, 32), 2
+			a.ledger.wantedSecrets = []wire.SecretRequest{{Number: 2}}
 			from, to := a, b
 			if dialler == "the one that has it" {
 				from, to = b, a
@@ -98,7 +98,7 @@ func TestSyncFetchesMissingEpochsInEitherDirection(t *testing.T) {
 			counted := &countedNetwork{Network: from.network}
 			from.config.Network = counted
 			state, err := from.Sync(t.Context(), to.address())
-			if open := counted.open.Load(); open != 0 || len(from.openConns.conns) != 0 {
+			if open := counted.openCount.Load(); open != 0 || len(from.openConns.conns) != 0 {
 				t.Errorf("%s dials: %d connections are open after the sync, %d counted", dialler, open, len(from.openConns.conns))
 			}
 			if err != nil || state != (State{Lowest: 1, Highest: 2, Primary: 1}) {
@@ -122,7 +122,7 @@ func TestSecretIsMaskedInsideTLS(t *testing.T) {
 		b.ledger.secrets[2] = secret
 		conn := x.handshakeWith(b)
 		x.sendHello(conn, x.hello(wire.PurposeEpoch))
-		x.readHello(conn, pki.Identity{Name: "b", Key: b.public()})
+		x.readHello(conn, pki.Identity{Name: "b", Key: b.publicKey()})
 		x.compareTrustLists(conn)
 		x.sendMembership(conn)
 		x.readMembership(conn)
@@ -154,7 +154,7 @@ func TestSecretIsMaskedInsideTLS(t *testing.T) {
 func TestEpochThePeerHasDroppedIsNoError(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		a.ledger.wanted = []wire.SecretRequest{{Number: 7}}
+		a.ledger.wantedSecrets = []wire.SecretRequest{{Number: 7}}
 		if state, err := a.Sync(t.Context(), b.address()); err != nil || state != (State{Lowest: 1, Highest: 1, Primary: 1}) {
 			t.Errorf("%+v, %v", state, err)
 		}
@@ -169,25 +169,25 @@ func TestMemberWithAnothersRecordIsRefused(t *testing.T) {
 			x.setRecord(x.signRecord(func(r *wire.Record) { r.Name = "d" }))
 		},
 		"a record with another's credential": func(x, d *node) {
-			x.setRecord(x.signRecord(func(r *wire.Record) { r.Name, r.Credential = "d", d.issued.Credential }))
+			x.setRecord(x.signRecord(func(r *wire.Record) { r.Name, r.Credential = "d", d.identity.Credential }))
 		},
 		"a record for another cluster": func(x, d *node) {
 			other := newCluster(x.t, "demo")
-			x.setRecord(must(wire.SignRecord(x.signing, other.root.Trust().Cluster(), wire.Record{
-				Name: "x", Sequence: 1 << 50, Boot: x.boot, Endpoints: x.endpoints, Credential: x.issued.Credential,
+			x.setRecord(must(wire.SignRecord(x.signingKey, other.root.Trust().Cluster(), wire.Record{
+				Name: "x", Sequence: 1 << 50, Boot: x.boot, Endpoints: x.endpoints, Credential: x.identity.Credential,
 			}))(x.t))
 		},
 		"its own record under another name": func(x, d *node) {
 			twin := *d.c.node("twin")
-			twin.signing, twin.agreement, twin.boot = x.signing, x.agreement, x.boot
-			twin.issued = must(d.c.root.Node(nodeRequest(&twin)))(x.t)
+			twin.signingKey, twin.agreement, twin.boot = x.signingKey, x.agreement, x.boot
+			twin.identity = must(d.c.root.Node(nodeRequest(&twin)))(x.t)
 			x.setRecord(twin.signRecord(func(*wire.Record) {}))
 		},
 		"the record of who took its place": func(x, d *node) {
 			next := x.c.node("next")
 			next.name = "x"
 			time.Sleep(time.Minute)
-			next.issued = must(d.c.root.Node(nodeRequest(next)))(x.t)
+			next.identity = must(d.c.root.Node(nodeRequest(next)))(x.t)
 			next.boot[0] = 1
 			x.setRecord(next.signRecord(func(*wire.Record) {}))
 		},
@@ -209,7 +209,7 @@ func TestMemberWithAnothersRecordIsRefused(t *testing.T) {
 				if _, err := b.DialTimeout(x.addr.String(), 10*time.Second); err == nil {
 					t.Error("b was content when it dialled itself")
 				}
-				if p := b.peerOf(x); p != nil && p.Key() == [32]byte(x.public()) || b.peerOf(d).Key() != [32]byte(d.public()) {
+				if p := b.peerOf(x); p != nil && p.Key() == [32]byte(x.publicKey()) || b.peerOf(d).Key() != [32]byte(d.publicKey()) {
 					t.Error("b's roster is not what it was")
 				}
 				b.wantEmptyLog(claim)
@@ -237,8 +237,8 @@ func TestInvalidFirstFrameIsRefusedAtOnce(t *testing.T) {
 			b, x := c.node("b").start(), c.node("x").start()
 			conn := x.handshakeWith(b)
 			conn.Write(says)
-			if got := readUntilClosed(conn.NetConn()); got.after != 0 {
-				t.Errorf("%s: the end came after %v", claim, got.after)
+			if got := readUntilClosed(conn.NetConn()); got.duration != 0 {
+				t.Errorf("%s: the end came after %v", claim, got.duration)
 			}
 			conn.NetConn().Close()
 			synctest.Wait()
@@ -254,7 +254,7 @@ func TestMemberThatNeverStopsAskingIsRefused(t *testing.T) {
 		b, x := c.node("b").start(), c.node("x").start()
 		conn := x.handshakeWith(b)
 		x.sendHello(conn, x.hello(wire.PurposeEpoch))
-		x.readHello(conn, pki.Identity{Name: "b", Key: b.public()})
+		x.readHello(conn, pki.Identity{Name: "b", Key: b.publicKey()})
 		x.compareTrustLists(conn)
 		x.sendMembership(conn)
 		x.readMembership(conn)
@@ -327,7 +327,7 @@ func TestNodeRevokedDuringItsHandshakeIsRefused(t *testing.T) {
 		one, other := net.Pipe()
 		defer one.Close()
 		go func() { _ = b.sendHello(other, b.hello(wire.PurposeEpoch)) }()
-		if _, _, err := a.readHello(one, pki.Identity{Name: b.name, Key: b.public()}); !errors.Is(err, pki.ErrRevoked) {
+		if _, _, err := a.readHello(one, pki.Identity{Name: b.name, Key: b.publicKey()}); !errors.Is(err, pki.ErrRevoked) {
 			t.Errorf("got %v, want ErrRevoked", err)
 		}
 	})

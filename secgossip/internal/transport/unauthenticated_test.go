@@ -20,16 +20,16 @@ import (
 
 // readResult holds the bytes, error and duration of readUntilClosed.
 type readResult struct {
-	bytes []byte
-	err   error
-	after time.Duration
+	bytes    []byte
+	err      error
+	duration time.Duration
 }
 
 // readUntilClosed reads from conn until the peer closes it or a read fails.
 func readUntilClosed(conn net.Conn) readResult {
 	start := time.Now()
 	got, err := io.ReadAll(conn)
-	return readResult{bytes: got, err: err, after: time.Since(start)}
+	return readResult{bytes: got, err: err, duration: time.Since(start)}
 }
 
 func isTimeout(err error) bool {
@@ -75,8 +75,8 @@ func TestPeerWithoutAValidPreambleGetsNoByte(t *testing.T) {
 			conn.Write(test.says)
 			got := readUntilClosed(conn)
 			conn.Close()
-			if len(got.bytes) != 0 || isTimeout(got.err) || got.after != test.after {
-				t.Errorf("%s: got %x, %v after %v; want a close after %v", claim, got.bytes, got.err, got.after, test.after)
+			if len(got.bytes) != 0 || isTimeout(got.err) || got.duration != test.after {
+				t.Errorf("%s: got %x, %v after %v; want a close after %v", claim, got.bytes, got.err, got.duration, test.after)
 			}
 			synctest.Wait()
 			want := map[string]uint64{"strangers_dropped": 1}
@@ -101,8 +101,8 @@ func TestSlowPreambleIsCutOff(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}()
-		if got := readUntilClosed(conn); got.after != preambleTimeout || len(got.bytes) != 0 {
-			t.Errorf("closed after %v with %x", got.after, got.bytes)
+		if got := readUntilClosed(conn); got.duration != preambleTimeout || len(got.bytes) != 0 {
+			t.Errorf("closed after %v with %x", got.duration, got.bytes)
 		}
 		conn.Close()
 		time.Sleep(time.Minute)
@@ -121,11 +121,11 @@ func TestPreambleWithoutAValidCertificateIsRejected(t *testing.T) {
 		time.Sleep(time.Hour)
 		synctest.Wait() // the summary of rejected traffic runs at the same instant
 		request.Life = 5 * time.Minute
-		late.issued = must(c.root.Node(request, at.Add(30*time.Minute)))(t)
+		late.identity = must(c.root.Node(request, at.Add(30*time.Minute)))(t)
 		_, clientKey, _ := ed25519.GenerateKey(nil)
 		client := must(c.root.Client(pki.ClientRequest{Name: "client", SigningKey: clientKey.Public().(ed25519.PublicKey)}, time.Now()))(t)
 		_, thief, _ := ed25519.GenerateKey(nil)
-		own := &tls.Certificate{Certificate: c.node("own").issued.Chain, PrivateKey: thief}
+		own := &tls.Certificate{Certificate: c.node("own").identity.Chain, PrivateKey: thief}
 		selfSigned := selfSignedNode(t, "demo", "b")
 
 		junk := func(says []byte) func(net.Conn) readResult {
@@ -144,7 +144,7 @@ func TestPreambleWithoutAValidCertificateIsRejected(t *testing.T) {
 				secure := tls.Client(conn, config)
 				// In TLS 1.3, the client's handshake ends before the server verifies the client.
 				if err := secure.Handshake(); err != nil {
-					return readResult{err: err, after: time.Since(start)}
+					return readResult{err: err, duration: time.Since(start)}
 				}
 				secure.Write([]byte("what an unauthenticated peer says"))
 				return readUntilClosed(secure)

@@ -44,7 +44,7 @@ const (
 // Config holds what an Exchange needs from its node.
 type Config struct {
 	Name       pki.Name
-	Signing    crypto.Signer
+	SigningKey crypto.Signer
 	Credential func() []byte // the current credential of this node
 	Trust      *pki.Trust
 	Logger     *slog.Logger
@@ -62,9 +62,9 @@ type Config struct {
 
 // Members lists the other members of the cluster.
 type Members interface {
-	Peers() []*guard.Peer           // the live members
-	Random(count int) []*guard.Peer // some live members
-	ExpectedNames() []string        // the members that have not left for good, alive or not
+	Peers() []*guard.Peer                // the live members
+	RandomPeers(count int) []*guard.Peer // some live members
+	ExpectedNames() []string             // the members that have not left for good, alive or not
 }
 
 // Transport sends packets to members and opens streams to them.
@@ -84,14 +84,14 @@ type Exchange struct {
 
 	isCurrent  atomic.Bool               // the first sync of this run has finished or timed out
 	lagBegin   atomic.Pointer[time.Time] // since when digests differ; reset by an equal digest or a changed value
-	changed    chan struct{}             // holds a token if members should receive the digest soon
+	changeCh   chan struct{}             // holds a token if members should receive the digest soon
 	candidates chan *guard.Peer          // holds a member whose digest differs
 }
 
 // NewExchange returns an Exchange and registers it with the transport. Call Run when the transport has started.
 func NewExchange(ctx context.Context, config Config) *Exchange {
 	x := &Exchange{
-		config: config, ctx: ctx, changed: make(chan struct{}, 1), candidates: make(chan *guard.Peer, 1),
+		config: config, ctx: ctx, changeCh: make(chan struct{}, 1), candidates: make(chan *guard.Peer, 1),
 		verifier: sync.OnceValue(func() *rpcauth.Verifier { return rpcauth.NewVerifier(config.Trust) }),
 	}
 	config.Transport.HandlePackets(x.receiveDigest, wire.PacketValuesDigest)
@@ -132,7 +132,7 @@ func (x *Exchange) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-x.changed:
+		case <-x.changeCh:
 			rounds = spreadRounds
 		case <-time.After(pause):
 		}
@@ -200,9 +200,9 @@ func storesValues(member *guard.Peer) bool { return member.Record.Version().Unde
 
 // pickMembers returns up to count random live members that store values.
 func (x *Exchange) pickMembers(count int) []*guard.Peer {
-	members := x.config.Members.Random(count)
+	members := x.config.Members.RandomPeers(count)
 	if slices.ContainsFunc(members, func(member *guard.Peer) bool { return !storesValues(member) }) {
-		members = slices.DeleteFunc(x.config.Members.Random(wire.MaxRecords), func(member *guard.Peer) bool { return !storesValues(member) })
+		members = slices.DeleteFunc(x.config.Members.RandomPeers(wire.MaxRecords), func(member *guard.Peer) bool { return !storesValues(member) })
 	}
 	return members[:min(count, len(members))]
 }
@@ -290,7 +290,7 @@ func (x *Exchange) applyChanges(changes ...change) {
 	}
 	var news []*Value
 	for _, c := range changes {
-		if c.former == nil || c.former.ID != c.value.ID { // otherwise only the signature is new
+		if c.formerValue == nil || c.formerValue.ID != c.value.ID { // otherwise only the signature is new
 			news = append(news, c.value)
 		}
 	}
@@ -301,7 +301,7 @@ func (x *Exchange) applyChanges(changes ...change) {
 
 func (x *Exchange) announceSoon() {
 	select {
-	case x.changed <- struct{}{}:
+	case x.changeCh <- struct{}{}:
 	default:
 	}
 }

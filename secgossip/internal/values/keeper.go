@@ -173,7 +173,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 // this node is not a keeper or was evicted.
 func (x *Exchange) sign(v wire.Value, issued time.Time) (*Value, error) {
 	v.Keeper, v.Issued = string(x.config.Name), issued
-	raw, err := wire.SignValue(x.config.Signing, x.config.Trust.Cluster(), v)
+	raw, err := wire.SignValue(x.config.SigningKey, x.config.Trust.Cluster(), v)
 	if err != nil {
 		return nil, err
 	}

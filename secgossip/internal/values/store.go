@@ -70,8 +70,8 @@ func (s *Store) digest() [32]byte {
 
 // A change is a value that the store has accepted.
 type change struct {
-	value  *Value
-	former *Value // nil if the name was unknown
+	value       *Value
+	formerValue *Value // nil if the name was unknown
 }
 
 // merge verifies the values of another host, and stores each value that replaces the stored value of its name. If the

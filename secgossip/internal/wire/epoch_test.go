@@ -18,13 +18,13 @@ func TestStatementVerifiesForItsKeyAndClusterOnly(t *testing.T) {
 	if !reflect.DeepEqual(s.Statement, testStatement()) {
 		t.Errorf("got %+v, want %+v", s.Statement, testStatement())
 	}
-	if err := s.Verify(public(testKey(1)), testCluster); err != nil {
+	if err := s.Verify(publicKeyOf(testKey(1)), testCluster); err != nil {
 		t.Errorf("Verify: %v", err)
 	}
-	if err := s.Verify(public(testKey(2)), testCluster); !errors.Is(err, cose.ErrSignature) {
+	if err := s.Verify(publicKeyOf(testKey(2)), testCluster); !errors.Is(err, cose.ErrSignature) {
 		t.Errorf("another key: got %v, want ErrSignature", err)
 	}
-	if err := s.Verify(public(testKey(1)), otherCluster); !errors.Is(err, cose.ErrSignature) {
+	if err := s.Verify(publicKeyOf(testKey(1)), otherCluster); !errors.Is(err, cose.ErrSignature) {
 		t.Errorf("another cluster: got %v, want ErrSignature", err)
 	}
 }
@@ -33,7 +33,7 @@ func TestEveryFlippedBitOfAStatementIsRefused(t *testing.T) {
 	raw := mustStatement(t, testStatement())
 	for bit := range len(raw) * 8 {
 		s, err := ParseStatement(flipBit(raw, bit))
-		if err == nil && s.Verify(public(testKey(1)), testCluster) == nil {
+		if err == nil && s.Verify(publicKeyOf(testKey(1)), testCluster) == nil {
 			t.Errorf("bit %d flipped: accepted", bit)
 		}
 	}

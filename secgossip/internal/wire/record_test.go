@@ -25,13 +25,13 @@ func TestRecordVerifiesForItsKeyAndClusterOnly(t *testing.T) {
 	if r.Digest != sha256.Sum256(raw) || !bytes.Equal(r.Raw, raw) {
 		t.Errorf("digest %x of %x does not belong to %x", r.Digest, r.Raw, raw)
 	}
-	if err := r.Verify(public(testKey(1)), testCluster); err != nil {
+	if err := r.Verify(publicKeyOf(testKey(1)), testCluster); err != nil {
 		t.Errorf("Verify: %v", err)
 	}
-	if err := r.Verify(public(testKey(2)), testCluster); !errors.Is(err, cose.ErrSignature) {
+	if err := r.Verify(publicKeyOf(testKey(2)), testCluster); !errors.Is(err, cose.ErrSignature) {
 		t.Errorf("another key: got %v, want ErrSignature", err)
 	}
-	if err := r.Verify(public(testKey(1)), otherCluster); !errors.Is(err, cose.ErrSignature) {
+	if err := r.Verify(publicKeyOf(testKey(1)), otherCluster); !errors.Is(err, cose.ErrSignature) {
 		t.Errorf("another cluster: got %v, want ErrSignature", err)
 	}
 }
@@ -40,7 +40,7 @@ func TestEveryFlippedBitOfARecordIsRefused(t *testing.T) {
 	raw := mustRecord(t, testRecord())
 	for bit := range len(raw) * 8 {
 		r, err := ParseRecord(flipBit(raw, bit))
-		if err == nil && r.Verify(public(testKey(1)), testCluster) == nil {
+		if err == nil && r.Verify(publicKeyOf(testKey(1)), testCluster) == nil {
 			t.Errorf("bit %d flipped: accepted", bit)
 		}
 	}
@@ -53,7 +53,7 @@ func TestRecordAndStatementDoNotPassForEachOther(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Verify(public(testKey(1)), testCluster); !errors.Is(err, cose.ErrSignature) {
+	if err := r.Verify(publicKeyOf(testKey(1)), testCluster); !errors.Is(err, cose.ErrSignature) {
 		t.Errorf("got %v, want ErrSignature", err)
 	}
 }
@@ -153,7 +153,7 @@ func TestRecordKeepsNothingOfItsBuffer(t *testing.T) {
 	if !reflect.DeepEqual(r.Record, testRecord()) || sha256.Sum256(r.Raw) != r.Digest {
 		t.Errorf("after clearing the buffer: got %+v", r.Record)
 	}
-	if err := r.Verify(public(testKey(1)), testCluster); err != nil {
+	if err := r.Verify(publicKeyOf(testKey(1)), testCluster); err != nil {
 		t.Errorf("after clearing the buffer: %v", err)
 	}
 }

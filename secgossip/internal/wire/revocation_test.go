@@ -17,13 +17,13 @@ func TestRevocationVerifiesForItsKeyAndClusterOnly(t *testing.T) {
 	if r.Revocation != testRevocation() {
 		t.Errorf("got %+v, want %+v", r.Revocation, testRevocation())
 	}
-	if err := r.Verify(public(testKey(1)), testCluster); err != nil {
+	if err := r.Verify(publicKeyOf(testKey(1)), testCluster); err != nil {
 		t.Errorf("Verify: %v", err)
 	}
-	if err := r.Verify(public(testKey(2)), testCluster); !errors.Is(err, cose.ErrSignature) {
+	if err := r.Verify(publicKeyOf(testKey(2)), testCluster); !errors.Is(err, cose.ErrSignature) {
 		t.Errorf("another key: got %v, want ErrSignature", err)
 	}
-	if err := r.Verify(public(testKey(1)), otherCluster); !errors.Is(err, cose.ErrSignature) {
+	if err := r.Verify(publicKeyOf(testKey(1)), otherCluster); !errors.Is(err, cose.ErrSignature) {
 		t.Errorf("another cluster: got %v, want ErrSignature", err)
 	}
 }
@@ -32,7 +32,7 @@ func TestEveryFlippedBitOfARevocationIsRefused(t *testing.T) {
 	raw := mustRevocation(t, testRevocation())
 	for bit := range len(raw) * 8 {
 		r, err := ParseRevocation(flipBit(raw, bit))
-		if err == nil && r.Verify(public(testKey(1)), testCluster) == nil {
+		if err == nil && r.Verify(publicKeyOf(testKey(1)), testCluster) == nil {
 			t.Errorf("bit %d flipped: accepted", bit)
 		}
 	}
