@@ -232,9 +232,9 @@ race: ## Tests pass with the race detector, and parsers their seeds
 	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off -short $(TESTFLAGS) ./cmd/secgossip
 	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off -run 'Scripts/^($(RACE_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
 
-# The tests that begin with long(t). The race detector would make them five times slower, and the short tests run the
+# The tests that begin with skipIfShort(t). The race detector would make them five times slower, and the short tests run the
 # same code with it.
-LONG = $(shell grep -h -B 1 '^.long(t)' secgossip/*_test.go | grep -oE '\<Test[A-Za-z0-9]+' | paste -s -d '|' -)
+LONG = $(shell grep -h -B 1 '^.skipIfShort(t)' secgossip/*_test.go | grep -oE '\<Test[A-Za-z0-9]+' | paste -s -d '|' -)
 
 .PHONY: clusters
 clusters: ## Clusters in virtual time work, the short ones with the race detector
