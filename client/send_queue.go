@@ -33,7 +33,7 @@ type sendQueue struct {
 type pendingEvent struct {
 	ctx    context.Context
 	req    rpcauth.EventRequest
-	result Fired         // guarded by sendQueue.mu until done; ID is set after signing
+	result Fired         // guarded by sendQueue.mu until doneCh is closed; ID is set after signing
 	doneCh chan struct{} // closed when result is final
 }
 

@@ -51,10 +51,11 @@ type HostProgress struct {
 	Text    []byte    // input of the latest successful run for this name, of a value or an event
 }
 
-// Set sets the value of a name for the whole cluster. Each host with a handler for set:NAME completes the value, also a
-// host that joins or returns later. Set returns when a keeper has stored the value; Progress reports the handlers.
+// Set sets the value of a name for the whole cluster. Each host runs its handler for set:NAME until a run succeeds.
+// This includes hosts that join or return later. Set returns when a keeper has stored the value; Progress reports
+// the handlers.
 //
-// The errors are ErrValue and those of the call SetValue. The code FailedPrecondition means that nothing has changed.
+// Set returns ErrValue or an error of the call SetValue. The code FailedPrecondition means that nothing has changed.
 func (c *Client) Set(ctx context.Context, name string, text []byte) (*secgossipv1.SetValueResponse, error) {
 	answer, err := c.changeValue(ctx, rpcauth.ValueRequest{Name: name, Text: text})
 	return answer, c.orClosed(err)
@@ -66,7 +67,7 @@ func (c *Client) Unset(ctx context.Context, name string) (*secgossipv1.SetValueR
 	return answer, c.orClosed(err)
 }
 
-// changeValue signs a request, and signs it again with a higher number if the keeper knows a later value.
+// changeValue signs a request, and signs it again with a higher number if the keeper stores a later value.
 func (c *Client) changeValue(ctx context.Context, req rpcauth.ValueRequest) (*secgossipv1.SetValueResponse, error) {
 	if err := req.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrValue, err)

@@ -67,7 +67,8 @@ type eventWait struct {
 	onChange func(HostResult)
 	deadline time.Time
 
-	// programs holds the silent hosts that may be older Go programs. It is nil until the members were listed.
+	// programs holds the hosts that do not answer and may be Go programs with an older library. It is nil until the
+	// members were listed.
 	programs map[string]bool
 }
 
@@ -175,7 +176,8 @@ func (w *eventWait) askHosts(ctx context.Context, id outcome.ID) (isDoubtful boo
 	return isDoubtful, err
 }
 
-// findPrograms records which silent hosts may be older Go programs. If the client may not list members, it finds none.
+// findPrograms records the hosts that do not answer and may be Go programs with an older library. If the client may
+// not list members, it finds none.
 func (w *eventWait) findPrograms(ctx context.Context) {
 	w.programs = make(map[string]bool)
 	ctx, cancel := context.WithTimeout(ctx, w.client.timeout())

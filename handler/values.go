@@ -33,17 +33,18 @@ type ValueProgress struct {
 	NextRun time.Time // when that handler runs again; zero if that is not known
 }
 
-// valueSchedule holds the present values of a Runner.
+// valueSchedule holds the current values of a Runner.
 type valueSchedule struct {
 	currentEvents atomic.Pointer[[]Event]
-	wake          chan struct{} // holds a token if a run may be due
+	wake          chan struct{} // signals that a run may be due
 
 	fileMu    sync.Mutex  // held while Config.ValuesFile is written
 	isUnsaved atomic.Bool // the latest write failed
 }
 
-// SetValues replaces the present values. Each is an Event of KindValue, whose LTime is the number of the value and whose
-// EventID identifies the value. Each matching handler runs until it has completed the value, also after a Reload.
+// SetValues replaces the current values. Each value is an Event of KindValue, whose LTime is the number of the value
+// and whose EventID identifies the value. Each matching handler runs until it has completed the value, also after a
+// Reload.
 func (r *Runner) SetValues(values []Event) {
 	r.values.currentEvents.Store(&values)
 	r.values.wakeUp()
@@ -110,8 +111,8 @@ func (r *Runner) scheduleValues() {
 	}
 }
 
-// queueDueValues queues a run for each handler that has to run for a value now. It returns the pause until the next
-// run or write is due, if one is.
+// queueDueValues queues a run for each handler that has to run for a value now. If a later run or write is
+// scheduled, it returns the time until then.
 func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -148,8 +149,8 @@ func (r *Runner) retryValues(changes Changes) {
 	r.values.wakeUp()
 }
 
-// isSuperseded reports whether a queued run must be skipped: its value is not present any more, or its event is older
-// than the value of its name.
+// isSuperseded reports whether a queued run must be skipped. That is the case if its value is no longer current, or
+// if its event is older than the value with the same name.
 func (w *worker) isSuperseded(e Event) bool {
 	switch e.Kind {
 	case KindValue:

@@ -231,7 +231,7 @@ func (w *deployWorld) pass(duration time.Duration) {
 	}
 }
 
-// work ends the run of a host if its time is over, and starts the next run if one is due.
+// work ends the run of a host if its time is over, and starts the next run if that is due.
 func (w *deployWorld) work(h *deployHost) {
 	identify := func(v Value) completion.Value {
 		return completion.Value{Name: v.Name, ID: string(v.ID[:]), Number: v.Number}
@@ -268,7 +268,7 @@ func (w *deployWorld) checkEnd() {
 		}
 		w.setCutOff(h, false)
 		h.hasHandler, h.failRate = true, 0
-		h.tracker.EndPauses() // as the reload after the repair does
+		h.tracker.EndPauses() // like the reload that follows a repair
 	}
 	w.pass(3 * time.Minute)
 	for _, h := range w.hosts {

@@ -103,8 +103,8 @@ func (c *Cluster) Config() secgossip.Config {
 // Seed returns the address of the first node, through which further nodes join.
 func (c *Cluster) Seed() string { return c.Nodes[0].Endpoint().String() }
 
-// AwaitStatus waits until each of Nodes that still runs lists the named member with the status. It fails the test
-// after a minute.
+// AwaitStatus waits until all running nodes in c.Nodes report the given status for the named member. It fails the
+// test after a minute.
 func (c *Cluster) AwaitStatus(name string, status secgossip.Status) {
 	c.t.Helper()
 	disagrees := func(node *home.RunningNode) bool {

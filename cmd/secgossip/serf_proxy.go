@@ -95,7 +95,7 @@ By default, programs can only read. Use --allow to permit these Serf calls:
 	return cmd
 }
 
-// authKey reads the key that Serf programs must present. It returns "" if file is empty.
+// authKey reads the key that Serf programs must present. It returns "" if no file name is given.
 func authKey(file string) (string, error) {
 	if file == "" {
 		return "", nil

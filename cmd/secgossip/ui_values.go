@@ -29,7 +29,7 @@ func (w *watcher) pollValues(ctx context.Context) {
 			if i := slices.IndexFunc(before.values, func(v *valueView) bool { return v.ID == view.ID }); i >= 0 {
 				view.Hosts = before.values[i].Hosts
 			}
-			// Every host answers the query, so a value that all hosts have completed is not asked for again.
+			// Every host answers the query, so the loop skips a value that all hosts have completed.
 			if !isValueFinished(view, before.Members) {
 				if hosts, err := w.session.Progress(ctx, value); err == nil {
 					view.addHosts(hosts)

@@ -22,7 +22,7 @@ import (
 // errValuesIgnored is returned if a value is set, but some agents are too old to store it.
 var errValuesIgnored = errors.New("some hosts have an older version that ignores values")
 
-// valueView is a value as --json shows it.
+// valueView is the JSON output for a value.
 type valueView struct {
 	Name    string    `json:"name"`
 	Value   string    `json:"value"`                  // empty after unset
@@ -35,7 +35,7 @@ type valueView struct {
 
 	Replaces *valueView       `json:"replaces,omitempty"`
 	Older    []string         `json:"too_old,omitempty"`
-	Hosts    *[]hostValueView `json:"hosts,omitempty"` // with get and set --wait
+	Hosts    *[]hostValueView `json:"hosts,omitempty"` // only for `get` and `set --wait`
 }
 
 func newValueView(v *secgossipv1.Value) *valueView {

@@ -93,7 +93,7 @@ func (d directory) groupIDs(u *user.User) ([]int, error) {
 	if err != nil && !IsUnknown(err) {
 		return nil, err
 	}
-	// name gid gid ...
+	// The output of getent has the form "name gid gid ...".
 	line, err := d.ask("initgroups", u.Username)
 	if err != nil {
 		return nil, err

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// The pause after a failed run doubles from firstPause to maxPause, and is shortened at random by up to a half.
+	// The pause after a failed run doubles from firstPause to maxPause, and is shortened at random by up to 50%.
 	firstPause = 5 * time.Second
 	maxPause   = time.Hour
 
@@ -35,7 +35,7 @@ const (
 type Value struct {
 	Name   string
 	ID     string
-	Number uint64 // a Lamport time in milliseconds, from the same clock as those of events
+	Number uint64 // Lamport time in milliseconds, comparable with the times of events
 }
 
 // Record is the part of a handler's progress that must survive a restart.

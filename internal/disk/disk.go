@@ -43,8 +43,8 @@ func (s StagedFile) Replace() error { return os.Rename(s.tempPath, s.path) }
 // dangling symbolic link.
 func (s StagedFile) Create() error { return s.createWith(os.Link, renameExclusive) }
 
-// createWith uses the first method that the file system supports. NFS has no exclusive rename. FAT and exFAT
-// have no hard links, and their FUSE drivers have neither.
+// createWith uses the first method that the file system supports. NFS has no exclusive rename. FAT and exFAT have no
+// hard links, and their FUSE drivers also lack an exclusive rename.
 func (s StagedFile) createWith(link, rename func(from, to string) error) error {
 	err := link(s.tempPath, s.path)
 	if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, errors.ErrUnsupported) { // link(2) returns EPERM on FAT

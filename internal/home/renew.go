@@ -22,7 +22,7 @@ func (h Home) StoreRenewal(dir StateDir, renewed Files, now time.Time) error {
 	return disk.Transact(string(dir), func() ([]disk.File, error) { return h.renewedFiles(dir, renewed, now) })
 }
 
-// renewedFiles verifies the input of KeepRenewed and returns the files to write.
+// renewedFiles verifies the input of StoreRenewal and returns the files to write.
 func (h Home) renewedFiles(dir StateDir, renewed Files, now time.Time) ([]disk.File, error) {
 	files, err := h.ReadFiles(dir)
 	if err != nil {

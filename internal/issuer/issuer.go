@@ -118,7 +118,7 @@ func New(by *pki.Authority, path string, now func() time.Time) *Issuer {
 	}
 	i.writer = newWriter(&i.mu)
 	i.book, i.loadErr = i.file.read()
-	i.book.closeUsedInvitation() // earlier versions stored closed invitations with the open ones
+	i.book.closeUsedInvitations() // earlier versions stored closed invitations with the open ones
 	i.onDisk = i.book
 	var lost error
 	i.enrollmentBook, lost = enrollments.Open(filepath.Join(filepath.Dir(path), "enrollments"), by.Trust().Cluster())
@@ -175,7 +175,7 @@ func (i *Issuer) Invite(raw []byte) error {
 		Knock: order.Knock, Keeper: order.Keeper, Host: order.Host,
 		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, Inviter: order.Token.Subject, Mark: mark,
 	})
-	if next.closeUsedInvitation(); len(next.openInvitations) > MaxInvitations || len(next.usedInvitations) > maxUsed {
+	if next.closeUsedInvitations(); len(next.openInvitations) > MaxInvitations || len(next.usedInvitations) > maxUsed {
 		return fmt.Errorf("%w: %d are open", ErrFull, len(next.openInvitations)-1)
 	}
 	return i.saveLocked(next)
@@ -213,9 +213,9 @@ func (b *invitationBook) has(host []byte) bool {
 		slices.ContainsFunc(b.usedInvitations, func(old usedInvitation) bool { return slices.Equal(old.Host, host) })
 }
 
-// closeUsedInvitation closes the oldest used invitations until at most MaxInvitations are open. A used invitation stays
+// closeUsedInvitations closes the oldest used invitations until at most MaxInvitations are open. A used invitation stays
 // open as long as possible, so that its host can fetch a lost answer again.
-func (b *invitationBook) closeUsedInvitation() {
+func (b *invitationBook) closeUsedInvitations() {
 	tooMany := len(b.openInvitations) - MaxInvitations
 	b.openInvitations = slices.DeleteFunc(b.openInvitations, func(one invitation) bool {
 		if !one.isUsed() || tooMany <= 0 && (len(one.Answer) > 0 || one.Hosts > 0) {

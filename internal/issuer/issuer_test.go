@@ -325,7 +325,7 @@ func TestRememberedInvitationsFitTheirFile(t *testing.T) {
 		UsedAt: l.now.Unix(), Answer: make([]byte, 5<<10),
 	}
 	all := invitationBook{openInvitations: slices.Repeat([]invitation{full}, MaxInvitations+maxUsed)}
-	all.closeUsedInvitation()
+	all.closeUsedInvitations()
 	i.mu.Lock()
 	err := i.saveLocked(all)
 	i.mu.Unlock()

@@ -40,7 +40,7 @@ func (i *Issuer) awaitDiskLocked() error {
 			w.writeDone.Wait()
 			continue
 		}
-		w.isWriting, w.nextWrite = true, new(batchWrite) // mine was w.next, the only unfinished write
+		w.isWriting, w.nextWrite = true, new(batchWrite) // mine was w.nextWrite, the only unfinished write
 		writing := i.book
 		i.mu.Unlock()
 		err := i.file.write(writing)

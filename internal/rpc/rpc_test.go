@@ -60,7 +60,7 @@ func (fakeAgent) RotateKeys(_ context.Context, req *secgossipv1.RotateKeysReques
 	return stream.Send(&secgossipv1.RotateKeysResponse{Summary: &secgossipv1.RotationSummary{Epoch: 8}})
 }
 
-// StreamEvents opens the stream and sends to f.gone when the client disconnects.
+// StreamEvents opens the stream and sends to f.disconnects when the client disconnects.
 func (f fakeAgent) StreamEvents(ctx context.Context, _ *secgossipv1.StreamEventsRequest, stream secgossipv1connect.AgentServiceStreamEventsServerStream) error {
 	if err := stream.Send(&secgossipv1.StreamEventsResponse{}); err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 
 // handlerFolder holds the state of the home's folder of handlers, whose programs need no setting and no reload.
 type handlerFolder struct {
-	changeCh chan struct{}          // holds a token if the folder may have changed
+	changeCh chan struct{}          // signals that the folder may have changed
 	files    []settings.FolderEntry // content at the latest update; only serveReloads uses it
 
 	// updateMu is held during an update. Events wait for it, so that an event finds a program that was just copied.

@@ -23,7 +23,7 @@ func watchFolder(ctx context.Context, at home.Home, changed func()) {
 	_, _ = syscall.InotifyAddWatch(fd, string(at), entries)
 	buffer := make([]byte, 4096)
 	for err == nil {
-		// The folder may be missing, or may have been created or replaced since the last notice.
+		// The folder may be missing, or may have been created or replaced since the last inotify event.
 		_, _ = syscall.InotifyAddWatch(fd, at.Handlers(), entries|syscall.IN_ATTRIB|syscall.IN_CLOSE_WRITE)
 		changed()
 		_, err = notices.Read(buffer)

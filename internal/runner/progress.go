@@ -31,7 +31,7 @@ type progress struct {
 
 	numbers          []uint64                     // unreported numbers of events whose handlers have all begun
 	changedOutcomes  []*link.Outcome              // outcomes that changed since the latest report
-	outcomeByID      map[outcome.ID]*link.Outcome // the entries of changed, by event id
+	outcomeByID      map[outcome.ID]*link.Outcome // the changed outcomes, by event id
 	unstartedInBatch map[uint64]int               // per batch number, how many events have not begun
 	isReporting      bool                         // a report is scheduled or being sent
 	hasMore          bool                         // something changed after the current report began

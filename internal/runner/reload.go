@@ -47,7 +47,7 @@ func (r *Runner) queueReload(ask uint64) bool {
 	}
 }
 
-// serveReloads performs the queued reloads and follows the folder of handlers until ctx ends.
+// serveReloads performs the queued reloads and applies changes in the folder of handlers until ctx ends.
 func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 	for {
 		select {

@@ -48,7 +48,8 @@ func (h *history) add(record *secgossipv1.EventRecord) {
 	}
 	kind := handler.Kind(record.GetMember().GetType())
 	for _, m := range record.GetMember().GetMembers() {
-		// Each run of the agent begins with a join of every member, which is not a return.
+		// After a restart, the agent reports a join for every member. Such a join does not mean that the member was
+		// absent.
 		if kind == handler.KindMemberFailed || kind == handler.KindMemberLeave || kind == handler.KindMemberJoin && h.isAbsent(m.GetName()) {
 			short := &secgossipv1.MemberEvent{Type: string(kind), Members: []*secgossipv1.Member{{Name: m.GetName()}}}
 			push(&h.members, &secgossipv1.EventRecord{Kind: &secgossipv1.EventRecord_Member{Member: short}})
@@ -66,7 +67,7 @@ func (h *history) isAbsent(name string) bool {
 	return false
 }
 
-// list returns the records of the historyTime before now that match filters, oldest first.
+// list returns the records that are younger than historyTime and match filters, oldest first.
 func (h *history) list(filters []handler.Filter, now time.Time) []*secgossipv1.EventRecord {
 	all := slices.DeleteFunc(slices.Concat(h.members, h.events), func(r *secgossipv1.EventRecord) bool {
 		e := handler.Event{Kind: handler.KindUser, Name: r.GetUser().GetName()}

@@ -86,7 +86,7 @@ func (s *service) readableValues(ctx context.Context) (all []*secgossipv1.Value)
 	return all
 }
 
-// differsFromValue reports whether the name of an event has a value with another text than the payload.
+// differsFromValue reports whether a value has the same name as the event, and a text that differs from the payload.
 func (s *service) differsFromValue(event secgossip.Event) bool {
 	v, exists := s.Node.Value(event.Name)
 	return exists && !bytes.Equal(v.Text, event.Payload)

@@ -15,7 +15,8 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// FolderEntry is a file in the folder of handlers of a home. Each program there runs for the event that has its name.
+// FolderEntry is a file in the folder of handlers of a home. Each program there runs for the event with the same
+// name.
 type FolderEntry struct {
 	Path     string
 	Mode     fs.FileMode
@@ -33,7 +34,7 @@ var programNamePattern = pattern.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
 // ListFolder returns the files in the folder of handlers, sorted by name. It follows links. It omits empty files,
 // because a file is empty when a copy begins, and an empty script would complete a value.
 func ListFolder(at home.Home) (files []FolderEntry) {
-	folder, _ := filepath.Abs(at.Handlers()) // without a working directory, the next call fails
+	folder, _ := filepath.Abs(at.Handlers()) // if Abs fails, ReadDir fails too
 	entries, _ := os.ReadDir(folder)         // the folder is optional
 	for _, entry := range entries {
 		path := filepath.Join(folder, entry.Name())

@@ -63,7 +63,7 @@ func (s Settings) mapQuotedValues() map[string]string {
 	return places
 }
 
-// locatedError is an error whose text has gained locations.
+// locatedError is an error whose text includes file names and line numbers.
 type locatedError struct {
 	err  error
 	text string

@@ -51,7 +51,7 @@ func ConfigOf(at home.Home) string {
 }
 
 // isCopyName reports whether name has further parts before or after its extension, as in config.old.yaml or
-// web.yaml.bak.20261223. A final .txt does not count, because editors append it unasked.
+// web.yaml.bak.20261223. A final .txt does not count, because some editors append it automatically.
 func isCopyName(name string) bool {
 	return strings.Count(strings.TrimSuffix(strings.ToLower(name), ".txt"), ".") > 1 && slices.ContainsFunc(settingsExtensions, func(extension string) bool {
 		return strings.Contains(strings.ToLower(name)+".", extension+".")
@@ -76,8 +76,8 @@ func (f *Files) CheckNames() error {
 	return errors.Join(problems...)
 }
 
-// ListCopies returns the files with settings that are not read, and whose names look like copies. They deserve
-// only a warning, because they usually hold old settings.
+// ListCopies returns the files with settings that are not read, and whose names look like copies. They cause only a
+// warning, because they usually hold old settings.
 func (f *Files) ListCopies() []string {
 	return slices.DeleteFunc(f.listUnread(), func(path string) bool { return !isCopyName(filepath.Base(path)) })
 }

@@ -38,7 +38,7 @@ func (w *Watcher) Check() error {
 	return w.result
 }
 
-// locatedPattern matches a mistake from its line number to the first sign that can begin a value.
+// locatedPattern matches a mistake from its line number to the first character that can begin a value.
 var locatedPattern = pattern.New("line [0-9]+: [^\"`';:]*")
 
 // WithoutValue shortens the text of a mistake to its file, line and key. It returns a text without a line

@@ -10,7 +10,7 @@ import (
 )
 
 // layOut writes the files of a package to dir, at their paths relative to /usr or /usr/local.
-func (r release) layOut(dir, program string, parts *parts) error {
+func (r release) layOut(dir, program string, parts *programInfo) error {
 	file := func(path ...string) func() ([]byte, error) {
 		return func() ([]byte, error) { return os.ReadFile(filepath.Join(path...)) }
 	}

@@ -68,7 +68,7 @@ func (r release) pack(program, out string) (made []string, err error) {
 		return nil, err
 	}
 	defer os.RemoveAll(files)
-	parts, err := readParts(r.source, program)
+	parts, err := readProgramInfo(r.source, program)
 	if err != nil {
 		return nil, err
 	}

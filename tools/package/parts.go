@@ -13,8 +13,8 @@ import (
 	cyclonedx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// parts holds the architecture and the modules of a program, from its build information.
-type parts struct {
+// programInfo holds the architecture and the modules of a program, from its build information.
+type programInfo struct {
 	arch    string
 	modules []module // the main module, the standard library, and then the dependencies
 }
@@ -25,13 +25,13 @@ type module struct {
 	licence       string // SPDX identifier
 }
 
-// readParts reads the list of modules from a program, and their licences from the module cache.
-func readParts(source, program string) (*parts, error) {
+// readProgramInfo reads the list of modules from a program, and their licences from the module cache.
+func readProgramInfo(source, program string) (*programInfo, error) {
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		return nil, err
 	}
-	p := new(parts)
+	p := new(programInfo)
 	for _, setting := range info.Settings {
 		if setting.Key == "GOARCH" {
 			p.arch = setting.Value
@@ -106,7 +106,7 @@ func (m *module) readLicence(folder string) error {
 }
 
 // licences returns the licence texts of all modules.
-func (p *parts) licences() ([]byte, error) {
+func (p *programInfo) licences() ([]byte, error) {
 	var out bytes.Buffer
 	for _, m := range p.modules {
 		fmt.Fprintf(&out, "%s\n%s %s (%s)\n\n%s", strings.Repeat("=", 78), m.path, m.version, m.licence, m.texts)
@@ -115,7 +115,7 @@ func (p *parts) licences() ([]byte, error) {
 }
 
 // list returns the software bill of materials in CycloneDX format, for vulnerability scanners.
-func (p *parts) list(version string) ([]byte, error) {
+func (p *programInfo) list(version string) ([]byte, error) {
 	var all []cyclonedx.Component
 	for _, m := range p.modules {
 		name := "pkg:golang/" + m.path

@@ -629,7 +629,7 @@ func TestNothingOutlivesARun(t *testing.T) {
 	}
 }
 
-// manualDeadline is a context whose deadline passes when the test closes over.
+// manualDeadline is a context whose deadline passes when the test closes doneCh.
 type manualDeadline struct {
 	context.Context
 	doneCh chan struct{}

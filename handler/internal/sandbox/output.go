@@ -30,7 +30,7 @@ func (o Output) String() string {
 
 // capture collects output of any length in bounded memory.
 type capture struct {
-	maxWhole    int    // maximum length of whole
+	maxWhole    int    // maximum length of wholeOutput
 	wholeOutput []byte // complete output; nil once it exceeds maxWhole
 	head        []byte
 	tail        []byte // the last KeptOutput bytes after head

@@ -58,7 +58,7 @@ func processesOfRun(leader int, all []process) (run []process) {
 	return run
 }
 
-// signal sends a signal to p, unless another process has its pid by now.
+// signal sends a signal to p, unless another process has reused its pid.
 func (p process) signal(signal syscall.Signal) {
 	handle, err := os.FindProcess(p.pid) // opens a pidfd, which stays with its process
 	if err != nil {

@@ -55,7 +55,7 @@ type Agent interface {
 // Config holds the agent and the access rules of a Proxy.
 type Config struct {
 	Agent Agent
-	// Explain converts an error to the text that programs receive. The default is serf.Message.
+	// Explain converts an error to the text that programs receive. The default is serf.ErrorText.
 	Explain func(error) string
 	// AuthKey is the key that programs must send. If it is empty, no key is required.
 	AuthKey string

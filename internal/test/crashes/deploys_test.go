@@ -38,7 +38,8 @@ type deployHost struct {
 	isCutOff bool
 }
 
-// deployCluster takes the steps of the test in virtual time with six real agents. The first host is the only keeper.
+// deployCluster repeats the steps of the virtual-time test, but with six real agents. The first host is the only
+// keeper.
 type deployCluster struct {
 	*testing.T
 	*lab.Lab

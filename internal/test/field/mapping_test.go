@@ -147,7 +147,7 @@ func TestHostBehindPortMappingThatDoesNotAdvertiseItIsNotJoined(t *testing.T) {
 	}
 }
 
-// a's firewall accepts only answers to its own packets, and a knows b by its second address.
+// a's firewall accepts only answers to its own packets, and a contacts b at b's second address.
 func TestHostAnswersFromTheAddressThatWasAsked(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b")
@@ -160,7 +160,7 @@ func TestHostAnswersFromTheAddressThatWasAsked(t *testing.T) {
 	f.awaitPaths(b, map[string]string{"a": udp})
 }
 
-// a has met b at a floating address, which then moves to c.
+// a has contacted b at a floating address, which then moves to c.
 func TestHostStaysAMemberWhenItsFloatingAddressMoves(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b", "c")

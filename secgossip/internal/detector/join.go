@@ -69,7 +69,7 @@ type joinAttempt struct {
 	results  sync.Map      // *joinResult by endpoint
 }
 
-// joinResult holds the result of contacting one endpoint. err is valid after done is closed.
+// joinResult holds the result of contacting one endpoint. err is valid after doneCh is closed.
 type joinResult struct {
 	doneCh chan struct{}
 	err    error

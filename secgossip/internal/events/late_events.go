@@ -7,7 +7,8 @@ import (
 )
 
 const (
-	// lateAge is the age at which a repaired event shows that this node is catching up, not that one packet was lost.
+	// lateAge is the age from which a repaired event indicates that this node is catching up. A younger event
+	// indicates only a lost packet.
 	lateAge = 3 * time.Second
 
 	// Late events are delivered after lateQuiet without a new event, and at most lateDelay after the first.

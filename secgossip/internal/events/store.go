@@ -57,7 +57,7 @@ type originEvents struct {
 	bySequence      map[uint32]*storedEvent
 	waitingEvents   []waitingEvent       // undelivered events that wait for earlier events or their payload, sorted
 	unsavedExpiries map[uint32]time.Time // expiry times of events that are not on disk yet, by sequence number
-	lastGapFilled   time.Time            // when an event last arrived that precedes all waiting events
+	lastGapFilled   time.Time            // last arrival of an event with a lower sequence number than all waiting events
 	missingSince    time.Time            // when the gap at next was first noticed; zero without a gap
 	lostCount       uint64               // number of skipped events that tick has not reported yet
 	lastActive      time.Time            // latest arrival or expiry time of an event of this origin

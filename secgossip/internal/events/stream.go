@@ -55,9 +55,9 @@ func (b *Bus) requestSync(m syncRequest) {
 	}
 }
 
-// Take queues for verification the events that a member sent in answer to the summary mine. If the member has
-// more events, Take requests another stream. Streams have their own queue, so that gossip always gets half of
-// eventLoop's time.
+// Take queues for verification the events that a member sent in response to this node's summary (mine). If the
+// member has more events, Take requests another stream. Streams have their own queue, so that gossip always gets
+// half of eventLoop's time.
 func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) {
 	if len(items) == 0 {
 		b.origins.recordComplete(theirs)

@@ -73,8 +73,8 @@ func (m *Monitor) spreadCopyEvidence(earlier, later *guard.Peer) {
 	}
 }
 
-// minReturns is the number of returns to an earlier run that indicates a copy if the node's records are dated
-// in the future.
+// minReturns is a threshold for detecting a cloned node whose records are dated in the future. The records must
+// switch back to the previous run this many times. For other nodes, one switch back is enough.
 const minReturns = 3
 
 // noteRun records that a node's record has switched to another run. It reports whether this is new evidence

@@ -45,7 +45,7 @@ func (r *replacement) currentHolder(letIn time.Time) *guard.Peer {
 // this host may have the new identity by now, or the other certificate may have expired.
 func (m *Monitor) Load() error {
 	return m.config.State.Load(ReplacedFile, wire.MaxRecord, func(raw []byte) error {
-		_, _ = m.config.Roster.Admit(raw, m.config.Now()) // calls Replaced if the record still applies
+		_, _ = m.config.Roster.Admit(raw, m.config.Now()) // calls NoteReplacement if the record still applies
 		return nil
 	})
 }

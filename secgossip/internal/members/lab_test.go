@@ -203,17 +203,17 @@ func (w *fakeNode) Forget(name pki.Name, _ time.Time) {
 	w.list.ForgetMember(p)
 }
 
-// IsLeaving implements Self.
+// IsLeaving implements LocalNode.
 func (w *fakeNode) IsLeaving() bool { return false }
 
-// Refute implements Self.
+// Refute implements LocalNode.
 func (w *fakeNode) Refute(above uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.refutations = append(w.refutations, above)
 }
 
-// Overtake implements Self.
+// Overtake implements LocalNode.
 func (w *fakeNode) Overtake(uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -130,7 +130,7 @@ func TestFlappingMemberIsFlagged(t *testing.T) {
 	})
 }
 
-// Peers and Random must omit failed members, evicted members and this node.
+// Peers and RandomPeers must omit failed members, evicted members and this node.
 func TestOnlyLiveMembersAreChosen(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		l.record("e", 1, false)

@@ -27,8 +27,8 @@ const (
 	// failed. The node tries each known member several times meanwhile.
 	unseenTimeout = time.Minute
 
-	// recordSettleTime is the time after the record of an unknown node in which its leave message or its first alive
-	// message arrives.
+	// recordSettleTime is the time to wait after the record of an unknown node has arrived. The node's leave message
+	// or first alive message is expected within this time.
 	recordSettleTime = 2 * time.Second
 )
 
@@ -47,8 +47,8 @@ func (l *List) ExpectKnownNodes() {
 // late.
 func (l *List) ExpectNode(name pki.Name) { l.states.expectMember(string(name)) }
 
-// ExpectAbsentNodes lists the nodes as members that were down when this node joined. Their records have arrived, but
-// memberlist ignores them. Call it after a join, when the removals have arrived, too.
+// ExpectAbsentNodes adds the nodes that were down when this node joined to the member list. Their records have
+// arrived, but memberlist ignores them. Call it after a join, when the removals have arrived, too.
 func (l *List) ExpectAbsentNodes() {
 	l.removals.mu.Lock()
 	defer l.removals.mu.Unlock()

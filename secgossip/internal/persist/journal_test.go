@@ -226,7 +226,7 @@ func TestEmptiedJournalCountsAsLost(t *testing.T) {
 		if err := test.change(path); err != nil {
 			t.Fatal(err)
 		}
-		for start := range 2 { // the second startup keeps j.since, but reports no damage
+		for start := range 2 { // the second startup keeps j.completeSince, but reports no damage
 			j = open(later)
 			if !j.completeSince.Equal(test.since) {
 				t.Errorf("%s: complete since %v, want %v", claim, j.completeSince, test.since)

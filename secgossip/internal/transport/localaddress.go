@@ -11,7 +11,7 @@ type multihomedConn interface {
 	WriteFromLocal(b []byte, local netip.Addr, to netip.AddrPort) error
 }
 
-// arrival holds the two ends of a received datagram.
+// arrival holds the source address and the local address of a received datagram.
 type arrival struct {
 	source    netip.AddrPort
 	localAddr netip.Addr // zero if the socket does not report it

@@ -19,7 +19,7 @@ type session struct {
 	epoch              atomic.Uint64                  // epoch that the peer last used for sealing
 	primarySender      atomic.Pointer[seal.Sender]    // nil if there is no primary epoch yet
 	source             atomic.Pointer[netip.AddrPort] // source address of the last authenticated datagram
-	arrival            atomic.Pointer[arrival]        // both ends of that datagram; nil: the kernel chooses the local address
+	arrival            atomic.Pointer[arrival]        // source and local address of the last authenticated datagram; nil: the kernel chooses the local address
 	endpoint           atomic.Pointer[netip.AddrPort] // preferred destination: the last confirmed endpoint or new source
 	reportedState      atomic.Pointer[timedState]     // epoch state that the peer has reported; nil: none yet
 	clock              atomic.Pointer[clockReading]   // latest reading of the peer's clock; nil: none yet

@@ -23,7 +23,8 @@ const (
 	// announceInterval is the time between two digests to a random member while no value changes.
 	announceInterval = 15 * time.Second
 
-	// After a change, a host sends its digest to fanout members, spreadRounds times, with spreadPause between.
+	// After a change, a host sends its digest to fanout members in each of spreadRounds rounds. The rounds are
+	// spreadPause apart.
 	fanout       = 3
 	spreadRounds = 4
 	spreadPause  = 200 * time.Millisecond
@@ -56,7 +57,8 @@ type Config struct {
 	// AwaitTrustList returns an error if this node lacks the trust list under which a client was issued.
 	AwaitTrustList func(ctx context.Context, client *rpcauth.Token) error
 
-	// OnChange is called with new values, and without values if handlers may start or must stop. It must not block.
+	// OnChange receives each new value. It is also called without values when handlers may start or must stop. It
+	// must not block.
 	OnChange func(news []*Value)
 }
 
@@ -84,7 +86,7 @@ type Exchange struct {
 
 	isCurrent  atomic.Bool               // the first sync of this run has finished or timed out
 	lagBegin   atomic.Pointer[time.Time] // since when digests differ; reset by an equal digest or a changed value
-	changeCh   chan struct{}             // holds a token if members should receive the digest soon
+	changeCh   chan struct{}             // signals that the digest should be sent to members soon
 	candidates chan *guard.Peer          // holds a member whose digest differs
 }
 
@@ -283,7 +285,7 @@ func (x *Exchange) serveStream(conn net.Conn, _ *guard.Peer) error {
 	return writeValues(conn, x.config.Store.List()...)
 }
 
-// applyChanges passes stored values on to the node and to other members.
+// applyChanges forwards newly stored values to the node and to other members.
 func (x *Exchange) applyChanges(changes ...change) {
 	if len(changes) == 0 {
 		return

@@ -19,10 +19,12 @@ import (
 )
 
 const (
-	// requestTimeout limits the stream that takes a request to a keeper. The keeper syncs before and after it signs.
+	// requestTimeout limits the stream that carries a request to a keeper. The keeper syncs before and after it
+	// signs.
 	requestTimeout = 3 * syncTimeout
 
-	// renewBefore is the time before the end of an issuer at which another keeper signs its values again.
+	// renewBefore is how long before a keeper's issuer certificate expires another keeper signs that keeper's values
+	// again.
 	renewBefore = 30 * 24 * time.Hour
 )
 
@@ -180,8 +182,8 @@ func (x *Exchange) sign(v wire.Value, issued time.Time) (*Value, error) {
 	return Verify(x.config.Trust, raw, x.config.Credential(), x.config.Now())
 }
 
-// renewSignatures signs, on a keeper, the stored values that a new host would refuse now or soon: their keeper was
-// evicted, or the issuer of their keeper was evicted, was replaced or expires.
+// renewSignatures signs stored values again if this node is a keeper and a new host would refuse them now or soon.
+// That happens if their keeper was evicted, or if the keeper's issuer was evicted, was replaced or expires.
 func (x *Exchange) renewSignatures() {
 	stored := x.config.Store.List()
 	if len(stored) == 0 {

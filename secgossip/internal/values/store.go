@@ -25,8 +25,8 @@ const MaxSet = 64
 // ErrFull is returned if a client sets a new name while MaxSet names have a value.
 var ErrFull = fmt.Errorf("%d names have a value, which is the limit: remove a value with `secgossip unset NAME`", MaxSet)
 
-// Store holds the latest value of each name. Hosts that have received the same values store the same values, in
-// whatever order they received them. It is safe for concurrent use.
+// Store holds the latest value of each name. Hosts that have received the same values store the same values,
+// regardless of the order of arrival. It is safe for concurrent use.
 type Store struct {
 	trust     *pki.Trust
 	folder    persist.Folder

@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// An Ack is the epoch state of a node. It ends one side's requests for secrets in a sync, and is also the
-// payload of a PacketState.
+// An Ack is the epoch state of a node. In a sync, a node sends an Ack to signal that it will request no more
+// secrets. An Ack is also the payload of a PacketState.
 type Ack struct {
 	Lowest      uint64 // lowest stored epoch; 0 for none
 	Highest     uint64 // highest stored epoch; 0 for none

@@ -224,7 +224,7 @@ const (
 	// the remaining slots hold names that were unset.
 	MaxValues = 256
 
-	// MaxValueText is the maximum length of the text of a value, as of the payload of an event.
+	// MaxValueText is the maximum length of the text of a value. The inline payload of an event has the same limit.
 	MaxValueText = 512
 
 	// MaxValue is the maximum length of a signed value. It has room for the longest names and text.
@@ -270,9 +270,9 @@ const (
 	MaxIssuers = 64
 	MaxIssuer  = 1024
 
-	// MaxStatements is the maximum number of epoch statements in one frame. The stored epochs need 12:
-	// install, use and remove for each of MaxEpochs. The remainder lets a node that was offline follow the
-	// chain of epochs.
+	// MaxStatements is the maximum number of epoch statements in one frame. The stored epochs need 12: install, use
+	// and remove for each of the MaxEpochs epochs. The remainder lets a node that was offline follow the chain of
+	// epochs.
 	MaxStatements = 64
 
 	// MaxStreamBytes limits the bytes that memberlist may read from one stream after the sync. 4,096 members
