@@ -104,6 +104,9 @@ var (
 
 // Members returns all known members including this node, sorted by name. The list also contains members that have
 // failed or left; see Status. The caller may modify the result.
+//
+// The lists of two nodes can differ for some seconds after a start or a failure, and during a partition. A job that
+// chooses one live member, for example by the lowest name, may then run on two hosts.
 func (n *Node) Members() []Member {
 	all := n.members.All()
 	for i, m := range all {

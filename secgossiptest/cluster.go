@@ -6,6 +6,7 @@
 //	})
 //	_, err := cluster.Nodes[0].Fire(rpcauth.EventRequest{Name: "deploy"})
 //
+// Nodes[i].Close stops a node as for a restart, and Nodes[i].Node.Close stops it like a crash.
 // To test a program that starts its own node, pass it [Cluster.NewHome], [Cluster.Config] and [Cluster.Seed].
 //
 // The nodes are real nodes with real keys. They listen on free ports of 127.0.0.1, and stop when the test ends. They

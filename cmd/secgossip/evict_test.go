@@ -12,7 +12,7 @@ func TestHostThatWasEnrolledAgainIsListedOnce(t *testing.T) {
 		{Kind: "node", Name: "web-2", Since: at(9)}, {Kind: "node", Name: "web-2", Since: at(11)}, {Kind: "node", Name: "web-2", Since: at(11)},
 		{Kind: "node", Name: "web-2", Since: at(10)}, {Kind: "client", Name: "web-2", Since: at(8)},
 	})
-	want := "[[KIND NAME SINCE INVITED BY RIGHTS] [node web-2 2026-12-22 11:00  ] [client web-2 2026-12-22 08:00  ]]"
+	want := "[[KIND NAME SINCE INVITED BY RIGHTS] [node web-2 2026-12-22 11:00 UTC  ] [client web-2 2026-12-22 08:00 UTC  ]]"
 	if got := fmt.Sprint(rows); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

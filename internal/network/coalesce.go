@@ -206,6 +206,15 @@ func (c *eventCoalescer) canCoalesce(e secgossip.Event, now time.Time) bool {
 	return e.Coalesce && e.Expires.After(now.Add(coalescePeriod+quiescentPeriod))
 }
 
+// mustPrecede reports whether the pending events must be delivered before an event that is not coalesced. An earlier
+// event of the same name would undo the event, and the events that a host has missed keep their order.
+func (c *eventCoalescer) mustPrecede(e secgossip.Event, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, hasSameName := c.latestLTime[e.Name]
+	return hasSameName || len(c.pendingEvents) > 0 && now.Sub(e.Issued) >= quiescentPeriod
+}
+
 // add queues e and drops the events of the same name that have an older Lamport time. If a newer event is
 // pending, add drops e.
 func (c *eventCoalescer) add(e secgossip.Event) {

@@ -231,7 +231,7 @@ func TestStreamsReceiveCoalescedEventsAfterQuiescentPeriod(t *testing.T) {
 		}
 		for i, name := range []string{"deploy", "now", "deploy"} {
 			o.UserEvent(secgossip.Event{
-				Name: name, LTime: uint64(i + 1), Coalesce: name == "deploy", Expires: time.Now().Add(time.Minute), Raw: []byte("raw"),
+				Name: name, LTime: uint64(i + 1), Coalesce: name == "deploy", Issued: time.Now(), Expires: time.Now().Add(time.Minute), Raw: []byte("raw"),
 			})
 		}
 		wantDelivered(t, told(), "now")
@@ -239,6 +239,12 @@ func TestStreamsReceiveCoalescedEventsAfterQuiescentPeriod(t *testing.T) {
 		wantDelivered(t, told(), "deploy")
 		if got := o.coalescedEvents.Load(); got != 1 {
 			t.Errorf("%d events are counted as left out, want 1", got)
+		}
+		// An event overtakes no event of the same name, and a missed event overtakes none.
+		for name, age := range map[string]time.Duration{"deploy": 0, "restart": time.Minute} {
+			o.UserEvent(secgossip.Event{Name: "deploy", Coalesce: true, Expires: time.Now().Add(time.Minute), Raw: []byte("raw")})
+			o.UserEvent(secgossip.Event{Name: name, Issued: time.Now().Add(-age), Expires: time.Now().Add(time.Minute), Raw: []byte("raw")})
+			wantDelivered(t, told(), "deploy", name)
 		}
 		cancel()
 		running.Wait()
