@@ -36,6 +36,9 @@ func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []stri
 		notes = append(notes, fmt.Sprintf("ended with the run: %s, left in the background; a handler must wait for the processes that it starts", quoteList(left)))
 	}
 	undone = len(notes) > 0
+	if note := missingCommandNote(r); note != "" {
+		notes = append(notes, note)
+	}
 	if missingCredentials().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "no credentials: if they are in the home of the handler's user, set home: yes in its entry of handlers, or handler-home: yes for all")
 	}
@@ -44,6 +47,26 @@ func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []stri
 	}
 	return notes, undone
 }
+
+// exitNotFound is the exit code of a shell or env(1) that cannot find a command.
+const exitNotFound = 127
+
+// missingCommandNote returns the note for a run that could not find a command, and "" for other runs.
+func missingCommandNote(r sandbox.Result) string {
+	what, name := "a command", "NAME"
+	if match := missingCommand().FindSubmatch(r.Stderr.Bytes()); match != nil {
+		name = string(match[1])
+		what = fmt.Sprintf("%q", name)
+	} else if r.ExitCode != exitNotFound {
+		return ""
+	}
+	return fmt.Sprintf(`not found: %s; the PATH of handlers is always %s; to copy a program there, run as root: install "$(command -v %s)" /usr/local/bin/`,
+		what, sandbox.Path, name)
+}
+
+// missingCommand matches the error of dash, bash or BusyBox for a command that is not on the PATH. The name
+// contains no character that is special to a shell, because the note puts the name into a command.
+var missingCommand = pattern.New(`(?m): (?:line )?\d+: (\w[\w.+-]{0,63}): (?:command )?not found$`)
 
 func quoteList(names []string) string {
 	var list []string

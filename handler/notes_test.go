@@ -36,3 +36,22 @@ func TestRefusedLoginIsNoRefusedFile(t *testing.T) {
 		t.Errorf("got the notes %q, want none", notes)
 	}
 }
+
+func TestMissingCommandGetsANoteWithThePath(t *testing.T) {
+	for _, test := range []struct {
+		exitCode     int
+		stderr, want string // want is empty if no note is expected
+	}{
+		{127, "/tmp/x/job: 1: secgossip: not found\n", "command -v secgossip)"},
+		{0, "/tmp/x/job: line 2: jq: command not found\n", "command -v jq)"},
+		{127, "", "command -v NAME)"},
+		{127, "sh: 1: a;b: not found\n", "command -v NAME)"},
+		{1, "image: not found\n", ""},
+	} {
+		notes, _ := collectNotes(sandbox.Result{ExitCode: test.exitCode, Stderr: Output{Head: []byte(test.stderr)}}, func() []string { return nil })
+		got := strings.Join(notes, "\n")
+		if !strings.Contains(got, test.want) || strings.Contains(got, sandbox.Path) != (test.want != "") {
+			t.Errorf("exit code %d, %q: got the notes %q, want %q", test.exitCode, test.stderr, got, test.want)
+		}
+	}
+}
