@@ -77,6 +77,9 @@ func (h *host) explainFinding(check string, err error) Finding {
 	}
 	if file := h.settings.FileOf(err.Error()); file != "" {
 		f.Next = strings.ReplaceAll(f.Next, h.homeDir.Config(), file)
+	} else if folder := h.homeDir.Handlers(); check == Handlers && strings.Contains(what, folder+"/") {
+		// No settings file names a program in the folder of handlers.
+		f.Next = strings.ReplaceAll(f.Next, h.homeDir.Config(), folder)
 	}
 	// Prefer a command in the error itself, because it refers to the affected file.
 	var own []string

@@ -33,3 +33,20 @@ func TestNextStepNamesTheFileWithTheMistake(t *testing.T) {
 		}
 	}
 }
+
+func TestNextStepForAHandlerOfTheFolderNamesNoSettingsFile(t *testing.T) {
+	at := home.Home(t.TempDir())
+	if err := os.Mkdir(at.Handlers(), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for _, script := range []string{"#!/no/such\n", "#!/usr/bin/env no-such\n", "#!sh\n"} {
+		if err := os.WriteFile(filepath.Join(at.Handlers(), "job"), []byte(script), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		found, _ := Host(t.Context(), at, time.Now())
+		i := slices.IndexFunc(found, func(f Finding) bool { return f.Check == Handlers })
+		if i < 0 || !strings.Contains(found[i].Next, at.Handlers()) || strings.Contains(found[i].Next, at.Config()) {
+			t.Errorf("%q: got %+v, want a next step with %s", script, found, at.Handlers())
+		}
+	}
+}
