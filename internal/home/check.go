@@ -14,7 +14,7 @@ import (
 // unsafe files together, and changes nothing. inMemory corresponds to the setting `keyring: memory`.
 func (h Home) CheckNode(stateDir string, unlock Unlock, inMemory bool, now time.Time) error {
 	dir := h.StateDir(stateDir)
-	if err := errors.Join(h.checkFiles(unlock), dir.check()); err != nil {
+	if err := errors.Join(h.checkFiles(unlock), dir.check(h)); err != nil {
 		return err
 	}
 	if unlock.Check() != nil {
@@ -80,8 +80,8 @@ func (h Home) locateKeyring(dir StateDir, unlock Unlock, trust *pki.Trust) (Stat
 }
 
 // check returns an error if an agent could not use the state directory.
-func (d StateDir) check() error {
-	if err := d.CheckWritable(); err != nil || !homeFileExists(d.Runner()) {
+func (d StateDir) check(h Home) error {
+	if err := d.CheckWritable(h); err != nil || !homeFileExists(d.Runner()) {
 		return err
 	}
 	return d.checkRunner()

@@ -87,18 +87,39 @@ func (d StateDir) Keyring() []string {
 // PrivatePaths returns the paths in the state directory that must be hidden from handlers.
 func (d StateDir) PrivatePaths() []string { return Home(d).PrivatePaths() }
 
-// CheckWritable returns an error with a hint if the state directory is on a read-only file system.
-func (d StateDir) CheckWritable() error {
+// CheckWritable returns an error with a hint if the state directory of h is on a read-only file system.
+func (d StateDir) CheckWritable(h Home) error {
 	for _, path := range []string{string(d), d.statePath("node"), d.State()} {
 		if err := checkWritable(path); err != nil {
-			return &Problem{
-				Err: fmt.Errorf("%s: %w, and an agent writes there", path, err),
-				Next: "name a folder that can be written by --state-dir, in a container one on a volume, such as " + InstalledStateDir +
-					": the home may then stay as it is",
-			}
+			return &Problem{Err: fmt.Errorf("%s: %w, and an agent writes there", path, err), Next: d.readOnlyHint(h)}
 		}
 	}
 	return nil
+}
+
+// readOnlyHint returns the fix for a read-only state directory of h. If the directory has state, --state-dir
+// alone is no fix, because the agent must keep that state.
+func (d StateDir) readOnlyHint(h Home) string {
+	if !d.hasState() {
+		return "name a folder that can be written by --state-dir, in a container one on a volume, such as " + InstalledStateDir +
+			": the home may then stay as it is"
+	}
+	folders := []string{d.State(), d.Runner()}
+	if d != h.DefaultStateDir() {
+		folders = append(folders, d.statePath("node")) // the agent copies a keyring only from the home
+	}
+	var sources []string
+	for _, folder := range folders {
+		if homeFileExists(folder) {
+			sources = append(sources, shell.Quote(folder))
+		}
+	}
+	target := InstalledStateDir
+	if d == InstalledStateDir || StateDir(target).hasState() {
+		target = "DIR" // never overwrite the state of another agent
+	}
+	return fmt.Sprintf("mount it writable. Or copy its state to a writable folder, as in `mkdir -p %[1]s && cp -a %[2]s %[1]s/`, and start the agent with --state-dir %[1]s",
+		target, strings.Join(sources, " "))
 }
 
 // Explain adds a hint to an error about a full disk or an exceeded quota. It returns other errors unchanged.

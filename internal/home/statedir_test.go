@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -170,5 +171,22 @@ func TestStateThatOthersCouldWriteIsRefused(t *testing.T) {
 	}
 	if err := StateDir(dir).Make(); !errors.Is(err, keyring.ErrPermissions) {
 		t.Errorf("got %v, want %v", err, keyring.ErrPermissions)
+	}
+}
+
+func TestHintForReadOnlyStateCopiesTheState(t *testing.T) {
+	h := Home(t.TempDir())
+	for _, dir := range []StateDir{h.DefaultStateDir(), StateDir(t.TempDir())} {
+		if hint := dir.readOnlyHint(h); strings.Contains(hint, "cp -a") {
+			t.Errorf("without state: got %q, want no copy", hint)
+		}
+		if err := errors.Join(dir.Make(), os.WriteFile(filepath.Join(dir.State(), "members"), nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		// The missing runner/ would make cp fail, and node/ of a home contains the node's key.
+		hint, wantsNode := dir.readOnlyHint(h), dir != h.DefaultStateDir()
+		if !strings.Contains(hint, dir.State()) || strings.Contains(hint, dir.Runner()) || strings.Contains(hint, dir.statePath("node")) != wantsNode {
+			t.Errorf("got %q, want a copy of state/, not of runner/, and of node/: %v", hint, wantsNode)
+		}
 	}
 }

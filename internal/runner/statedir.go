@@ -17,12 +17,12 @@ func makeStateDir(at home.Home, settings settings.Settings, logger *slog.Logger)
 	dir := at.StateDir(settings.StateDir)
 	if dir == at.DefaultStateDir() {
 		if settings.StateDir != "" && string(dir) != settings.StateDir {
-			logger.Warn("the home has state already, which stays in use: to move it, stop the agent and move state/ and runner/ into the state directory")
+			logger.Warn("the home has state already, which stays in use: to move it, stop the agent and move or copy state/ and runner/ into the state directory")
 		}
 	} else if err := dir.Make(); err != nil {
 		return "", err
 	}
-	if err := dir.CheckWritable(); err != nil {
+	if err := dir.CheckWritable(at); err != nil {
 		return "", err
 	}
 	return dir, dir.MakeRunner()
