@@ -102,7 +102,7 @@ func NewHostClient(socket string) *Client {
 	return newClient("http://agent", func(dial dialFunc) transport {
 		return &http.Transport{
 			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-				return dial(ctx, "unix", socket)
+				return dialSocket(ctx, dial, socket)
 			},
 			IdleConnTimeout:        idleTimeout,
 			DisableCompression:     true,
@@ -113,7 +113,7 @@ func NewHostClient(socket string) *Client {
 
 // CheckHostSocket returns an error if it cannot connect to the host socket at path.
 func CheckHostSocket(ctx context.Context, path string) error {
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "unix", path)
+	conn, err := dialSocket(ctx, (&net.Dialer{Timeout: dialTimeout}).DialContext, path)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
