@@ -131,6 +131,8 @@ func handlerProblems(h *link.Handler, now time.Time) (all []secgossip.Problem) {
 		case found:
 		case strings.HasSuffix(what, "no such file or directory"):
 			next = "put it there, or name a program that exists; the agent retries the handler automatically"
+		case strings.HasPrefix(what, "it cannot run"): // there is no run to show
+			next = "fix this cause, and check the result on that host with `secgossip agent --check`; the agent retries the handler automatically"
 		case strings.Contains(what, "time limit"):
 			next = "`secgossip handlers runs` shows its output; make it faster, or allow it more time: `timeout` in its settings"
 		case strings.Contains(what, "dropped"):

@@ -47,6 +47,7 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 		{link.Handler{}, "", ""},
 		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Degraded: "it cannot run: mode 0644; fix: chmod 755 x"}}}, "is degraded: it cannot run: mode 0644", "chmod 755 x"},
 		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Degraded: "x: no such file or directory"}}}, "no such file", "put it there"},
+		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Degraded: "it cannot run, and is tried again: the file is empty"}}}, "is empty", "agent --check"},
 		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Degraded: "too slow"}}, Failing: failing}, "too slow", "handlers runs"},
 		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Degraded: "the latest run was killed by the time limit"}}}, "time limit", "`timeout`"},
 		{link.Handler{Record: link.HandlerRecord{Shown: &secgossipv1.Handler{Degraded: "too slow: the oldest events are dropped"}}}, "too slow", "`queue`"},

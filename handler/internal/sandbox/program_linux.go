@@ -55,6 +55,9 @@ func openProgram(path string, agentUID int) (*program, error) {
 	}
 	if err := p.openInterpreter(agentUID); err != nil {
 		p.close()
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("%w; fix: correct the first line of %s, or install the interpreter", err, shell.Quote(path))
+		}
 		return nil, fmt.Errorf("interpreter of %q: %w", path, err)
 	}
 	return p, nil
@@ -115,6 +118,9 @@ func openExecutable(path string, agentUID int) (*program, error) {
 	line, err := parseStart(start[:n])
 	if err != nil {
 		file.Close()
+		if errors.Is(err, errCRLF) {
+			err = fmt.Errorf(`%w, or run: sed -i 's/\r$//' %s`, err, shell.Quote(found.path))
+		}
 		return nil, fmt.Errorf("%q: %w", path, err)
 	}
 	return &program{file: file, path: found.path, shebang: line}, nil

@@ -12,7 +12,10 @@ import (
 // shebangSize is the number of bytes that the kernel reads to decide how to run a file (BINPRM_BUF_SIZE).
 const shebangSize = 256
 
-var errNotProgram = errors.New("neither an ELF file nor a script")
+var (
+	errNotProgram = errors.New("neither an ELF file nor a script")
+	errCRLF       = errors.New(`its lines end in \r\n, and \r counts as text; fix: save it with Unix line ends`)
+)
 
 // Shell is the interpreter for command lines and for scripts without a #! line.
 const Shell = "/bin/sh"
@@ -33,7 +36,7 @@ func parseStart(start []byte) (*shebang, error) {
 	}
 	for _, mark := range []string{"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"} {
 		if bytes.HasPrefix(start, []byte(mark)) {
-			return nil, errors.New("it begins with a byte-order mark, which hides its first line: save it as UTF-8 without one")
+			return nil, errors.New("it begins with a byte-order mark, which hides its first line; fix: save it as UTF-8 without one")
 		}
 	}
 	rest, ok := bytes.CutPrefix(start, []byte("#!"))
@@ -42,7 +45,7 @@ func parseStart(start []byte) (*shebang, error) {
 	case len(start) == 0:
 		return nil, errors.New("the file is empty")
 	case bytes.HasSuffix(line, []byte("\r")):
-		return nil, errors.New(`its lines end in \r\n, and \r counts as text: save it with Unix line ends`)
+		return nil, errCRLF
 	case !ok && bytes.IndexByte(start, 0) >= 0:
 		return nil, errNotProgram
 	case !ok:
