@@ -140,3 +140,14 @@ func (p *program) close() {
 		p.interpreter.close()
 	}
 }
+
+// checkMountAllowsExec returns an error if the open file fd is on a noexec mount. The kernel reports only
+// EACCES for such a file, as it does for a wrong mode.
+func checkMountAllowsExec(fd int, path string) error {
+	var stat unix.Statfs_t
+	if unix.Fstatfs(fd, &stat) != nil || stat.Flags&unix.ST_NOEXEC == 0 {
+		return nil
+	}
+	return fmt.Errorf(`%q is on a file system that is mounted with noexec; fix: move it to another file system, or run: mount -o remount,exec "$(findmnt -fno TARGET -T %s)"`,
+		path, shell.Quote(path))
+}

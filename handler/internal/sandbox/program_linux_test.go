@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -154,5 +155,28 @@ func TestProgramOfAnotherUserIsRefused(t *testing.T) {
 				t.Errorf("an agent that owns it itself: %v", err)
 			}
 		})
+	}
+}
+
+func TestNoexecMountIsNamed(t *testing.T) {
+	dir := folder(t)
+	runtime.LockOSThread() // the thread and its mount namespace end with the test
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		t.Skip("needs a mount namespace: ", err)
+	}
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
+		t.Skip("needs private mounts: ", err)
+	}
+	if err := unix.Mount("test", dir, "tmpfs", unix.MS_NOEXEC, "mode=0755"); err != nil {
+		t.Skip("needs a tmpfs: ", err)
+	}
+	defer unix.Unmount(dir, unix.MNT_DETACH)
+	p := openTestProgram(t, write(t, filepath.Join(dir, "job"), "#!/bin/sh\n", 0o755))
+	asScript, asProgram := &job{program: int(p.executable().Fd()), script: int(p.file.Fd())}, &job{program: int(p.file.Fd())}
+	asScript.Script = true
+	for name, j := range map[string]*job{"script": asScript, "program": asProgram} {
+		if err := checkAccess(j); err == nil || !strings.Contains(err.Error(), "mounted with noexec; fix: ") {
+			t.Errorf("%s: got %v, want an error that names noexec", name, err)
+		}
 	}
 }

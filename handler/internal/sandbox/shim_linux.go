@@ -205,12 +205,18 @@ func tieToAgent(parent int) error {
 // checkAccess checks that the program's user may execute the program and write to the writable paths. It must
 // run as that user.
 func checkAccess(job *job) error {
+	if err := checkMountAllowsExec(job.program, job.InPlaceOf); err != nil {
+		return err
+	}
 	if err := unix.Access(fdPath(job.program), unix.X_OK); err != nil {
 		return fmt.Errorf("uid %d may not execute %q: %w; fix: chmod a+x %s", job.UID, job.InPlaceOf, err, shell.Quote(job.InPlaceOf))
 	}
 	// The agent copies a script for the interpreter. The copy must not reveal a script that this user cannot
 	// read.
 	if job.Script {
+		if err := checkMountAllowsExec(job.script, job.Program); err != nil {
+			return err
+		}
 		if err := unix.Access(fdPath(job.script), unix.R_OK|unix.X_OK); err != nil {
 			return fmt.Errorf("uid %d may not read and execute it: %w; fix: chmod a+rx %s", job.UID, err, shell.Quote(job.Program))
 		}
