@@ -1,7 +1,7 @@
 # Build, try and check secgossip. `make help` lists what there is to do.
 #
 # On a fresh machine with Go, git and make, `make demo` and `make test` work.
-# `make check` is everything a change must pass; it also needs a C compiler, for
+# A change must pass `make test` and `make check`, which also needs a C compiler, for
 # the race detector.
 
 .DEFAULT_GOAL := help
@@ -182,9 +182,9 @@ api: ## Record the exported API and the RPC, as a part of each release
 # Tests of real agents mostly wait. Clusters in virtual time and builds need only a processor, so
 # they go beside them, at low priority.
 .PHONY: check
-check: fmt vet lint imports tidy ## Run everything a change must pass
+check: fmt vet lint imports tidy ## Run all checks that `make test` leaves out
 	@nice -n 19 $(MAKE) --no-print-directory clusters histories platforms reproducible & beside=$$!; \
-	$(MAKE) --no-print-directory race agents compat secretmemory || failed=yes; \
+	$(MAKE) --no-print-directory agents race compat secretmemory || failed=yes; \
 	wait $$beside && test -z "$$failed"
 	@$(MAKE) --no-print-directory installed
 	@echo "check passed"
@@ -223,22 +223,34 @@ UNWATCHED := $(foreach package,crypto/internal/fips140 golang.org/x/crypto,-gcfl
 # scripts without it.
 RACE_SCRIPTS := story|deploy|values|query|handlers|action|rotate|evict_client|enroll|restart|signals|serf_proxy
 
-# The tests that take longest begin first.
+# $(call packages,PATTERN,FILES) lists the packages in which such files match the pattern. It omits the packages that
+# have targets of their own.
+packages = $(shell grep -rlE '$(1)' $(2) . | xargs dirname | sort -u | \
+	grep -vE '^./(secgossip|cmd/secgossip|bench|compat|tools.*)$$|/($(REAL)|$(WAITING))$$')
+CONCURRENT = $(filter-out ./internal/test/% ./internal/home ./internal/ui,$(call packages,^[[:space:]]+go [a-z]|\.Go\$(paren)|time\.AfterFunc,--include='*.go'))
+WITH_LONG_TESTS = $(call packages,testing\.Short,--include='*_test.go')
+paren := (
+
+# The detector runs on the packages whose code or tests start goroutines. It omits test tools, and two packages whose
+# tests mostly wait for passphrases and a browser. By default it delays the exit of each process by a second.
+export GORACE := atexit_sleep_ms=0
+
 .PHONY: race
 race: export CGO_ENABLED := 1
-race: ## Tests pass with the race detector, and parsers their seeds
-	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off $(TESTFLAGS) \
-		./handler $$($(GO) list ./... | grep -vE '/(secgossip|cmd)/secgossip$$|/($(REAL)|$(WAITING))$$')
+race: ## Packages that start goroutines pass with the race detector
+	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off $(TESTFLAGS) $(CONCURRENT)
 	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off -short $(TESTFLAGS) ./cmd/secgossip
 	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off -run 'Scripts/^($(RACE_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
 
-# The tests that begin with skipIfShort(t). The race detector would make them five times slower, and the short tests run the
-# same code with it.
+# The race detector makes a cluster five times slower, so it runs the short tests of these files, which use all parts of
+# a node. LONG has the tests that `make test` skips.
+RACE_FILES := cluster events query epochs values program leave observer large_payload
+RACED = $(shell grep -ohE '^func Test[A-Za-z0-9]+' $(RACE_FILES:%=secgossip/%_test.go) | cut -c 6- | paste -s -d '|' -)
 LONG = $(shell grep -h -B 1 '^.skipIfShort(t)' secgossip/*_test.go | grep -oE '\<Test[A-Za-z0-9]+' | paste -s -d '|' -)
 
 .PHONY: clusters
-clusters: ## Clusters in virtual time work, the short ones with the race detector
-	CGO_ENABLED=1 $(GO) test -timeout 40m -race $(UNWATCHED) -vet=off -short -skip 'RandomHistories|RandomThefts' $(TESTFLAGS) ./secgossip
+clusters: ## Clusters in virtual time work, the main ones with the race detector
+	@CGO_ENABLED=1 $(GO) test -timeout 40m -race $(UNWATCHED) -vet=off -short -run '^($(RACED))$$' $(TESTFLAGS) ./secgossip
 	@$(GO) test -timeout 40m -vet=off -run '^($(LONG))$$' -skip RandomHistories $(TESTFLAGS) ./secgossip
 
 # The agents are the program as it is built: the detector would only watch what starts them.
@@ -246,7 +258,8 @@ clusters: ## Clusters in virtual time work, the short ones with the race detecto
 # sandbox with the race detector.
 .PHONY: agents
 agents: ## Tests of real agents pass
-	$(GO) test -timeout 20m -vet=off -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip $$($(GO) list ./... | grep -E '/($(REAL)|$(WAITING))$$')
+	$(GO) test -timeout 20m -vet=off -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip $$($(GO) list ./... | grep -E '/($(REAL)|$(WAITING))$$') \
+		$(filter-out $(CONCURRENT),$(WITH_LONG_TESTS))
 
 # It builds Serf's program too. It is a module of its own, as bench is.
 .PHONY: compat
