@@ -38,7 +38,7 @@ var faults = map[string]fault{
 	"a keyring cut short":        {script: `truncate -s 1000 $H/node/keyring.age`, check: doctor.Home, pattern: `keyring.age": damaged`},
 	"an empty bundle":            {script: `: > $H/bundle.pem`, check: doctor.Home, pattern: `bundle.pem": damaged`},
 	"another cluster's bundle":   {script: `cp $O/bundle.pem $H/`, check: doctor.Home, pattern: `not of this cluster`},
-	"another node's credential":  {script: `cp $K/node/node.cred $H/node/`, check: doctor.Home, pattern: `credential of node "web-1" beside`},
+	"another node's credential":  {script: `cp $K/node/node.cred $H/node/`, check: doctor.Home, pattern: `credential of node "web-1" with a certificate`},
 	"another node's key":         {script: `cp -p $K/node/unlock.key $H/node/`, check: doctor.Home, pattern: `does not open with the machine key`},
 	"a key that others read":     {script: `chmod 644 $H/node/unlock.key`, check: doctor.Permissions, pattern: `unlock.key": unsafe file: mode 0644`},
 	"a bundle that others write": {script: `chmod 666 $H/bundle.pem`, check: doctor.Permissions, pattern: `mode 0666 lets others change it`},

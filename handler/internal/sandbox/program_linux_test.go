@@ -159,8 +159,14 @@ func TestProgramOfAnotherUserIsRefused(t *testing.T) {
 }
 
 func TestNoexecMountIsNamed(t *testing.T) {
-	dir := folder(t)
 	runtime.LockOSThread() // the thread and its mount namespace end with the test
+	if unix.Gettid() == unix.Getpid() {
+		// The main thread never ends, and /proc/self shows its namespace. While it is locked, a subtest gets another thread.
+		defer runtime.UnlockOSThread()
+		t.Run("on another thread", TestNoexecMountIsNamed)
+		return
+	}
+	dir := folder(t)
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		t.Skip("needs a mount namespace: ", err)
 	}
