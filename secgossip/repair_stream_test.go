@@ -47,7 +47,7 @@ func TestStreamsAloneRepairALongAbsence(t *testing.T) {
 		b.start().join(d)
 		opened := b.node.transport.Counters()["streams_opened"]
 		time.Sleep(time.Second) // too short for the TCP fallback to start
-		c.settle() // the node waits a second for further missed events, and sorts them
+		c.settle()              // the node waits a second for further missed events, and sorts them
 		if got := b.observations.names(); !slices.Equal(got, want) {
 			t.Errorf("b got %d events, want %d in order", len(got), len(want))
 		}
