@@ -58,8 +58,8 @@ func newAgentPin(operator *home.Client, addr string) *agentPin {
 	return &agentPin{operator: operator, expectedAgent: agent, isOverridden: true}
 }
 
-// check returns ErrOtherNode if the verified certificate does not belong to the expected node.
-func (c *agentPin) check(cert *x509.Certificate) error {
+// checkCertificate returns ErrOtherNode if the verified certificate does not belong to the expected node.
+func (c *agentPin) checkCertificate(cert *x509.Certificate) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	got := cert.Subject.CommonName
@@ -167,7 +167,7 @@ func (c *agentPin) tlsConfig(own func() (*tls.Certificate, error)) *tls.Config {
 		if err := verify(state); err != nil {
 			return err
 		}
-		return c.check(state.PeerCertificates[0])
+		return c.checkCertificate(state.PeerCertificates[0])
 	}
 	return config
 }

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/retry"
 )
 
 // WatchMembers pauses for firstReconnectPause after an error. The pause doubles up to maxReconnectPause.
@@ -59,9 +60,7 @@ func (c *Client) WatchMembers(ctx context.Context, filter MemberFilter) iter.Seq
 			if err == nil || ctx.Err() != nil || !yield(nil, err) || isPermanent(err) {
 				return
 			}
-			select {
-			case <-time.After(pause):
-			case <-ctx.Done():
+			if !retry.Sleep(ctx, pause) {
 				return
 			}
 		}

@@ -72,8 +72,8 @@ type eventWait struct {
 	programs map[string]bool
 }
 
-// update stores the result of a host, and reports a new state.
-func (w *eventWait) update(now HostResult) {
+// setResult stores the result of a host, and reports a new state.
+func (w *eventWait) setResult(now HostResult) {
 	before := w.hosts[now.Node]
 	w.hosts[now.Node] = now
 	if now.State != before.State && w.onChange != nil {
@@ -102,7 +102,7 @@ func (w *eventWait) awaitReceipts(ctx context.Context, signed []byte, limit time
 	defer stream.Close()
 	setStates := func(nodes []string, state string) {
 		for _, node := range nodes {
-			w.update(HostResult{Node: node, State: state})
+			w.setResult(HostResult{Node: node, State: state})
 		}
 	}
 	for {
@@ -166,11 +166,11 @@ func (w *eventWait) askHosts(ctx context.Context, id outcome.ID) (isDoubtful boo
 		}
 		now := resultOf(r.Node, counts[0]).mergeEarlier(before)
 		isDoubtful = isDoubtful || now.State != before.State && (now.State == StateNoHandler || now.State == StateRestarted)
-		w.update(now)
+		w.setResult(now)
 	}})
 	for _, node := range reachedPrograms {
 		if err == nil && w.hosts[node].State == StateUnknown {
-			w.update(HostResult{Node: node, State: StateNoHandler})
+			w.setResult(HostResult{Node: node, State: StateNoHandler})
 		}
 	}
 	return isDoubtful, err

@@ -60,7 +60,7 @@ func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit t
 		c.nextRun = run
 		// Adding to r.workers is safe here, because the handler's run is part of r.workers and waits for this
 		// call.
-		r.workers.Go(func() { c.run(r, run, asker) })
+		r.workers.Go(func() { c.runAction(r, run, asker) })
 	}
 	run.limit = max(run.limit, limit)
 	c.mu.Unlock()
@@ -72,9 +72,9 @@ func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit t
 	}
 }
 
-// run waits for the slot and executes the action. The action runs even if all requesters have stopped
+// runAction waits for the slot and executes the action. The action runs even if all requesters have stopped
 // waiting, because their changes still need it.
-func (c *sharedAction) run(r *Runner, run *actionRun, asker []any) {
+func (c *sharedAction) runAction(r *Runner, run *actionRun, asker []any) {
 	defer close(run.doneCh)
 	select {
 	case <-c.slot:
@@ -178,8 +178,8 @@ func (a *actionRequests) noteOutcome(name string, outcome action.Outcome) {
 	a.notes = append(a.notes, text)
 }
 
-// close closes the action socket of a finished run and adds the failed actions to result.
-func (a *actionRequests) close(result *Result) {
+// endRequests closes the action socket of a finished run and adds the failed actions to result.
+func (a *actionRequests) endRequests(result *Result) {
 	if a.socket != nil {
 		a.socket.Close()
 	}

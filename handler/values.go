@@ -78,7 +78,7 @@ func (s *valueSchedule) wakeUp() {
 	}
 }
 
-func (s *valueSchedule) list() []Event {
+func (s *valueSchedule) listPresent() []Event {
 	if values := s.currentEvents.Load(); values != nil {
 		return *values
 	}
@@ -120,7 +120,7 @@ func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
 	if r.values.isUnsaved.Load() {
 		pauses = append(pauses, failuresRetry)
 	}
-	for _, e := range r.values.list() {
+	for _, e := range r.values.listPresent() {
 		e.sequence = r.lastSequence.Add(1)
 		for _, w := range r.matchingLocked(e) {
 			if isDue, next := w.values.Claim(identifyValue(e), time.Now()); isDue {
@@ -154,7 +154,7 @@ func (r *Runner) retryValues(changes Changes) {
 func (w *worker) isSuperseded(e Event) bool {
 	switch e.Kind {
 	case KindValue:
-		return !w.spec.Matches(e) || !slices.ContainsFunc(w.schedule.list(), func(v Event) bool { return v.EventID == e.EventID })
+		return !w.spec.Matches(e) || !slices.ContainsFunc(w.schedule.listPresent(), func(v Event) bool { return v.EventID == e.EventID })
 	case KindUser:
 		return w.values.IsSuperseded(e.Name, e.LTime, time.Now()) && w.spec.Matches(Event{Kind: KindValue, Name: e.Name})
 	}

@@ -104,7 +104,7 @@ func loadFrom(path, from string, l *Locker) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	plaintext, err := l.open(sealed)
+	plaintext, err := l.decryptFile(sealed)
 	if err != nil {
 		return nil, withPath(from, err)
 	}

@@ -102,7 +102,7 @@ func (l *Locker) Open(r io.Reader) (*memguard.LockedBuffer, error) {
 	if len(sealed) > maxFileSize {
 		return nil, ErrTooLarge
 	}
-	plaintext, err := l.open(sealed)
+	plaintext, err := l.decryptFile(sealed)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (l *Locker) ReadFile(path string) (*memguard.LockedBuffer, error) {
 	if err != nil {
 		return nil, err
 	}
-	plaintext, err := l.open(sealed)
+	plaintext, err := l.decryptFile(sealed)
 	if err != nil {
 		return nil, withPath(path, err)
 	}
@@ -164,7 +164,9 @@ func (l *Locker) seal(plaintext []byte) (sealed []byte, err error) {
 	return bytes.Clone(sealed), err
 }
 
-func (l *Locker) open(sealed []byte) (lockedBuffer, error) { return openWith(l, openAge, sealed) }
+func (l *Locker) decryptFile(sealed []byte) (lockedBuffer, error) {
+	return openWith(l, openAge, sealed)
+}
 
 // openWith decrypts sealed with the function open. After ErrWrongKey it tries the alternative spellings of
 // the passphrase.

@@ -132,16 +132,16 @@ func TestRenewedIdentityIsAcceptedWhenThereIsNoRoomForOthers(t *testing.T) {
 	}
 	end := testNow.Add(day).Unix()
 	for i := range maxAccepted + 1 {
-		a.add(key(i), end, testNow)
+		a.addIdentity(key(i), end, testNow)
 	}
-	if a.add(key(0), end+1, testNow); !a.has(key(0), end+1) {
+	if a.addIdentity(key(0), end+1, testNow); !a.hasIdentity(key(0), end+1) {
 		t.Error("a renewed identity is not accepted")
 	}
-	if a.has(key(maxAccepted), end) {
+	if a.hasIdentity(key(maxAccepted), end) {
 		t.Error("there is room for one more")
 	}
 	later := testNow.Add(day + ReturnTime + time.Second)
-	if a.add(key(maxAccepted), later.Unix(), later); !a.has(key(maxAccepted), later.Unix()) {
+	if a.addIdentity(key(maxAccepted), later.Unix(), later); !a.hasIdentity(key(maxAccepted), later.Unix()) {
 		t.Error("there is no room when the others have ended")
 	}
 }
@@ -151,10 +151,10 @@ func TestFullAcceptedSetIsNotScannedBeforeAnEntryExpires(t *testing.T) {
 	var a acceptedSet
 	end := testNow.Add(day).Unix()
 	for i := range maxAccepted + 1 {
-		a.add(acceptedKey{digest: [16]byte{byte(i), byte(i >> 8)}}, end, testNow)
+		a.addIdentity(acceptedKey{digest: [16]byte{byte(i), byte(i >> 8)}}, end, testNow)
 	}
 	a.expiries[acceptedKey{}] = 0 // a scan would remove this entry
-	a.add(acceptedKey{digest: [16]byte{15: 1}}, end, testNow)
+	a.addIdentity(acceptedKey{digest: [16]byte{15: 1}}, end, testNow)
 	if _, ok := a.expiries[acceptedKey{}]; !ok {
 		t.Error("it was searched again")
 	}
@@ -170,18 +170,18 @@ func TestOneIssuingKeyCannotFillTheListOfAcceptedIdentities(t *testing.T) {
 	}
 	var before, after Trust
 	for i := range maxAccepted {
-		before.acceptedIdentities.add(key(stolen, i), end, testNow)
+		before.acceptedIdentities.addIdentity(key(stolen, i), end, testNow)
 	}
 	if err := after.Accept(before.Accepted(false), testNow); err != nil {
 		t.Fatal(err)
 	}
 	for i := range maxAccepted {
-		after.acceptedIdentities.add(key(honest, i), end, testNow)
-		after.acceptedIdentities.add(key(stolen, maxAccepted+i), end, testNow)
+		after.acceptedIdentities.addIdentity(key(honest, i), end, testNow)
+		after.acceptedIdentities.addIdentity(key(stolen, maxAccepted+i), end, testNow)
 	}
 	for _, signer := range []byte{stolen, honest} {
 		for i := range 2 * maxAccepted {
-			if got, want := after.acceptedIdentities.has(key(signer, i), end), i < maxAccepted/2; got != want {
+			if got, want := after.acceptedIdentities.hasIdentity(key(signer, i), end), i < maxAccepted/2; got != want {
 				t.Fatalf("identity %d of signer %d is accepted: %t, want %t", i, signer, got, want)
 			}
 		}

@@ -31,7 +31,7 @@ type certificateTemplate struct {
 	signerKey crypto.Signer
 }
 
-func (r *certificateTemplate) sign(t testing.TB) []byte {
+func (r *certificateTemplate) signCertificate(t testing.TB) []byte {
 	t.Helper()
 	if r.publicKey == nil {
 		r.publicKey = r.key.Public()
@@ -112,20 +112,20 @@ func rootTemplate(t testing.TB) *certificateTemplate {
 func TestProfileMatchesOutputOfStandardLibrary(t *testing.T) {
 	c := newCluster(t, "prod", seedRoot)
 	root := mustParse(t, c.rootDER)
-	if _, err := ParseBundle(EncodeCertificates([][]byte{rootTemplate(t).sign(t)})); err != nil {
+	if _, err := ParseBundle(EncodeCertificates([][]byte{rootTemplate(t).signCertificate(t)})); err != nil {
 		t.Errorf("root: %v", err)
 	}
-	issuer := issuerTemplate(t, root).sign(t)
+	issuer := issuerTemplate(t, root).signCertificate(t)
 	if _, err := c.trust.AddIssuer(issuer, testNow); err != nil {
 		t.Errorf("issuer: %v", err)
 	}
-	leaf := leafTemplate(t, mustParse(t, issuer), testKey(seedIssuer)).sign(t)
+	leaf := leafTemplate(t, mustParse(t, issuer), testKey(seedIssuer)).signCertificate(t)
 	if _, err := c.trust.VerifyChain(mustParseAll(t, [][]byte{leaf, issuer}), testNow, KindNode); err != nil {
 		t.Errorf("node: %v", err)
 	}
 	client := leafTemplate(t, root, testKey(seedRoot))
 	client.asClient(t)
-	if _, err := c.trust.VerifyChain(mustParseAll(t, [][]byte{client.sign(t)}), testNow, KindClient); err != nil {
+	if _, err := c.trust.VerifyChain(mustParseAll(t, [][]byte{client.signCertificate(t)}), testNow, KindClient); err != nil {
 		t.Errorf("client: %v", err)
 	}
 }
@@ -331,7 +331,7 @@ func badIssuers() []badCertificate {
 		{"not yet valid", ErrNotYetValid, func(_ testing.TB, r *certificateTemplate) { r.NotBefore = testNow.Add(3 * time.Minute) }},
 		{"ECDSA key", ErrProfile, func(t testing.TB, r *certificateTemplate) { r.key = ecdsaKey(t) }},
 		{"signed by an issuer", ErrForeign, func(t testing.TB, r *certificateTemplate) {
-			r.signer, r.signerKey = mustParse(t, issuerTemplate(t, r.signer).sign(t)), testKey(seedIssuer)
+			r.signer, r.signerKey = mustParse(t, issuerTemplate(t, r.signer).signCertificate(t)), testKey(seedIssuer)
 			keyID := cose.KeyIDOf(publicOf(testKey(seedSpare)))
 			r.key, r.SubjectKeyId = testKey(seedSpare), keyID[:]
 		}},
@@ -350,7 +350,7 @@ type badChain struct {
 func badChains(t testing.TB, c *cluster) (chains []badChain) {
 	t.Helper()
 	root := mustParse(t, c.rootDER)
-	issuer := issuerTemplate(t, root).sign(t)
+	issuer := issuerTemplate(t, root).signCertificate(t)
 	for _, row := range badLeaves() {
 		leaf := leafTemplate(t, mustParse(t, issuer), testKey(seedIssuer))
 		row.corrupt(t, leaf)
@@ -358,18 +358,18 @@ func badChains(t testing.TB, c *cluster) (chains []badChain) {
 		if leaf.publicKey != nil {
 			key = nil
 		}
-		chains = append(chains, badChain{"leaf: " + row.name, row.want, [][]byte{leaf.sign(t), issuer}, key})
+		chains = append(chains, badChain{"leaf: " + row.name, row.want, [][]byte{leaf.signCertificate(t), issuer}, key})
 	}
 	for _, row := range badIssuers() {
 		signer := issuerTemplate(t, root)
 		row.corrupt(t, signer)
-		raw := signer.sign(t)
+		raw := signer.signCertificate(t)
 		leaf := leafTemplate(t, mustParse(t, raw), signer.key)
-		chains = append(chains, badChain{"issuer: " + row.name, row.want, [][]byte{leaf.sign(t), raw}, leaf.key})
+		chains = append(chains, badChain{"issuer: " + row.name, row.want, [][]byte{leaf.signCertificate(t), raw}, leaf.key})
 	}
 
-	good := leafTemplate(t, mustParse(t, issuer), testKey(seedIssuer)).sign(t)
-	byRoot := leafTemplate(t, root, testKey(seedRoot)).sign(t)
+	good := leafTemplate(t, mustParse(t, issuer), testKey(seedIssuer)).signCertificate(t)
+	byRoot := leafTemplate(t, root, testKey(seedRoot)).signCertificate(t)
 	other := newCluster(t, "prod", seedOther)
 	key := testKey(seedNode)
 	byNode := leafTemplate(t, mustParse(t, mustNode(t, c.root).Chain[0]), testKey(seedNode))
@@ -378,14 +378,14 @@ func badChains(t testing.TB, c *cluster) (chains []badChain) {
 	slow := caTemplate(t, "issuer", "keeper-1", "spiffe://prod/issuer/keeper-1", testKey(seedIssuer), nil, nil)
 	slowKey := ecdsaKey(t)
 	slow.key, slow.signerKey = slowKey, slowKey
-	slowDER := slow.sign(t)
+	slowDER := slow.signCertificate(t)
 	bySlow := leafTemplate(t, mustParse(t, slowDER), slowKey)
 	slowKeyed := leafTemplate(t, nil, testKey(seedOther))
 	slowKeyed.signer, slowKeyed.key = mustParse(t, newCluster(t, "prod", seedOther).rootDER), slowKey
 	return append(chains,
-		badChain{"of keys that are not tried", ErrProfile, [][]byte{bySlow.sign(t), slowDER}, key},
-		badChain{"of a signature that is not tried", ErrProfile, [][]byte{bySlow.sign(t)}, key},
-		badChain{"of a key that is not tried", ErrProfile, [][]byte{slowKeyed.sign(t)}, slowKey},
+		badChain{"of keys that are not tried", ErrProfile, [][]byte{bySlow.signCertificate(t), slowDER}, key},
+		badChain{"of a signature that is not tried", ErrProfile, [][]byte{bySlow.signCertificate(t)}, key},
+		badChain{"of a key that is not tried", ErrProfile, [][]byte{slowKeyed.signCertificate(t)}, slowKey},
 		badChain{"without its issuer", ErrForeign, [][]byte{good}, key},
 		badChain{"with another issuer", ErrForeign, [][]byte{good, other.issuerDER}, key},
 		badChain{"with the root in place of its issuer", ErrForeign, [][]byte{good, c.rootDER}, key},
@@ -394,7 +394,7 @@ func badChains(t testing.TB, c *cluster) (chains []badChain) {
 		badChain{"with its issuer twice", ErrProfile, [][]byte{good, issuer, issuer}, key},
 		badChain{"with a foreign root behind it", ErrProfile, [][]byte{byRoot, other.rootDER}, key},
 		badChain{"with three foreign certificates, unread", ErrProfile, append(mustNode(t, other.issuer).Chain, other.rootDER), key},
-		badChain{"by a node", ErrForeign, [][]byte{byNode.sign(t), mustNode(t, c.root).Chain[0]}, byNode.key},
+		badChain{"by a node", ErrForeign, [][]byte{byNode.signCertificate(t), mustNode(t, c.root).Chain[0]}, byNode.key},
 		badChain{"of a cluster with our name", ErrForeign, mustNode(t, other.root).Chain, key},
 		badChain{"of an issuer of a cluster with our name", ErrForeign, mustNode(t, other.issuer).Chain, key},
 		badChain{"the issuer itself", ErrProfile, [][]byte{issuer}, testKey(seedIssuer)},
@@ -473,7 +473,7 @@ func TestBadRootsAreRefused(t *testing.T) {
 	} {
 		r := rootTemplate(t)
 		bad(r)
-		if _, err := ParseBundle(EncodeCertificates([][]byte{r.sign(t)})); !errors.Is(err, ErrProfile) {
+		if _, err := ParseBundle(EncodeCertificates([][]byte{r.signCertificate(t)})); !errors.Is(err, ErrProfile) {
 			t.Errorf("%s: got %v, want ErrProfile", name, err)
 		}
 	}

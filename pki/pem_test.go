@@ -83,7 +83,7 @@ func TestDamagedPEMIsRefused(t *testing.T) {
 		"empty block":         block(pem.Block{Type: pemCertificate}),
 		"DER with a tail":     block(pem.Block{Type: pemCertificate, Bytes: append(bytes.Clone(c.rootDER), 0)}),
 		"too many":            EncodeCertificates(tooMany),
-		"too long":            EncodeCertificates([][]byte{huge.sign(t)}),
+		"too long":            EncodeCertificates([][]byte{huge.signCertificate(t)}),
 	} {
 		if certs, err := ParseCertificates(text); err == nil {
 			t.Errorf("%s: got %d certificates, want an error", name, len(certs))

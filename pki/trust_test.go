@@ -57,7 +57,7 @@ func TestBundleHoldsRootsOfOneClusterAndNothingElse(t *testing.T) {
 		"one key twice":         {c.rootDER, again.rootDER},
 		"three roots":           {c.rootDER, newCluster(t, "prod", seedOther).rootDER, third.rootDER},
 		"a root signed by none": {corruptSignature(c.rootDER)},
-		"an issuer of itself":   {alone.sign(t)},
+		"an issuer of itself":   {alone.signCertificate(t)},
 		"nothing":               nil,
 		"no certificate":        {[]byte("junk")},
 	} {
@@ -120,7 +120,7 @@ func TestOnlyIssuersOfTheRootAreLearned(t *testing.T) {
 		now  time.Time
 		want error
 	}{
-		{"for a subdomain of the cluster", below.sign(t), testNow, ErrForeign},
+		{"for a subdomain of the cluster", below.signCertificate(t), testNow, ErrForeign},
 		{"nothing", nil, testNow, ErrProfile},
 		{"no certificate", []byte("junk"), testNow, ErrProfile},
 		{"too long", make([]byte, maxCertificate+1), testNow, ErrProfile},

@@ -45,7 +45,7 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	var key [sha256.Size]byte
 	if r.TLS != nil && r.TLS.HandshakeComplete && len(r.TLS.PeerCertificates) > 0 && headerErr == nil {
 		key = digestOfCaller(r.TLS.PeerCertificates, raw)
-		if known := g.callers.get(key, now); known != nil && known.isStillValid(g.config.Verifier.trust, r.TLS.PeerCertificates[0], now) {
+		if known := g.callers.lookupCaller(key, now); known != nil && known.isStillValid(g.config.Verifier.trust, r.TLS.PeerCertificates[0], now) {
 			return known, known.Name, nil
 		}
 	}

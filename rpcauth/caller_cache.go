@@ -46,8 +46,8 @@ func digestOfCaller(certificates []*x509.Certificate, token []byte) [sha256.Size
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// get returns the caller that was verified with this digest within callerCacheLife, or nil.
-func (p *callerCache) get(shown [sha256.Size]byte, now time.Time) *Principal {
+// lookupCaller returns the caller that was verified with this digest within callerCacheLife, or nil.
+func (p *callerCache) lookupCaller(shown [sha256.Size]byte, now time.Time) *Principal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	known, ok := p.entries.Get(shown)

@@ -115,9 +115,9 @@ func (f *deliveryStats) measure(c *cluster, first *host, ears []*timingObserver,
 	slices.Sort(f.latencies)
 }
 
-// check fails the test if an event was missed, duplicated or reordered, or if the 99th percentile of the
+// checkDelivery fails the test if an event was missed, duplicated or reordered, or if the 99th percentile of the
 // latency reaches most.
-func (f deliveryStats) check(t *testing.T, most time.Duration) {
+func (f deliveryStats) checkDelivery(t *testing.T, most time.Duration) {
 	t.Helper()
 	if f.missedCount > 0 || f.duplicates > 0 || f.unorderedCount > 0 {
 		t.Errorf("%d nodes: %d missed, %d doubled, on %d nodes out of order", f.nodes, f.missedCount, f.duplicates, f.unorderedCount)
@@ -138,12 +138,12 @@ func (f deliveryStats) percentile(p int) time.Duration {
 // reordering.
 func TestEventsAtARateReachEverybodyOnceInOrder(t *testing.T) {
 	skipIfShort(t)
-	countEvents(t, deliveryStats{nodes: 3, events: 300, loss: 0.1}, 10*time.Millisecond).check(t, maxLatencyUnderLoad)
+	countEvents(t, deliveryStats{nodes: 3, events: 300, loss: 0.1}, 10*time.Millisecond).checkDelivery(t, maxLatencyUnderLoad)
 }
 
 func TestEventsAtARateReachThirtyNodesOnceInOrder(t *testing.T) {
 	skipIfShort(t)
-	countEvents(t, deliveryStats{nodes: 30, events: 30, loss: 0.1}, 10*time.Millisecond).check(t, maxLatencyUnderLoad)
+	countEvents(t, deliveryStats{nodes: 30, events: 30, loss: 0.1}, 10*time.Millisecond).checkDelivery(t, maxLatencyUnderLoad)
 }
 
 // TestFigures prints the table of `make figures`, with one row for each cluster size. Packets, bytes and
@@ -177,7 +177,7 @@ func TestFigures(t *testing.T) {
 			each = (all - packets*time.Since(begin).Seconds()) / float64(f.events)
 			rotation = c.timeRotation(first)
 		})
-		f.check(t, maxLatencyIdle)
+		f.checkDelivery(t, maxLatencyIdle)
 		fmt.Fprintf(t.Output(), row, nodes, fmt.Sprintf("%.1f", packets), fmt.Sprintf("%.0f", bytes),
 			fmt.Sprintf("%.1f MiB", memory/(1<<20)), fmt.Sprintf("%.1f", each), f.percentile(50), f.percentile(99), rotation)
 	}

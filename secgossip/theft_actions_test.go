@@ -38,20 +38,20 @@ func theftActions() (onAny, onKeepers map[string]theftAction) {
 	for name, id := range map[string]actorSet{"a": keeperA, "b": keeperB, "h": hostH} {
 		onAny[name+" meets"] = func(w *theftWorld, at *actor) {
 			if at.id != id {
-				w.meet(w.get(id), at)
+				w.meet(w.actorOf(id), at)
 			}
 		}
 	}
 	for name, id := range map[string]actorSet{"m": forgedM, "its h": forgedH, "its a": forgedA} {
-		onAny["attacker shows "+name+" to"] = func(w *theftWorld, at *actor) { w.show(at, w.get(id)) }
+		onAny["attacker shows "+name+" to"] = func(w *theftWorld, at *actor) { w.show(at, w.actorOf(id)) }
 	}
 	onKeepers = map[string]theftAction{"x is signed after the end of": (*theftWorld).forgeX, "new gossip key by": (*theftWorld).makeKey}
 	for caller, isAttacker := range map[string]bool{"operator": false, "attacker": true} {
 		onKeepers[caller+" invites at"] = func(w *theftWorld, at *actor) { w.invite(at, isAttacker) }
-		onKeepers[caller+" evicts h at"] = func(w *theftWorld, at *actor) { w.evict(at, w.get(hostH), isAttacker) }
+		onKeepers[caller+" evicts h at"] = func(w *theftWorld, at *actor) { w.evict(at, w.actorOf(hostH), isAttacker) }
 		onKeepers[caller+" evicts the other keeper at"] = func(w *theftWorld, at *actor) {
 			if at.trust().ListMark() != (pki.ListMark{}) { // earlier, such an eviction is allowed
-				w.evict(at, w.get((keeperA|keeperB)&^at.id), isAttacker)
+				w.evict(at, w.actorOf((keeperA|keeperB)&^at.id), isAttacker)
 			}
 		}
 	}
@@ -128,7 +128,7 @@ func (w *theftWorld) addList(at *actor, raw []byte, fact listFact) {
 
 // replaceRoot takes the steps of `pki rotate`, which waits until all hosts have met.
 func (w *theftWorld) replaceRoot(at *actor) {
-	known, keeperR := w.listsOf(at), w.get(keeperR)
+	known, keeperR := w.listsOf(at), w.actorOf(keeperR)
 	all := combine(w.lists)
 	if len(w.rootKeys) > 1 || len(known) < len(w.lists) || all.stay&at.id == 0 || keeperR.issuer != nil && w.seenBy(at)&keeperR.id == 0 {
 		return
@@ -196,7 +196,7 @@ func (w *theftWorld) restore(at *actor) {
 }
 
 func (w *theftWorld) makeNewKeeper(at *actor) {
-	if r := w.get(keeperR); r.issuer == nil && w.knowsRoot(at) {
+	if r := w.actorOf(keeperR); r.issuer == nil && w.knowsRoot(at) {
 		w.makeKeeper(r, w.copyTrust(at.trust()))
 		must(at.trust().AddIssuer(r.issuer.Raw, time.Now()))(w.t)
 		w.accepts(at, r)
@@ -217,7 +217,7 @@ func (w *theftWorld) show(at, a *actor) {
 func (w *theftWorld) authorize(at *actor, isAttacker bool) *rpcauth.Token {
 	signers := []*pki.Authority{w.rootWith(w.operator)}
 	if isAttacker {
-		signers = []*pki.Authority{w.authority(w.get(stolenS), w.operator), w.authority(w.get(stolenS), w.trust())}
+		signers = []*pki.Authority{w.authority(w.actorOf(stolenS), w.operator), w.authority(w.actorOf(stolenS), w.trust())}
 	}
 	ended, cancel := context.WithCancel(w.t.Context())
 	cancel() // no other host is reachable
@@ -232,9 +232,9 @@ func (w *theftWorld) authorize(at *actor, isAttacker bool) *rpcauth.Token {
 }
 
 func (w *theftWorld) invite(at *actor, isAttacker bool) {
-	token, guest := w.authorize(at, isAttacker), w.get(invitedN)
+	token, guest := w.authorize(at, isAttacker), w.actorOf(invitedN)
 	if isAttacker {
-		guest = w.get(invitedW)
+		guest = w.actorOf(invitedW)
 	}
 	if token == nil {
 		return
@@ -270,7 +270,7 @@ func (w *theftWorld) evict(at, whom *actor, isAttacker bool) {
 
 // evictAll sends a host the evictions of all honest nodes, signed with each credential of the stolen keeper.
 func (w *theftWorld) evictAll(at *actor) {
-	s := w.get(stolenS)
+	s := w.actorOf(stolenS)
 	fact := evictionFact{signer: s.id, subjects: oldActors | invitedN | keeperR, isByAttacker: true}
 	for _, a := range w.actorsIn(fact.subjects) {
 		raw := must(wire.SignRevocation(s.key, w.operator.Cluster(), wire.Revocation{
@@ -294,10 +294,10 @@ func (w *theftWorld) sendEviction(at *actor, index int) {
 // that an honest keeper has evicted.
 func (w *theftWorld) forgeX(keeper *actor) {
 	if len(w.rootKeys) > 1 {
-		w.sign(must(pki.NewRootAuthority(w.rootKeys[0], w.firstRootWith(w.operator)))(w.t), w.get(forgedX))
+		w.sign(must(pki.NewRootAuthority(w.rootKeys[0], w.firstRootWith(w.operator)))(w.t), w.actorOf(forgedX))
 	}
 	if slices.ContainsFunc(w.evictions, func(e evictionFact) bool { return e.subjects == keeper.id && !e.isByAttacker }) {
-		w.sign(w.authority(keeper, w.operator), w.get(forgedX))
+		w.sign(w.authority(keeper, w.operator), w.actorOf(forgedX))
 	}
 }
 

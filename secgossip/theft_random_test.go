@@ -192,7 +192,7 @@ func (w *theftWorld) checkAgreement() string {
 		}
 	}
 	members, refused := w.expectedMembers()
-	if r := w.get(keeperR); r.issuer != nil {
+	if r := w.actorOf(keeperR); r.issuer != nil {
 		w.renewOwn(r, w.operator)
 		for _, at := range hosts {
 			_, _ = at.trust().AddIssuer(r.issuer.Raw, time.Now()) // it shows its issuer in each handshake

@@ -103,7 +103,7 @@ func newTheftWorld(c *cluster) *theftWorld {
 		w.makeKeeper(keeper, w.operator)
 	}
 	for _, a := range w.actorsIn(hostH | hostG) {
-		w.sign(w.authority(w.get(stolenS), w.operator), a)
+		w.sign(w.authority(w.actorOf(stolenS), w.operator), a)
 	}
 	for _, a := range w.actorsIn(oldActors) {
 		a.host.identity.Certificate = func() (*tls.Certificate, error) {
@@ -141,7 +141,7 @@ func (w *theftWorld) actorsIn(set actorSet) (all []*actor) {
 	return all
 }
 
-func (w *theftWorld) get(id actorSet) *actor { return w.actorsIn(id)[0] }
+func (w *theftWorld) actorOf(id actorSet) *actor { return w.actorsIn(id)[0] }
 
 // copyTrust returns a trust with the root keys, issuers and trust lists of another trust.
 func (w *theftWorld) copyTrust(from *pki.Trust) *pki.Trust {
@@ -214,7 +214,7 @@ func (a *actor) store(chain [][]byte, credential []byte) {
 // forgeIdentities signs the attacker's nodes with the latest trust list mark. The attacker gets each list
 // from the hosts that reject it.
 func (w *theftWorld) forgeIdentities() {
-	by := w.authority(w.get(stolenS), w.operator)
+	by := w.authority(w.actorOf(stolenS), w.operator)
 	for _, a := range w.actorsIn(stolenS | forgedM | forgedH | forgedA) {
 		w.sign(by, a, pki.RoleKeeper)
 	}

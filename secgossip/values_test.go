@@ -33,7 +33,7 @@ func (c *client) trySet(at *host, name, text string, offset time.Duration) (requ
 	return nil, errors.New("a request above the present number was not accepted")
 }
 
-func (c *client) set(at *host, name, text string) []byte {
+func (c *client) setValue(at *host, name, text string) []byte {
 	c.c.t.Helper()
 	return must(c.trySet(at, name, text, 0))(c.c.t)
 }
@@ -67,12 +67,12 @@ func TestValueReachesHostsThatReturnOrJoinWithoutAKeeper(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		alice := c.client("alice", "event:*")
-		alice.set(b, "deploy", "v1")
-		alice.set(b, "proxy", "on")
+		alice.setValue(b, "deploy", "v1")
+		alice.setValue(b, "proxy", "on")
 		c.wantValues("after set", "deploy=v1 proxy=on", a, b, d)
 		d.crash()
-		alice.set(a, "deploy", "v2")
-		alice.set(a, "proxy", "")
+		alice.setValue(a, "deploy", "v2")
+		alice.setValue(a, "proxy", "")
 		a.crash()
 		time.Sleep(time.Minute)
 		if _, err := alice.trySet(b, "deploy", "v3", 0); !errors.Is(err, ErrValueNotSet) {
@@ -88,7 +88,7 @@ func TestValueReachesHostsThatReturnOrJoinWithoutAKeeper(t *testing.T) {
 func TestStoredValuesAreNotCurrentUntilTheyAreCompared(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
-		c.client("alice", "event:*").set(a, "deploy", "v1")
+		c.client("alice", "event:*").setValue(a, "deploy", "v1")
 		b.crash()
 		c.isolate(b)
 		b.start()
@@ -106,7 +106,7 @@ func TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		alice := c.client("alice", "event:*")
-		first := alice.set(b, "deploy", "v1")
+		first := alice.setValue(b, "deploy", "v1")
 		again := must(d.node.SetValue(t.Context(), first, alice.publicKey()))(t)
 		if !again.IsAccepted || again.Former.Name != "" {
 			t.Errorf("the same request: got %+v, want that it is accepted and replaces nothing", again)
@@ -127,7 +127,7 @@ func TestSecondKeeperComparesItsValuesBeforeItSigns(t *testing.T) {
 		alice := c.client("alice", "event:*")
 		must(alice.trySet(a, "deploy", "v1", time.Minute))(t)
 		k.start().join(a)
-		alice.set(k, "deploy", "v2")
+		alice.setValue(k, "deploy", "v2")
 		c.settle()
 		c.wantValues("at the end", "deploy=v2", a, k)
 	})
@@ -199,7 +199,7 @@ func TestValueOfAnEvictedKeeperIsSignedAgainForNewHosts(t *testing.T) {
 		a := c.host("a").start()
 		k := c.host("k", pki.RoleKeeper).start().join(a)
 		c.settle()
-		c.client("alice", "event:*").set(k, "deploy", "v1")
+		c.client("alice", "event:*").setValue(k, "deploy", "v1")
 		before, _ := a.node.Value("deploy")
 		k.crash()
 		a.revoke(VerbEvict, "k")
@@ -214,7 +214,7 @@ func TestValueOfAnEvictedKeeperIsSignedAgainForNewHosts(t *testing.T) {
 func TestTrustListEndsAllValues(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
-		s.alice.set(s.a, "proxy", "on")
+		s.alice.setValue(s.a, "proxy", "on")
 		must(s.mallory.trySet(s.k, "deploy", "evil", time.Minute))(t)
 		c.settle()
 		s.y.crash()
@@ -231,13 +231,13 @@ func TestUnsetNamesDoNotCountTowardsTheLimit(t *testing.T) {
 		a := c.host("a").start()
 		alice := c.client("alice", "event:*")
 		for i := range values.MaxSet {
-			alice.set(a, fmt.Sprint("name-", i), "x")
+			alice.setValue(a, fmt.Sprint("name-", i), "x")
 		}
 		if _, err := alice.trySet(a, "another", "x", 0); !errors.Is(err, values.ErrFull) || !errors.Is(err, ErrValueNotSet) {
 			t.Errorf("above the limit: got %v, want ErrFull", err)
 		}
-		alice.set(a, "name-0", "")
-		alice.set(a, "another", "x")
+		alice.setValue(a, "name-0", "")
+		alice.setValue(a, "another", "x")
 		if got := len(a.node.Values()); got != values.MaxSet {
 			t.Errorf("%d names have a value, want %d", got, values.MaxSet)
 		}
@@ -250,7 +250,7 @@ func TestHostThatCannotObtainTheValuesReportsIt(t *testing.T) {
 		k := c.host("k", pki.RoleKeeper).start().join(a)
 		b := c.host("b").start().join(a)
 		c.settle()
-		c.client("alice", "event:*").set(k, "deploy", "v1")
+		c.client("alice", "event:*").setValue(k, "deploy", "v1")
 		k.crash()
 		a.node.revocations.Learn(c.signRevocation(a, evictionOf(k, 0)))
 		a.crash() // before it signs the value again

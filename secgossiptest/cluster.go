@@ -55,7 +55,7 @@ func NewCluster(t testing.TB, size int, configure ...func(name string, config *s
 	}
 	c := &Cluster{t: t, keeper: files.Home(filepath.Join(t.TempDir(), "home"))}
 	request := files.InitRequest{Cluster: "test", Node: "node-1", Passphrase: []byte(rand.Text()), WorkFactor: workFactor}
-	c.check(c.keeper.Init(t.Context(), request, time.Now()))
+	c.failOnError(c.keeper.Init(t.Context(), request, time.Now()))
 	for i := range size {
 		name, dir, config := fmt.Sprint("node-", i+1), string(c.keeper), c.Config()
 		if i > 0 {
@@ -69,7 +69,7 @@ func NewCluster(t testing.TB, size int, configure ...func(name string, config *s
 			seeds = append(seeds, earlier.Endpoint().String()) // faster than gossip
 		}
 		node, err := home.Start(t.Context(), dir, config, seeds...)
-		c.check(err)
+		c.failOnError(err)
 		t.Cleanup(func() {
 			node.Node.Close() // skips the leave message, because all members stop
 			if err := node.Close(); err != nil {
@@ -89,10 +89,10 @@ func NewCluster(t testing.TB, size int, configure ...func(name string, config *s
 func (c *Cluster) NewHome(name string) string {
 	c.t.Helper()
 	node, err := pki.ParseName(name)
-	c.check(err)
+	c.failOnError(err)
 	dir := filepath.Join(c.t.TempDir(), "home")
 	order := files.NodeOrder{Name: node, Grants: []rpcauth.Grant{"event:*", "query:*"}}
-	c.check(c.keeper.IssueNode(c.t.Context(), files.Home(dir), order, nil, time.Now()))
+	c.failOnError(c.keeper.IssueNode(c.t.Context(), files.Home(dir), order, nil, time.Now()))
 	return dir
 }
 
@@ -124,7 +124,7 @@ func (c *Cluster) AwaitStatus(name string, status secgossip.Status) {
 	}
 }
 
-func (c *Cluster) check(err error) {
+func (c *Cluster) failOnError(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatalf("secgossiptest: %v", err)

@@ -46,7 +46,7 @@ default is the host name up to the first dot, in lower case.`,
 			if err != nil {
 				return err
 			}
-			if err := agent.check(at); err != nil {
+			if err := agent.checkStartable(at); err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())

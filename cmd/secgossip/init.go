@@ -55,7 +55,7 @@ It never overwrites files, and leaves no files if it fails.`,
 			if req.Config, err = settings.ConfigFor(first); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
-			if err := cmp.Or(at.CheckVacant(), agent.check(at)); err != nil {
+			if err := cmp.Or(at.CheckVacant(), agent.checkStartable(at)); err != nil {
 				return err // fail before the passphrase prompt
 			}
 			ctx, stop := untilSignal(cmd.Context())

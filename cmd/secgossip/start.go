@@ -80,9 +80,9 @@ func advertisedAddresses(flag string) []string {
 	return []string{flag}
 }
 
-// check returns an error if --start is set, but the home has no systemd service. Callers check this before
+// checkStartable returns an error if --start is set, but the home has no systemd service. Callers check this before
 // they create any file.
-func (a *agentSetup) check(at home.Home) error {
+func (a *agentSetup) checkStartable(at home.Home) error {
 	isRoot := os.Geteuid() == 0
 	if !a.isService || isRoot && hasService(at) {
 		return nil

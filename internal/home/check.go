@@ -14,7 +14,7 @@ import (
 // unsafe files together, and changes nothing. inMemory corresponds to the setting `keyring: memory`.
 func (h Home) CheckNode(stateDir string, unlock Unlock, inMemory bool, now time.Time) error {
 	dir := h.StateDir(stateDir)
-	if err := errors.Join(h.checkFiles(unlock), dir.check(h)); err != nil {
+	if err := errors.Join(h.checkFiles(unlock), dir.checkStateDir(h)); err != nil {
 		return err
 	}
 	if unlock.Check() != nil {
@@ -79,8 +79,8 @@ func (h Home) locateKeyring(dir StateDir, unlock Unlock, trust *pki.Trust) (Stat
 	return from, nil
 }
 
-// check returns an error if an agent could not use the state directory.
-func (d StateDir) check(h Home) error {
+// checkStateDir returns an error if an agent could not use the state directory.
+func (d StateDir) checkStateDir(h Home) error {
 	if err := d.CheckWritable(h); err != nil || !homeFileExists(d.Runner()) {
 		return err
 	}

@@ -26,7 +26,7 @@ type Identity struct {
 
 // Order is a Node, Client, IssuingKey, NodeRenewal, ClientRenewal or RestrictedToken.
 type Order interface {
-	sign(by *pki.Authority, now time.Time) (Identity, error)
+	signIdentity(by *pki.Authority, now time.Time) (Identity, error)
 
 	// checkBasis returns an error if the inviter or the former identity is revoked, or a trust list has invalidated
 	// it.
@@ -37,7 +37,7 @@ type Order interface {
 // of this host. Issue checks the signer, the inviter and the former identity. The error wraps pki.ErrRevoked for a
 // revocation, and pki.ErrNotListed if a trust list has invalidated one of them.
 func Issue(by *pki.Authority, order Order, now time.Time) (Identity, error) {
-	identity, err := order.sign(by, now)
+	identity, err := order.signIdentity(by, now)
 	// The checks must run after signing. A new identity contains the pki.ListMark of the current trust list, and
 	// hosts accept identities with that mark. If the checks ran first, a list could arrive between the checks and
 	// the signing. An identity that the list should invalidate would then get the mark and stay valid.

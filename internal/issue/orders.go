@@ -21,7 +21,7 @@ type Node struct {
 	Former  *pki.Credential // the node's current credential if the order changes its roles; otherwise nil
 }
 
-func (o Node) sign(by *pki.Authority, now time.Time) (Identity, error) {
+func (o Node) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
 	return nodeIdentity(by.Node(o.NodeRequest, now))
 }
 
@@ -33,7 +33,7 @@ func (o Node) checkBasis(trust *pki.Trust) error {
 // same.
 type NodeRenewal struct{ Former *pki.Credential }
 
-func (o NodeRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) {
+func (o NodeRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
 	return nodeIdentity(by.RenewNode(o.Former, now))
 }
 
@@ -52,7 +52,7 @@ type Client struct {
 	Inviter *rpcauth.Token // the client that invited this client, if any
 }
 
-func (o Client) sign(by *pki.Authority, now time.Time) (Identity, error) {
+func (o Client) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
 	issued, err := by.Client(pki.ClientRequest{Name: o.Subject, SigningKey: o.Key, Life: o.Life}, now)
 	if err != nil {
 		return Identity{}, err
@@ -70,7 +70,7 @@ type ClientRenewal struct {
 	Token       *rpcauth.Token
 }
 
-func (o ClientRenewal) sign(by *pki.Authority, now time.Time) (Identity, error) {
+func (o ClientRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
 	renew, life := by.RenewClient, pki.TermOf(o.Certificate).Life
 	if o.Token.NotAfter.Before(o.Certificate.NotAfter) {
 		if !o.Token.SignerRevoked(by.Trust()) {
@@ -97,7 +97,7 @@ type RestrictedToken struct {
 	Grants []rpcauth.Grant
 }
 
-func (o RestrictedToken) sign(by *pki.Authority, now time.Time) (Identity, error) {
+func (o RestrictedToken) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
 	life := min(o.Former.NotAfter.Sub(o.Former.NotBefore)-pki.Backdate, pki.ClientLife)
 	if o.Former.IsFinal() {
 		life = o.Former.NotAfter.Sub(now) + time.Second // Mint shortens a final token by one second
@@ -117,7 +117,7 @@ type IssuingKey struct {
 	Former *pki.Authority // for a renewal, instead of Name and Key
 }
 
-func (o IssuingKey) sign(root *pki.Authority, now time.Time) (Identity, error) {
+func (o IssuingKey) signIdentity(root *pki.Authority, now time.Time) (Identity, error) {
 	var first *x509.Certificate
 	if o.Former != nil {
 		first = o.Former.Certificate(now)

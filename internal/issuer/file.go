@@ -37,9 +37,9 @@ const (
 	maxFile = MaxInvitations*(8<<10+rpcauth.MaxHosts*128) + maxUsed*44
 )
 
-// read returns the stored invitations. On an error the book is empty, which is safe, because earlier
+// readBook returns the stored invitations. On an error the book is empty, which is safe, because earlier
 // invitations are then unusable.
-func (f invitationFile) read() (invitationBook, error) {
+func (f invitationFile) readBook() (invitationBook, error) {
 	opened, err := os.Open(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return invitationBook{}, nil
@@ -69,7 +69,7 @@ func (f invitationFile) parseInvitationsFile(raw []byte) (invitationBook, error)
 	return invitationBook{body.Invitations, body.Used}, nil
 }
 
-func (f invitationFile) write(all invitationBook) error {
+func (f invitationFile) writeBook(all invitationBook) error {
 	raw, err := cose.Marshal(fileBody{fileFormat, f.cluster, all.openInvitations, all.usedInvitations})
 	if err != nil {
 		return err

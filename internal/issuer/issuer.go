@@ -117,7 +117,7 @@ func New(by *pki.Authority, path string, now func() time.Time) *Issuer {
 		issuedTokens: tokenlist.Folder(filepath.Join(filepath.Dir(path), "issued")), now: now, pendingUses: make(map[[32]byte]pendingUse),
 	}
 	i.writer = newWriter(&i.mu)
-	i.book, i.loadErr = i.file.read()
+	i.book, i.loadErr = i.file.readBook()
 	i.book.closeUsedInvitations() // earlier versions stored closed invitations with the open ones
 	i.onDisk = i.book
 	var lost error
@@ -167,7 +167,7 @@ func (i *Issuer) Invite(raw []byte) error {
 			return old.Ends <= now.Add(-pki.Tolerance).Unix() // keep it a little longer, in case the clock is set back
 		}),
 	}
-	if next.has(order.Host) {
+	if next.hasHost(order.Host) {
 		return fmt.Errorf("invitation of %q: %w: it was used already", order.Name, rpcauth.ErrExpired)
 	}
 	next.openInvitations = append(next.openInvitations, invitation{
@@ -207,8 +207,8 @@ func checkEnd(order *rpcauth.Invitation, now time.Time) error {
 	return nil
 }
 
-// has reports whether the book has an open or closed invitation with this host key.
-func (b *invitationBook) has(host []byte) bool {
+// hasHost reports whether the book has an open or closed invitation with this host key.
+func (b *invitationBook) hasHost(host []byte) bool {
 	return slices.ContainsFunc(b.openInvitations, func(old invitation) bool { return slices.Equal(old.Host, host) }) ||
 		slices.ContainsFunc(b.usedInvitations, func(old usedInvitation) bool { return slices.Equal(old.Host, host) })
 }

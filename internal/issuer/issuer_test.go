@@ -582,7 +582,7 @@ func FuzzFileOfInvitationsHasOneEncoding(f *testing.F) {
 			}
 			return nil
 		}
-		if err := again.write(all); err != nil {
+		if err := again.writeBook(all); err != nil {
 			t.Error(err)
 		}
 	})

@@ -43,7 +43,7 @@ func (i *Issuer) awaitDiskLocked() error {
 		w.isWriting, w.nextWrite = true, new(batchWrite) // mine was w.nextWrite, the only unfinished write
 		writing := i.book
 		i.mu.Unlock()
-		err := i.file.write(writing)
+		err := i.file.writeBook(writing)
 		i.mu.Lock()
 		w.isWriting, mine.isDone, mine.err = false, true, err
 		if err == nil {

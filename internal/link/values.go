@@ -17,7 +17,7 @@ type Values struct {
 
 func (*Values) kind() byte { return kindValues }
 
-func (m *Values) check() error {
+func (m *Values) checkLimits() error {
 	return errorUnless(len(m.Items)%2 == 0 && len(m.Items) <= 2*maxValues &&
 		!slices.ContainsFunc(m.Items, func(item []byte) bool { return len(item) > maxValueItem }))
 }

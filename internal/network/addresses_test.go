@@ -115,7 +115,7 @@ func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 		return net.Listen("tcp", "127.0.0.1:0")
 	})
 	check(t, err)
-	problems := problemTexts(a.problems.list())
+	problems := problemTexts(a.problems.listActive())
 	if len(problems) != 1 || !strings.Contains(listener.Addr().String(), "once this host has it") {
 		t.Errorf("status shows %q, the banner %q", problems, listener.Addr())
 	}
@@ -132,7 +132,7 @@ func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 	}()
 	fail(syscall.EADDRINUSE) // another program has taken the port first
 	check(t, lab.AwaitFor(t.Context(), 10*time.Second, func(context.Context) error {
-		if problems := problemTexts(a.problems.list()); !strings.Contains(fmt.Sprint(problems), "address already in use") {
+		if problems := problemTexts(a.problems.listActive()); !strings.Contains(fmt.Sprint(problems), "address already in use") {
 			return fmt.Errorf("while another program has the port, status shows %q", problems)
 		}
 		return nil
@@ -145,7 +145,7 @@ func TestDeferredListenerOpensWhenAddressAppears(t *testing.T) {
 	check(t, err)
 	conn.Close()
 	check(t, <-accepted)
-	if problems = problemTexts(a.problems.list()); len(problems) != 0 {
+	if problems = problemTexts(a.problems.listActive()); len(problems) != 0 {
 		t.Errorf("status still shows %q", problems)
 	}
 	check(t, listener.Close())

@@ -101,15 +101,15 @@ func TestAuditLogIsOpenedWhenTheDiskAllowsIt(t *testing.T) {
 	check(t, err)
 	defer a.Close()
 	isNamed := func() bool {
-		return strings.Contains(fmt.Sprint(problemTexts(a.problems.list())), "the audit log cannot be written")
+		return strings.Contains(fmt.Sprint(problemTexts(a.problems.listActive())), "the audit log cannot be written")
 	}
 	if !isNamed() {
-		t.Errorf("the problems are %q", problemTexts(a.problems.list()))
+		t.Errorf("the problems are %q", problemTexts(a.problems.listActive()))
 	}
 	restore()
 	check(t, lab.AwaitFor(t.Context(), 10*time.Second, func(context.Context) error {
 		if isNamed() || a.audits.auditHead().Number < 4 {
-			return fmt.Errorf("the log is at %+v, and the problems are %q", a.audits.auditHead(), problemTexts(a.problems.list()))
+			return fmt.Errorf("the log is at %+v, and the problems are %q", a.audits.auditHead(), problemTexts(a.problems.listActive()))
 		}
 		return nil
 	}))

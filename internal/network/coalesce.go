@@ -52,14 +52,14 @@ func (w *batchTimer) flush() {
 	w.deliver()
 }
 
-// stop delivers the pending events. Later events are delivered immediately.
-func (w *batchTimer) stop() {
+// stopBatching delivers the pending events. Later events are delivered immediately.
+func (w *batchTimer) stopBatching() {
 	w.isStopped.Store(true)
 	w.flush()
 }
 
-// run delivers batches until ctx is cancelled. Call stop to deliver the remaining events.
-func (w *batchTimer) run(ctx context.Context) {
+// deliverBatches delivers batches until ctx is cancelled. Call stop to deliver the remaining events.
+func (w *batchTimer) deliverBatches(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -129,8 +129,8 @@ func newMemberCoalescer(tell func(kind string, members []secgossip.Member)) *mem
 	return c
 }
 
-// add queues a member event. It replaces the pending event with the same key.
-func (c *memberCoalescer) add(kind string, m secgossip.Member) {
+// addMemberEvent queues a member event. It replaces the pending event with the same key.
+func (c *memberCoalescer) addMemberEvent(kind string, m secgossip.Member) {
 	key := pendingKey{member: m.Name}
 	if kind == kindEvict || kind == kindQuarantine {
 		key.extraKind = kind
@@ -215,9 +215,9 @@ func (c *eventCoalescer) mustPrecede(e secgossip.Event, now time.Time) bool {
 	return hasSameName || len(c.pendingEvents) > 0 && now.Sub(e.Issued) >= quiescentPeriod
 }
 
-// add queues e and drops the events of the same name that have an older Lamport time. If a newer event is
+// addUserEvent queues e and drops the events of the same name that have an older Lamport time. If a newer event is
 // pending, add drops e.
-func (c *eventCoalescer) add(e secgossip.Event) {
+func (c *eventCoalescer) addUserEvent(e secgossip.Event) {
 	c.mu.Lock()
 	newest, ok := c.latestLTime[e.Name]
 	var out []secgossip.Event

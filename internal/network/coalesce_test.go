@@ -34,10 +34,10 @@ func runMemberCoalescer(t *testing.T, story func(add func(kind string, names ...
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { c.run(ctx); close(done) }()
+		go func() { c.deliverBatches(ctx); close(done) }()
 		story(func(kind string, names ...string) {
 			for _, name := range names {
-				c.add(kind, secgossip.Member{Name: name})
+				c.addMemberEvent(kind, secgossip.Member{Name: name})
 			}
 		})
 		time.Sleep(time.Minute)
@@ -123,9 +123,9 @@ func runEventCoalescer(t *testing.T, story func(add func(name string, ltime uint
 		}, func(e secgossip.Event) { leftOut = append(leftOut, e.Name+":"+string(e.Payload)) })
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { c.run(ctx); close(done) }()
+		go func() { c.deliverBatches(ctx); close(done) }()
 		story(func(name string, ltime uint64, payload string) {
-			c.add(secgossip.Event{Name: name, LTime: ltime, Payload: []byte(payload), Coalesce: true})
+			c.addUserEvent(secgossip.Event{Name: name, LTime: ltime, Payload: []byte(payload), Coalesce: true})
 		}, c)
 		time.Sleep(time.Minute)
 		cancel()
@@ -192,15 +192,15 @@ func TestCoalescingNeedsFlagAndEnoughLifetime(t *testing.T) {
 func TestPendingEventsAreDeliveredWhenTheAgentStops(t *testing.T) {
 	got, _ := runEventCoalescer(t, func(add func(string, uint64, string), c *eventCoalescer) {
 		add("deploy", 1, "pending")
-		c.stop()
+		c.stopBatching()
 		add("deploy", 2, "after that")
 	})
 	wantDelivered(t, got, "0s deploy:pending", "0s deploy:after that")
 	var members []string
 	c := newMemberCoalescer(func(kind string, all []secgossip.Member) { members = append(members, kind+" "+all[0].Name) })
-	c.add("member-join", secgossip.Member{Name: "a"})
-	c.stop()
-	c.add("member-leave", secgossip.Member{Name: "a"})
+	c.addMemberEvent("member-join", secgossip.Member{Name: "a"})
+	c.stopBatching()
+	c.addMemberEvent("member-leave", secgossip.Member{Name: "a"})
 	wantDelivered(t, members, "member-join a", "member-leave a")
 }
 
@@ -219,7 +219,7 @@ func TestStreamsReceiveCoalescedEventsAfterQuiescentPeriod(t *testing.T) {
 		o.startCoalescing()
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
-		running.Go(func() { o.events.run(ctx) })
+		running.Go(func() { o.events.deliverBatches(ctx) })
 		s, _ := o.hub.Subscribe(nil)
 		told := func() (names []string) {
 			synctest.Wait()

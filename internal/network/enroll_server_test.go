@@ -38,7 +38,7 @@ func TestInvitedClientReceivesReachableRPCAddress(t *testing.T) {
 func TestWarningOfASecondHostLastsADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &agent{logger: slog.New(slog.DiscardHandler)}
-		warned := func() bool { return len(a.problems.list()) > 0 }
+		warned := func() bool { return len(a.problems.listActive()) > 0 }
 		second := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}
 		a.warnInvitationReused("web-2", second)
 		time.Sleep(23 * time.Hour)

@@ -43,8 +43,8 @@ func (f *problemSet) Clear(key string) {
 	delete(f.byKey, key)
 }
 
-// list returns the active problems, sorted by description.
-func (f *problemSet) list() (all []secgossip.Problem) {
+// listActive returns the active problems, sorted by description.
+func (f *problemSet) listActive() (all []secgossip.Problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, one := range f.byKey {
@@ -59,7 +59,7 @@ func (f *problemSet) list() (all []secgossip.Problem) {
 // localProblems returns the problems of this host, including those of its handlers. The node adds them to the
 // cluster's problem list.
 func (a *agent) localProblems() []secgossip.Problem {
-	all := a.problems.list()
+	all := a.problems.listActive()
 	status := a.runner.Status()
 	for _, h := range status.Handlers {
 		all = append(all, handlerProblems(h, time.Now())...)

@@ -27,12 +27,12 @@ func TestProblemsAreListedUntilCleared(t *testing.T) {
 	f.Set("clock", "the clock is wrong", "set it")
 	there := true
 	f.SetWhile(func() bool { return there }, "alone", "nobody answers", "wait")
-	if got := problemTexts(f.list()); !slices.Equal(got, []string{"nobody answers", "nobody reaches port 7947", "the clock is wrong"}) {
+	if got := problemTexts(f.listActive()); !slices.Equal(got, []string{"nobody answers", "nobody reaches port 7947", "the clock is wrong"}) {
 		t.Errorf("got %q", got)
 	}
 	there = false
 	f.Clear("port")
-	if got := problemTexts(f.list()); !slices.Equal(got, []string{"the clock is wrong"}) {
+	if got := problemTexts(f.listActive()); !slices.Equal(got, []string{"the clock is wrong"}) {
 		t.Errorf("after two are over: %q", got)
 	}
 }

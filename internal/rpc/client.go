@@ -143,7 +143,7 @@ func (c *Client) Reconnect() {
 // Close closes all connections and aborts the calls in progress.
 func (c *Client) Close() {
 	(*c.transport.Load()).CloseIdleConnections() // closes idle connections gracefully
-	c.connections.close()
+	c.connections.closeConnections()
 }
 
 // bearerTokenInterceptor adds the token to the Authorization header of each call.

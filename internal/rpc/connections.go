@@ -57,8 +57,8 @@ func (c *connectionSet) isClosed() bool {
 	return c.hasClosed
 }
 
-// close closes all connections, which aborts their calls.
-func (c *connectionSet) close() {
+// closeConnections closes all connections, which aborts their calls.
+func (c *connectionSet) closeConnections() {
 	c.mu.Lock()
 	c.hasClosed = true
 	open := slices.Collect(maps.Keys(c.openConns))

@@ -16,8 +16,8 @@ type pendingEvents struct {
 	earlyKeys      [][16]byte             // keys that were acknowledged before the callback was set
 }
 
-// add registers an event and returns its message number.
-func (d *pendingEvents) add(e secgossip.Event) uint64 {
+// addEvent registers an event and returns its message number.
+func (d *pendingEvents) addEvent(e secgossip.Event) uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.latestNumber++

@@ -34,7 +34,7 @@ type providerResults struct {
 	byProvider map[int]*link.DiscoverResult
 }
 
-func (f *providerResults) set(m *link.DiscoverResult) {
+func (f *providerResults) storeResult(m *link.DiscoverResult) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.byProvider == nil {

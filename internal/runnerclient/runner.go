@@ -113,7 +113,7 @@ func (r *Runner) Event(e secgossip.Event) error {
 	if err := r.trust.sendChanges(r.link, time.Now(), revocationCheckInterval); err != nil {
 		return err
 	}
-	signed := &link.SignedEvent{Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.add(e)}
+	signed := &link.SignedEvent{Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.addEvent(e)}
 	if e.Size > 0 {
 		signed.Payload = e.Payload
 	}
@@ -186,7 +186,7 @@ func (r *Runner) HandleMessage(m link.Message) {
 	case *link.ReloadResult:
 		r.reloads.passAnswer(m.RequestID, m)
 	case *link.DiscoverResult:
-		r.providerResults.set(m)
+		r.providerResults.storeResult(m)
 		r.discoveries.passAnswer(m.RequestID, m)
 	case *link.EventFilter:
 		r.filter.Store(m)

@@ -28,8 +28,8 @@ type history struct {
 	changes         uint64 // number of records added so far
 }
 
-// add stores a shortened copy of a record, if the history has records of that kind.
-func (h *history) add(record *secgossipv1.EventRecord) {
+// addRecord stores a shortened copy of a record, if the history has records of that kind.
+func (h *history) addRecord(record *secgossipv1.EventRecord) {
 	push := func(list *[]*secgossipv1.EventRecord, short *secgossipv1.EventRecord) {
 		short.Seen = record.GetSeen()
 		if len(*list) == maxHistory {
@@ -67,8 +67,8 @@ func (h *history) isAbsent(name string) bool {
 	return false
 }
 
-// list returns the records that are younger than historyTime and match filters, oldest first.
-func (h *history) list(filters []handler.Filter, now time.Time) []*secgossipv1.EventRecord {
+// listRecords returns the records that are younger than historyTime and match filters, oldest first.
+func (h *history) listRecords(filters []handler.Filter, now time.Time) []*secgossipv1.EventRecord {
 	all := slices.DeleteFunc(slices.Concat(h.members, h.events), func(r *secgossipv1.EventRecord) bool {
 		e := handler.Event{Kind: handler.KindUser, Name: r.GetUser().GetName()}
 		if m := r.GetMember(); m != nil {
@@ -86,7 +86,7 @@ func (h *Hub) noteEventForOthers(seen time.Time, e secgossip.Event) {
 	record := userRecord(seen, e)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.history.add(record)
+	h.history.addRecord(record)
 	for s := range h.subscribers {
 		if s.hasHistory && matchesFilters(s.filters, handler.Event{Kind: handler.KindUser, Name: e.Name}) {
 			s.add(sizedRecord{record, proto.Size(record)})
@@ -104,7 +104,7 @@ func (h *Hub) HistoryChanges() uint64 {
 // EncodeHistory returns the records of the last day for RestoreHistory.
 func (h *Hub) EncodeHistory(now time.Time) ([]byte, error) {
 	h.mu.Lock()
-	records := h.history.list(nil, now)
+	records := h.history.listRecords(nil, now)
 	h.mu.Unlock()
 	return proto.Marshal(&secgossipv1.StreamEventsResponse{Records: records})
 }
@@ -118,7 +118,7 @@ func (h *Hub) RestoreHistory(encoded []byte) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, record := range stored.GetRecords() {
-		h.history.add(record)
+		h.history.addRecord(record)
 	}
 	return nil
 }

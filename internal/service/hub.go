@@ -71,7 +71,7 @@ func (h *Hub) subscribe(filters []handler.Filter, withHistory bool) (*Subscriber
 	}
 	s := &Subscriber{filters: filters, hasHistory: withHistory, wake: make(chan struct{}, 1)}
 	if withHistory {
-		s.history = h.history.list(filters, time.Now())
+		s.history = h.history.listRecords(filters, time.Now())
 	}
 	h.subscribers[s] = struct{}{}
 	return s, true
@@ -87,7 +87,7 @@ func (h *Hub) unsubscribe(s *Subscriber) {
 func (h *Hub) publishRecord(e handler.Event, record *secgossipv1.EventRecord) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.history.add(record)
+	h.history.addRecord(record)
 	sized := sizedRecord{EventRecord: record}
 	for s := range h.subscribers {
 		if !matchesFilters(s.filters, e) {

@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// fire publishes one user event for each number in [start, end), with the number as its name.
-func fire(h *Hub, start, end int) {
+// fireEvents publishes one user event for each number in [start, end), with the number as its name.
+func fireEvents(h *Hub, start, end int) {
 	for i := start; i < end; i++ {
 		name := strconv.Itoa(i)
 		h.publishRecord(handler.Event{Kind: handler.KindUser, Name: name}, &secgossipv1.EventRecord{
@@ -49,11 +49,11 @@ func TestSlowStreamDropsOldestRecordsAndReportsCount(t *testing.T) {
 	h := NewHub()
 	slow, quick := subscribe(t, h), subscribe(t, h)
 	const more = 10
-	fire(h, 0, maxPending)
+	fireEvents(h, 0, maxPending)
 	if got, dropped := quick.Take(); len(got) != maxPending || dropped != 0 {
 		t.Errorf("the quick one got %d records and lost %d, want %d and 0", len(got), dropped, maxPending)
 	}
-	fire(h, maxPending, maxPending+more)
+	fireEvents(h, maxPending, maxPending+more)
 	got, dropped := slow.Take()
 	if len(got) != maxPending || dropped != more {
 		t.Fatalf("got %d records, %d lost, want %d and %d", len(got), dropped, maxPending, more)
@@ -72,7 +72,7 @@ func TestSlowStreamDropsOldestRecordsAndReportsCount(t *testing.T) {
 func TestAStreamThatIsNeverReadStaysSmall(t *testing.T) {
 	h := NewHub()
 	s := subscribe(t, h)
-	fire(h, 0, 20*maxPending)
+	fireEvents(h, 0, 20*maxPending)
 	if len(s.pendingRecords) != maxPending || cap(s.pendingRecords) > 4*maxPending {
 		t.Errorf("holds %d records in room for %d, want %d", len(s.pendingRecords), cap(s.pendingRecords), maxPending)
 	}
@@ -92,7 +92,7 @@ func TestLargePayloadsOfAStreamAreBounded(t *testing.T) {
 			Kind: &secgossipv1.EventRecord_User{User: &secgossipv1.UserEvent{Name: name, Payload: make([]byte, most-100)}},
 		})
 	}
-	fire(h, events, events+1)
+	fireEvents(h, events, events+1)
 	var got []string
 	var lost uint64
 	for range events {
@@ -170,13 +170,13 @@ func TestStreamsAreBounded(t *testing.T) {
 func TestStreamIsWokenOnlyForPendingRecords(t *testing.T) {
 	h := NewHub()
 	s := subscribe(t, h)
-	fire(h, 0, 1)
+	fireEvents(h, 0, 1)
 	<-s.wake
-	fire(h, 1, 2)
+	fireEvents(h, 1, 2)
 	if got, _ := s.Take(); len(got) != 2 || len(s.wake) != 0 {
 		t.Errorf("got %d records, want 2, and is woken %d times for nothing", len(got), len(s.wake))
 	}
-	if fire(h, 2, 3); len(s.wake) != 1 {
+	if fireEvents(h, 2, 3); len(s.wake) != 1 {
 		t.Error("it is not woken for the next")
 	}
 }
@@ -185,7 +185,7 @@ func TestAClosedStreamGetsNothing(t *testing.T) {
 	h := NewHub()
 	s := subscribe(t, h)
 	h.unsubscribe(s)
-	fire(h, 0, 1)
+	fireEvents(h, 0, 1)
 	if got, _ := s.Take(); len(got) != 0 {
 		t.Errorf("got %q, want nothing", names(got))
 	}
@@ -200,7 +200,7 @@ func TestStreamReceivesOnlyMatchingRecords(t *testing.T) {
 		} else {
 			s = subscribe(t, h, filter)
 		}
-		fire(h, 0, 3)
+		fireEvents(h, 0, 3)
 		if got, _ := s.Take(); len(got) != want {
 			t.Errorf("%q: got %q, want %d records", filter, names(got), want)
 		}
@@ -229,7 +229,7 @@ func TestStreamsOpenAndCloseDuringPublishing(t *testing.T) {
 	h := NewHub()
 	var group sync.WaitGroup
 	for range 4 {
-		group.Go(func() { fire(h, 0, 200) })
+		group.Go(func() { fireEvents(h, 0, 200) })
 		group.Go(func() {
 			for range 50 {
 				s, ok := h.Subscribe(nil)

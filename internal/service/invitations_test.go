@@ -31,17 +31,17 @@ func newTestClients(t *testing.T) *testClients {
 	t.Helper()
 	c := &testClients{t: t}
 	der, err := pki.NewRoot("demo", c.key(1), time.Now())
-	c.check(err)
+	c.failOnError(err)
 	c.trust, err = pki.ParseBundle(pki.EncodeCertificates([][]byte{der}))
-	c.check(err)
+	c.failOnError(err)
 	root, err := x509.ParseCertificate(der)
-	c.check(err)
+	c.failOnError(err)
 	c.authority, err = pki.NewAuthority(root, c.key(1), c.trust)
-	c.check(err)
+	c.failOnError(err)
 	return c
 }
 
-func (c *testClients) check(err error) {
+func (c *testClients) failOnError(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
@@ -59,7 +59,7 @@ func (c *testClients) publicKey(seed byte) ed25519.PublicKey {
 func (c *testClients) token(name pki.Name, seed byte) []byte {
 	c.t.Helper()
 	_, raw, err := rpcauth.Mint(c.authority, rpcauth.TokenRequest{Subject: name, Key: c.publicKey(seed), Grants: []rpcauth.Grant{"admin"}}, time.Now())
-	c.check(err)
+	c.failOnError(err)
 	return raw
 }
 
@@ -70,11 +70,11 @@ func (c *testClients) call(name pki.Name, seed byte, r *http.Request, next http.
 		Verifier: rpcauth.NewVerifier(c.trust), Now: time.Now, Audit: func(rpcauth.AuditRecord) {},
 		Rules: map[string]rpcauth.Rule{r.URL.Path: {AnyOf: []rpcauth.Verb{rpcauth.TokenMint}}},
 	})
-	c.check(err)
+	c.failOnError(err)
 	issued, err := c.authority.Client(pki.ClientRequest{Name: name, SigningKey: c.publicKey(seed)}, time.Now())
-	c.check(err)
+	c.failOnError(err)
 	cert, err := x509.ParseCertificate(issued.Chain[0])
-	c.check(err)
+	c.failOnError(err)
 	r.TLS = &tls.ConnectionState{HandshakeComplete: true, PeerCertificates: []*x509.Certificate{cert}}
 	r.Header.Set("Authorization", "Bearer "+rpcauth.TokenText(c.token(name, seed)))
 	called, answer := false, httptest.NewRecorder()
@@ -94,7 +94,7 @@ func TestClientCannotSubmitInvitationOfAnotherClient(t *testing.T) {
 	invitation, err := rpcauth.SignInvitation(c.key(2), c.token("alice", 2), c.trust.Cluster(), rpcauth.Invitation{
 		Kind: pki.KindClient, Name: "carol", Grants: []rpcauth.Grant{"monitor"}, Ends: time.Now().Add(time.Minute), Host: c.publicKey(4),
 	})
-	c.check(err)
+	c.failOnError(err)
 	s := New(Config{Verifier: rpcauth.NewVerifier(c.trust), Audit: func(rpcauth.AuditRecord, string) {}})
 	c.call("bob", 3, httptest.NewRequest(http.MethodPost, "/", nil), func(_ http.ResponseWriter, r *http.Request) {
 		if _, err := s.Invite(r.Context(), &secgossipv1.InviteRequest{Invitation: invitation}); connect.CodeOf(err) != connect.CodePermissionDenied {

@@ -26,7 +26,7 @@ func (r release) layOut(dir, program string, parts *programInfo) error {
 		"share/doc/secgossip/alerts.yml":                 file(r.source, "packaging/monitoring/alerts.yml"),
 		"share/doc/secgossip/dashboard.json":             file(r.source, "packaging/monitoring/dashboard.json"),
 		"share/doc/secgossip/copyright":                  parts.licences,
-		"share/doc/secgossip/sbom.cdx.json":              func() ([]byte, error) { return parts.list(r.version) },
+		"share/doc/secgossip/sbom.cdx.json":              func() ([]byte, error) { return parts.listParts(r.version) },
 	} {
 		text, err := content()
 		if err != nil {

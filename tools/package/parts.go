@@ -114,8 +114,8 @@ func (p *programInfo) licences() ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// list returns the software bill of materials in CycloneDX format, for vulnerability scanners.
-func (p *programInfo) list(version string) ([]byte, error) {
+// listParts returns the software bill of materials in CycloneDX format, for vulnerability scanners.
+func (p *programInfo) listParts(version string) ([]byte, error) {
 	var all []cyclonedx.Component
 	for _, m := range p.modules {
 		name := "pkg:golang/" + m.path

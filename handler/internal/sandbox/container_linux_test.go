@@ -75,7 +75,7 @@ func (c containerReport) enforcedLayers() (names []string) {
 	return names
 }
 
-func (c container) run(t *testing.T) (got containerReport) {
+func (c container) runContainer(t *testing.T) (got containerReport) {
 	t.Helper()
 	needRoot(t)
 	if !c.ReadOnly {
@@ -254,7 +254,7 @@ func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 				t.Skip("needs Landlock: such a container gives nothing else")
 			}
 			row.Program, row.Private = program, private
-			got := row.run(t)
+			got := row.runContainer(t)
 			if row.problem != "" {
 				if !strings.Contains(got.Problem, row.problem) || got.Output != "" {
 					t.Errorf("%q, output %q, want that it does not run because of %q", got.Problem, got.Output, row.problem)
@@ -282,7 +282,7 @@ func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 
 // systemd's group @system-service lacks seccomp(2), and the unit makes forbidden calls fail with EPERM.
 func TestFilterOfTheServiceIsNotTakenForAnOldKernel(t *testing.T) {
-	got := container{Refused: []uintptr{unix.SYS_SECCOMP}, Program: "/bin/true", Private: folder(t)}.run(t)
+	got := container{Refused: []uintptr{unix.SYS_SECCOMP}, Program: "/bin/true", Private: folder(t)}.runContainer(t)
 	if !strings.Contains(got.Problem, "SystemCallFilter=") || strings.Contains(got.Problem, "CONFIG_SECCOMP_FILTER") {
 		t.Errorf("got %q, want an error that names SystemCallFilter= and not the kernel", got.Problem)
 	}

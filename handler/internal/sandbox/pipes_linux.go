@@ -31,7 +31,7 @@ func newRunPipes(owner account) (*runPipes, error) {
 		}
 	}
 	if err != nil {
-		p.close()
+		p.closePipes()
 		return nil, err
 	}
 	return &p, nil
@@ -44,7 +44,7 @@ func (p *runPipes) closeChildEnds() {
 	}
 }
 
-func (p *runPipes) close() {
+func (p *runPipes) closePipes() {
 	for _, pipe := range []pipe{p.stdin, p.stdout, p.stderr, p.control} {
 		pipe.close() // safe for nil and closed files
 	}

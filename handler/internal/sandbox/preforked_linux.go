@@ -35,7 +35,7 @@ type spareShim struct {
 // shim.
 func (c *Confinement) Prefork() {
 	if c.spareShim.claimStart() {
-		c.spareShim.set(c.tryPrefork())
+		c.spareShim.setShim(c.tryPrefork())
 	}
 }
 
@@ -71,9 +71,9 @@ func (p *spareShim) claimStart() bool {
 	return true
 }
 
-// set stores s as the spare after claimStart or borrow. s may be nil. After endPreforking, set ends s
+// setShim stores s as the spare after claimStart or borrow. s may be nil. After endPreforking, set ends s
 // instead.
-func (p *spareShim) set(s *shim) {
+func (p *spareShim) setShim(s *shim) {
 	p.mu.Lock()
 	p.isStarting = false
 	over := p.isClosed
@@ -98,7 +98,7 @@ func (c *Confinement) startSpareShim() (*shim, error) {
 	}
 	s, err := c.newShim()
 	if err != nil {
-		v.close()
+		v.closeView()
 		return nil, err
 	}
 	s.view = v
@@ -194,7 +194,7 @@ func (c *Confinement) refreshSpareShim() {
 		s.endShim()
 		s = c.tryPrefork()
 	}
-	c.spareShim.set(s)
+	c.spareShim.setShim(s)
 }
 
 // isUpToDate reports whether a pre-forked shim is equivalent to a new shim for p. The shim must be alive and
@@ -208,7 +208,7 @@ func (s *shim) isUpToDate(p *program) bool {
 	if err != nil {
 		return false
 	}
-	defer now.close()
+	defer now.closeView()
 	silent := false
 	err = conn.Control(func(control uintptr) { silent = s.view.isUnchanged(int(control)) })
 	return err == nil && silent && now.uname == s.view.uname && slices.Equal(now.files, s.view.files) && s.dir.isUntouched()
@@ -250,7 +250,7 @@ func (c *Confinement) newView(executed *os.File) (*hostView, error) {
 		<-c.viewSlot
 		return nil, err
 	}
-	v.add(&stat, false)
+	v.addFile(&stat, false)
 	looked, late := make(chan error), make(chan struct{})
 	go func() {
 		err := c.fillView(v)
@@ -258,13 +258,13 @@ func (c *Confinement) newView(executed *os.File) (*hostView, error) {
 		select {
 		case looked <- err:
 		case <-late:
-			v.close()
+			v.closeView()
 		}
 	}()
 	select {
 	case err := <-looked:
 		if err != nil {
-			v.close()
+			v.closeView()
 			return nil, err
 		}
 		return v, nil
@@ -274,7 +274,7 @@ func (c *Confinement) newView(executed *os.File) (*hostView, error) {
 	}
 }
 
-func (v *hostView) add(stat *unix.Stat_t, entries bool) {
+func (v *hostView) addFile(stat *unix.Stat_t, entries bool) {
 	s := fileIdentity{dev: uint64(stat.Dev), ino: stat.Ino}
 	if entries {
 		s.modTime, s.mode, s.uid, s.gid = stat.Mtim, stat.Mode, stat.Uid, stat.Gid
@@ -305,13 +305,13 @@ func (c *Confinement) fillView(v *hostView) (err error) {
 		if err != nil {
 			return err
 		}
-		v.add(&stat, false)
+		v.addFile(&stat, false)
 	}
 	for _, path := range c.roots() {
 		if err := unix.Stat(path, &stat); err != nil {
 			stat = unix.Stat_t{} // the path may be missing
 		}
-		v.add(&stat, false)
+		v.addFile(&stat, false)
 	}
 	for _, path := range c.privatePaths {
 		for path != "/" {
@@ -319,7 +319,7 @@ func (c *Confinement) fillView(v *hostView) (err error) {
 			if err := unix.Stat(path, &stat); err != nil {
 				stat = unix.Stat_t{} // the path may be missing
 			}
-			v.add(&stat, true)
+			v.addFile(&stat, true)
 		}
 	}
 	return nil
@@ -338,7 +338,7 @@ func (v *hostView) isUnchanged(control int) bool {
 	return err == unix.EAGAIN || err == nil && string(said[:n]) == confinedMark
 }
 
-func (v *hostView) close() {
+func (v *hostView) closeView() {
 	if v != nil {
 		unix.Close(v.mounts) // harmless if it is -1
 	}

@@ -52,7 +52,7 @@ func (c *Confinement) attemptRun(ctx context.Context, p *program, run Run, chang
 	}
 	if change == nil {
 		if s := c.spareShim.takeShim(p); s != nil {
-			result, again := s.run(ctx, p, run, nil)
+			result, again := s.runProgram(ctx, p, run, nil)
 			if !again || ctx.Err() != nil {
 				return result
 			}
@@ -63,7 +63,7 @@ func (c *Confinement) attemptRun(ctx context.Context, p *program, run Run, chang
 	if err != nil {
 		return notRunResult(err)
 	}
-	result, _ := s.run(ctx, p, run, change)
+	result, _ := s.runProgram(ctx, p, run, change)
 	return result
 }
 
@@ -80,9 +80,9 @@ type preparedRun struct {
 	refusals  *socketRefuser // nil if the shim sent no seccomp listener
 }
 
-// run runs a program in this shim and then ends the shim. again is true if the program did not start and
+// runProgram runs a program in this shim and then ends the shim. again is true if the program did not start and
 // another shim might succeed.
-func (s *shim) run(ctx context.Context, p *program, run Run, change func(*preparedRun) error) (result Result, again bool) {
+func (s *shim) runProgram(ctx context.Context, p *program, run Run, change func(*preparedRun) error) (result Result, again bool) {
 	defer s.endShim()
 	ready, err := s.prepareShim(p, run)
 	if err == nil && change != nil {

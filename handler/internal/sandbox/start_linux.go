@@ -187,9 +187,9 @@ func (s *shim) endShim() {
 		}
 	}
 	s.endGroup()
-	s.view.close()
+	s.view.closeView()
 	if s.pipes != nil {
-		s.pipes.close()
+		s.pipes.closePipes()
 	}
 	if err := s.dir.remove(); err != nil {
 		s.c.logger.Warn("cannot remove the temporary folder of a run", "err", err)

@@ -57,7 +57,7 @@ func TestNothingRemainsOfAFolder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := f.remove(); err != nil {
+	if err := f.removeFolders(); err != nil {
 		t.Error(err)
 	}
 	for _, path := range []string{f.Path, granted} {
@@ -98,7 +98,7 @@ func TestUnexpectedHandlerOutputIsDetected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.remove()
+	defer f.removeFolders()
 	c := newCluster(f)
 	c.firedPayloads = []string{"xcxx"}
 	node := c.nodes[0]

@@ -52,10 +52,10 @@ func newFolder(bin, granted string) (f *folder, err error) {
 		f.WriteProgram("tell.sh", fmt.Sprintf(reportScript, f.In("output"))),
 	)
 	if err != nil {
-		return nil, errors.Join(err, f.remove())
+		return nil, errors.Join(err, f.removeFolders())
 	}
 	return f, nil
 }
 
-// remove removes all files of the demo.
-func (f *folder) remove() error { return errors.Join(f.Remove(), os.Remove(f.writableDir)) }
+// removeFolders removes all files of the demo.
+func (f *folder) removeFolders() error { return errors.Join(f.Remove(), os.Remove(f.writableDir)) }

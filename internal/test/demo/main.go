@@ -72,7 +72,7 @@ func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error)
 	} else if err != nil {
 		c.showLogs(stderr)
 	}
-	err = errors.Join(err, lab.StopAll(c.nodes), f.remove())
+	err = errors.Join(err, lab.StopAll(c.nodes), f.removeFolders())
 	if err != nil {
 		return err
 	}

@@ -187,7 +187,7 @@ func (c *cluster) oneEventReachesAll(at *lab.Node) {
 		defer l.end()
 		listeners = append(listeners, l)
 	}
-	id, err := c.newEventSender(at).fire(c.Context())
+	id, err := c.newEventSender(at).fireEvent(c.Context())
 	c.must(err)
 	c.await(lab.Patience, func(context.Context) error {
 		for _, l := range listeners {

@@ -109,8 +109,8 @@ func (c *cluster) newEventSender(at *lab.Node) *eventSender {
 	return &eventSender{c, client, token}
 }
 
-// fire fires one event and returns its id.
-func (m *eventSender) fire(ctx context.Context) (string, error) {
+// fireEvent fires one event and returns its id.
+func (m *eventSender) fireEvent(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	now := time.Now()

@@ -128,7 +128,7 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 	m := c.newEventSender(c.nodes[1])
 	secrets, doors := c.currentKeys()
 	for range rotations {
-		_, err := m.fire(t.Context())
+		_, err := m.fireEvent(t.Context())
 		c.must(err)
 		c.mustRotate(c.nodes[0])
 		nextSecrets, nextDoors := c.currentKeys()

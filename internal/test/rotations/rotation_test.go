@@ -70,7 +70,7 @@ func (c *cluster) fireAndRotate(events, rotations int) (all []rotation) {
 	var took time.Duration
 	go func() {
 		for range events {
-			id, err := m.fire(ctx)
+			id, err := m.fireEvent(ctx)
 			if err != nil {
 				done <- err
 				return

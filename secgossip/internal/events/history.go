@@ -182,7 +182,7 @@ func (b *Bus) handleExpired(raw []byte) {
 			return
 		}
 		event.Origin = string(origin.Name)
-		ready, _ := b.store.add(marked, raw, Event{}, false, b.origins.baselineFor(marked.OriginSequence), b.config.Now())
+		ready, _ := b.store.addEvent(marked, raw, Event{}, false, b.origins.baselineFor(marked.OriginSequence), b.config.Now())
 		b.queueArrivals(ready)
 	}
 	if !had && !b.isStale(event, true) && event.isFor(string(b.config.Name), b.config.Members.OwnTags()) {

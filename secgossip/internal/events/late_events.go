@@ -37,14 +37,15 @@ func (b *Bus) orderLateEvents(events []Event) []Event {
 	now, l := time.Now(), &b.lateEvents
 	// After a start, a new event can arrive before the first member has sent the missed events.
 	isStarting := b.needsCatchUp.Load() && now.Sub(b.openTime) < lateDelay
+	hasLate := slices.ContainsFunc(events, func(e Event) bool { return e.isLate })
 	if len(l.events) == 0 {
-		if len(events) == 0 || !isStarting && !slices.ContainsFunc(events, func(e Event) bool { return e.isLate }) {
+		if len(events) == 0 || !isStarting && !hasLate {
 			return events
 		}
 		l.firstArrival, l.lastArrival = now, time.Time{}
 	}
 	l.events = append(l.events, events...)
-	if slices.ContainsFunc(events, func(e Event) bool { return e.isLate }) {
+	if hasLate {
 		l.lastArrival = now
 	}
 	isComplete := !isStarting && now.Sub(l.lastArrival) >= lateQuiet && !b.store.hasWaitingEvents()

@@ -49,8 +49,8 @@ type missedList struct {
 	list []persist.Missed // oldest entry first
 }
 
-// add merges missed events into the entry with the same name or origin, and moves that entry to the end.
-func (m *missedList) add(one persist.Missed) {
+// addMissed merges missed events into the entry with the same name or origin, and moves that entry to the end.
+func (m *missedList) addMissed(one persist.Missed) {
 	m.count.Add(one.Count)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,8 +74,8 @@ func (m *missedList) add(one persist.Missed) {
 	m.hasEntries.Store(true)
 }
 
-// remove deletes the entries for which over returns true, and reports whether it deleted any.
-func (m *missedList) remove(over func(persist.Missed) bool) bool {
+// removeMissed deletes the entries for which over returns true, and reports whether it deleted any.
+func (m *missedList) removeMissed(over func(persist.Missed) bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := len(m.list)
@@ -88,7 +88,7 @@ func (m *missedList) remove(over func(persist.Missed) bool) bool {
 // removed after KeepMissed, or when a newer event of the same name is delivered.
 func (b *Bus) Missed() []persist.Missed {
 	now := b.config.Now()
-	b.missedEvents.remove(func(one persist.Missed) bool { return now.Sub(one.Noted) >= KeepMissed })
+	b.missedEvents.removeMissed(func(one persist.Missed) bool { return now.Sub(one.Noted) >= KeepMissed })
 	b.missedEvents.mu.Lock()
 	defer b.missedEvents.mu.Unlock()
 	return slices.Clone(b.missedEvents.list)
@@ -101,7 +101,7 @@ func (b *Bus) recordMissed(event Event) {
 		if b.config.OnMissed != nil && !b.config.OnMissed(one) {
 			continue
 		}
-		b.missedEvents.add(persist.Missed{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, Issued: one.Issued, Noted: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: digestPayload(one)})
+		b.missedEvents.addMissed(persist.Missed{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, Issued: one.Issued, Noted: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: digestPayload(one)})
 		b.SaveSoon()
 		b.logger.Debug("event missed", slog.String("event", one.Name), slog.String("principal", one.Principal))
 	}
@@ -112,7 +112,7 @@ func (b *Bus) recordMissed(event Event) {
 func (b *Bus) recordLost(lost lostEvents) {
 	name := b.origins.originName(lost.origin)
 	now := b.config.Now()
-	b.missedEvents.add(persist.Missed{Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, Issued: now, Noted: now})
+	b.missedEvents.addMissed(persist.Missed{Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, Issued: now, Noted: now})
 	b.SaveSoon()
 	b.logger.Warn("events missing: no member had them", slog.String("node", name), slog.Uint64("count", lost.count))
 }

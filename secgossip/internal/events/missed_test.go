@@ -14,7 +14,7 @@ func TestMissedEventsAreListedByNameForThreeDays(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	b := &Bus{config: Config{Now: func() time.Time { return now }}}
 	note := func(name, origin string, count uint64) {
-		b.missedEvents.add(persist.Missed{Name: name, Origin: origin, Principal: origin, Count: count, Issued: now, Noted: now})
+		b.missedEvents.addMissed(persist.Missed{Name: name, Origin: origin, Principal: origin, Count: count, Issued: now, Noted: now})
 	}
 	note("deploy", "a", 1)
 	note("", "a", 5)

@@ -34,8 +34,8 @@ func newOrigins(roster *guard.Roster, now func() time.Time) *origins {
 // hasJustStarted reports whether this node started less than MissingAfter ago.
 func (o *origins) hasJustStarted() bool { return o.now().Sub(o.startTime) < MissingAfter }
 
-// update stores the new record of a node, so that its origin signatures can be verified.
-func (o *origins) update(before, now *guard.Peer) {
+// updateOrigin stores the new record of a node, so that its origin signatures can be verified.
+func (o *origins) updateOrigin(before, now *guard.Peer) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if before != nil && before.Key() != now.Key() {

@@ -215,9 +215,9 @@ func (p *payloads) checkRoomLocked(client [32]byte, size int, now time.Time) err
 // payloadUsage holds the number and total size of a set of payloads.
 type payloadUsage struct{ count, bytes int }
 
-func (f *payloadUsage) add(h *storedPayload) { f.count, f.bytes = f.count+1, f.bytes+h.size }
+func (f *payloadUsage) addPayload(h *storedPayload) { f.count, f.bytes = f.count+1, f.bytes+h.size }
 
-func (f *payloadUsage) remove(h *storedPayload) { f.count, f.bytes = f.count-1, f.bytes-h.size }
+func (f *payloadUsage) removePayload(h *storedPayload) { f.count, f.bytes = f.count-1, f.bytes-h.size }
 
 // usageLocked sums the payloads for which counts returns true, in total and for one client.
 func (p *payloads) usageLocked(client [32]byte, counts func(*storedPayload) bool) (all, own payloadUsage) {
@@ -225,9 +225,9 @@ func (p *payloads) usageLocked(client [32]byte, counts func(*storedPayload) bool
 		if !counts(h) {
 			continue
 		}
-		all.add(h)
+		all.addPayload(h)
 		if h.client == client {
-			own.add(h)
+			own.addPayload(h)
 		}
 	}
 	return all, own
@@ -266,9 +266,9 @@ func (p *payloads) makeRoomLocked(client [32]byte, size int, now time.Time) ([]*
 			}
 			p.removeLocked(h)
 			out = append(out, h)
-			all.remove(h)
+			all.removePayload(h)
 			if h.client == client {
-				own.remove(h)
+				own.removePayload(h)
 			}
 		}
 	}

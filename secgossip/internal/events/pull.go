@@ -65,11 +65,11 @@ func newPulls() *pulls {
 	return &pulls{clients: slots.NewQuota[[32]byte](MaxPulls, MaxPullsPerClient), wake: make(chan struct{}, 1), byKey: make(map[persist.Key]*pull), activeByMember: make(map[string]int), activeByClient: make(map[[32]byte]int)}
 }
 
-// add queues the payload of a verified event for download. It returns false if the queue or the client's
+// queuePull queues the payload of a verified event for download. It returns false if the queue or the client's
 // share is full.
 //
 // Threat C10: a payload that no member supplies occupies its slot until the event expires.
-func (p *pulls) add(event Event, now time.Time) bool {
+func (p *pulls) queuePull(event Event, now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	key := event.Key()

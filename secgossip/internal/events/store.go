@@ -178,10 +178,10 @@ func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time)
 	return o
 }
 
-// add stores an event whose origin signature was verified. It returns the events that are now ready for
+// addEvent stores an event whose origin signature was verified. It returns the events that are now ready for
 // delivery, in order. If wanted is false, add records the sequence number, but does not deliver or store the
 // event. fresh is false if the event is already stored under any origin signature.
-func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, before baseline, now time.Time) (ready []Event, fresh bool) {
+func (s *store) addEvent(m wire.OriginEvent, raw []byte, event Event, wanted bool, before baseline, now time.Time) (ready []Event, fresh bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.originLocked(m.Origin, before, now)
@@ -207,7 +207,7 @@ func (s *store) add(m wire.OriginEvent, raw []byte, event Event, wanted bool, be
 	if waits {
 		return nil, !known
 	}
-	if o.has(m.Sequence) {
+	if o.hasSequence(m.Sequence) {
 		// The event is a duplicate, or arrives after its gap was skipped. The journal filters duplicates.
 		if wanted && !known {
 			s.storeLocked(o, m, key, raw, event.Expires)
@@ -307,8 +307,8 @@ func (s *store) restoreOriginLocked(origin wire.Origin, sequence uint32, heard t
 	return o
 }
 
-// has reports whether a sequence number was received or skipped.
-func (o *originEvents) has(sequence uint32) bool {
+// hasSequence reports whether a sequence number was received or skipped.
+func (o *originEvents) hasSequence(sequence uint32) bool {
 	return sequence < o.nextSequence || o.laterSequences.has(sequence)
 }
 
@@ -320,7 +320,7 @@ func (o *originEvents) hasGap() bool {
 // addSequenceLocked records a received sequence number. If the origin has more than maxGaps gaps, it skips
 // the lowest gaps.
 func (s *store) addSequenceLocked(o *originEvents, sequence uint32) {
-	if o.has(sequence) {
+	if o.hasSequence(sequence) {
 		return
 	}
 	o.laterSequences.add(sequence)
@@ -579,7 +579,7 @@ func (s *store) lacksSequence(m wire.OriginSequence) (lacking, known bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.origins[m.Origin]
-	return o == nil || m.Sequence >= o.missedFrom && !o.has(m.Sequence), o != nil
+	return o == nil || m.Sequence >= o.missedFrom && !o.hasSequence(m.Sequence), o != nil
 }
 
 // historySummary returns the summary for a history request, for the origin hints from first to last. It hides
@@ -686,7 +686,7 @@ func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 	}
 	e.Bitmap = 0
 	for ahead := uint32(1); ahead < 64 && ahead <= math.MaxUint32-e.Next; ahead++ {
-		if _, unsaved := o.unsavedExpiries[e.Next+ahead]; !unsaved && o.has(e.Next+ahead) {
+		if _, unsaved := o.unsavedExpiries[e.Next+ahead]; !unsaved && o.hasSequence(e.Next+ahead) {
 			e.Bitmap |= 1 << ahead
 		}
 	}
@@ -745,7 +745,7 @@ func (s *store) lacksLocked(e wire.SummaryEntry) bool {
 		return true
 	}
 	for ahead := uint32(1); ahead < 64; ahead++ {
-		if e.Bitmap>>ahead&1 == 1 && !o.has(e.Next+ahead) {
+		if e.Bitmap>>ahead&1 == 1 && !o.hasSequence(e.Next+ahead) {
 			return true
 		}
 	}

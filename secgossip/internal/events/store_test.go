@@ -22,7 +22,7 @@ func put(s *store, node byte, start, sequence uint32, now time.Time) []string {
 	event.ClientKey[0] = node
 	binary.BigEndian.PutUint32(event.ID[:], start)
 	binary.BigEndian.PutUint32(event.ID[4:], sequence)
-	ready, _ := s.add(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, baseline{missedFrom: 1}, now)
+	ready, _ := s.addEvent(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, baseline{missedFrom: 1}, now)
 	return eventNames(ready)
 }
 
@@ -96,7 +96,7 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 		m := wire.OriginEvent{OriginSequence: wire.OriginSequence{Origin: wire.Origin{Node: [8]byte{1}, RunID: 1}, Sequence: sequence}, Event: fmt.Append(nil, sequence)}
 		event := Event{Name: string(m.Event), Expires: at.Add(time.Minute)}
 		binary.BigEndian.PutUint32(event.ID[:], sequence)
-		ready, _ := s.add(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, baseline{missedFrom: sequence, oldBelow: sequence}, at)
+		ready, _ := s.addEvent(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, baseline{missedFrom: sequence, oldBelow: sequence}, at)
 		return eventNames(ready)
 	}
 	// Event 9 arrives first, so all earlier events predate this run.
@@ -215,7 +215,7 @@ func TestOnlyObtainableEventsAreAwaited(t *testing.T) {
 	for complete, want := range map[uint32]int{0: 0, 4: 0, 5: 1} {
 		s := newStore(new(counts))
 		m := wire.OriginEvent{OriginSequence: wire.OriginSequence{Origin: wire.Origin{Node: [8]byte{1}, RunID: 1}, Sequence: 5}}
-		ready, _ := s.add(m, make([]byte, wire.OriginSignatureSize), Event{Expires: now.Add(time.Minute)}, true, baseline{missedFrom: 5, oldBelow: 5, completeBelow: complete}, now)
+		ready, _ := s.addEvent(m, make([]byte, wire.OriginSignatureSize), Event{Expires: now.Add(time.Minute)}, true, baseline{missedFrom: 5, oldBelow: 5, completeBelow: complete}, now)
 		if len(ready) != want {
 			t.Errorf("complete below %d: %d of the fifth are delivered, want %d", complete, len(ready), want)
 		}

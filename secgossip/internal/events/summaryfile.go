@@ -50,7 +50,7 @@ func (b *Bus) loadSummary() error {
 		b.origins.hasRunBefore = true
 		b.store.restoreSummary(summary, b.missedSince)
 		for _, one := range k.Missed {
-			b.missedEvents.add(one)
+			b.missedEvents.addMissed(one)
 			for _, id := range one.IDs {
 				if b.config.OnMissed != nil {
 					b.config.OnMissed(Event{ID: id, Name: one.Name})

@@ -82,7 +82,7 @@ type ownSuspicions map[pki.Name]time.Time
 
 const maxOwnSuspicions = 3
 
-func (m ownSuspicions) add(name pki.Name, now time.Time) {
+func (m ownSuspicions) addSuspicion(name pki.Name, now time.Time) {
 	maps.DeleteFunc(m, func(_ pki.Name, at time.Time) bool { return now.Sub(at) >= suspicionLifetime })
 	m[name] = now
 }

@@ -27,7 +27,7 @@ func TestOwnSuspicionsExcuseOtherMembers(t *testing.T) {
 	} {
 		m := make(ownSuspicions)
 		for _, name := range test.missed {
-			m.add(name, testNow)
+			m.addSuspicion(name, testNow)
 		}
 		if got := m.isOverLimit(test.nodes, testNow.Add(test.after)); got != test.want {
 			t.Errorf("%s: blames nobody: %t, want %t", claim, got, test.want)

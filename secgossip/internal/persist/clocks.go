@@ -86,8 +86,8 @@ func (c *Clocks) Times() Times {
 	return Times{min(c.times.Event, most), min(c.times.Query, most), min(c.times.Member, most)}
 }
 
-// check returns an error if a value is outside the range of a Lamport clock.
-func (t Times) check() error {
+// checkRange returns an error if a value is outside the range of a Lamport clock.
+func (t Times) checkRange() error {
 	var problems []error
 	for _, clock := range []struct {
 		name string
@@ -106,7 +106,7 @@ func (c *Clocks) Load() error {
 		var kept Times
 		err := cose.Unmarshal(body, &kept)
 		if err == nil {
-			err = kept.check()
+			err = kept.checkRange()
 		}
 		if err != nil {
 			return err

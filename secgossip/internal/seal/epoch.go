@@ -45,8 +45,8 @@ func newInboxEpoch[P any](number uint64, headerCipher cipher.Block) *inboxEpoch[
 	return e
 }
 
-// open decrypts a datagram whose header belongs to this epoch.
-func (e *inboxEpoch[P]) open(scratch *scratch, header wire.Header, datagram, dst []byte) (Packet[P], Drop) {
+// openDatagram decrypts a datagram whose header belongs to this epoch.
+func (e *inboxEpoch[P]) openDatagram(scratch *scratch, header wire.Header, datagram, dst []byte) (Packet[P], Drop) {
 	e.mu.RLock()
 	peers := e.byHint[header.Hint] // existing elements never change, so the loop needs no lock
 	e.mu.RUnlock()
@@ -64,9 +64,9 @@ func (e *inboxEpoch[P]) open(scratch *scratch, header wire.Header, datagram, dst
 	return Packet[P]{}, drop
 }
 
-// add adds or enables a peer. An existing receiver of the peer is kept, with its replay window. The caller
+// addReceiver adds or enables a peer. An existing receiver of the peer is kept, with its replay window. The caller
 // must call removeEarlierRun first.
-func (e *inboxEpoch[P]) add(r *Receiver, handle P) {
+func (e *inboxEpoch[P]) addReceiver(r *Receiver, handle P) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if old := e.byKey[r.peer.Key]; old != nil {

@@ -66,7 +66,7 @@ func (in *Inbox[P]) Open(datagram, dst []byte) (opened Packet[P], drop Drop) {
 	scratch := in.takeScratch()
 	drop = DropHeader
 	if epoch, header := in.decryptHeader(scratch, datagram); epoch != nil {
-		opened, drop = epoch.open(scratch, header, datagram, dst)
+		opened, drop = epoch.openDatagram(scratch, header, datagram, dst)
 	}
 	in.releaseScratch(scratch)
 	return opened, drop
@@ -115,7 +115,7 @@ func (in *Inbox[P]) AddEpoch(number uint64, secret EpochSecret) error {
 	switch {
 	case in.findLocked(number) != nil:
 		return ErrEpochKnown
-	case in.removedEpochs.has(number, epoch.fingerprint):
+	case in.removedEpochs.hasEpoch(number, epoch.fingerprint):
 		return ErrEpochRemoved
 	case len(held) >= wire.MaxEpochs:
 		return ErrTooManyEpochs
@@ -141,7 +141,7 @@ func (in *Inbox[P]) RemoveEpoch(number uint64) {
 	}
 	held := slices.DeleteFunc(slices.Clone(*in.epochs.Load()), func(e *inboxEpoch[P]) bool { return e == epoch })
 	in.epochs.Store(&held)
-	in.removedEpochs.add(number, epoch.fingerprint)
+	in.removedEpochs.addEpoch(number, epoch.fingerprint)
 }
 
 // AddPeer adds the receiver of a peer in one epoch. Open returns handle as the sender of its datagrams.
@@ -162,7 +162,7 @@ func (in *Inbox[P]) AddPeer(r *Receiver, handle P) error {
 	for _, epoch := range *in.epochs.Load() {
 		epoch.removeEarlierRun(r.peer)
 	}
-	target.add(r, handle)
+	target.addReceiver(r, handle)
 	return nil
 }
 

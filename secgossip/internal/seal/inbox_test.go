@@ -71,7 +71,7 @@ func TestRemovedEpochIsNotAddedAgain(t *testing.T) {
 func TestVeryOldEpochsAreRefusedByNumber(t *testing.T) {
 	var spent removedEpochs
 	for number := range uint64(wire.MaxRemovedEpochs + 10) {
-		spent.add(number, [16]byte{1})
+		spent.addEpoch(number, [16]byte{1})
 	}
 	if len(spent.list) != wire.MaxRemovedEpochs {
 		t.Errorf("remembers %d, want %d", len(spent.list), wire.MaxRemovedEpochs)
@@ -84,7 +84,7 @@ func TestVeryOldEpochsAreRefusedByNumber(t *testing.T) {
 		{0, 1, true}, {9, 1, true}, {9, 2, true}, // dropped from the list, so only the number counts
 		{10, 1, true}, {10, 2, false}, {wire.MaxRemovedEpochs + 9, 1, true}, {wire.MaxRemovedEpochs + 10, 1, false},
 	} {
-		if got := spent.has(test.number, [16]byte{test.fingerprint}); got != test.want {
+		if got := spent.hasEpoch(test.number, [16]byte{test.fingerprint}); got != test.want {
 			t.Errorf("number %d, fingerprint %d: got %t, want %t", test.number, test.fingerprint, got, test.want)
 		}
 	}

@@ -17,7 +17,7 @@ type removedEpoch struct {
 	fingerprint [wire.HeaderSize]byte
 }
 
-func (s *removedEpochs) add(number uint64, fingerprint [wire.HeaderSize]byte) {
+func (s *removedEpochs) addEpoch(number uint64, fingerprint [wire.HeaderSize]byte) {
 	s.list = append(s.list, removedEpoch{number, fingerprint})
 	if len(s.list) > wire.MaxRemovedEpochs {
 		s.floor = max(s.floor, s.list[0].number)
@@ -25,7 +25,7 @@ func (s *removedEpochs) add(number uint64, fingerprint [wire.HeaderSize]byte) {
 	}
 }
 
-func (s *removedEpochs) has(number uint64, fingerprint [wire.HeaderSize]byte) bool {
+func (s *removedEpochs) hasEpoch(number uint64, fingerprint [wire.HeaderSize]byte) bool {
 	if number <= s.floor {
 		return true
 	}

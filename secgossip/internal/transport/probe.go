@@ -62,7 +62,7 @@ type probe struct {
 	once   sync.Once
 }
 
-func (p *openProbes) add(token [8]byte, pending *probe) {
+func (p *openProbes) addProbe(token [8]byte, pending *probe) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.byToken == nil {
@@ -109,7 +109,7 @@ func (t *Transport) Probe(ctx context.Context, member *guard.Peer, others []*gua
 	for _, at := range self.Record.Endpoints {
 		pending.result.Endpoints = append(pending.result.Endpoints, ProbedEndpoint{At: at})
 	}
-	t.probes.add(question.Token, pending)
+	t.probes.addProbe(question.Token, pending)
 	payload := question.Append(nil)
 	for first := true; ; first = false {
 		_ = t.sendDatagram(p, wire.PacketProbe, payload) // the loop sends the probe again

@@ -111,7 +111,7 @@ func TestProbesAreBounded(t *testing.T) {
 		}
 		token := [8]byte{7}
 		pending := &probe{member: "b", doneCh: make(chan struct{}), result: ProbeResult{Endpoints: make([]ProbedEndpoint, 1)}}
-		a.probes.add(token, pending)
+		a.probes.addProbe(token, pending)
 		_ = d.Send(d.peerOf(a), wire.PacketEcho, wire.Echo{Token: token}.Append(nil))
 		_ = d.Send(d.peerOf(a), wire.PacketReport, wire.Report{Token: token}.Append(nil))
 		synctest.Wait()

@@ -26,7 +26,7 @@ func (all *attackerConns) connect(t *testing.T, c *cluster, count int, from stri
 	}
 }
 
-func (all attackerConns) close() {
+func (all attackerConns) closeConns() {
 	for _, conn := range all {
 		conn.Close()
 	}
@@ -83,7 +83,7 @@ func TestOneSourceGetsItsShareOfConnections(t *testing.T) {
 			if got := conns.countOpen(t); got != 0 {
 				t.Errorf("%s: %d are open after %v", source, got, preambleTimeout)
 			}
-			conns.close()
+			conns.closeConns()
 		})
 	}
 }
@@ -93,7 +93,7 @@ func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		var conns attackerConns
-		defer func() { conns.close() }()
+		defer func() { conns.closeConns() }()
 		for i := range 2 * maxUnauthenticated {
 			conns.connect(t, c, 1, fmt.Sprintf("198.51.%d.%d", i%100, i/100+1), b, noBytes)
 		}
@@ -113,7 +113,7 @@ func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 			t.Errorf("a member: %v", err)
 		}
 		b.wantCounts("a member among them", before, map[string]uint64{"streams_accepted": 1})
-		conns.close()
+		conns.closeConns()
 		synctest.Wait()
 		if got := b.unauthenticatedSlots.InUse(); got != 0 {
 			t.Errorf("%d places are taken when all are gone", got)
@@ -168,7 +168,7 @@ func TestNewNodeConnectsDuringAConnectionFlood(t *testing.T) {
 			}
 			close(stop)
 			<-done
-			conns.close()
+			conns.closeConns()
 			synctest.Wait()
 			b.wantEmptyLog(claim)
 		})
@@ -188,7 +188,7 @@ func TestSilentConnectionsAreClosedFirst(t *testing.T) {
 		if got := readUntilClosed(conns[0]); got.duration != handshakeTimeout {
 			t.Errorf("it was closed after %v, want %v", got.duration, handshakeTimeout)
 		}
-		conns.close()
+		conns.closeConns()
 	})
 }
 
@@ -306,7 +306,7 @@ func TestHandshakesWithAStolenPreambleKeyDelayNoMember(t *testing.T) {
 				t.Errorf("a member: %v", err)
 			}
 		}
-		conns.close()
+		conns.closeConns()
 		synctest.Wait()
 		if got := b.unauthenticatedSlots.InUse(); got != 0 {
 			t.Errorf("%d places are taken when all are gone", got)

@@ -114,7 +114,7 @@ func (x *Exchange) IsLagging() bool {
 // Recheck applies new revocations and trust lists to the stored values.
 func (x *Exchange) Recheck() {
 	x.config.Store.removeEnded()
-	if len(x.config.Store.List()) > 0 {
+	if !x.config.Store.isEmpty() {
 		x.announceSoon() // a keeper may have to sign values again
 	}
 	x.config.OnChange(nil)
@@ -155,7 +155,7 @@ func (x *Exchange) compareAtStart(ctx context.Context) {
 	defer x.markCurrent()
 	isAnnounced := false
 	for deadline := time.Now().Add(StartWait); time.Now().Before(deadline) && !x.IsCurrent(); {
-		hasValues, hasPeers := len(x.config.Store.List()) > 0, len(x.config.Members.Peers()) > 0
+		hasValues, hasPeers := !x.config.Store.isEmpty(), len(x.config.Members.Peers()) > 0
 		pause := spreadPause
 		switch {
 		case hasValues && hasPeers:

@@ -147,7 +147,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	if req.Number > uint64(now.Add(2*pki.Tolerance).UnixMilli()) && (stored == nil || req.Number > stored.Number+1) {
 		return Result{}, fmt.Errorf("the number of the request is too high: %w", ErrNotSet)
 	}
-	v, err := x.sign(wire.Value{
+	v, err := x.signValue(wire.Value{
 		Name: req.Name, Text: req.Text, Number: req.Number, ID: req.ID, Time: now,
 		Client: string(req.Token.Subject), ClientKey: [32]byte(req.Token.Key),
 		Token: req.Token.ID, TokenBegin: req.Token.NotBefore, TokenSigner: req.Token.Signer(),
@@ -158,7 +158,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	if stored != nil && stored.Number >= v.Number { // the id decides only between keepers that cannot reach each other
 		return Result{Present: stored}, nil
 	}
-	former, isStored, err := x.config.Store.add(v)
+	former, isStored, err := x.config.Store.addOwnValue(v)
 	if err != nil {
 		return Result{}, fmt.Errorf("%w: %w", err, ErrNotSet)
 	}
@@ -171,9 +171,9 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	return Result{Present: v, Former: former, IsAccepted: true}, nil
 }
 
-// sign signs a value with the key of this node. It fails if other hosts would refuse the value, for example because
+// signValue signs a value with the key of this node. It fails if other hosts would refuse the value, for example because
 // this node is not a keeper or was evicted.
-func (x *Exchange) sign(v wire.Value, issued time.Time) (*Value, error) {
+func (x *Exchange) signValue(v wire.Value, issued time.Time) (*Value, error) {
 	v.Keeper, v.Issued = string(x.config.Name), issued
 	raw, err := wire.SignValue(x.config.SigningKey, x.config.Trust.Cluster(), v)
 	if err != nil {
@@ -204,10 +204,10 @@ func (x *Exchange) renewSignatures() {
 		if !issued.After(v.Issued) {
 			issued = v.Issued.Add(time.Millisecond) // only a later signature replaces the stored signature
 		}
-		renewed, err := x.sign(v.Value, issued)
+		renewed, err := x.signValue(v.Value, issued)
 		isStored := false
 		if err == nil {
-			_, isStored, err = x.config.Store.add(renewed)
+			_, isStored, err = x.config.Store.addOwnValue(renewed)
 		}
 		if isStored {
 			x.applyChanges(change{renewed, v})

@@ -55,6 +55,13 @@ func (s *Store) List() []*Value {
 	return sortByName(s.byName)
 }
 
+// isEmpty reports whether the store has no value, not even an unset value.
+func (s *Store) isEmpty() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.byName) == 0
+}
+
 func sortByName(byName map[string]*Value) []*Value {
 	return slices.SortedFunc(maps.Values(byName), func(a, b *Value) int { return cmp.Compare(a.Name, b.Name) })
 }
@@ -100,9 +107,9 @@ func (s *Store) merge(items [][]byte, now time.Time) (changes []change) {
 	return changes
 }
 
-// add stores a value that this keeper has signed, and writes it to disk. It changes nothing if the write fails, or
+// addOwnValue stores a value that this keeper has signed, and writes it to disk. It changes nothing if the write fails, or
 // if the stored value of the name is not older. It returns the value that was stored before the call.
-func (s *Store) add(v *Value) (former *Value, isStored bool, err error) {
+func (s *Store) addOwnValue(v *Value) (former *Value, isStored bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	former = s.byName[v.Name]

@@ -34,7 +34,7 @@ type SignedLeaveMessage struct {
 
 // SignLeaveMessage signs f with the node's key, for one cluster.
 func SignLeaveMessage(key crypto.Signer, cluster [32]byte, f LeaveMessage) ([]byte, error) {
-	if err := f.check(); err != nil {
+	if err := f.checkFields(); err != nil {
 		return nil, fmt.Errorf("leave message: %w", err)
 	}
 	return cose.SignBody(key, cose.Context(leaveLabel, cluster), leaveBody(f))
@@ -45,7 +45,7 @@ func ParseLeaveMessage(raw []byte) (SignedLeaveMessage, error) {
 	var body leaveBody
 	signed, err := parseSigned(raw, MaxLeaveMessage, leaveLabel, &body)
 	if err == nil {
-		err = LeaveMessage(body).check()
+		err = LeaveMessage(body).checkFields()
 	}
 	if err != nil {
 		return SignedLeaveMessage{}, fmt.Errorf("leave message: %w", err)
@@ -53,7 +53,7 @@ func ParseLeaveMessage(raw []byte) (SignedLeaveMessage, error) {
 	return SignedLeaveMessage{LeaveMessage(body), signed}, nil
 }
 
-func (f LeaveMessage) check() error {
+func (f LeaveMessage) checkFields() error {
 	if f.Sequence == 0 || f.Sequence > math.MaxInt64 {
 		return errors.New("sequence out of range")
 	}

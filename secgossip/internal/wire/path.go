@@ -86,7 +86,7 @@ type FallbackPacket struct {
 // Append appends the body of a FramePacket to dst. It returns an error for an unknown type, and ErrTooLarge
 // for a payload above MaxPayload.
 func (c FallbackPacket) Append(dst []byte) ([]byte, error) {
-	if err := c.check(); err != nil {
+	if err := c.checkFields(); err != nil {
 		return dst, err
 	}
 	return append(append(dst, byte(c.Type)), c.Payload...), nil
@@ -98,10 +98,10 @@ func ParseFallbackPacket(body []byte) (FallbackPacket, error) {
 		return FallbackPacket{}, errors.New("fallback packet: empty")
 	}
 	c := FallbackPacket{Type: PacketType(body[0]), Payload: body[1:]}
-	return c, c.check()
+	return c, c.checkFields()
 }
 
-func (c FallbackPacket) check() error {
+func (c FallbackPacket) checkFields() error {
 	switch {
 	case !c.Type.IsKnown():
 		return fmt.Errorf("fallback packet: unknown type %d", c.Type)

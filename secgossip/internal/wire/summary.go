@@ -40,7 +40,7 @@ func (t Summary) Append(dst []byte) ([]byte, error) { return t.append(dst, MaxSu
 func (t Summary) AppendFull(dst []byte) ([]byte, error) { return t.append(dst, MaxFullSummaryEntries) }
 
 func (t Summary) append(dst []byte, most int) ([]byte, error) {
-	if err := t.check(most); err != nil {
+	if err := t.checkFields(most); err != nil {
 		return dst, fmt.Errorf("event summary: %w", err)
 	}
 	dst = append(append(dst, t.From[:]...), t.To[:]...)
@@ -74,13 +74,13 @@ func parseSummary(raw []byte, most int) (Summary, error) {
 			Bitmap: binary.BigEndian.Uint64(rest[16:]),
 		})
 	}
-	if err := t.check(most); err != nil {
+	if err := t.checkFields(most); err != nil {
 		return Summary{}, fmt.Errorf("event summary: %w", err)
 	}
 	return t, nil
 }
 
-func (t Summary) check(most int) error {
+func (t Summary) checkFields(most int) error {
 	if bytes.Compare(t.From[:], t.To[:]) > 0 {
 		return errors.New("range ends before it begins")
 	}

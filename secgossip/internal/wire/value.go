@@ -56,7 +56,7 @@ type SignedValue struct {
 // SignValue signs v with the node key of a keeper, for one cluster.
 func SignValue(key crypto.Signer, cluster [32]byte, v Value) ([]byte, error) {
 	body := v.toBody()
-	if err := body.check(); err != nil {
+	if err := body.checkFields(); err != nil {
 		return nil, fmt.Errorf("value: %w", err)
 	}
 	return cose.SignBody(key, cose.Context(valueLabel, cluster), body)
@@ -67,7 +67,7 @@ func ParseValue(raw []byte) (SignedValue, error) {
 	var body valueBody
 	signed, err := parseSigned(raw, MaxValue, valueLabel, &body)
 	if err == nil {
-		err = body.check()
+		err = body.checkFields()
 	}
 	if err != nil {
 		return SignedValue{}, fmt.Errorf("value: %w", err)
@@ -88,7 +88,7 @@ func (v Value) toBody() valueBody {
 	}
 }
 
-func (b valueBody) check() error {
+func (b valueBody) checkFields() error {
 	const maxMillis = maxUnixSeconds * 1000
 	switch {
 	case len(b.Name) == 0 || len(b.Name) > MaxEventName:
