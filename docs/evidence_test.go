@@ -1,6 +1,6 @@
 package docs
 
-// defences maps each threat ID in threats.md to the tests that fail if its defense is removed.
+// defences maps each threat id in threats.md to the tests of its defence.
 var defences = map[string]string{
 	"N02": "TestReplayIsDropped TestDatagramBehindTheWindowIsDropped TestCopiesOpenedAtOnceAreAcceptedOnce " +
 		"TestPeerAddedTwiceKeepsItsWindow TestRecordedTrafficIsNeverAcceptedAgain TestReplayToAnotherNodeIsDropped " +
@@ -54,7 +54,7 @@ var defences = map[string]string{
 		"FuzzResponseHasOneEncoding FuzzFallbackPacketHasOneEncoding FuzzCredentialHasOneEncoding FuzzTokenHasOneEncoding " +
 		"FuzzEventHasOneEncoding FuzzTagsHaveOneEncoding TestEveryFlippedBitOfADatagramIsDropped " +
 		"TestDocumentIsEnoughToVerifyTheVectors FuzzRevocationHasOneEncoding FuzzStatementWithRevocationsHasOneEncoding " +
-		"TestMessageThatNamesAnotherKeyIsRefused",
+		"TestMessageThatNamesAnotherKeyIsRefused TestUnmarshalRefusesASecondEncoding",
 	"N13": "TestHandshakeWithTheWrongPeerFails TestNoSessionIsResumed TestTreeKeepsTheRules " +
 		"TestPlaintextMemberlistPacketIsDropped",
 	"N14": "TestEveryPayloadSizeFillsWholeSteps TestNonzeroPaddingIsRefused",
@@ -240,8 +240,7 @@ var defences = map[string]string{
 		"TestHostileTextsSplitNoLineOfTheLog TestHostileTextCannotControlTheTerminal",
 	"C14": "TestHangingHandlerDelaysNoOtherHandler TestFullQueueDropsTheOldestAndCounts TestTimeLimitEndsARun " +
 		"TestRepeatedFailuresAreNotRepeatedWarnings TestHandlerIsDegradedUntilARunEndsByItself " +
-		"TestHandlerIsDegradedWhileItsQueueOverflows BenchmarkHangingHandlers TestUselessPreforkedShimCostsNoRun " +
-		"TestBurstTakesThePreforkedShimAndStartsTheRest",
+		"TestHandlerIsDegradedWhileItsQueueOverflows BenchmarkHangingHandlers",
 	"C15": "TestSilentCopyOfAHomeIsReportedEverywhere " +
 		"TestCopiedHostIsNamedEverywhere TestRecordOfAnOverlappingRunIsReported " +
 		"TestBootNonceThatComesBackGetsNoKeys TestOneRunOfAPeerKeepsOneSender",
@@ -260,7 +259,7 @@ var defences = map[string]string{
 	"C22": "TestEvictedKeeperCannotShutOutOtherNodes TestRefusalWithoutAReasonIsRecorded TestReplacedNodeNamesItsReplacement " +
 		"TestRevokedNodeReceivesOnlyTheProof TestRevokedNodeCannotHoldASlot " +
 		"TestOnlyTheLocalNodeAdmitsItsRevokedRecord",
-	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMagicMeansTheFirstVersion",
+	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMagicMeansTheFirstVersion TestOlderRecordIsRefused",
 	"L01": "TestCallWithoutTLSIsRefused TestGateOverTLS TestContextWithoutGateHasNoPrincipal " +
 		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths",
 	"L02": "TestSecretFileMustBePrivateToItsOwner TestEveryReaderRefusesUnsafeFiles TestNothingPrintsASecret " +
@@ -294,15 +293,14 @@ var defences = map[string]string{
 		"TestProgramCannotInspectProcessOne TestOrphansAreReapedWhileTheProgramRuns " +
 		"TestSelfTestFindsEveryLayerThatThisMachineHas TestSelfTestFindsALayerThatDoesNotHold " +
 		"TestEveryTrialSucceedsWithoutALayer TestNetworkSettingControlsConnections " +
-		"TestResultReportsARefusedNetworkSocket TestPreforkedShimHasNothingBeforeItsJob " +
-		"TestPreforkedShimDoesNothingWithoutItsAgent TestPreforkedShimEndsWithItsAgent " +
-		"TestReloadAndCloseEndUnusedShims TestPreforkedShimRunsOneJobAndEnds " +
-		"TestPreforkedShimFromBeforeAChangeIsNotUsed TestProviderIsConfinedAsAHandlerIs " +
+		"TestResultReportsARefusedNetworkSocket " +
+		"TestProviderIsConfinedAsAHandlerIs " +
 		"TestProviderThatNeverEndsIsKilledInTime TestNumberOfScratchFilesIsLimited",
 	"L09": "TestNodeUnlocksOnlyWithItsOwnSecret TestKilledResealLeavesANodeThatOpens " +
 		"TestResealReencryptsAllSecretFiles TestSealOnlyLockerCanStillEncrypt TestForeignUnlockKeysAreRefused " +
 		"TestEveryFlippedByteOfASealedFileIsRefused TestEveryTruncationOfASealedFileIsRefused TestShortPassphrasesAndBadWorkFactorsAreRefused " +
-		"TestKeyringOfAnotherClusterIsRefusedThoughItOpens TestEveryStateFileOfAnotherClusterIsRefusedByName",
+		"TestKeyringOfAnotherClusterIsRefusedThoughItOpens TestEveryStateFileOfAnotherClusterIsRefusedByName " +
+		"TestFilesAreOrdinaryAgeFiles",
 	"L10": "TestMetricsContainNoNames TestMetricsAddressMustBeSpecific TestOnlyMetricsAndHealthAreServed " +
 		"TestConnectionsAreBounded TestOnlyStaleSocketIsReplaced",
 	"L11": "TestEventIsRefusedWhenTheJournalCannotBeWritten TestFailedSaveChangesNothing " +
