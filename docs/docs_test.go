@@ -208,13 +208,13 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 		{"../README.md", "4,096 nodes", wireFolder, "MaxRecords", 4096},
 		{"../README.md", "1 MiB for each event or answer", wireFolder, "MaxLargePayload", 1 << 20},
 		{"../README.md", "clocks within 2 minutes", wireFolder, "PreambleTolerance", int64(2 * time.Minute)},
-		{"../README.md", "An event lives for 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
-		{"../README.md", "at most an hour", "../rpcauth", "MaxEventLife", int64(time.Hour)},
-		{"troubleshooting.md", "An event lives for 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
-		{"troubleshooting.md", "and after 3 days", "../secgossip/internal/events", "KeepMissed", int64(3 * 24 * time.Hour)},
-		{"getting-started.md", "for this name, within 10 minutes", "../rpcauth", "InvitationLife", int64(10 * time.Minute)},
-		{"add-host.md", "paste the line there within 10 minutes", "../rpcauth", "InvitationLife", int64(10 * time.Minute)},
-		{"people.md", "The client is valid for 90 days", "../pki", "ClientLife", int64(90 * 24 * time.Hour)},
+		{"networks.md", "agree within 2 minutes", wireFolder, "PreambleTolerance", int64(2 * time.Minute)},
+		{"../README.md", "Events expire after 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
+		{"troubleshooting.md", "at most an hour", "../rpcauth", "MaxEventLife", int64(time.Hour)},
+		{"troubleshooting.md", "Events expire after 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
+		{"troubleshooting.md", "or after 3 days", "../secgossip/internal/events", "KeepMissed", int64(3 * 24 * time.Hour)},
+		{"add-host.md", "for this name, within 10 minutes", "../rpcauth", "InvitationLife", int64(10 * time.Minute)},
+		{"certificates.md", "| client | 90 days |", "../pki", "ClientLife", int64(90 * 24 * time.Hour)},
 		{"remove-host.md", "as `evicted` for 24 hours", "../secgossip", "DefaultReap", int64(24 * time.Hour)},
 		{"certificates.md", "or 90 with `pki issue`", "../internal/home", "NodeLife", int64(90 * 24 * time.Hour)},
 		{"certificates.md", "| 30 days, or 90", "../internal/issuer", "NodeLife", int64(30 * 24 * time.Hour)},
@@ -380,7 +380,7 @@ func TestServicePageIsRightAboutTheUnit(t *testing.T) {
 	for line, says := range map[string]string{
 		"RestartSec=5":      "starts again after 5 s",
 		"WatchdogSec=3min":  "stuck for 3 minutes",
-		"KillSignal=SIGINT": "The others see the host leave and come back, not fail",
+		"KillSignal=SIGINT": "Members see it leave and return, not fail",
 	} {
 		if !strings.Contains(unit, "\n"+line+"\n") || !strings.Contains(page, says) {
 			t.Errorf("the unit does not have %s, or service.md does not say %q", line, says)
@@ -428,12 +428,15 @@ func TestLinkTargetsExist(t *testing.T) {
 	}
 }
 
-// The README is the index of the documentation.
-func TestReadmeListsEveryPage(t *testing.T) {
-	links := allMatches(`\]\((docs/[^)#]+)\)`, read(t, "../README.md"))
+// Every page is at most two clicks from the README.
+func TestIndexListsEveryPage(t *testing.T) {
+	if !strings.Contains(read(t, "../README.md"), "](docs/index.md)") {
+		t.Error("README.md does not link to docs/index.md")
+	}
+	links := append(allMatches(`\]\(([^)#]+)\)`, read(t, "index.md")), "index.md")
 	for _, name := range documents(t) {
-		if !strings.HasPrefix(name, "..") && !slices.Contains(links, "docs/"+name) {
-			t.Errorf("README.md does not link to %s", name)
+		if !strings.HasPrefix(name, "..") && !slices.Contains(links, name) {
+			t.Errorf("index.md does not link to %s", name)
 		}
 	}
 }

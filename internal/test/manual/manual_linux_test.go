@@ -123,7 +123,13 @@ func (h hosts) run(t *testing.T, page string, before map[string]func()) {
 
 // runSections runs the commands of some sections of a page. If on is not nil, it replaces the hosts that the page names.
 func (h hosts) runSections(t *testing.T, page string, on []string, sections ...string) {
-	for _, s := range stepsOf(t, page) {
+	steps := stepsOf(t, page)
+	for _, section := range sections {
+		if !slices.ContainsFunc(steps, func(s step) bool { return s.section == section }) {
+			t.Fatalf("%s has no commands in a section %q", page, section)
+		}
+	}
+	for _, s := range steps {
 		if on != nil {
 			s.hosts = on
 		}
@@ -261,7 +267,9 @@ func TestAdministratorWhoLeavesLosesAllAccess(t *testing.T) {
 	h.run(t, "README.md", nil)
 	h["web-1"].Must("sh", "-c", "cd; secgossip pki issue client alice --grant admin --out alice")
 	h.takeBackup("web-2")
-	h.run(t, "docs/administrator.md", nil)
+	// The section "An administrator leaves" links to these procedures.
+	h.runSections(t, "docs/stolen.md", nil, "A laptop or a CI secret", "A keeper")
+	h.runSections(t, "docs/root.md", []string{"web-2"}, "Stolen, or near its end")
 	h.awaitMembers("web-2", "web-2", "web-3")
 	if out, err := h["web-2"].Run("sh", "-c", "cd; secgossip pki issue node x --role keeper --root-file web-1.backup --passphrase-file root.pass --out x"); err == nil {
 		t.Errorf("the old backup still makes a keeper: %s", out)
@@ -300,13 +308,15 @@ func TestProceduresOfTheManual(t *testing.T) {
 		"Restore a host": func() { loseDisk(h["web-1"]) },
 	})
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-	h.run(t, "docs/keepers.md", nil)
-	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
-	h.takeBackup("web-2")
-	loseDisk(h["web-1"])
-	h.run(t, "docs/lost-keeper.md", nil)
+	h.run(t, "docs/keepers.md", map[string]func(){
+		"Replace a lost keeper": func() {
+			h.awaitMembers("web-1", "web-1", "web-2", "web-3")
+			h.takeBackup("web-2")
+			loseDisk(h["web-1"])
+		},
+	})
 	h.run(t, "docs/root.md", map[string]func(){
-		"Replace a lost root": func() { h.awaitMembers("web-1", "web-1", "web-2", "web-3") },
+		"Replace a lost root key": func() { h.awaitMembers("web-1", "web-1", "web-2", "web-3") },
 	})
 	h.awaitMembers("web-1", "web-1", "web-2")
 	h.run(t, "docs/upgrade.md", nil)
