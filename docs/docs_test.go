@@ -45,7 +45,7 @@ func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
 	flags := flagsOf(t, "../cmd/secgossip")
 	ofOthers := regexp.MustCompile(`(?m)^(systemctl|ln) .*`)
 	for _, name := range allMatches("--([a-z][a-z-]*)", ofOthers.ReplaceAllString(text, "")) {
-		if !slices.Contains(flags, name) {
+		if name != "help" && !slices.Contains(flags, name) {
 			t.Errorf("serf.md names --%s, which is no flag", name)
 		}
 	}
@@ -57,7 +57,7 @@ func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
 		}
 	}
 	for _, name := range allMatches(`(?m)^  rpc (\w+)\(`, contract) {
-		ours := []string{"Revoke", "RevokeName", "ListRevocations", "ListHandlers", "ListRuns", "Reload", "Invite", "ListInvitations", "RenewClient", "ProbeMembers", "ReplaceRoot", "ListProblems", "FetchTrust", "TakeTrustList"} // calls without a Serf equivalent
+		ours := []string{"Revoke", "RevokeName", "ListRevocations", "ListHandlers", "ListRuns", "Reload", "Invite", "ListInvitations", "RenewClient", "ProbeMembers", "ReplaceRoot", "ListProblems", "FetchTrust", "TakeTrustList", "SetValue", "ListValues"} // calls without a Serf equivalent
 		if !slices.Contains(calls, name) && !slices.Contains(ours, name) {
 			t.Errorf("serf.md does not name %s", name)
 		}
@@ -70,11 +70,6 @@ func TestEverythingOfSerfIsInTheTables(t *testing.T) {
 	for section, names := range map[string]string{
 		"Commands":                "agent event query force-leave info join keygen keys leave members monitor reachability rtt tags version",
 		"Options of the commands": "-rpc-addr -rpc-auth SERF_RPC_ADDR SERF_RPC_AUTH -format -coalesce -node -tag -timeout -no-ack -relay-factor -prune -detailed -name -status -role -log-level -verbose -set -delete -version",
-		"Options of the agent": "-node node_name -bind -iface -advertise -encrypt -keyring-file -join -retry-join -retry-interval -retry-max -replay replay_on_join -rejoin " +
-			"-snapshot -event-handler -tag -tags-file -role -profile -protocol -rpc-addr rpc_auth -log-level -syslog syslog_facility -discover -mdns-iface -mdns-disable-ipv4 " +
-			"-mdns-disable-ipv6 -broadcast-timeout -disable-compression leave_on_terminate skip_leave_on_interrupt reconnect_interval reconnect_timeout tombstone_timeout " +
-			"disable_name_resolution query_response_size_limit query_size_limit user_event_size_limit statsite_addr statsd_addr disable_coordinates validate_node_names " +
-			"MsgpackUseNewTimeFormat -config-file -config-dir SIGINT SIGTERM SIGHUP SIGUSR1",
 		"Event types and variables": "member-join member-leave member-failed member-update member-reap user user:NAME query query:NAME * SERF_EVENT SERF_SELF_NAME SERF_SELF_ROLE " +
 			"SERF_TAG_NAME SERF_USER_EVENT SERF_USER_LTIME SERF_QUERY_NAME SERF_QUERY_LTIME",
 		"Calls": "handshake auth event force-leave join leave members members-filtered tags stream monitor stop query respond install-key use-key remove-key list-keys stats get-coordinate",
@@ -98,16 +93,31 @@ func TestEverythingOfSerfIsInTheTables(t *testing.T) {
 	}
 }
 
+func TestHelpOfImportSerfNamesEveryOptionOfSerfsAgent(t *testing.T) {
+	options := "-node node_name -bind -iface -advertise -encrypt -keyring-file -join -retry-join -retry-interval -retry-max -replay replay_on_join -rejoin " +
+		"-snapshot -event-handler -tag -tags-file -role -profile -protocol -rpc-addr rpc_auth -log-level -syslog syslog_facility -discover -mdns-iface -mdns-disable-ipv4 " +
+		"-mdns-disable-ipv6 -broadcast-timeout -disable-compression leave_on_terminate skip_leave_on_interrupt reconnect_interval reconnect_timeout tombstone_timeout " +
+		"disable_name_resolution query_response_size_limit query_size_limit user_event_size_limit statsite_addr statsd_addr disable_coordinates validate_node_names " +
+		"MsgpackUseNewTimeFormat -config-file -config-dir SIGINT SIGTERM SIGHUP SIGUSR1"
+	named := listedTerms(readHelp(t, "import-serf"))
+	for _, name := range strings.Fields(options) {
+		if !slices.Contains(named, name) {
+			t.Errorf("the help of import-serf lists %q, want also %s", named, name)
+		}
+	}
+}
+
 func TestExitCodesAreThoseOfTheCommand(t *testing.T) {
 	source := read(t, "../cmd/secgossip/exit.go")
 	compare(t, "exit codes", firstCells(t, "commands.md", "## Exit codes"), allMatches(`(?m)^\texit\w+\s+= (\d+)`, source))
 }
 
-// The pages describe only some flags, because the help lists all of them. The agent's settings are flags too,
-// except the settings that only a file can contain.
+// Every flag that the pages and the help texts name must exist. The agent's settings are flags too, except the
+// settings that only a file can contain.
 func TestFlagsAreThoseOfTheCommand(t *testing.T) {
 	flags := append(flagsOf(t, "../cmd/secgossip"), "help", "handlers", "actions")
-	named := append(allMatches("--([a-z][a-z-]*)", read(t, "commands.md")), firstCells(t, "configuration.md", "## Settings")...)
+	ofOthers := regexp.MustCompile(`systemd-creds .*`)
+	named := append(allMatches("--([a-z][a-z-]*)", read(t, "commands.md")+ofOthers.ReplaceAllString(readHelp(t, "*"), "")), firstColumn(t, "configuration.md", "## Settings")...)
 	if len(named) < 60 {
 		t.Fatalf("found %d flags in the pages: this test looks in the wrong place", len(named))
 	}
@@ -125,13 +135,10 @@ func TestGrantsAreThoseOfTheCode(t *testing.T) {
 			want[i] += "GLOB"
 		}
 	}
-	var got []string
-	for _, cell := range firstCells(t, "commands.md", "## Grants") {
-		got = append(got, strings.Split(cell, ", ")...)
-	}
-	compare(t, "grants", got, want)
+	compare(t, "grants", firstColumn(t, "commands.md", "## Grants"), want)
 }
 
+// The comment of each call in agent.proto must name the grants that the agent requires.
 func TestCallsNeedTheirGrants(t *testing.T) {
 	verbs := make(map[string]string)
 	for _, match := range regexp.MustCompile(`(?m)^\t(\w+) +Verb = "([a-z:]+)"`).FindAllStringSubmatch(read(t, "../rpcauth/grant.go"), -1) {
@@ -147,15 +154,18 @@ func TestCallsNeedTheirGrants(t *testing.T) {
 		want = append(want, rule[1]+" "+strings.Join(grants, ", "))
 	}
 	var got []string
-	for _, row := range rows(t, "api.md", "## Calls") {
-		got = append(got, row[0]+" "+row[1])
+	comments := regexp.MustCompile(`(?m)((?:^  //.*\n)+)  rpc (\w+)\(`)
+	for _, call := range comments.FindAllStringSubmatch(read(t, "../api/secgossip/v1/agent.proto"), -1) {
+		_, sentences, _ := strings.Cut(call[1], "Grant:")
+		grants := allMatches(`\b([a-z]+:[a-z]*|monitor|admin|any\.)`, sentences)
+		got = append(got, call[2]+" "+strings.TrimSuffix(strings.Join(grants, ", "), "."))
 	}
 	compare(t, "calls and their grants", got, want)
 }
 
 func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 	var got []string
-	for _, cell := range firstCells(t, "monitoring.md", "## Metrics") {
+	for _, cell := range firstColumn(t, "monitoring.md", "## Metrics") {
 		name, _, _ := strings.Cut(cell, "{")
 		got = append(got, name)
 	}
@@ -191,11 +201,7 @@ func TestCountersAreThoseOfTheCode(t *testing.T) {
 		want = append(want, "drop_"+drop)
 	}
 	want = slices.DeleteFunc(want, func(name string) bool { return name == "connections" }) // a gauge, not a counter
-	var got []string
-	for _, cell := range firstCells(t, "monitoring.md", "## Counters") {
-		got = append(got, strings.Split(strings.ReplaceAll(cell, "*", ""), ", ")...)
-	}
-	compare(t, "counters", got, want)
+	compare(t, "counters", firstColumn(t, "monitoring.md", "## Counters"), want)
 }
 
 // The limits in the pages must match the constants in the code.
@@ -221,8 +227,7 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 		{"certificates.md", "| a year |", "../pki", "IssuerLife", int64(365 * 24 * time.Hour)},
 		{"certificates.md", "| 10 years |", "../pki", "RootLife", int64(10 * 365 * 24 * time.Hour)},
 		{"configuration.md", "at most 128, and 4 KiB in all", "../secgossip/internal/tags", "MaxSize", 4096},
-		{"commands.md", "at most `1h`", "../rpcauth", "MaxEventLife", int64(time.Hour)},
-		{"commands.md", "| `5m` | how long hosts accept the event", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
+		{helpFolder + "secgossip-event.txt", "at most 1h", "../rpcauth", "MaxEventLife", int64(time.Hour)},
 	} {
 		if !strings.Contains(read(t, limit.page), limit.text) {
 			t.Errorf("%s does not say %q", limit.page, limit.text)
@@ -234,18 +239,14 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 }
 
 func TestCommandsAreThoseOfTheProgram(t *testing.T) {
-	// A heading contains the whole command line, but a command's Use field has only the last word.
-	var got []string
-	for _, heading := range allMatches(`(?m)^## ([a-z].*)$`, read(t, "commands.md")) {
-		words := allMatches(`\b([a-z][a-z-]*)\b`, heading)
-		got = append(got, words...)
-	}
-	compare(t, "commands", append(got, "secgossip", "keygen", "man"), usesOf(t, "../cmd/secgossip"))
+	// The table contains whole command lines, but a command's Use field has only the last word.
+	got := strings.Fields(strings.Join(firstColumn(t, "commands.md", "## All commands"), " "))
+	compare(t, "commands", append(got, "secgossip"), usesOf(t, "../cmd/secgossip"))
 }
 
 func TestSettingsAreThoseOfTheAgent(t *testing.T) {
 	source := read(t, "../internal/settings/settings.go")
-	compare(t, "settings", firstCells(t, "configuration.md", "## Settings"), allMatches("`yaml:\"([a-z][a-z-]*)\"`", source))
+	compare(t, "settings", firstColumn(t, "configuration.md", "## Settings"), allMatches("`yaml:\"([a-z][a-z-]*)\"`", source))
 	for _, row := range rows(t, "configuration.md", "## Settings") {
 		value := row[1]
 		if regexp.MustCompile(`\d`).MatchString(value) && value != "0" && !strings.Contains(source, strconv.Quote(value)) {
@@ -264,6 +265,9 @@ func TestSettingsOfHandlersAreThoseOfTheAgent(t *testing.T) {
 	}
 	compare(t, "settings of a handler", got, allMatches("`yaml:\"([a-z][a-z-]*)\"`", source))
 	constants := constantsOf(t, "../handler", "settings.go")
+	if value, ok := constants["DefaultTimeout"]; !ok || !isDuration(defaults["timeout"], value.ExactString()) {
+		t.Errorf("handlers.md gives timeout the default %s, the code %v", defaults["timeout"], value)
+	}
 	for key, name := range map[string]string{"concurrency": "DefaultConcurrency", "queue": "DefaultQueue", "processes": "DefaultProcesses", "open-files": "DefaultOpenFiles"} {
 		if value, ok := constants[name]; !ok || value.ExactString() != defaults[key] {
 			t.Errorf("handlers.md gives %s the default %s, the code %v", key, defaults[key], value)
@@ -276,6 +280,12 @@ func TestSettingsOfHandlersAreThoseOfTheAgent(t *testing.T) {
 			t.Errorf("handlers.md gives %s the default %s, the code %v", key, defaults[key], value)
 		}
 	}
+}
+
+// isDuration reports whether text, such as "30s", is the given number of nanoseconds.
+func isDuration(text, nanoseconds string) bool {
+	duration, err := time.ParseDuration(text)
+	return err == nil && strconv.FormatInt(int64(duration), 10) == nanoseconds
 }
 
 func TestVariablesAreThoseOfTheHandlers(t *testing.T) {
@@ -305,47 +315,7 @@ func TestKeysOfTheDocumentAreThoseOfTheHandlers(t *testing.T) {
 
 func TestFilesAreThoseOfAHome(t *testing.T) {
 	source := read(t, "../internal/home/home.go")
-	compare(t, "files of a home", firstCells(t, "configuration.md", "## Files"), allMatches(`(?m)^\t(?:file|dir)\w+\s+= "(.+)"$`, source))
-}
-
-func TestEveryPackageIsInThePackageTable(t *testing.T) {
-	var got []string
-	for _, row := range packages(t) {
-		got = append(got, row[0])
-	}
-	// Expect the packages in the layout of internal/test/arch, and that package itself. The generated package
-	// has no row, because it is described with its source.
-	want := append(allMatches(`pkg: +"([^"]+)"`, read(t, "../internal/test/arch/layout_test.go")), "internal/test/arch")
-	got = append(got, "api/secgossip/v1/secgossipv1connect")
-	compare(t, "packages", got, want)
-}
-
-// packages returns the rows of the package tables in architecture.md. The test packages come first, because
-// they may import the product.
-func packages(t *testing.T) [][]string {
-	t.Helper()
-	return append(rows(t, "architecture.md", "### Tests and their tools"), rows(t, "architecture.md", "## Packages")...)
-}
-
-func TestImportsFollowTheOrderOfThePackageTable(t *testing.T) {
-	above := make(map[string]bool)
-	for _, row := range packages(t) {
-		above[row[0]] = true
-		files, err := filepath.Glob("../" + row[0] + "/*.go")
-		if err != nil || len(files) == 0 {
-			t.Errorf("%s has no files: %v", row[0], err)
-		}
-		for _, file := range files {
-			if strings.HasSuffix(file, "_test.go") {
-				continue
-			}
-			for _, imported := range allMatches(`(?m)^(?:import )?\s*(?:\w+ )?"github.com/secgossip/secgossip/([^"]+)"$`, read(t, file)) {
-				if above[imported] {
-					t.Errorf("%s imports %s, which is above it", file, imported)
-				}
-			}
-		}
-	}
+	compare(t, "files of a home", firstColumn(t, "configuration.md", "## Files"), allMatches(`(?m)^\t(?:file|dir)\w+\s+= "(.+)"$`, source))
 }
 
 func TestLogKeysAreThoseOfTheCode(t *testing.T) {
@@ -358,11 +328,7 @@ func TestLogKeysAreThoseOfTheCode(t *testing.T) {
 	for _, dir := range append(dirs, core...) {
 		want = append(want, logKeysOf(t, dir)...)
 	}
-	var got []string
-	for _, cell := range firstCells(t, "monitoring.md", "### Keys") {
-		got = append(got, strings.Split(cell, ", ")...)
-	}
-	compare(t, "log keys", got, want)
+	compare(t, "log keys", listedTerms(readHelp(t, "monitor")), want)
 }
 
 // documents returns the paths of all documentation files, relative to this folder.

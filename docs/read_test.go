@@ -93,6 +93,33 @@ func firstCells(t *testing.T, document, heading string) (cells []string) {
 	return cells
 }
 
+// firstColumn returns the names in the first column of a table. A cell may list several names, also in bold.
+func firstColumn(t *testing.T, document, heading string) []string {
+	t.Helper()
+	return strings.Split(strings.ReplaceAll(strings.Join(firstCells(t, document, heading), ", "), "**", ""), ", ")
+}
+
+// helpFolder contains the long descriptions that `secgossip COMMAND --help` prints.
+const helpFolder = "../cmd/secgossip/help/"
+
+// readHelp returns the long descriptions of the commands whose names match pattern.
+func readHelp(t *testing.T, pattern string) (text string) {
+	t.Helper()
+	files, err := filepath.Glob(helpFolder + "secgossip-" + pattern + ".txt")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found %q (%v), want the help of %s", files, err, pattern)
+	}
+	for _, file := range files {
+		text += read(t, file)
+	}
+	return text
+}
+
+// listedTerms returns the terms in the left column of the indented lists in a help text.
+func listedTerms(help string) []string {
+	return strings.Split(strings.Join(allMatches(`(?m)^  ([\w-]+(?:, [\w-]+)*)`, help), ", "), ", ")
+}
+
 // testsByName returns the source of each test and script, by name. It removes backslashes, so that messages
 // in regular expressions match as plain text.
 func testsByName(t *testing.T) map[string]string {

@@ -18,14 +18,8 @@ import (
 func newActionCmd(e *env) *cobra.Command {
 	var limit time.Duration // no default, because the agent has its own limit
 	cmd := &cobra.Command{
-		Use:   "action NAME",
-		Short: "Ask the agent to run an action for this handler",
-		Long: `action asks the agent to run a command that a handler has no permission to run,
-such as the restart of a service. It works only inside a handler. It waits for
-the command and exits with the command's exit code.
-
-The agent's settings define the command for each NAME, and which handlers may
-request it. The command receives no arguments, no input and no event data.`,
+		Use:     "action NAME",
+		Short:   "Ask the agent to run an action for this handler",
 		Example: "  secgossip action reload-haproxy",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -25,18 +25,8 @@ func newAgentCmd(e *env) *cobra.Command {
 	var files []string
 	var check bool
 	cmd := &cobra.Command{
-		Use:   "agent",
-		Short: "Run the agent",
-		Long: `agent runs this host's node until you stop it. First create the home (the folder
-with the host's identity and settings) with init, enroll or pki issue.
-
-The agent reads its settings from config.yaml in the home. The keys have the
-same names as these flags, and a flag overrides the file.
-
-On SIGINT, the agent leaves the cluster and stops. On SIGTERM, it stops at once,
-and other members list it as failed until it returns. A second signal always
-stops it at once. The agent rejoins automatically when it starts again. After
-"secgossip leave", it rejoins only with --rejoin.`,
+		Use:     "agent",
+		Short:   "Run the agent",
 		Example: "  secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 --event-handler user:deploy=/usr/local/bin/deploy",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

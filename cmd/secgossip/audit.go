@@ -33,13 +33,8 @@ func newAuditShowCmd(e *env) *cobra.Command {
 	var by, name string
 	var refused bool
 	cmd := &cobra.Command{
-		Use:   "show",
-		Short: "List the changes and refusals in the audit log",
-		Long: `show lists the records of this host's audit log, oldest first. The log contains
-accepted events and queries, calls that changed something, gossip key changes,
-revocations and every refusal.
-
-Run it as root or as the agent's user. The agent does not need to run.`,
+		Use:     "show",
+		Short:   "List the changes and refusals in the audit log",
 		Example: "  secgossip audit show --since 24h --by deployer --name 'deploy*'",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
@@ -150,14 +145,8 @@ type auditView struct {
 
 func newAuditVerifyCmd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "verify",
-		Short: "Check that no record was changed, moved or removed",
-		Long: `verify checks the hash chain of this host's audit log, and names the first
-record that was altered. Root on this host could rewrite the whole chain, so
-verify also compares the log with the checkpoints that other members stored.
-
-The comparison needs a running agent and a client with the grant query:_witness.
-Exit code 5 means that some members did not answer.`,
+		Use:     "verify",
+		Short:   "Check that no record was changed, moved or removed",
 		Example: "  secgossip audit verify",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -22,15 +22,8 @@ func newBackupCmd(e *env) *cobra.Command {
 	var passphraseFile string
 	var unlock home.Unlock
 	cmd := &cobra.Command{
-		Use:   "backup FILE",
-		Short: "Back up this host to one encrypted file",
-		Long: `backup writes this host's identity, settings, gossip keys and revocations to a
-new file, encrypted with a passphrase. Use - as FILE to write to stdout. The
-agent can keep running.
-
-If this host has the cluster's root key, the backup includes that key, and you
-must use the root key's passphrase. A keeper's backup and its passphrase are
-enough to restore the cluster, even years later.`,
+		Use:     "backup FILE",
+		Short:   "Back up this host to one encrypted file",
 		Example: "  secgossip backup web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -91,14 +84,8 @@ func newRestoreCmd(e *env) *cobra.Command {
 	var passphraseFile string
 	var onlyRoot bool
 	cmd := &cobra.Command{
-		Use:   "restore FILE",
-		Short: "Restore a host from its backup",
-		Long: `restore recreates the home from a backup and its passphrase. Use - as FILE to
-read from stdin. On a keeper, it renews expired certificates for the same keys.
-It never overwrites files, and leaves no files if it fails.
-
-With --root, it only adds the root key to an existing home, so that you can
-create a keeper.`,
+		Use:     "restore FILE",
+		Short:   "Restore a host from its backup",
 		Example: "  secgossip restore web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

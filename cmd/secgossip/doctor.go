@@ -35,17 +35,8 @@ type doctorView struct {
 func newDoctorCmd(e *env) *cobra.Command {
 	var bundle string
 	cmd := &cobra.Command{
-		Use:   "doctor",
-		Short: "Find out why a host does not start or does not join",
-		Long: `doctor checks this host and its cluster, and shows the cause and the fix for
-each problem. It changes nothing, and also works if the agent is not running.
-
-The exit code is 0 if there is no problem, 1 if you need to act, and 5 if the
-only problem is that other hosts do not answer.
-
-Use --bundle to write the results, settings, statistics and log to a file that
-you can share. The file omits keys, tokens, command lines and handler output.
-It does contain the names and addresses of hosts.`,
+		Use:     "doctor",
+		Short:   "Find out why a host does not start or does not join",
 		Example: "  secgossip doctor --bundle web-2.json",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

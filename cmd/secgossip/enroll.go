@@ -23,18 +23,8 @@ func newEnrollCmd(e *env) *cobra.Command {
 	var agent agentSetup
 	var node string
 	cmd := &cobra.Command{
-		Use:   "enroll",
-		Short: "Set up this host or a client from an invitation",
-		Long: `enroll reads an invitation from the terminal or stdin. "secgossip invite" prints
-invitations. enroll creates keys, which never leave this host, and requests a
-certificate from the keeper. It needs port 7946 of the keeper, and never
-overwrites files.
-
-After you enroll a host, start the agent. After you enroll a client, you can use
-the other commands. You can also add a client on a host that is a member.
-
-With an invitation from "invite --hosts", the node name comes from --node. The
-default is the host name up to the first dot, in lower case.`,
+		Use:     "enroll",
+		Short:   "Set up this host or a client from an invitation",
 		Example: "  secgossip enroll",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

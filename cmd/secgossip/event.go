@@ -40,23 +40,8 @@ func newEventCmd(e *env) *cobra.Command {
 		return err
 	}
 	cmd := takesPayload(&cobra.Command{
-		Use:   "event NAME [PAYLOAD]",
-		Short: "Fire an event on every host",
-		Long: `event signs an event and sends it to all hosts, or to the hosts that --node and
---tag select. Each host verifies your key and token before it runs a handler.
-The command prints the event's ID, and retries while the agent is busy.
-
-Use - as PAYLOAD to read up to 1 MiB from stdin. Put -- before a payload that
-begins with a dash.
-
-With --wait, the command waits until every selected host has received the event.
-With --wait=done, it waits for the handlers and shows the result on each host.
-Exit code 1 means that a handler failed or did not run. Exit code 5 means that
-some hosts have not received the event or have not finished.
-
-With --stdin, the command reads one event per line: a name, a space and the
-payload. It sends the events in order, thousands per second, and prints the line
-number and the event ID for each.`,
+		Use:     "event NAME [PAYLOAD]",
+		Short:   "Fire an event on every host",
 		Example: "  secgossip event --tag role=web.* --wait=done deploy v1.2.3\n  secgossip event --stdin <events.txt",
 	}, func(cmd *cobra.Command, name string, payload []string) error {
 		var err error

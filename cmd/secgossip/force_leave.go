@@ -15,14 +15,8 @@ import (
 func newForceLeaveCmd(e *env) *cobra.Command {
 	var prune bool
 	cmd := &cobra.Command{
-		Use:   "force-leave NODE",
-		Short: "Mark a dead host as left",
-		Long: `force-leave marks a failed member as left, so that nodes stop trying to reach
-it. Use it for a host that died and will not return. With --prune, nodes remove
-the failed or left member from their lists at once.
-
-force-leave does not lock the host out. A live host refutes it, and a host that
-returns is a member again. To keep a host out, use "secgossip evict".`,
+		Use:     "force-leave NODE",
+		Short:   "Mark a dead host as left",
 		Example: "  secgossip force-leave --prune web-7",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

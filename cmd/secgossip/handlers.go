@@ -40,11 +40,8 @@ type handlerView struct {
 
 func newHandlersCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "handlers",
-		Short: "List handlers and their status",
-		Long: `handlers lists the programs that the agent runs on events, with their filters,
-sandbox and counters. A handler is degraded if it cannot run, if its latest run
-hit the time limit, or if events arrive faster than it can handle them.`,
+		Use:     "handlers",
+		Short:   "List handlers and their status",
 		Example: "  secgossip handlers",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -156,14 +153,8 @@ func newRunsCmd(e *env) *cobra.Command {
 	var eventID, node string
 	var handler, limit uint32
 	cmd := &cobra.Command{
-		Use:   "runs",
-		Short: "Show the latest runs of handlers",
-		Long: `runs lists the latest handler runs, newest first. Each run shows its time,
-handler, event, sender, exit code, duration and output, and any operation that
-the sandbox refused.
-
-The agent stores 64 runs, with the first and last 32 KiB of each output. With
---node, the runs come from another host, with at most 8 KiB of each output.`,
+		Use:     "runs",
+		Short:   "Show the latest runs of handlers",
 		Example: "  secgossip handlers runs --event 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -292,15 +283,8 @@ func outputText(output string) string {
 func newReloadCmd(e *env) *cobra.Command {
 	var service bool
 	cmd := &cobra.Command{
-		Use:   "reload",
-		Short: "Reload the agent's settings and identity",
-		Long: `reload makes the agent read config.yaml and its identity again, like SIGHUP. The
-agent checks everything first, and changes nothing if it finds a mistake.
-Handlers, tags and the log level change at once. The result lists the settings
-that need a restart.
-
-Use --service in ExecReload= of a systemd unit. It needs no client, sends SIGHUP
-to $MAINPID and waits for the result.`,
+		Use:     "reload",
+		Short:   "Reload the agent's settings and identity",
 		Example: "  secgossip reload",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -31,14 +31,8 @@ func newImportSerfCmd(e *env) *cobra.Command {
 	var out string
 	var beside bool
 	cmd := &cobra.Command{
-		Use:   "import-serf FILE|FOLDER...",
-		Short: "Translate the settings of a Serf agent",
-		Long: `import-serf translates Serf's settings files and folders, and merges them in the
-same order as Serf. It writes the result to config.d/serf.yaml in the home, and
-changes no other file. It lists each setting that secgossip lacks, with advice.
-
-If Serf keeps running on the same hosts, use --beside. The agent then uses other
-ports, and Serf keeps its event handlers.`,
+		Use:     "import-serf FILE|FOLDER...",
+		Short:   "Translate the settings of a Serf agent",
 		Example: "  secgossip import-serf /etc/serf",
 		Args:    usageArgs(cobra.MinimumNArgs(1)),
 		RunE:    func(_ *cobra.Command, args []string) error { return e.importSerf(args, out, beside) },

@@ -18,16 +18,8 @@ func newInitCmd(e *env) *cobra.Command {
 	var life time.Duration
 	var agent agentSetup
 	cmd := &cobra.Command{
-		Use:   "init --cluster NAME --node NAME",
-		Short: "Create a cluster with this host as its first keeper",
-		Long: `init creates a new cluster. It writes these items to the home:
-
-  - the cluster's root key, encrypted with a passphrase
-  - the identity of this node, as a keeper (a host that issues certificates)
-  - the first gossip key
-  - a client named operator, which has all rights
-
-It never overwrites files, and leaves no files if it fails.`,
+		Use:     "init --cluster NAME --node NAME",
+		Short:   "Create a cluster with this host as its first keeper",
 		Example: "  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -29,20 +29,6 @@ func newInviteCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "invite [client] NAME...",
 		Short: "Create an invitation for a host or client",
-		Long: `invite prints an invitation, which is one line of text. Within 10 minutes, run
-"secgossip enroll" on the new host and paste the invitation. The host then
-creates its own keys and gets a certificate. The agent must be a keeper.
-
-An invitation works once, and only for NAME. Keep it secret, because anyone who
-reads it can use it. If you give several names, you get one invitation for each.
-
-To invite a user or program that calls agents, write "client" before NAME, and
-list its permissions with --grant.
-
-For an image or a provisioning tool, --hosts 20 creates one invitation for 20
-hosts, and --valid sets its lifetime. Each host enrolls under its host name,
-which must be new in the cluster. NAME is then an optional pattern for the
-allowed names.`,
 		Example: `  secgossip invite web-2
   secgossip invite web-2 | ssh root@web-2 secgossip enroll
   secgossip invite client alice --grant members:read --grant 'event:deploy-*'

@@ -24,11 +24,8 @@ type joinFailureView struct {
 
 func newJoinCmd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "join ADDRESS...",
-		Short: "Join the cluster through the addresses of members",
-		Long: `join makes the agent contact each ADDRESS, given as HOST or HOST:PORT. Each peer
-must prove that it is a node of this cluster. The command fails only if no
-address leads to a member.`,
+		Use:     "join ADDRESS...",
+		Short:   "Join the cluster through the addresses of members",
 		Example: "  secgossip join 203.0.113.7 203.0.113.8:7946",
 		Args:    usageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

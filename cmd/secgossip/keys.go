@@ -34,15 +34,8 @@ func (e *env) addLongTimeout(cmd *cobra.Command) {
 func newRotateCmd(e *env) *cobra.Command {
 	req := new(secgossipv1.RotateKeysRequest)
 	cmd := e.stepCmd(&cobra.Command{
-		Use:   "rotate",
-		Short: "Replace the gossip key on all nodes",
-		Long: `rotate replaces the gossip key. Each key has a number, called its epoch. Every
-live node installs the new key, starts to encrypt with it, and removes the old
-key. The agent must be a keeper, and continues if you stop this command. Keepers
-also rotate automatically; see "secgossip agent --rotate-every".
-
-Exit code 5 means that the new key is in use, except on the named nodes, which
-may have failed. These nodes fetch the key automatically.`,
+		Use:     "rotate",
+		Short:   "Replace the gossip key on all nodes",
 		Example: "  secgossip keys rotate --dry-run",
 		Args:    usageArgs(cobra.NoArgs),
 	}, req)
@@ -52,11 +45,8 @@ may have failed. These nodes fetch the key automatically.`,
 
 func newKeysInstallCmd(e *env) *cobra.Command {
 	return e.stepCmd(&cobra.Command{
-		Use:   "install",
-		Short: "Create a new gossip key and send it to all nodes",
-		Long: `install is the first step of a rotation. It creates a new epoch (a numbered
-gossip key). Every live node fetches the key and can then decrypt with it. Nodes
-encrypt with it after "secgossip keys use", or when the next rotation is due.`,
+		Use:     "install",
+		Short:   "Create a new gossip key and send it to all nodes",
 		Example: "  secgossip keys install",
 		Args:    usageArgs(cobra.NoArgs),
 	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_INSTALL})

@@ -14,17 +14,8 @@ import (
 
 func newLeaveCmd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "leave",
-		Short: "Remove this host from the cluster permanently",
-		Long: `leave makes the agent leave the cluster and stop. Run it on a host that you
-switch off permanently. If the agent starts again, it joins no member unless
---rejoin is set. To restart an agent, use systemctl or SIGINT instead.
-
-When the command ends, the cluster knows that the host has left, and you can
-switch it off. Exit code 5 means that the agent stopped but reached no member.
-
-This command needs a client. If the host has no client, stop its agent, wait a
-few seconds, and run "secgossip force-leave NODE" on a host that has a client.`,
+		Use:     "leave",
+		Short:   "Remove this host from the cluster permanently",
 		Example: "  secgossip leave",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -65,9 +65,9 @@ func manPage(cmd *cobra.Command) []byte {
 	fmt.Fprintf(&out, "%s \\- %s\n", roff(pageName(cmd)), roff(cmd.Short))
 	heading("SYNOPSIS")
 	fmt.Fprintf(&out, ".B %s\n", roff(cmd.UseLine()))
-	if cmd.Long != "" {
+	if text := readDescription(cmd); text != "" {
 		heading("DESCRIPTION")
-		out.WriteString(formatVerbatim(cmd.Long))
+		out.WriteString(formatVerbatim(strings.TrimSpace(text)))
 	}
 	if below := documentedCommands(cmd); len(below) > 0 {
 		heading("COMMANDS")

@@ -15,10 +15,8 @@ import (
 func newMonitorCmd(e *env) *cobra.Command {
 	var level string
 	cmd := &cobra.Command{
-		Use:   "monitor",
-		Short: "Follow the agent's log",
-		Long: `monitor shows the last 512 lines of the agent's log, and then new lines until
-you stop it. The log includes events and member changes.`,
+		Use:     "monitor",
+		Short:   "Follow the agent's log",
 		Example: "  secgossip monitor --log-level debug",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

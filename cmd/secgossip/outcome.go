@@ -35,19 +35,8 @@ type hostOutcome struct {
 func newOutcomeCmd(e *env) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
-		Use:   "outcome ID",
-		Short: "Show the handler results of an event on each host",
-		Long: `outcome asks every live host how many handlers have run for an event, and how
-many of them failed. The commands event and stream print the ID. With --wait, it
-asks again until all runs have ended or --timeout has passed. Hosts remember the
-latest 4,096 events. The client needs a grant event:GLOB.
-
-DROPPED counts handlers that will never run because their queue was full.
-REMOVED counts handlers that will never run because a reload removed them.
-
-Exit code 1 means that a run failed or that a handler will never run. That
-includes a host that was off until the event expired. Exit code 5 means that
-some hosts did not answer or have not finished.`,
+		Use:     "outcome ID",
+		Short:   "Show the handler results of an event on each host",
 		Example: "  secgossip handlers outcome 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 --wait",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -29,15 +29,8 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 	var life time.Duration
 	var unlock home.Unlock
 	cmd := &cobra.Command{
-		Use:   "node NAME --out DIR",
-		Short: "Issue a node identity as a folder to copy",
-		Long: `node creates a folder with the keys, certificate and settings of another node.
-The folder contains private keys. Copy it to the new host over a secure channel,
-and then delete it here.
-
-The new node joins through this host's advertised address, if one is set. To use
-the commands members and status on the new host, add
---grant members:read --grant keys:read.`,
+		Use:     "node NAME --out DIR",
+		Short:   "Issue a node identity as a folder to copy",
 		Example: "  secgossip pki issue node web-2 --advertise 198.51.100.9 --out web-2",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -128,14 +121,8 @@ func newIssueClientCmd(e *env) *cobra.Command {
 	var life time.Duration
 	var unlock home.Unlock
 	cmd := &cobra.Command{
-		Use:   "client NAME --grant GRANT --out DIR",
-		Short: "Issue a client identity with the given grants",
-		Long: `client creates the key, certificate and token for a user or program that calls
-agents. Each grant is a permission.
-
-Grants: members:read, monitor, event:GLOB, query:GLOB, answer:GLOB, keys:read,
-keys:rotate, node:tags, node:join, node:leave, node:evict, enroll:mint (to
-invite), token:mint (to invite clients), admin.`,
+		Use:     "client NAME --grant GRANT --out DIR",
+		Short:   "Issue a client identity with the given grants",
 		Example: "  secgossip pki issue client deployer --grant 'event:deploy-*' --out deployer",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -23,13 +23,8 @@ import (
 
 func newInspectCmd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "inspect FILE",
-		Short: "Show the content of a certificate, credential or token",
-		Long: `inspect shows the owner, rights and lifetime of an identity file. FILE is a
-certificate (bundle.pem, node.crt, client.crt, issuer.crt, root.crt), node.cred
-or a token. Use - to read from stdin.
-
-inspect verifies nothing, needs no agent, and never shows a private key.`,
+		Use:     "inspect FILE",
+		Short:   "Show the content of a certificate, credential or token",
 		Example: "  secgossip pki inspect /etc/secgossip/node/node.crt",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {

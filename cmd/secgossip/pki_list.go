@@ -35,11 +35,8 @@ type identityView struct {
 
 func newPKIListCmd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "List nodes, clients and CAs with their expiry",
-		Long: `list shows the root CA, the issuing CAs of the keepers, and the nodes that the
-agent knows. It also shows the clients that this home or its agent has issued,
-with their grants. Each keeper lists only its own clients.`,
+		Use:     "list",
+		Short:   "List nodes, clients and CAs with their expiry",
 		Example: "  secgossip pki list",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

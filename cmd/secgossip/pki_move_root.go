@@ -18,15 +18,8 @@ func newMoveRootCmd(e *env) *cobra.Command {
 	var passphraseFile string
 	var unlock home.Unlock
 	cmd := &cobra.Command{
-		Use:   "move-root FILE",
-		Short: "Move the root key from this host to an encrypted file",
-		Long: `move-root writes a backup of this host, including the root key, to a new file.
-It verifies the backup, and then removes the root key from this host. If FILE
-exists, it must already be such a backup.
-
-Copy FILE and the passphrase to two offline places, and delete them here. Until
-then, "secgossip status" reminds you. The cluster works without the root key.
-If a command needs the key, pass FILE with --root-file.`,
+		Use:     "move-root FILE",
+		Short:   "Move the root key from this host to an encrypted file",
 		Example: "  secgossip pki move-root root.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

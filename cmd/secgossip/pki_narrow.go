@@ -17,14 +17,8 @@ func newNarrowCmd(e *env) *cobra.Command {
 	var grants []string
 	var unlock home.Unlock
 	cmd := &cobra.Command{
-		Use:   "narrow ID --grant GRANT --out FILE",
-		Short: "Issue a replacement token with fewer grants",
-		Long: `narrow writes a new token with fewer grants for the same client. ID is a token
-that this host has issued; see "secgossip pki list".
-
-Copy the new token to client/token on the client's host. The token is useless
-without the client's key, so it needs no secure channel. Then revoke the old
-token with "secgossip evict --client token.ID".`,
+		Use:     "narrow ID --grant GRANT --out FILE",
+		Short:   "Issue a replacement token with fewer grants",
 		Example: "  secgossip pki narrow 6f0d7a1c2b3e4f5061728394a5b6c7d8 --grant members:read --out token",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

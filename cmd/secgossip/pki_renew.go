@@ -15,14 +15,8 @@ func newRenewCmd(e *env) *cobra.Command {
 	var passphraseFile, rootFile string
 	var unlock home.Unlock
 	cmd := &cobra.Command{
-		Use:   "renew",
-		Short: "Renew this keeper's issuing CA until the root CA expires",
-		Long: `renew is only needed for keepers that an earlier version created. Their issuing
-CA lasts one year, and only the root key can renew it. Newer keepers get the
-certificates for all years when they are created.
-
-If the root key is not in the home, pass its backup with --root-file. Restart
-the agent afterwards.`,
+		Use:     "renew",
+		Short:   "Renew this keeper's issuing CA until the root CA expires",
 		Example: "  secgossip pki renew --passphrase-file root.pass",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -38,24 +38,8 @@ type rootRotation struct {
 func newRotateRootCmd(e *env) *cobra.Command {
 	r := &rootRotation{e: e, programs: make(map[string]int), stageText: "nothing was changed"}
 	cmd := &cobra.Command{
-		Use:   "rotate",
-		Short: "Replace the cluster's root key",
-		Long: `rotate creates a new root key and switches all members to it. The cluster ID
-stays the same. If the old root key is not in the home, pass its backup with
---root-file.
-
-1. The old root key signs the new root key, and each member trusts both.
-2. The new root key signs the issuing CAs of the keepers, and members renew
-   their certificates if needed.
-3. Each member confirms that it no longer needs the old root key.
-4. The new root key replaces the old key, which is removed from this home.
-   Members refuse everything that the old key signs from then on.
-
-Step 4 waits for every member, including failed members. Exit code 5 lists the
-missing members. Repeat the command to continue, or add --without NAME to skip a
-member. A skipped member switches when it returns.
-
-Finally, run "secgossip pki move-root", because older backups lack the new key.`,
+		Use:     "rotate",
+		Short:   "Replace the cluster's root key",
 		Example: "  secgossip pki rotate --passphrase-file root.pass --new-passphrase-file new.pass",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

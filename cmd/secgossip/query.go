@@ -59,17 +59,8 @@ func newQueryCmd(e *env) *cobra.Command {
 	var tags []string
 	var noAck bool
 	cmd := takesPayload(&cobra.Command{
-		Use:   "query NAME [PAYLOAD]",
-		Short: "Send a query to every host and show the answers",
-		Long: `query signs a query and sends it to all hosts, or to the hosts that --node and
---tag select. Each host verifies your key and token, runs its handler, and signs
-the answer. Use - as PAYLOAD to read from stdin. Put -- before a payload that
-begins with a dash.
-
-The command ends when every selected live host has replied, or after --timeout.
-Exit code 5 means that some hosts were not reached or did not answer. The output
-shows whether their handlers failed, were still running, or were busy with
-earlier events.`,
+		Use:     "query NAME [PAYLOAD]",
+		Short:   "Send a query to every host and show the answers",
 		Example: "  secgossip query --tag role=web.* load 1m",
 	}, func(cmd *cobra.Command, name string, payload []string) error {
 		var err error
@@ -194,13 +185,8 @@ func (e *env) warn(text string) { fmt.Fprintln(e.stderr, "secgossip: "+e.localiz
 
 func newRespondCmd(e *env) *cobra.Command {
 	return takesPayload(&cobra.Command{
-		Use:   "respond ID [PAYLOAD]",
-		Short: "Answer a query on behalf of this host",
-		Long: `respond answers a query on behalf of the agent's host. "secgossip stream" prints
-the ID. Only the first answer of a host counts.
-
-Use - as PAYLOAD to read up to 1 MiB from stdin. Put -- before an answer that
-begins with a dash.`,
+		Use:     "respond ID [PAYLOAD]",
+		Short:   "Answer a query on behalf of this host",
 		Example: "  secgossip respond 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 0.42",
 	}, func(cmd *cobra.Command, id string, args []string) error {
 		if raw, err := hex.DecodeString(id); err != nil || len(raw) != len(rpcauth.QueryID{}) {

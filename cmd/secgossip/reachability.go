@@ -24,12 +24,8 @@ type reachabilityView struct {
 func newReachabilityCmd(e *env) *cobra.Command {
 	var verbose bool
 	cmd := &cobra.Command{
-		Use:   "reachability",
-		Short: "Check whether every host can be reached",
-		Long: `reachability asks every live host to acknowledge a query, and lists the hosts
-that do not. It runs no handler. The client needs the grant query:_ping.
-
-Exit code 5 means that some hosts did not answer.`,
+		Use:     "reachability",
+		Short:   "Check whether every host can be reached",
 		Example: "  secgossip reachability --verbose",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

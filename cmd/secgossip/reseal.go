@@ -37,15 +37,8 @@ func newResealCmd(e *env) *cobra.Command {
 	var from, to home.Unlock
 	var machine bool
 	cmd := &cobra.Command{
-		Use:   "reseal --to-machine | --to-passphrase-file FILE | --to-identity-file FILE",
-		Short: "Encrypt the node's key files with another secret",
-		Long: `reseal encrypts the key files in node/ with another secret. Stop the agent
-first. The secret is a new machine key in node/, a passphrase on the only line
-of FILE, or an age identity from age-keygen.
-
-You can safely interrupt the command, because either the old or the new secret
-always decrypts the files. It prints the settings that the agent then needs, but
-does not change them.`,
+		Use:     "reseal --to-machine | --to-passphrase-file FILE | --to-identity-file FILE",
+		Short:   "Encrypt the node's key files with another secret",
 		Example: "  secgossip keys reseal --to-passphrase-file unlock",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -20,11 +20,8 @@ type rttView struct {
 
 func newRTTCmd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "rtt NODE [NODE]",
-		Short: "Estimate the round-trip time between two nodes",
-		Long: `rtt estimates the round-trip time between two nodes. It uses the network
-coordinates that members exchange with each probe. If you give one NODE, the
-other node is the agent's own.`,
+		Use:     "rtt NODE [NODE]",
+		Short:   "Estimate the round-trip time between two nodes",
 		Example: "  secgossip rtt web-1 web-2",
 		Args:    usageArgs(cobra.RangeArgs(1, 2)),
 

@@ -28,15 +28,8 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 	var listen, keyFile string
 	allow := []string{}
 	cmd := &cobra.Command{
-		Use:   "serf-proxy",
-		Short: "Let programs written for Serf call the agent",
-		Long: `serf-proxy serves Serf's RPC protocol to programs on this host until you stop
-it, and forwards their calls to the agent. The programs act as the client in the
-home, with its grants. Serf's protocol has no encryption, so the proxy listens
-only on loopback. Every user of this host can connect.
-
-By default, programs can only read. Use --allow to permit these Serf calls:
-` + strings.Join(proxy.MutatingCommands(), ", ") + `, or ` + proxy.All + `.`,
+		Use:     "serf-proxy",
+		Short:   "Let programs written for Serf call the agent",
 		Example: "  secgossip serf-proxy --home /etc/serf-proxy --allow event --auth-key-file /etc/serf-proxy/key",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

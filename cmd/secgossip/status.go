@@ -27,20 +27,8 @@ const pollEvery = 200 * time.Millisecond
 func newStatusCmd(e *env) *cobra.Command {
 	var wait string
 	cmd := &cobra.Command{
-		Use:   "status",
-		Short: "Show the health of the cluster",
-		Long: `status shows the cluster as the agent sees it: the members, the epoch (the
-number of the current gossip key), the keeper that rotates the key, and each
-problem with its next step.
-
-With --wait, it first waits for a condition, at most until --timeout:
-
-  converged      all live members are reachable and use the same epoch
-  rotated        a newer epoch is in use
-  evicted=NAME   the node is evicted, and all live members use an epoch that
-                 the node does not get
-
-If the condition is met, the exit code is 0 even if there are other problems.`,
+		Use:     "status",
+		Short:   "Show the health of the cluster",
 		Example: "  secgossip status --wait converged --timeout 1m",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -38,17 +38,8 @@ type recordView struct {
 
 func newStreamCmd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "stream [FILTER...]",
-		Short: "Show events as they happen",
-		Long: `stream shows events, queries and member changes until you stop it.
-
-A FILTER has the same syntax as for an event handler. You can separate several
-filters with commas: user, user:NAME, query, query:NAME, member-join,
-member-leave, member-failed, member-update, member-reap, member-evict,
-member-quarantine, epoch or *.
-
-With a query filter, the agent waits until each query's deadline for you to
-answer with "secgossip respond".`,
+		Use:     "stream [FILTER...]",
+		Short:   "Show events as they happen",
 		Example: "  secgossip stream user:deploy member-failed,member-leave",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -16,11 +16,8 @@ import (
 func newTagsCmd(e *env) *cobra.Command {
 	var set, deleted []string
 	cmd := &cobra.Command{
-		Use:   "tags",
-		Short: "Change the tags of this node",
-		Long: `tags sets and deletes tags of the agent's node, and announces them to the
-cluster. The changes survive restarts and reloads, and override the tags in the
-settings.`,
+		Use:     "tags",
+		Short:   "Change the tags of this node",
 		Example: "  secgossip tags --set role=web --delete canary",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

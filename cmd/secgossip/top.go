@@ -16,13 +16,8 @@ import (
 
 func newTopCmd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "top",
-		Short: "Watch members and events on one screen",
-		Long: `top shows a live view of the cluster: its health, the output of failed handlers,
-the members and the latest events. Members with problems come first. Use the
-arrow keys to scroll, and press q to quit.
-
-If the output is not a terminal, top prints the current state once.`,
+		Use:     "top",
+		Short:   "Watch members and events on one screen",
 		Example: "  secgossip top",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -21,17 +21,8 @@ import (
 func newUICmd(e *env) *cobra.Command {
 	var listen string
 	cmd := &cobra.Command{
-		Use:   "ui",
-		Short: "Show the cluster in a browser on this host",
-		Long: `ui serves a web page on loopback until you stop it. The page shows the same
-information as top, plus the events of the last day with the result on each host,
-certificate expiry and refused calls. You can search and sort the members.
-
-Keep the printed URL secret. Anyone who has it can use the page with the rights
-of the client in the home.
-
-To use the page from another host, forward the port:
-  ssh -L 7375:127.0.0.1:7375 HOST`,
+		Use:     "ui",
+		Short:   "Show the cluster in a browser on this host",
 		Example: "  secgossip ui",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {

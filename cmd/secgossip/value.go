@@ -97,16 +97,8 @@ func explainSetFlag(cmd *cobra.Command, err error) error {
 func newSetCmd(e *env) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
-		Use:   "set NAME VALUE",
-		Short: "Set a value that every host completes, also later",
-		Long: `set stores a value, such as a release, on all hosts. Each host runs its handlers for
-set:NAME until they succeed. Unlike an event, a value also reaches a host that joins,
-returns or is restored later. VALUE has 1 to 512 bytes. Put -- before a value that begins
-with a dash. The client needs the grant event:NAME, and a keeper must be alive.
-
-With --wait, set waits for the handlers of all live hosts, at most for --timeout.
-Exit code 1 means that a handler failed, or that the value was not set. Exit code 5 means
-that the value is set, but some hosts are off, still running, or too old for values.`,
+		Use:     "set NAME VALUE",
+		Short:   "Set a value that every host completes, also later",
 		Example: "  secgossip set --wait deploy v1.2.4",
 		Args:    usageArgs(cobra.ExactArgs(2)),
 	}
@@ -128,10 +120,8 @@ that the value is set, but some hosts are off, still running, or too old for val
 
 func newUnsetCmd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "unset NAME",
-		Short: "Remove a value, without undoing its work",
-		Long: `unset removes the value of a name from all hosts. No host starts a handler for the value
-any more, and nothing is undone. The client needs the grant event:NAME.`,
+		Use:     "unset NAME",
+		Short:   "Remove a value, without undoing its work",
 		Example: "  secgossip unset deploy",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -29,11 +29,8 @@ type hostValueView struct {
 
 func newGetCmd(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "get [NAME]",
-		Short: "Show a value and the progress of each host",
-		Long: `get shows the value of a name, and which hosts have completed it. Without NAME, it lists
-all values that the client may read. The client needs the grant event:NAME or monitor.
-Exit code 1 means that the name has no value.`,
+		Use:     "get [NAME]",
+		Short:   "Show a value and the progress of each host",
 		Example: "  secgossip get deploy\n  secgossip get",
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

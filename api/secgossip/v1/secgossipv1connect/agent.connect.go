@@ -403,11 +403,12 @@ type AgentServiceClient interface {
 	// they reach each other. It takes a few seconds. Grant: members:read.
 	ProbeMembers(context.Context, *v1.ProbeMembersRequest) (*v1.ProbeMembersResponse, error)
 	// PrepareQuery returns the parameters that a client needs to sign a query. Grant: query:GLOB,
-	// with any glob.
+	// with any glob, or event:GLOB or monitor.
 	PrepareQuery(context.Context, *v1.PrepareQueryRequest) (*v1.PrepareQueryResponse, error)
 	// AskQuery submits a signed query. The agent verifies the query like every other node, gossips it
 	// and streams the replies. The last message holds the summary. The agent sends it when all target
-	// nodes have finished, or at the query's timeout. Grant: query:NAME.
+	// nodes have finished, or at the query's timeout. Grant: query:NAME. For the built-in queries
+	// about handlers, event:GLOB or monitor applies.
 	AskQuery(context.Context, *v1.AskQueryRequest) (AgentServiceAskQueryClientStream, error)
 	// RespondQuery answers a query on behalf of the agent's node. Only a node's first
 	// answer counts. Grant: answer:NAME.
@@ -433,7 +434,8 @@ type AgentServiceClient interface {
 	PrepareEvent(context.Context, *v1.PrepareEventRequest) (*v1.PrepareEventResponse, error)
 	// Invite registers an invitation. The agent then issues an identity to the host that presents the
 	// invitation. By default, an invitation works once and expires after 10 minutes. The agent must
-	// run on a keeper. Grant: enroll:mint, and every grant that an invited client gets.
+	// run on a keeper. Grant: enroll:mint, or token:mint to invite only clients. The caller also
+	// needs every grant that an invited client gets.
 	Invite(context.Context, *v1.InviteRequest) (*v1.InviteResponse, error)
 	// ListInvitations returns the invitations that hosts and clients can still use at this
 	// agent. Grant: enroll:mint or token:mint.
@@ -623,11 +625,12 @@ type AgentServiceHandler interface {
 	// they reach each other. It takes a few seconds. Grant: members:read.
 	ProbeMembers(context.Context, *v1.ProbeMembersRequest) (*v1.ProbeMembersResponse, error)
 	// PrepareQuery returns the parameters that a client needs to sign a query. Grant: query:GLOB,
-	// with any glob.
+	// with any glob, or event:GLOB or monitor.
 	PrepareQuery(context.Context, *v1.PrepareQueryRequest) (*v1.PrepareQueryResponse, error)
 	// AskQuery submits a signed query. The agent verifies the query like every other node, gossips it
 	// and streams the replies. The last message holds the summary. The agent sends it when all target
-	// nodes have finished, or at the query's timeout. Grant: query:NAME.
+	// nodes have finished, or at the query's timeout. Grant: query:NAME. For the built-in queries
+	// about handlers, event:GLOB or monitor applies.
 	AskQuery(context.Context, *v1.AskQueryRequest, AgentServiceAskQueryServerStream) error
 	// RespondQuery answers a query on behalf of the agent's node. Only a node's first
 	// answer counts. Grant: answer:NAME.
@@ -653,7 +656,8 @@ type AgentServiceHandler interface {
 	PrepareEvent(context.Context, *v1.PrepareEventRequest) (*v1.PrepareEventResponse, error)
 	// Invite registers an invitation. The agent then issues an identity to the host that presents the
 	// invitation. By default, an invitation works once and expires after 10 minutes. The agent must
-	// run on a keeper. Grant: enroll:mint, and every grant that an invited client gets.
+	// run on a keeper. Grant: enroll:mint, or token:mint to invite only clients. The caller also
+	// needs every grant that an invited client gets.
 	Invite(context.Context, *v1.InviteRequest) (*v1.InviteResponse, error)
 	// ListInvitations returns the invitations that hosts and clients can still use at this
 	// agent. Grant: enroll:mint or token:mint.

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/serf/proxy"
+)
+
+func TestEveryHelpFileAppearsInHelpAndManualPage(t *testing.T) {
+	files, err := helpFiles.ReadDir("help")
+	if err != nil {
+		t.Fatal(err)
+	}
+	count := 0
+	for path, cmd := range commands() {
+		text := strings.TrimSpace(readDescription(cmd))
+		if text == "" {
+			continue
+		}
+		count++
+		words := strings.Fields(path)[1:]
+		for _, args := range [][]string{append([]string{"help"}, words...), append(words, "--help")} {
+			var stdout, stderr bytes.Buffer
+			if run(args, strings.NewReader(""), &stdout, &stderr); !strings.HasPrefix(stdout.String(), text) {
+				t.Errorf("%q prints\n%s\nwant it to begin with\n%s", args, &stdout, text)
+			}
+		}
+		if page := string(manPage(cmd)); !strings.Contains(page, roff(text)) {
+			t.Errorf("the manual page of %s is\n%s\nwant it to contain\n%s", path, page, text)
+		}
+		for line := range strings.SplitSeq(text, "\n") {
+			if len(line) > 80 {
+				t.Errorf("the help of %s has a line of %d characters, want at most 80: %s", path, len(line), line)
+			}
+		}
+	}
+	if count != len(files) {
+		t.Errorf("%d commands have a help file, want all %d files to belong to a command", count, len(files))
+	}
+}
+
+func TestHelpOfSerfProxyListsTheCallsThatChangeState(t *testing.T) {
+	got := strings.Join(strings.Fields(readDescription(commands()["secgossip serf-proxy"])), " ")
+	if want := ": " + strings.Join(proxy.MutatingCommands(), ", ") + ", or " + proxy.All + "."; !strings.Contains(got, want) {
+		t.Errorf("got %q, want it to contain %q", got, want)
+	}
+}
