@@ -163,6 +163,12 @@ fuzz: ## Fuzz every parser for FUZZTIME each (default 10s)
 		$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) "$$package"; \
 	done
 
+# It compiles a changed copy of one package for each threat in docs/threats.md.
+# Some threats alone: make defences IDS='N02 C04'
+.PHONY: defences
+defences: ## Remove each defence from a copy, and show that a test fails
+	$(GO) test -count 1 -timeout 2h -v -run '^TestEachRemoval' ./internal/test/defences -ids '$(or $(IDS),all)'
+
 .PHONY: generate
 generate: ## Generate the RPC code from api/ again
 	$(GO) generate ./...
