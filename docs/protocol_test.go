@@ -98,7 +98,7 @@ func TestVersionAndFeaturesAreThoseOfTheCode(t *testing.T) {
 	}
 	var got, want []string
 	for _, row := range rows(t, "protocol.md", "### 9.2. Features") {
-		got = append(got, strings.Join(row, ", "))
+		got = append(got, strings.Join(row[:3], ", "))
 	}
 	usedWith := map[string]string{"": "each peer", "NeedsAllMembers: true, ": "all members"}
 	feature := regexp.MustCompile(`Feature\{Since: (\d+), (NeedsAllMembers: true, )?Name: "([^"]+)"\}`)
@@ -127,9 +127,9 @@ func TestLabelsAreThoseOfTheCode(t *testing.T) {
 	compare(t, "labels", got, want)
 }
 
-// Comments refer to sections of the document, as in "Protocol 4.2.".
+// Comments refer to sections, as in "Protocol 4.2.". The two documents of the protocol share one numbering.
 func TestSectionsThatTheCodeNamesExist(t *testing.T) {
-	document := read(t, "protocol.md")
+	document := read(t, "protocol.md") + read(t, "delivery.md")
 	sections := allMatches(`(?m)^#+ ([\d.]+)\. `, document)
 	exists := make(map[string]bool)
 	for _, section := range sections {
@@ -142,12 +142,14 @@ func TestSectionsThatTheCodeNamesExist(t *testing.T) {
 			}
 		}
 	}
-	named("protocol.md", `[Ss]ection ((?:[1-9]|1[0-2])(?:\.\d)?)\b(?:[^.\d]|\.\s|$)`)
+	for _, name := range []string{"protocol.md", "delivery.md"} {
+		named(name, `(?:[^,]\s|\()[Ss]ections? (\d+(?:\.\d+)?)`) // a section after a comma belongs to an RFC
+	}
 	count := 0
 	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
 		if err == nil && strings.HasSuffix(path, ".go") {
-			count += len(allMatches(`Protocol ([\d]+(?:\.\d)?)\b`, read(t, path)))
-			named(path, `Protocol ([\d]+(?:\.\d)?)\b`)
+			count += len(allMatches(`Protocol (\d+(?:\.\d+)?)\b`, read(t, path)))
+			named(path, `Protocol (\d+(?:\.\d+)?)\b`)
 		}
 		return err
 	})
