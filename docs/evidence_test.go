@@ -293,7 +293,7 @@ var defences = map[string]string{
 		"TestProgramCannotInspectProcessOne TestOrphansAreReapedWhileTheProgramRuns " +
 		"TestSelfTestFindsEveryLayerThatThisMachineHas TestSelfTestFindsALayerThatDoesNotHold " +
 		"TestEveryTrialSucceedsWithoutALayer TestNetworkSettingControlsConnections " +
-		"TestResultReportsARefusedNetworkSocket " +
+		"TestResultReportsARefusedNetworkSocket TestShimHasNothingBeforeTheProgramStarts TestShimDoesNothingWithoutItsAgent " +
 		"TestProviderIsConfinedAsAHandlerIs " +
 		"TestProviderThatNeverEndsIsKilledInTime TestNumberOfScratchFilesIsLimited",
 	"L09": "TestNodeUnlocksOnlyWithItsOwnSecret TestKilledResealLeavesANodeThatOpens " +

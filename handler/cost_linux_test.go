@@ -29,10 +29,6 @@ func monotonicTime() time.Duration {
 	return time.Duration(now.Nano())
 }
 
-// settleTime lets the next shim be pre-forked after a run, so that this work does not slow down the next
-// measurement.
-const settleTime = preforkDelay + 50*time.Millisecond
-
 // BenchmarkRun compares a confined run, including a synced journal, with a plain exec of the same program. It
 // alternates between them, so that both see the same load. It reports the median times from dispatch to the
 // program's start ("first") and to the end of cleanup ("over").
@@ -58,7 +54,6 @@ func BenchmarkRun(b *testing.B) {
 		return time.Duration(at) - since
 	}
 	for b.Loop() {
-		time.Sleep(settleTime)
 		start := monotonicTime()
 		out, err := exec.Command(program).Output()
 		if err != nil {

@@ -11,7 +11,6 @@ import (
 type handlerCounters struct {
 	runs           atomic.Uint64
 	failures       atomic.Uint64
-	preforkedRuns  atomic.Uint64
 	recentFailures failures
 	values         completion.Tracker
 }

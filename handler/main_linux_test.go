@@ -9,7 +9,7 @@ import (
 )
 
 // doomedAgent is the name under which the test binary acts as an agent that a test will kill. Its arguments
-// are the handler's program, a writable directory, the scratch root, and the kind of event to dispatch.
+// are the handler's program, a writable directory and the scratch root.
 const doomedAgent = "secgossip-test-agent"
 
 // shimName is the documented process name of the shim.
@@ -36,12 +36,12 @@ func TestMain(m *testing.M) {
 		runLargeProgram()
 	}
 	if os.Args[0] == doomedAgent {
-		runDoomedAgent(os.Args[1], os.Args[2], os.Args[3], os.Args[4])
+		runDoomedAgent(os.Args[1], os.Args[2], os.Args[3])
 	}
 	goleak.VerifyTestMain(m)
 }
 
-func runDoomedAgent(program, writable, scratch, kind string) {
+func runDoomedAgent(program, writable, scratch string) {
 	r, err := New(Config{
 		Specs:       []Spec{{Filters: []Filter{{Kind: KindUser}}, Program: program}},
 		Settings:    Settings{Writable: []string{writable}},
@@ -50,6 +50,6 @@ func runDoomedAgent(program, writable, scratch, kind string) {
 	if err != nil {
 		panic(err)
 	}
-	r.Dispatch(Event{Kind: Kind(kind), Name: "x"})
+	r.Dispatch(Event{Kind: KindUser, Name: "x"})
 	select {}
 }

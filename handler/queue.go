@@ -116,26 +116,6 @@ func (q *queue) takeOver(old *queue, push func(Event)) {
 	}
 }
 
-// idleFor reports whether the queue stays empty for the duration rest. It returns false as soon as an event
-// arrives or ctx is done. It does not remove the event.
-func (q *queue) idleFor(ctx context.Context, rest time.Duration) bool {
-	over := time.NewTimer(rest)
-	defer over.Stop()
-	for {
-		select {
-		case <-q.readyCh:
-			if waiting, _, _ := q.counts(); waiting > 0 {
-				q.wakeWorker()
-				return false
-			}
-		case <-ctx.Done():
-			return false
-		case <-over.C:
-			return true
-		}
-	}
-}
-
 func (q *queue) wakeWorker() {
 	select {
 	case q.readyCh <- struct{}{}:

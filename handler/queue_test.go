@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"testing/synctest"
-	"time"
 )
 
 func TestFullQueueDropsTheOldestAndCounts(t *testing.T) {
@@ -178,29 +176,4 @@ func TestTakenEventIsInProgressUntilFinished(t *testing.T) {
 			w.queue.finishEvent(Event{})
 		}
 	}
-}
-
-// idleFor ignores a stale wakeup token, and does not remove an event from the queue.
-func TestQueueIsIdleUntilAnEventCame(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		q := newQueue(2)
-		q.pushEvent(Event{})
-		q.takeOldest()
-		begin := time.Now()
-		if !q.idleFor(t.Context(), time.Second) || time.Since(begin) != time.Second {
-			t.Errorf("without an event it was not idle for a second, but for %v", time.Since(begin))
-		}
-		time.AfterFunc(time.Second, func() { q.pushEvent(Event{LTime: 7}) })
-		if q.idleFor(t.Context(), time.Minute) || time.Since(begin) != 2*time.Second {
-			t.Errorf("it was idle although an event came, or until %v", time.Since(begin))
-		}
-		if e, ok := q.pop(t.Context()); !ok || e.LTime != 7 {
-			t.Errorf("got event %d, %v, want the one that came", e.LTime, ok)
-		}
-		over, cancel := context.WithCancel(t.Context())
-		cancel()
-		if q.idleFor(over, time.Minute) || time.Since(begin) != 2*time.Second {
-			t.Errorf("it was idle with a canceled context, or until %v", time.Since(begin))
-		}
-	})
 }

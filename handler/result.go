@@ -39,11 +39,10 @@ type Result struct {
 	// fatal signal. Err is nil if the program exited by itself, with any code.
 	Err error
 
-	Begin        time.Time
-	Duration     time.Duration
-	wasPreforked bool             // the shim was started before the event arrived
-	signal       syscall.Signal   // signal that ended the program, or 0
-	counters     *handlerCounters // identifies the handler across reloads
+	Begin    time.Time
+	Duration time.Duration
+	signal   syscall.Signal   // signal that ended the program, or 0
+	counters *handlerCounters // identifies the handler across reloads
 
 	Stdout Output
 	Stderr Output
@@ -66,7 +65,7 @@ func resultOf(r sandbox.Result, omittedGroups func() []string) Result {
 	notes, undone := collectNotes(r, omittedGroups)
 	return Result{
 		Started: r.Started, ExitCode: r.ExitCode, Err: r.Err, Stdout: r.Stdout, Stderr: r.Stderr,
-		wasPreforked: r.Preforked, signal: r.Signal, answer: r.WholeStdout, Notes: notes, isIncomplete: undone,
+		signal: r.Signal, answer: r.WholeStdout, Notes: notes, isIncomplete: undone,
 	}
 }
 

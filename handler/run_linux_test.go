@@ -201,7 +201,7 @@ func TestHandlerEndsWithItsAgent(t *testing.T) {
 	dir, scratch := writableFolder(t), folder(t)
 	program := script(t, "echo $$ > "+dir+"/pid\nexec sleep 100000")
 	agent := exec.Command("/proc/self/exe")
-	agent.Args = []string{doomedAgent, program, dir, scratch, string(KindUser)}
+	agent.Args = []string{doomedAgent, program, dir, scratch}
 	agent.Stderr = os.Stderr
 	if err := agent.Start(); err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 const (
 	// descriptorsPerHandler is the peak for one run. It covers the shim's spec, the program and its
 	// interpreter, the scratch lock, the cgroup, both ends of three pipes and of the control socket, three
-	// descriptors for starting the process, and the mount list of a pre-forked shim.
+	// descriptors for starting the process, and the seccomp listener.
 	descriptorsPerHandler = 17
 	otherDescriptors      = 32
 )

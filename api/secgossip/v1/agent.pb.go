@@ -2783,7 +2783,7 @@ type Handler struct {
 	LastRun *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`
 	// The reason why the handler does not work; empty if it works.
 	Degraded string `protobuf:"bytes,13,opt,name=degraded,proto3" json:"degraded,omitempty"`
-	// The number of runs that used a pre-forked process.
+	// Always 0. Earlier releases counted the runs that used a pre-forked process.
 	BySpare uint64 `protobuf:"varint,14,opt,name=by_spare,json=bySpare,proto3" json:"by_spare,omitempty"`
 	// The numbers of the handlers that this handler waits for. They may write to the same files, and
 	// still have to run for earlier events.

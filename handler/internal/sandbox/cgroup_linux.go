@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -196,6 +197,23 @@ func (d *dyingGroups) remove() (err error) {
 		return left == nil
 	})
 	return err
+}
+
+// watchInterval is the time between two attempts to remove the cgroups of finished runs.
+const watchInterval = 10 * time.Second
+
+// Watch periodically kills and removes the cgroups that finished runs have left, until ctx ends.
+func (c *Confinement) Watch(ctx context.Context) {
+	for ctx.Err() == nil {
+		select {
+		case <-time.After(watchInterval):
+			_ = c.dyingGroups.remove() // the last attempt logs the error
+		case <-ctx.Done():
+		}
+	}
+	if err := c.dyingGroups.remove(); err != nil {
+		c.logger.Warn("cannot remove the cgroup of a run", "error", err)
+	}
 }
 
 // reachedLimits reads from the group's event counters which limits the run has reached.

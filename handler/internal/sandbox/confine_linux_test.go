@@ -218,15 +218,11 @@ func TestPrivateFolderMayComeAndGo(t *testing.T) {
 	client := filepath.Join(home, "client")
 	write(t, filepath.Join(home, "file"), "neighbour", 0o644)
 	c := newConfinement(t, Config{Program: script(t, "cat "+home+"/file "+client+"/key; exit 0"), Private: []string{client}})
-	t.Cleanup(c.spareShim.endPreforking)
 	for range 2 {
-		c.Prefork()
 		mkdir(t, client, 0o755)
 		write(t, client+"/key", "secret", 0o644)
-		for range 2 { // first with the pre-forked shim, then with a new shim
-			if r := c.Run(t.Context(), newTestRun("x", "")); r.Stdout.String() != "neighbour" {
-				t.Errorf("read %q (%v, %s)", r.Stdout, r.Err, r.Stderr)
-			}
+		if r := c.Run(t.Context(), newTestRun("x", "")); r.Stdout.String() != "neighbour" {
+			t.Errorf("read %q (%v, %s)", r.Stdout, r.Err, r.Stderr)
 		}
 		if err := os.RemoveAll(client); err != nil {
 			t.Fatal(err)

@@ -45,8 +45,6 @@ type Confinement struct {
 	filterCalls      bool
 	permissions      permissions
 	logger           *slog.Logger
-	spareShim        spareShim
-	viewSlot         chan struct{} // holds a token while newView reads the host's state
 }
 
 // permissions holds the limits for the processes of one run.
@@ -74,8 +72,7 @@ func New(config Config) (*Confinement, error) {
 			Network: config.Network, Memory: config.Memory, Processes: uint64(config.Processes),
 			OpenFiles: uint64(config.OpenFiles), FileSize: config.FileSize, Scratch: config.ScratchSize,
 		},
-		logger:   config.Logger,
-		viewSlot: make(chan struct{}, 1),
+		logger: config.Logger,
 	}
 	var problems []error
 	report := func(err error) {

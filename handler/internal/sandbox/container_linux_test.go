@@ -190,9 +190,7 @@ func runContainedAgent(text string) {
 	} else if said.Layers, err = confine.SelfTest(); err != nil {
 		said.Problem = err.Error()
 	} else {
-		confine.Prefork()
 		result := confine.Run(context.Background(), newTestRun("x", ""))
-		confine.spareShim.endPreforking()
 		said.Output = result.Stdout.String()
 		if !result.Done() {
 			said.Failure = result.Stderr.String()

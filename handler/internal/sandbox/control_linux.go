@@ -8,11 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errNoJob is returned if the agent has ended or discarded this shim before sending a job.
-var errNoJob = errors.New("the agent has closed the control socket")
-
-// newControl creates the socket pair on which a shim receives its job and reports its status. The program
-// never gets either end.
+// newControl creates the socket pair on which a shim reports its status. The agent sends one byte to start the program,
+// and another byte when it terminates the run. The program never gets either end.
 func newControl() (pipe, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -23,34 +20,8 @@ func newControl() (pipe, error) {
 	return pipe{agentEnd: os.NewFile(uintptr(fds[0]), "control socket"), childEnd: os.NewFile(uintptr(fds[1]), "control socket")}, err
 }
 
-// sendJob sends a job and its descriptors to the shim. It does not block, because the socket's buffer is
-// still empty.
-func sendJob(control *os.File, job *job, files []*os.File) error {
-	text, err := memoryFile("job", job)
-	if err != nil {
-		return err
-	}
-	defer text.Close()
-	fds := []int{int(text.Fd())}
-	for _, file := range files {
-		fds = append(fds, int(file.Fd()))
-	}
-	conn, err := control.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var sent error
-	err = conn.Control(func(fd uintptr) {
-		sent = unix.Sendmsg(int(fd), []byte{0}, unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
-	})
-	if err := errors.Join(err, sent); err != nil {
-		return fmt.Errorf("sending the job: %w", err)
-	}
-	return nil
-}
-
-// reportConfined notifies the agent that this process is confined and waits for its job. It passes the
-// seccomp listener to the agent and closes the local copy. listener is -1 if there is none.
+// reportConfined notifies the agent that this process is confined. It passes the seccomp listener to the agent and
+// closes the local copy. listener is -1 if there is none.
 func reportConfined(listener int) error {
 	var rights []byte
 	if listener >= 0 {
@@ -96,49 +67,11 @@ func receiveStatus(control *os.File, status []byte) (n int, listener *os.File, e
 	return n, listener, nil
 }
 
-// maxJobDescriptors is the maximum number of descriptors sent with a job. A self-test sends the job file, the
-// program, the self-test program and the script. A normal run sends at most Run.ExtraFile instead of the last
-// two.
-const maxJobDescriptors = 4
-
-// receiveJob waits for the job of this shim. It needs no deadline, because the socket closes if the agent
-// ends or discards the shim.
-func receiveJob(spec *spec) (*job, error) {
-	var message [1]byte
-	rights := make([]byte, unix.CmsgSpace(4*maxJobDescriptors))
-	var n, size, flags int
-	for {
-		var err error
-		n, size, flags, _, err = unix.Recvmsg(controlFD, message[:], rights, unix.MSG_CMSG_CLOEXEC)
-		if err == unix.EINTR {
-			continue
-		}
-		if err != nil {
-			return nil, fmt.Errorf("control socket: %w", err)
-		}
-		break
+// awaitStart waits until the agent permits the start of the program. It needs no deadline, because the socket closes if
+// the agent ends.
+func awaitStart(control *os.File) error {
+	if _, err := control.Read(make([]byte, 1)); err != nil {
+		return fmt.Errorf("waiting for the agent: %w", err)
 	}
-	if n == 0 {
-		return nil, errNoJob
-	}
-	messages, err := unix.ParseSocketControlMessage(rights[:size])
-	if err != nil || len(messages) != 1 || flags&unix.MSG_CTRUNC != 0 {
-		return nil, fmt.Errorf("control socket: %d messages with descriptors and flags %#x (%v)", len(messages), flags, err)
-	}
-	fds, err := unix.ParseUnixRights(&messages[0])
-	if err != nil {
-		return nil, fmt.Errorf("control socket: %w", err)
-	}
-	job := &job{spec: spec}
-	if err := readMemoryFile(fds[0], "job", job); err != nil {
-		return nil, err
-	}
-	places := job.descriptors()
-	if len(places) != len(fds)-1 {
-		return nil, fmt.Errorf("control socket: %d descriptors came with a job that needs %d", len(fds)-1, len(places))
-	}
-	for i, place := range places {
-		*place = fds[i+1]
-	}
-	return job, nil
+	return nil
 }

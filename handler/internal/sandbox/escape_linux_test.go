@@ -270,7 +270,6 @@ func TestEscapesAreContained(t *testing.T) {
 	for way, take := range kernelVariants {
 		t.Run(way, func(t *testing.T) { checkAllAttacksFail(t, config, take, aim) })
 	}
-	runs, preforked := 0, 0
 	for attack := range attacks {
 		t.Run(attack, func(t *testing.T) {
 			x := aim
@@ -281,15 +280,9 @@ func TestEscapesAreContained(t *testing.T) {
 			}
 			unlimited := attack == "start a great many processes" && !c.countsOwnProcesses()
 			if !unlimited && !(RaceDetector && strings.Contains(attack, "memory")) {
-				// Use a pre-forked shim. After it receives its job, it behaves like any other shim.
-				c.Prefork()
 				r := c.Run(t.Context(), newTestRun("x", string(text)))
 				if !r.Done() || !strings.HasPrefix(r.Stdout.String(), containedMark) {
 					t.Errorf("confined: %q, exit %d, %v, %s, want that it is contained", r.Stdout, r.ExitCode, r.Err, r.Stderr)
-				}
-				runs++
-				if r.Preforked {
-					preforked++
 				}
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), attackTime)
@@ -312,12 +305,6 @@ func TestEscapesAreContained(t *testing.T) {
 				t.Errorf("without a layer: %q, %v, want that it succeeds", out, err)
 			}
 		})
-	}
-	c.spareShim.endPreforking()
-	// Some runs may need a new shim, because any new file next to a private path makes the pre-forked shim
-	// outdated.
-	if preforked < runs/2 {
-		t.Errorf("%d of %d attacks were made from a pre-forked shim, want most", preforked, runs)
 	}
 }
 

@@ -26,7 +26,6 @@ var (
 	mkdir, symlink                            = fixture.Mkdir, fixture.Symlink
 	needRoot, waitUntil                       = fixture.NeedRoot, fixture.WaitUntil
 	countProcesses, killRunning               = fixture.CountRunning, fixture.KillRunning
-	children, waitUntilGone                   = fixture.Children, fixture.WaitForExit
 )
 
 func receive[T any](t testing.TB, from <-chan T) T {
@@ -106,15 +105,13 @@ func newTestRun(name, text string) Run {
 	}}
 }
 
-// runOnce creates a Confinement, runs its self-test, pre-forks a shim and runs the program, as an agent does.
+// runOnce creates a Confinement, runs its self-test and runs the program, as an agent does.
 func runOnce(t testing.TB, config Config, run Run) Result {
 	t.Helper()
 	c := newConfinement(t, config)
 	if _, err := c.SelfTest(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.spareShim.endPreforking)
-	c.Prefork()
 	return c.Run(t.Context(), run)
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -21,22 +22,21 @@ import (
 //
 // This process is confined like the program. It is not dumpable, so only root can read its memory and its
 // descriptors. It keeps the control socket and closes the program's descriptors.
-func runInit(job *job, control *os.File) error {
+func runInit(spec *spec, control *os.File) error {
 	if err := resetSignals(); err != nil {
 		return err
 	}
 	// The new session limits "kill 0" in a script to the script's own processes.
-	pid, err := syscall.ForkExec(fdPath(job.executableFD()), job.Argv, &syscall.ProcAttr{
-		Env: job.Env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setsid: true},
+	pid, err := syscall.ForkExec(fdPath(programFD), spec.Argv, &syscall.ProcAttr{
+		Env: spec.Env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
 		return err
 	}
-	for _, fd := range job.descriptors() {
-		unix.Close(*fd)
-	}
-	for fd := range 3 {
-		unix.Close(fd) // otherwise a pipe stays open after the program closes it
+	for _, fd := range append(spec.descriptors(), 0, 1, 2) {
+		if fd != controlFD {
+			unix.Close(fd) // otherwise a pipe stays open after the program closes it
+		}
 	}
 	for {
 		var ended unix.WaitStatus
@@ -62,13 +62,20 @@ func runInit(job *job, control *os.File) error {
 	}
 }
 
-// closeInherited closes fd if the agent inherited it at startup (threat L04). Such a descriptor would stay
-// open in process 1 for the whole run. Descriptors with the close-on-exec flag stay open, because this
-// process opened them itself and the Go runtime may need them.
-func closeInherited(fd int) {
-	if fd > programFD && isInherited(fd) {
-		unix.Close(fd)
-	}
+// closeInherited ensures that the program inherits only 0 to 2 and spec.ExtraFD. It closes the descriptors that the
+// agent inherited at startup (threat L04), because they would stay open in process 1 for the whole run. Descriptors with
+// the close-on-exec flag stay open, because the Go runtime has opened them and may need them.
+func closeInherited(spec *spec) error {
+	needed := spec.descriptors()
+	return eachDescriptor(func(fd int) {
+		switch {
+		case fd == spec.ExtraFD:
+		case slices.Contains(needed, fd):
+			unix.CloseOnExec(fd)
+		case isInherited(fd):
+			unix.Close(fd)
+		}
+	})
 }
 
 // eachDescriptor calls do for every descriptor of this process except 0 to 2. It reads /proc, because some

@@ -64,16 +64,16 @@ func setEarlyLimits(cpuSeconds, fileSize uint64) error {
 // The address space (RLIMIT_AS) is not limited, because Node.js reserves 11 GiB and .NET 256 GiB that they
 // never use. The process limit is set only if the kernel counts this run's processes separately, see
 // countsOwnProcesses.
-func setLastLimits(job *job) error {
-	if err := lowerLimit(unix.RLIMIT_NOFILE, job.Permissions.OpenFiles); err != nil {
+func setLastLimits(spec *spec) error {
+	if err := lowerLimit(unix.RLIMIT_NOFILE, spec.Permissions.OpenFiles); err != nil {
 		return fmt.Errorf("limit on open files: %w", err)
 	}
-	if job.CountOwn {
+	if spec.CountOwn {
 		own, err := os.ReadDir("/proc/self/task") // the threads of process 1 count, too
 		if err != nil {
 			return fmt.Errorf("counting processes: %w", err)
 		}
-		if err := lowerLimit(unix.RLIMIT_NPROC, uint64(len(own))+job.Permissions.Processes); err != nil {
+		if err := lowerLimit(unix.RLIMIT_NPROC, uint64(len(own))+spec.Permissions.Processes); err != nil {
 			return fmt.Errorf("limit on processes: %w", err)
 		}
 	}
@@ -81,7 +81,7 @@ func setLastLimits(job *job) error {
 		return nil
 	}
 	growHeap()
-	if err := lowerLimit(unix.RLIMIT_DATA, job.Permissions.Memory); err != nil {
+	if err := lowerLimit(unix.RLIMIT_DATA, spec.Permissions.Memory); err != nil {
 		return fmt.Errorf("limit on memory: %w", err)
 	}
 	return nil

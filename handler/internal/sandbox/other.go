@@ -45,12 +45,6 @@ func (*Confinement) Run(context.Context, Run) Result {
 // OmittedGroups returns nil.
 func (*Confinement) OmittedGroups() []string { return nil }
 
-// Prefork does nothing.
-func (*Confinement) Prefork() {}
-
-// Preforked returns 0.
-func (*Confinement) Preforked() int { return 0 }
-
 // Watch returns at once.
 func (*Confinement) Watch(context.Context) {}
 

@@ -13,8 +13,8 @@ import (
 //
 // An agent that is not root cannot create that namespace itself. Only the owner of a process's /proc files
 // may write its id mappings. The agent is not dumpable, so root owns these files for the agent's children
-// until they call exec. This process is dumpable and has no secrets.
-func runOuterShim(spec *spec, control *os.File) error {
+// until they call exec. This process is dumpable and has no keys.
+func runOuterShim(spec *spec) error {
 	if err := tieToAgent(spec.Parent); err != nil {
 		return err
 	}
@@ -23,11 +23,15 @@ func runOuterShim(spec *spec, control *os.File) error {
 	if !spec.hasPIDNamespace() {
 		inner.Parent = os.Getpid()
 	}
-	text, err := memoryFile("spec", inner)
+	text, err := writeSpec(&inner)
 	if err != nil {
 		return err
 	}
-	files := []*os.File{os.Stdin, os.Stdout, os.Stderr, specFD: text, controlFD: control, programFD: os.NewFile(programFD, "program")}
+	files := make([]*os.File, max(shimFD, spec.ExtraFD)+1)
+	copy(files, []*os.File{os.Stdin, os.Stdout, os.Stderr, specFD: text})
+	for _, fd := range spec.descriptors() {
+		files[fd] = os.NewFile(uintptr(fd), "inherited")
+	}
 	sys := &syscall.SysProcAttr{
 		Pdeathsig: syscall.SIGKILL,
 		// The namespace maps only this user and this group. The second shim has capabilities only inside the

@@ -178,10 +178,8 @@ func TestNoexecMountIsNamed(t *testing.T) {
 	}
 	defer unix.Unmount(dir, unix.MNT_DETACH)
 	p := openTestProgram(t, write(t, filepath.Join(dir, "job"), "#!/bin/sh\n", 0o755))
-	asScript, asProgram := &job{program: int(p.executable().Fd()), script: int(p.file.Fd())}, &job{program: int(p.file.Fd())}
-	asScript.Script = true
-	for name, j := range map[string]*job{"script": asScript, "program": asProgram} {
-		if err := checkAccess(j); err == nil || !strings.Contains(err.Error(), "mounted with noexec; fix: ") {
+	for name, program := range map[string]*os.File{"script": p.executable(), "program": p.file} {
+		if err := checkAccess(&spec{Script: name == "script"}, int(program.Fd()), int(p.file.Fd())); err == nil || !strings.Contains(err.Error(), "mounted with noexec; fix: ") {
 			t.Errorf("%s: got %v, want an error that names noexec", name, err)
 		}
 	}

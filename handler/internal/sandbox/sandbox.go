@@ -75,8 +75,7 @@ type Run struct {
 	File []byte
 
 	// Input returns the complete environment and the standard input. home is the run's working directory, and
-	// file is the path of File or empty. Input is called after the program was checked, and again if a
-	// pre-forked shim fails.
+	// file is the path of File or empty. Input is called after the program was checked.
 	Input func(home, file string) (env []string, stdin []byte, err error)
 
 	// ExtraFile, if not nil, is an additional descriptor for the program. ExtraFD is its number, which must
@@ -107,7 +106,6 @@ type Result struct {
 	Reached      ReachedLimits
 	TriedNetwork bool // the program tried to open an internet socket and was refused
 
-	Preforked   bool // the run used a pre-forked shim
 	hasSurvivor bool // a process of the run still holds its output pipes
 }
 

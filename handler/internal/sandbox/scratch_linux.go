@@ -20,7 +20,6 @@ type scratch struct {
 	top, work, program string
 	account            account
 	lock               *os.File // flock on the top directory, which protects it from sweep
-	stat               unix.Stat_t
 }
 
 // scratchName is the prefix of every scratch directory.
@@ -50,9 +49,6 @@ func (s *scratch) makeScratchFolders() error {
 		return err
 	}
 	if err := os.Mkdir(s.program, 0o700); err != nil {
-		return err
-	}
-	if err := unix.Lstat(s.work, &s.stat); err != nil {
 		return err
 	}
 	if !s.account.isOtherUser {
@@ -159,22 +155,6 @@ func (s *scratch) remove() error {
 	err := removeTree(s.top, time.Now().Add(removalTime))
 	s.lock.Close() // safe if lock is nil
 	return err
-}
-
-// isUntouched reports whether the working directory is still the original directory and is empty.
-func (s *scratch) isUntouched() bool {
-	fd, err := unix.Open(s.work, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return false
-	}
-	folder := os.NewFile(uintptr(fd), s.work)
-	defer folder.Close()
-	var now unix.Stat_t
-	if err := unix.Fstat(fd, &now); err != nil || now.Ino != s.stat.Ino || now.Dev != s.stat.Dev {
-		return false
-	}
-	names, err := folder.Readdirnames(1)
-	return err == io.EOF && len(names) == 0
 }
 
 // lockFolder opens and locks a folder. It fails if another process holds the lock. Tools that clean /tmp by

@@ -68,7 +68,7 @@ func (c *Confinement) SelfTest() ([]Layer, error) {
 }
 
 // selfTestOnce runs one self-test with the current isolation. Tests pass spoil to disable a layer.
-func (c *Confinement) selfTestOnce(spoil func(*preparedRun)) ([]Layer, error) {
+func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 	p, err := openProgram(c.path, c.agentUID)
 	if err != nil {
 		return nil, err
@@ -95,11 +95,11 @@ func (c *Confinement) selfTestOnce(spoil func(*preparedRun)) ([]Layer, error) {
 
 	ctx, cancel := context.WithTimeout(context.Background(), selfTestTime)
 	defer cancel()
-	result := c.attemptRun(ctx, p, Run{Input: emptyInput}, func(r *preparedRun) error {
-		r.job.Script, r.job.Permissions = p.shebang != nil, what.Permissions
-		r.job.CPUSeconds = max(r.job.CPUSeconds, uint64(selfTestTime.Seconds()))
-		r.job.InPlaceOf, r.job.Argv, r.selfTest = r.job.Argv[0], []string{selfTestName}, self
-		what.Namespaces = r.job.Namespaces
+	result := c.attemptRun(ctx, p, Run{Input: emptyInput}, func(r *shim) error {
+		r.spec.Script, r.spec.Permissions = p.shebang != nil, what.Permissions
+		r.spec.CPUSeconds = max(r.spec.CPUSeconds, uint64(selfTestTime.Seconds()))
+		r.spec.InPlaceOf, r.spec.Argv, r.selfTest = r.spec.Argv[0], []string{selfTestName}, self
+		what.Namespaces = r.spec.Namespaces
 		if what.Outside, err = r.dir.makeOutsideFolder(); err != nil {
 			return err
 		}

@@ -83,14 +83,14 @@ func TestSelfTestFindsALayerThatDoesNotHold(t *testing.T) {
 	needRoot(t)
 	for layer, row := range map[string]struct {
 		could string
-		spoil func(*preparedRun)
+		spoil func(*shim)
 	}{
-		layerFiles:      {"make a file outside", func(r *preparedRun) { r.job.Writable = append(r.job.Writable, r.dir.top+"/outside") }},
-		layerCalls:      {"trace", func(r *preparedRun) { r.job.FilterCalls = false }},
-		layerNetwork:    {"connect to the agent", func(r *preparedRun) { r.job.Permissions.Network = true }},
-		layerLimits:     {"use much memory", func(r *preparedRun) { r.job.Permissions.Memory *= 4 }},
-		layerBounding:   {"keep a capability in reach", func(r *preparedRun) { r.job.EmptyBounding = false }},
-		layerScratch:    {"fill the disk", func(r *preparedRun) { r.job.Permissions.Scratch *= 2 }},
+		layerFiles:      {"make a file outside", func(r *shim) { r.spec.Writable = append(r.spec.Writable, r.dir.top+"/outside") }},
+		layerCalls:      {"trace", func(r *shim) { r.spec.FilterCalls = false }},
+		layerNetwork:    {"connect to the agent", func(r *shim) { r.spec.Permissions.Network = true }},
+		layerLimits:     {"use much memory", func(r *shim) { r.spec.Permissions.Memory *= 4 }},
+		layerBounding:   {"keep a capability in reach", func(r *shim) { r.spec.EmptyBounding = false }},
+		layerScratch:    {"fill the disk", func(r *shim) { r.spec.Permissions.Scratch *= 2 }},
 		layerNamespaces: {"see the agent", shareAll},
 		layerLifetime:   {"leave a process behind", shareAll},
 	} {
@@ -114,7 +114,7 @@ func TestSelfTestFindsALayerThatDoesNotHold(t *testing.T) {
 	}
 }
 
-func shareAll(r *preparedRun) { r.job.Namespaces, r.job.Parent = nil, os.Getpid() }
+func shareAll(r *shim) { r.spec.Namespaces, r.spec.Parent = nil, os.Getpid() }
 
 // A trial that fails even without a layer would prove nothing.
 func TestEveryTrialSucceedsWithoutALayer(t *testing.T) {

@@ -59,42 +59,38 @@ func runShim() {
 	syscall.Exit(1) // os.Exit would run the exit hooks of the agent's binary
 }
 
-// becomeHandler confines this process, waits for its job and executes the program, or
-// the self-test in its place. It returns only if that fails.
-//
-// A pre-forked shim waits for its job in the same confinement as the program will have.
-// The job adds only the program, its arguments and environment, and the last limits.
+// becomeHandler confines this process and executes the program, or the self-test in its place. It returns only if that
+// fails.
 func becomeHandler(control *os.File) error {
-	var spec spec
-	if err := readMemoryFile(specFD, "spec", &spec); err != nil {
+	spec, err := readSpec()
+	if err != nil {
 		return err
 	}
 	if spec.OwnUser {
-		return runOuterShim(&spec, control)
+		return runOuterShim(spec)
 	}
-	listener, err := confineSelf(&spec)
+	listener, err := confineSelf(spec)
 	if err != nil {
 		return err
 	}
 	if err := reportConfined(listener); err != nil {
 		return err
 	}
-	job, err := receiveJob(&spec)
-	if err != nil {
+	if err := awaitStart(control); err != nil {
 		return err
 	}
-	return execProgram(job, control)
+	return execProgram(spec, control)
 }
 
-// confineSelf applies all restrictions that do not depend on the job, and verifies them. It returns the
-// seccomp listener for socketRefuser, or -1.
+// confineSelf applies and verifies all restrictions except the last limits. It returns the seccomp listener for
+// socketRefuser, or -1.
 func confineSelf(spec *spec) (listener int, err error) {
 	// Prevent other processes of this user from reading the shim's memory and descriptors. The exec of the
 	// program resets this flag.
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
 		return -1, fmt.Errorf("making the shim unreadable: %w", err)
 	}
-	if err := eachDescriptor(closeInherited); err != nil {
+	if err := closeInherited(spec); err != nil {
 		return -1, fmt.Errorf("inherited descriptors: %w", err)
 	}
 	if err := tieToAgent(spec.Parent); err != nil {
@@ -131,12 +127,6 @@ func confineSelf(spec *spec) (listener int, err error) {
 	if err := restrictFiles(spec, uncovered); err != nil {
 		return -1, err
 	}
-	// All descriptors except 0 to 2 must close when the program is executed. The descriptors of the job
-	// arrive with that flag set.
-	if err := eachDescriptor(unix.CloseOnExec); err != nil {
-		return -1, fmt.Errorf("closing descriptors on exec: %w", err)
-	}
-	unix.Close(programFD)
 	listener = -1
 	if spec.FilterCalls {
 		if listener, err = restrictCalls(spec); err != nil {
@@ -150,43 +140,27 @@ func confineSelf(spec *spec) (listener int, err error) {
 }
 
 // execProgram sets the final limits and executes the program. It returns only on failure.
-func execProgram(job *job, control *os.File) error {
-	if job.InPlaceOf != "" {
-		if err := checkAccess(job); err != nil {
+func execProgram(spec *spec, control *os.File) error {
+	if spec.InPlaceOf != "" {
+		if err := checkAccess(spec, replacedFD, scriptFD); err != nil {
 			return err
 		}
 	}
 	if _, err := control.WriteString(readyMark); err != nil {
 		return err
 	}
-	if err := passDescriptor(job); err != nil {
-		return err
-	}
-	if err := setLastLimits(job); err != nil {
+	if err := setLastLimits(spec); err != nil {
 		return err
 	}
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, defaultSlack, 0, 0, 0) // the program inherits it
-	if job.hasPIDNamespace() {
-		return fmt.Errorf("executing %q: %w", job.Argv[0], runInit(job, control))
+	if spec.hasPIDNamespace() {
+		return fmt.Errorf("executing %q: %w", spec.Argv[0], runInit(spec, control))
 	}
 	// The /proc/self/fd path makes the kernel execute the open file, like execveat. A raw execveat is unsafe,
 	// because only syscall.Exec keeps the Go runtime from starting a thread at the same time. The kernel
 	// would refuse that thread, and the runtime would crash.
-	err := syscall.Exec(fdPath(job.executableFD()), job.Argv, job.Env)
-	return fmt.Errorf("executing %q: %w", job.Argv[0], err)
-}
-
-// passDescriptor moves Run.ExtraFile to its final descriptor number, without the close-on-exec flag.
-func passDescriptor(job *job) error {
-	if job.PassedAs == 0 {
-		return nil
-	}
-	if err := unix.Dup3(job.extraFD, job.PassedAs, 0); err != nil {
-		return fmt.Errorf("descriptor for the program: %w", err)
-	}
-	unix.Close(job.extraFD)
-	job.extraFD = job.PassedAs
-	return nil
+	err := syscall.Exec(fdPath(programFD), spec.Argv, spec.Env)
+	return fmt.Errorf("executing %q: %w", spec.Argv[0], err)
 }
 
 // tieToAgent makes the kernel kill this process when the agent ends. It returns an error if the agent has
@@ -203,27 +177,27 @@ func tieToAgent(parent int) error {
 }
 
 // checkAccess checks that the program's user may execute the program and write to the writable paths. It must
-// run as that user.
-func checkAccess(job *job) error {
-	if err := checkMountAllowsExec(job.program, job.InPlaceOf); err != nil {
+// run as that user. program and script are descriptors.
+func checkAccess(spec *spec, program, script int) error {
+	if err := checkMountAllowsExec(program, spec.InPlaceOf); err != nil {
 		return err
 	}
-	if err := unix.Access(fdPath(job.program), unix.X_OK); err != nil {
-		return fmt.Errorf("uid %d may not execute %q: %w; fix: chmod a+x %s", job.UID, job.InPlaceOf, err, shell.Quote(job.InPlaceOf))
+	if err := unix.Access(fdPath(program), unix.X_OK); err != nil {
+		return fmt.Errorf("uid %d may not execute %q: %w; fix: chmod a+x %s", spec.UID, spec.InPlaceOf, err, shell.Quote(spec.InPlaceOf))
 	}
 	// The agent copies a script for the interpreter. The copy must not reveal a script that this user cannot
 	// read.
-	if job.Script {
-		if err := checkMountAllowsExec(job.script, job.Program); err != nil {
+	if spec.Script {
+		if err := checkMountAllowsExec(script, spec.Program); err != nil {
 			return err
 		}
-		if err := unix.Access(fdPath(job.script), unix.R_OK|unix.X_OK); err != nil {
-			return fmt.Errorf("uid %d may not read and execute it: %w; fix: chmod a+rx %s", job.UID, err, shell.Quote(job.Program))
+		if err := unix.Access(fdPath(script), unix.R_OK|unix.X_OK); err != nil {
+			return fmt.Errorf("uid %d may not read and execute it: %w; fix: chmod a+rx %s", spec.UID, err, shell.Quote(spec.Program))
 		}
 	}
-	for _, path := range job.Writable {
+	for _, path := range spec.Writable {
 		if err := unix.Access(path, unix.W_OK); err != nil {
-			return fmt.Errorf("uid %d may not write to %q: %w; fix: chown -R %d %s", job.UID, path, err, job.UID, shell.Quote(path))
+			return fmt.Errorf("uid %d may not write to %q: %w; fix: chown -R %d %s", spec.UID, path, err, spec.UID, shell.Quote(path))
 		}
 	}
 	return nil

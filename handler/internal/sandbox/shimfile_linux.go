@@ -22,7 +22,7 @@ var smallShimSum string
 
 // openShimFile returns the executable that runs as the shim. The caller must not close it.
 //
-// The small shim must come from the same build as the agent, because they exchange specs and jobs. If it is
+// The small shim must come from the same build as the agent, because the format of the spec may change. If it is
 // missing, from another build or modified, the agent's own executable is used.
 func openShimFile() (*os.File, error) {
 	if small, err := smallShim(); err == nil && small.isUnchanged() {

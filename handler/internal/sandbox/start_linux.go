@@ -30,8 +30,13 @@ type shim struct {
 	spec  *spec
 	group *cgroup // nil without a cgroup
 
-	reachedLimits ReachedLimits // set by endGroup from the cgroup's counters
-	view          *hostView     // host state before a pre-forked shim started; nil for other shims
+	run      Run
+	stdin    []byte
+	program  *program
+	selfTest *os.File // executed instead of the program; nil in a normal run
+
+	refusals      *socketRefuser // nil if the shim sent no seccomp listener
+	reachedLimits ReachedLimits  // set by endGroup from the cgroup's counters
 
 	pid          int // 0 before the start and after reaping
 	pipes        *runPipes
@@ -39,23 +44,45 @@ type shim struct {
 	parentThread sync.WaitGroup
 }
 
-// newShim creates the scratch directory and the spec of a run. It does not start the process.
-func (c *Confinement) newShim() (*shim, error) {
-	dir, err := newScratch(c.scratchRoot, c.account)
+// prepareRun creates the spec, the input and the files of a run. It does not start the process.
+func (s *shim) prepareRun() (err error) {
+	if s.spec, err = s.c.newSpec(s.dir); err != nil {
+		return err
+	}
+	file, err := s.dir.writeInputFile(s.run.File)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	s := &shim{c: c, dir: dir}
-	if s.spec, err = c.newSpec(dir); err != nil {
-		s.endShim()
-		return nil, err
+	env, stdin, err := s.run.Input(s.dir.work, file)
+	if err != nil {
+		return err
 	}
-	return s, nil
+	argv, err := s.dir.stageArguments(s.program, s.c.path)
+	s.spec.Argv, s.spec.Env, s.stdin = append(argv, s.run.Arguments...), s.c.withHome(env, s.dir.work), stdin
+	if s.run.ExtraFile != nil {
+		s.spec.ExtraFD = s.run.ExtraFD
+	}
+	return err
 }
 
-// startShim starts the shim as the program's user, in a new session. executed is the file that the shim will
-// execute.
-func (s *shim) startShim(executed *os.File) (err error) {
+// inheritedFiles returns the files of the shim, indexed by their descriptor numbers.
+func (s *shim) inheritedFiles(spec, executable *os.File) []*os.File {
+	files := make([]*os.File, max(shimFD, s.spec.ExtraFD)+1)
+	copy(files, []*os.File{
+		s.pipes.stdin.childEnd, s.pipes.stdout.childEnd, s.pipes.stderr.childEnd,
+		specFD: spec, controlFD: s.pipes.control.childEnd, programFD: s.program.executable(), shimFD: executable,
+	})
+	if s.selfTest != nil {
+		files[programFD], files[replacedFD], files[scriptFD] = s.selfTest, s.program.executable(), s.program.file
+	}
+	if s.spec.ExtraFD != 0 {
+		files[s.spec.ExtraFD] = s.run.ExtraFile
+	}
+	return files
+}
+
+// startShim starts the shim as the program's user, in a new session.
+func (s *shim) startShim() (err error) {
 	if s.c.newGroup != nil {
 		if s.group, err = s.c.newGroup(s.spec.Permissions); err != nil {
 			return err
@@ -65,7 +92,7 @@ func (s *shim) startShim(executed *os.File) (err error) {
 		return err
 	}
 	defer s.pipes.closeChildEnds()
-	settings, err := memoryFile("spec", s.spec)
+	settings, err := writeSpec(s.spec)
 	if err != nil {
 		return err
 	}
@@ -73,10 +100,6 @@ func (s *shim) startShim(executed *os.File) (err error) {
 	file, err := openShimFile()
 	if err != nil {
 		return err
-	}
-	files := []*os.File{
-		s.pipes.stdin.childEnd, s.pipes.stdout.childEnd, s.pipes.stderr.childEnd,
-		specFD: settings, controlFD: s.pipes.control.childEnd, programFD: executed, shimFD: file,
 	}
 	sys, err := s.attributes()
 	if err != nil {
@@ -92,7 +115,7 @@ func (s *shim) startShim(executed *os.File) (err error) {
 		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, shimSlack, 0, 0, 0) // the shim inherits it
 		defer unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0)       // restores the default of this thread
 		proc, err := os.StartProcess(fdPath(shimFD), []string{shimName}, &os.ProcAttr{
-			Dir: "/", Env: shimEnvironment, Files: files, Sys: sys,
+			Dir: "/", Env: shimEnvironment, Files: s.inheritedFiles(settings, file), Sys: sys,
 		})
 		if err == nil {
 			s.pid = proc.Pid
@@ -176,18 +199,14 @@ func (s *shim) endGroup() {
 	s.group = nil
 }
 
-// endShim kills the shim and releases all of its resources. It works at any stage, and s may be nil.
+// endShim kills the shim and releases all of its resources. It works at any stage.
 func (s *shim) endShim() {
-	if s == nil {
-		return
-	}
 	if s.pid != 0 {
 		if _, err := s.reap(); err != nil {
 			s.c.logger.Warn("cannot end a sandbox process", "err", err)
 		}
 	}
 	s.endGroup()
-	s.view.closeView()
 	if s.pipes != nil {
 		s.pipes.closePipes()
 	}

@@ -11,10 +11,10 @@ import (
 
 // terminate sends SIGTERM to the processes of a run, so that they can remove their locks and temporary files. It
 // returns when exited is closed, or after GraceTime. The caller then kills the run.
-func (r *preparedRun) terminate(exited <-chan struct{}) {
-	_, _ = r.pipes.control.agentEnd.Write([]byte{0}) // for isTerminating; the socket is closed if the run has no init
-	for _, p := range processesOfRun(r.pid, listProcesses()) {
-		if p.pid != r.pid || !r.spec.OwnUser { // SIGTERM would end an outer shim, and the run with it
+func (s *shim) terminate(exited <-chan struct{}) {
+	_, _ = s.pipes.control.agentEnd.Write([]byte{0}) // for isTerminating; the socket is closed if the run has no init
+	for _, p := range processesOfRun(s.pid, listProcesses()) {
+		if p.pid != s.pid || !s.spec.OwnUser { // SIGTERM would end an outer shim, and the run with it
 			p.signal(syscall.SIGTERM)
 		}
 	}

@@ -19,12 +19,10 @@ func TestEachRunFollowsTheLinkOfRoot(t *testing.T) {
 	point(first)
 	program := script(t, "touch "+current+"/new "+first+"/$NAME")
 	c := newConfinement(t, Config{Program: program, Writable: []string{current}, Private: []string{private}})
-	t.Cleanup(c.spareShim.endPreforking)
 	if got := c.Run(t.Context(), newTestRun("early", "")); !got.Done() {
 		t.Fatalf("got %v and %q, want success", got.Err, got.Stderr)
 	}
 
-	c.Prefork()
 	point(second)
 	got := c.Run(t.Context(), newTestRun("late", ""))
 	if inNew, inOld := fileExists(second+"/new"), fileExists(first+"/late"); !inNew || inOld {

@@ -99,14 +99,15 @@ func (f format) try(t *testing.T) {
 	if _, err := m.Run("systemctl", "is-active", "secgossip"); err == nil {
 		t.Error("the installation has started the agent")
 	}
-	run("echo 'only a test' | secgossip init --start --cluster demo --node web-1 --event-handler user:greet=cat --passphrase-file -")
+	run("echo 'only a test' | secgossip init --start --cluster demo --node web-1 --event-handler user:greet=cat --event-handler 'user:pause=sleep 2' --passphrase-file -")
 	run("secgossip event --coalesce=false greet hello")
 	m.Await("the run", func() (string, bool) {
 		runs, _ := m.Run("secgossip", "handlers", "runs")
 		return runs, strings.Contains(runs, "hello")
 	})
 	took := time.Since(begin)
-	m.Await("the installed shim, for the next run", func() (string, bool) {
+	m.Await("the installed shim in a run", func() (string, bool) {
+		run("secgossip event --coalesce=false pause")
 		running, _ := m.Run("sh", "-c", "readlink /proc/[0-9]*/exe") // fails if a process exits meanwhile
 		return running, strings.Contains(running, "/bin/secgossip-shim")
 	})

@@ -15,15 +15,23 @@ const shimName = "secgossip-handler-shim"
 
 // The shim inherits these descriptors in addition to 0 to 2. The program inherits none of them.
 const (
-	specFD    = 3 // the spec as JSON
-	controlFD = 4 // control socket, for the job and the status
-	programFD = 5 // the program, which Landlock must allow at any path
-	shimFD    = 6 // the shim's executable, which the shim closes first
+	specFD     = 3 // the spec as JSON
+	controlFD  = 4 // control socket
+	programFD  = 5 // the file that the shim executes, which Landlock must allow at any path
+	replacedFD = 6 // in a self-test, the program or interpreter of a normal run
+	scriptFD   = 7 // in a self-test, the script of a normal run
+	shimFD     = 8 // the shim's executable, which the shim closes first
 )
 
-// spec describes how a new shim must confine itself. It does not depend on the event. Like the job, it is
-// passed in a memory file, because every user can read the arguments of a process.
+// spec describes how a shim must confine itself, and which program it must run. The agent passes it in a memory
+// file, because every user can read the arguments of a process.
 type spec struct {
+	Program   string // configured path, for messages
+	Argv, Env []string
+	ExtraFD   int    // descriptor number of Run.ExtraFile; 0 without such a file
+	InPlaceOf string // in a self-test, the program that it replaces; empty in a normal run
+	Script    bool   // the shim has inherited scriptFD
+
 	Work string // writable working directory
 
 	Roots    []string // readable folders and files
@@ -54,45 +62,17 @@ func (s *spec) hasPIDNamespace() bool { return s.Namespaces["pid"] != "" }
 // usesMountTree reports whether a mountTree protects the files instead of Landlock.
 func (s *spec) usesMountTree() bool { return s.Landlock == 0 && len(s.Namespaces) > 0 }
 
-// job describes the program that a confined shim must run.
-type job struct {
-	*spec `json:"-"`
-
-	Program string // configured path, for messages
-
-	Argv []string
-	Env  []string
-
-	InPlaceOf string // in a self-test, the program that it replaces; empty in a normal run
-	Script    bool   // the script's descriptor is attached; self-tests only
-	PassedAs  int    // descriptor number for Run.ExtraFile; 0 without such a file
-
-	// The shim stores the descriptors that came with the job in these fields.
-	program  int // the program or its interpreter
-	selfTest int // the self-test program; self-tests only
-	script   int // the script; self-tests only
-	extraFD  int // Run.ExtraFile
-}
-
-// executableFD returns the descriptor of the file that the shim executes.
-func (j *job) executableFD() int {
-	if j.InPlaceOf != "" {
-		return j.selfTest
+// descriptors returns the descriptors above specFD that the shim needs.
+func (s *spec) descriptors() []int {
+	fds := []int{controlFD, programFD}
+	if s.InPlaceOf != "" {
+		fds = append(fds, replacedFD)
 	}
-	return j.program
-}
-
-// descriptors returns pointers to the fields for the job's descriptors, in the order in which they are sent.
-func (j *job) descriptors() []*int {
-	fds := []*int{&j.program}
-	if j.InPlaceOf != "" {
-		fds = append(fds, &j.selfTest)
+	if s.Script {
+		fds = append(fds, scriptFD)
 	}
-	if j.Script {
-		fds = append(fds, &j.script)
-	}
-	if j.PassedAs != 0 {
-		fds = append(fds, &j.extraFD)
+	if s.ExtraFD != 0 {
+		fds = append(fds, s.ExtraFD)
 	}
 	return fds
 }
@@ -103,6 +83,7 @@ func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
 		return nil, err
 	}
 	s := &spec{
+		Program:  c.path,
 		Work:     dir.work,
 		Roots:    c.roots(),
 		Readable: []string{dir.program}, Writable: writable, Private: c.privatePaths,
@@ -133,18 +114,18 @@ func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
 	return s, nil
 }
 
-// memoryFile writes a value as JSON to a memory file for the shim. Unlike a pipe, a file accepts any amount
-// of data without a reader.
-func memoryFile(name string, what any) (*os.File, error) {
-	text, err := json.Marshal(what)
+// writeSpec writes a spec to a memory file for the shim. Unlike a pipe, a file accepts any amount of data without a
+// reader.
+func writeSpec(s *spec) (*os.File, error) {
+	text, err := json.Marshal(s)
 	if err != nil {
 		return nil, err
 	}
-	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
+	fd, err := unix.MemfdCreate("spec", unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("memfd_create: %w", err)
 	}
-	file := os.NewFile(uintptr(fd), name)
+	file := os.NewFile(uintptr(fd), "spec")
 	if _, err = file.Write(text); err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}
@@ -155,21 +136,22 @@ func memoryFile(name string, what any) (*os.File, error) {
 	return file, nil
 }
 
-// readMemoryFile decodes the JSON in a file from memoryFile, and closes the file.
-func readMemoryFile(fd int, name string, into any) error {
-	file := os.NewFile(uintptr(fd), name)
+// readSpec decodes and closes the file from writeSpec.
+func readSpec() (*spec, error) {
+	file := os.NewFile(specFD, "spec")
 	defer file.Close()
 	decoder := json.NewDecoder(file)
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(into); err != nil {
-		return fmt.Errorf("reading the %s: %w", name, err)
+	s := new(spec)
+	if err := decoder.Decode(s); err != nil {
+		return nil, fmt.Errorf("reading the spec: %w", err)
 	}
-	return nil
+	return s, nil
 }
 
 // The shim writes these marks to the control socket:
 //
-//   - confinedMark when it is confined and waits for its job
+//   - confinedMark when it is confined and waits for the permission to start the program
 //   - readyMark when it is about to execute the program
 //   - endedMark and an exitReport when the program has ended, if the shim is process 1
 //
