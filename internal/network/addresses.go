@@ -42,7 +42,7 @@ func (a *agent) awaitAddress(options startOptions, setting, address string, list
 		if !taken && !isAddressMissing(err) {
 			if said && err == nil {
 				a.dispatcher.setWaitReason("")
-				a.runner.ReportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
+				a.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
 			}
 			return err
 		}
@@ -56,7 +56,7 @@ func (a *agent) awaitAddress(options startOptions, setting, address string, list
 		if !said || wait.IsInUse != taken {
 			said, wait.IsInUse = true, taken
 			a.dispatcher.setWaitReason(waitText(wait))
-			a.runner.ReportWait(wait)
+			a.runner.reportWait(wait)
 		}
 		select {
 		case <-options.ctx.Done():
@@ -108,12 +108,12 @@ func (a deferredAddr) String() string { return string(a) }
 
 // listenLater returns a listener that retries listen until it succeeds. reason is the error of the first attempt.
 func (a *agent) listenLater(setting, address string, listen func() (net.Listener, error), reason error) net.Listener {
-	a.runner.ReportWait(&link.WaitNotice{Setting: setting, Address: address, IsInUse: isPortInUse(reason)})
+	a.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsInUse: isPortInUse(reason)})
 	failed := func(err error) {
 		switch {
 		case err == nil:
 			a.problems.Clear(setting)
-			a.runner.ReportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
+			a.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
 		case isAddressMissing(err):
 			a.problems.Set(setting, fmt.Sprintf("the address %s (%s) is not on this host: it does not accept connections there", address, setting),
 				"bring its network up, or correct the setting and restart the agent")

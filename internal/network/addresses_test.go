@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -26,21 +25,15 @@ func waitingAgent(t *testing.T) (*agent, <-chan *link.WaitNotice) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for {
-			m, err := runner.Receive()
-			if err != nil {
-				return
-			}
-			told <- m.(*link.WaitNotice)
-		}
+		_ = runner.Serve(link.OnMessage(func(m *link.WaitNotice) error { told <- m; return nil }))
 	}()
 	t.Cleanup(func() {
 		check(t, network.Close())
 		check(t, runner.Close())
 		<-done
 	})
-	a := &agent{runner: runnerclient.New(network)}
-	a.runner.OnWait(func() {})
+	a := &agent{runner: newRunnerClient(network)}
+	a.runner.onWait = func() {}
 	return a, told
 }
 

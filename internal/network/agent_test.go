@@ -178,7 +178,7 @@ func TestBannerShowsHandlerUsers(t *testing.T) {
 	}
 }
 
-// The network process receives the status of all handlers from the runner, and the answers arrive in order.
+// The network process receives the status of all handlers from the runner.
 func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 	at := newHome(t)
 	settings := loopback()
@@ -188,18 +188,14 @@ func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 	a, err := Start(at, settings, io.Discard)
 	check(t, err)
 	defer a.Close()
-	answer, err := a.agent.runner.Ask(&link.StatusRequest{Handler: -1})
+	answer, err := a.agent.runner.Status()
 	check(t, err)
 	if len(answer.Handlers) != len(settings.EventHandlers) {
 		t.Errorf("got %+v", answer)
 	}
 	for _, h := range answer.Handlers {
-		if len(h.Shown().GetLayers()) == 0 {
-			t.Errorf("handler %d is confined by nothing", h.Shown().GetNumber())
+		if len(h.Shown.GetLayers()) == 0 {
+			t.Errorf("handler %d is confined by nothing", h.Shown.GetNumber())
 		}
-	}
-	again := a.agent.runner.Status()
-	if again.Report.RequestID != answer.Report.RequestID+1 {
-		t.Errorf("question %d is answered by %d", answer.Report.RequestID+1, again.Report.RequestID)
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/internal/service"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -214,8 +213,8 @@ func TestStreamsReceiveCoalescedEventsAfterQuiescentPeriod(t *testing.T) {
 		ours, theirs := net.Pipe()
 		go io.Copy(io.Discard, theirs)
 		l := link.New(ours, link.Network)
-		o := &observer{audits: new(auditor), runner: runnerclient.New(l), hub: service.NewHub(), logger: slog.New(slog.DiscardHandler), nowFunc: time.Now}
-		o.runner.UseTrust(public.Trust)
+		o := &observer{audits: new(auditor), runner: newRunnerClient(l), hub: service.NewHub(), logger: slog.New(slog.DiscardHandler), nowFunc: time.Now}
+		o.runner.trust.trust = public.Trust
 		o.startCoalescing()
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup

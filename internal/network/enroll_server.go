@@ -90,7 +90,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 			return nil, err
 		}
 	}
-	raw, err := a.runner.Enroll(a.ctx, request.Raw(), inUse)
+	raw, err := callIssuer(a.ctx, a.runner, &link.Enroll{Raw: request.Raw(), InUse: inUse})
 	if err != nil {
 		return nil, err
 	}

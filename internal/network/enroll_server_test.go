@@ -11,7 +11,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
@@ -54,12 +53,12 @@ func TestWarningOfASecondHostLastsADay(t *testing.T) {
 
 // The server rejects a replayed preamble, and the preamble of an expired invitation.
 func TestEnrollmentPreambleIsAcceptedOnce(t *testing.T) {
-	runner := runnerclient.New(nil)
+	runner := newRunnerClient(nil)
 	g := &enrollServer{agent: &agent{runner: runner}}
 	g.isReady.Store(true)
 	keys := enroll.New([32]byte{1}, time.Now().Add(enroll.Life)).Keys()
 	guest := link.Invitation{PreambleKey: keys.PreambleKey, Keeper: keys.KeeperKey, Host: keys.HostKey, Ends: time.Now().Add(time.Hour).Unix()}
-	runner.HandleMessage(&link.Invitations{All: []link.Invitation{guest}})
+	runner.invitations.Store(&link.Invitations{All: []link.Invitation{guest}})
 	knock := keys.NewPreamble()
 	for i, want := range []bool{true, false} {
 		if got := g.matchPreamble(knock) != nil; got != want {
@@ -67,7 +66,7 @@ func TestEnrollmentPreambleIsAcceptedOnce(t *testing.T) {
 		}
 	}
 	guest.Ends = time.Now().Add(-time.Hour).Unix()
-	runner.HandleMessage(&link.Invitations{All: []link.Invitation{guest}})
+	runner.invitations.Store(&link.Invitations{All: []link.Invitation{guest}})
 	if g.matchPreamble(keys.NewPreamble()) != nil {
 		t.Error("a host is let in after its time")
 	}

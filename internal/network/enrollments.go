@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/enrollments"
+	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/retry"
 )
 
@@ -25,7 +26,7 @@ const (
 // syncEnrollments merges the enrollment lists of the other keepers into the local list. It returns the merged
 // list and the names of the keepers that did not answer.
 func (a *agent) syncEnrollments(ctx context.Context) (enrollments.List, []string, error) {
-	own, err := a.runner.Exchange(ctx, nil)
+	own, err := callIssuer(ctx, a.runner, new(link.EnrollmentList))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -33,7 +34,7 @@ func (a *agent) syncEnrollments(ctx context.Context) (enrollments.List, []string
 	defer cancel()
 	lists, silent := a.node.AskEnrollments(asking, sha256.Sum256(own))
 	for _, list := range lists {
-		if own, err = a.runner.Exchange(ctx, list); err != nil {
+		if own, err = callIssuer(ctx, a.runner, &link.EnrollmentList{All: list}); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -44,7 +45,7 @@ func (a *agent) syncEnrollments(ctx context.Context) (enrollments.List, []string
 // serveEnrollments returns the local enrollment list for another keeper. It returns nil if the list has the
 // given digest, because that keeper then has the same list.
 func (a *agent) serveEnrollments(digest [32]byte) ([]byte, error) {
-	own, err := a.runner.Exchange(a.ctx, nil)
+	own, err := callIssuer(a.ctx, a.runner, new(link.EnrollmentList))
 	if err != nil || sha256.Sum256(own) == digest {
 		return nil, err
 	}

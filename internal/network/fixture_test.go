@@ -13,7 +13,6 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/runner"
-	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
@@ -54,15 +53,10 @@ func Start(at home.Home, settings settings.Settings, log io.Writer) (_ *testAgen
 	w.link = link.New(theirs, link.Network)
 	go func() {
 		defer close(w.serveDone)
-		_, _ = w.runner.Serve(runnerEnd, func() {})
+		_ = w.runner.Serve(runnerEnd, func() {})
 		_ = runnerEnd.Close()
 	}()
-	remote := runnerclient.New(w.link)
-	incoming := receiveFromRunner(w.link, func() {})
-	go func() {
-		for range dispatchMessages(incoming, remote, new(nameServers), func() {}) {
-		}
-	}()
+	remote := serveRunner(w.link, func() {}).runner
 	if w.agent, err = startAgent(at, settings, remote, startOptions{ctx: context.Background(), handlers: settings.HandlersText(plan)}, log); err != nil {
 		return nil, errors.Join(err, w.stopRunner())
 	}

@@ -235,7 +235,7 @@ func (a *agent) askProvider(ctx context.Context, place string) ([]string, error)
 	if number < 0 {
 		return nil, discover.ErrNoPrograms
 	}
-	return a.runner.Find(ctx, number)
+	return a.runner.runProvider(ctx, number)
 }
 
 // providerStatus returns the status of each discovery provider, keyed by its index and program path. The
@@ -244,7 +244,7 @@ func (a *agent) providerStatus() map[string]string {
 	all := make(map[string]string)
 	for number, place := range a.plan.Providers {
 		path, _, _ := discover.Provider(place)
-		m := a.runner.Provider(number)
+		m := a.runner.providerResult(number)
 		text := fmt.Sprintf("%d runs, %d failures, %d addresses", m.Runs, m.Failures, len(m.Addresses))
 		if m.Problem != "" {
 			text += ", failed: " + m.Problem

@@ -84,12 +84,13 @@ func (a *agent) collectMetrics() []metrics.Metric {
 	f := a.node.Figures()
 	var asked, unanswered uint64
 	for number := range a.plan.Providers {
-		m := a.runner.Provider(number)
+		m := a.runner.providerResult(number)
 		asked, unanswered = asked+m.Runs, unanswered+m.Failures
 	}
-	status, waiting := a.runner.Status(), 0
+	status, _ := a.runner.Status() // after an error, the previous status
+	waiting := 0
 	for _, s := range status.Handlers {
-		waiting += int(s.Shown().GetWaiting())
+		waiting += int(s.Shown.GetWaiting())
 	}
 	members := map[string]float64{}
 	for _, status := range secgossip.Statuses {
@@ -115,8 +116,8 @@ func (a *agent) collectMetrics() []metrics.Metric {
 		}
 	}
 	gossip, rpc := floats(f.Counters), floats(a.rpcCounters())
-	dropped := status.Report.Dropped + a.runner.Dropped() // includes events that never reached a handler's queue
-	handlers := map[string]float64{"runs": float64(status.Report.Runs), "failures": float64(status.Report.Failures), "events_dropped": float64(dropped)}
+	dropped := status.Dropped + a.runner.droppedQueries.Load() // includes events that never reached a handler's queue
+	handlers := map[string]float64{"runs": float64(status.Runs), "failures": float64(status.Failures), "events_dropped": float64(dropped)}
 	providers := map[string]float64{"runs": float64(asked), "failures": float64(unanswered)}
 	all := []metrics.Metric{
 		{Name: "secgossip_build_info", Help: "The version of the agent.", Kind: metrics.Gauge, Label: "version", Values: map[string]float64{a.options.release: 1}},

@@ -7,30 +7,42 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
 // orderTimeout limits the wait for the runner's first message, the link.StartConfig with the settings.
 const orderTimeout = 30 * time.Second
 
+// process holds the state of the network process that the runner's commands need.
+type process struct {
+	runner  *runnerClient
+	servers nameServers
+	orders  chan *link.StartConfig // closed when the link has ended
+	stops   chan *link.Stop        // holds the first two stop commands; closed when the link has ended
+
+	startup       context.Context // cancelled by a stop command or the end of the link
+	cancelStartup context.CancelFunc
+
+	reloadMu   sync.Mutex // held during a reload
+	reloadable *agent     // nil unless the agent is running
+}
+
 // Run is the main function of the network process. It runs an agent with the settings from the runner until
 // the runner stops it, a client asks it to leave, or joining fails. Then it sends the result to the runner.
 // Run calls lost if the link to the runner breaks or no link.StartConfig arrives.
 func Run(l *link.Link, log io.Writer, lost func()) {
-	incoming := receiveFromRunner(l, lost)
+	p := serveRunner(l, lost)
 	var order *link.StartConfig
 	select {
-	case m, ok := <-incoming:
-		if order, ok = m.(*link.StartConfig); !ok {
-			lost()
-			return
-		}
+	case order = <-p.orders:
 	case <-time.After(orderTimeout):
+	}
+	if order == nil {
 		lost()
 		return
 	}
@@ -39,28 +51,57 @@ func Run(l *link.Link, log io.Writer, lost func()) {
 		paths.replacer = strings.NewReplacer(homePath, order.Home, stateDirPath, order.StateDir)
 		log = &rewritingWriter{output: log, paths: paths}
 	}
-	err := runAgent(l, order, paths, incoming, log)
-	if sent := l.Send(paths.finalMessage(err)); sent != nil {
+	if l.Send(&link.ExitStatus{Error: paths.linkError(p.runAgent(order, paths, log))}) != nil {
 		lost()
 	}
 }
 
-// receiveFromRunner returns a channel with the runner's messages. If the link breaks, it calls lost and
-// closes the channel.
-func receiveFromRunner(l *link.Link, lost func()) <-chan link.Message {
-	incoming := make(chan link.Message, 64)
+// serveRunner serves the functions that the runner may call, in the background. It calls lost when the link has ended.
+func serveRunner(l *link.Link, lost func()) *process {
+	p := &process{runner: newRunnerClient(l), orders: make(chan *link.StartConfig, 1), stops: make(chan *link.Stop, 2)}
+	p.startup, p.cancelStartup = context.WithCancel(context.Background())
 	go func() {
-		defer close(incoming)
-		for {
-			m, err := l.Receive()
-			if err != nil {
-				lost()
-				return
-			}
-			incoming <- m
-		}
+		_ = l.Serve(append(p.runner.functions(), // the runner reports the end of the link
+			link.OnMessage(func(m *link.StartConfig) error { offerCommand(p.orders, m); return nil }),
+			link.OnMessage(func(m *link.Stop) error { p.cancelStartup(); offerCommand(p.stops, m); return nil }),
+			link.OnMessage(func(m *link.Servers) error { p.servers.addresses.Store(&m.Addresses); return nil }),
+			// New tags wait for other members, so a reload must not delay the runner's other messages.
+			link.OnCall(link.NewPool(1, "the previous reload has not ended"), p.reloadAgent),
+		)...)
+		lost()
+		p.cancelStartup()
+		close(p.orders)
+		close(p.stops)
 	}()
-	return incoming
+	return p
+}
+
+// offerCommand queues a command. It drops the command if the queue is full.
+func offerCommand[M any](queue chan<- M, command M) {
+	select {
+	case queue <- command:
+	default:
+	}
+}
+
+// setReloadable waits for a reload in progress, and sets the agent that further reloads change. nil refuses them.
+func (p *process) setReloadable(a *agent) {
+	p.reloadMu.Lock()
+	defer p.reloadMu.Unlock()
+	p.reloadable = a
+}
+
+func (p *process) reloadAgent(_ context.Context, m *link.Reconfigure) (link.SettingKeys, error) {
+	p.reloadMu.Lock()
+	defer p.reloadMu.Unlock()
+	if p.reloadable == nil {
+		return nil, errors.New("the agent is about to leave the cluster")
+	}
+	changed, err := p.reloadable.reconfigure(m)
+	if err != nil {
+		return changed, p.reloadable.options.paths.linkError(err)
+	}
+	return changed, nil
 }
 
 // File descriptors that the network process inherits in addition to stdin, stdout and stderr.
@@ -90,22 +131,17 @@ func foldersOf(order *link.StartConfig) (home.Home, home.StateDir) {
 }
 
 // runAgent starts an agent and executes the runner's commands until the agent stops.
-func runAgent(l *link.Link, order *link.StartConfig, paths pathRewriter, incoming <-chan link.Message, log io.Writer) error {
+func (p *process) runAgent(order *link.StartConfig, paths pathRewriter, log io.Writer) error {
 	settings, err := settings.FromRunner(order.Settings)
 	if err != nil {
 		return err
 	}
 	at, stateDir := foldersOf(order)
-	runner := runnerclient.New(l)
-	servers := new(nameServers)
 	if order.SendsNameServers {
-		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: servers.dialNameServer}
+		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: p.servers.dialNameServer}
 	}
-	starting, callOff := context.WithCancel(context.Background())
-	defer callOff()
-	commands := dispatchMessages(incoming, runner, servers, callOff)
-	a, err := startAgent(at, settings, runner, startOptions{
-		ctx: starting, portTimeout: link.InUseTimeout, confine: newConfineFunc(order), handlers: order.Handlers, stateDir: stateDir, release: order.Release, paths: paths,
+	a, err := startAgent(at, settings, p.runner, startOptions{
+		ctx: p.startup, portTimeout: link.InUseTimeout, confine: newConfineFunc(order), handlers: order.Handlers, stateDir: stateDir, release: order.Release, paths: paths,
 	}, log)
 	if errors.Is(err, link.ErrStartCanceled) {
 		return nil
@@ -116,118 +152,54 @@ func runAgent(l *link.Link, order *link.StartConfig, paths pathRewriter, incomin
 	self := a.node.Endpoint()
 	// Send the members from the previous run, so that handlers that write member lists include members that
 	// have not answered yet.
-	if err := runner.Members(link.EventKnown, a.node.Members()); err != nil {
+	if err := p.runner.sendMembers(link.EventKnown, a.node.Members()); err != nil {
 		a.logger.Warn("cannot send the members of the previous run to handlers", "error", err)
 	}
-	if err := l.Send(&link.ReadyNotice{Addr: self.Addr().AsSlice(), Port: self.Port()}); err != nil {
-		return errors.Join(err, a.Close())
+	p.setReloadable(a)
+	err = p.runner.link.Send(&link.ReadyNotice{Addr: self.Addr().AsSlice(), Port: self.Port()})
+	var leave func() error
+	if err == nil {
+		a.goroutines.Go(func() { a.reportHealth(p.runner.link) })
+		leave, err = p.awaitStop(a, log)
 	}
-	a.goroutines.Go(func() { a.reportHealth(l) })
-	joined, goes := a.Join(), a.LeaveToReturn
-	for {
+	p.setReloadable(nil)
+	if leave != nil {
+		err = p.leaveCluster(a, leave, log)
+	}
+	return errors.Join(err, a.Close())
+}
+
+// awaitStop joins the cluster and waits for a reason to stop. If the node must leave the cluster first, awaitStop
+// returns the function for that.
+func (p *process) awaitStop(a *agent, log io.Writer) (leave func() error, err error) {
+	for joined := a.Join(); err == nil; {
 		select {
-		case err := <-joined:
-			if err != nil {
-				return errors.Join(err, a.Close())
+		case err = <-joined:
+		case stop := <-p.stops:
+			if stop != nil && stop.Leave {
+				leave = a.LeaveToReturn
 			}
-			continue
-		case command, ok := <-commands:
-			switch c := command.(type) {
-			case *link.CheckReload, *link.ApplyReload:
-				if err := a.handleReloadPhase(l, c); err != nil {
-					return errors.Join(err, a.Close())
-				}
-				continue
-			case *link.Stop:
-				if !c.Leave {
-					return a.Close()
-				}
-			}
-			if !ok {
-				return a.Close()
-			}
+			return leave, nil
 		case <-a.LeaveRequested():
 			fmt.Fprintln(log, "==> Asked to leave the cluster...")
-			goes = a.Leave
+			return a.Leave, nil
 		}
-		return leaveAndStop(l, a, goes, commands, log)
 	}
+	return nil, err
 }
 
-// dispatchMessages passes the runner's responses to the runner client, and returns a channel with the
-// runner's commands. It calls stopping as soon as a Stop command arrives or the link closes, so that a
-// startup in progress can be cancelled.
-func dispatchMessages(incoming <-chan link.Message, runner *runnerclient.Runner, servers *nameServers, stopping func()) <-chan link.Message {
-	commands := make(chan link.Message, 8)
-	go func() {
-		defer close(commands)
-		defer stopping()
-		for m := range incoming {
-			if _, stop := m.(*link.Stop); stop {
-				stopping()
-			}
-			switch m := m.(type) {
-			case *link.Servers:
-				servers.addresses.Store(&m.Addresses)
-			case *link.Stop, *link.CheckReload, *link.ApplyReload:
-				select {
-				case commands <- m:
-				default: // the queue is full, which takes a flood of signals; drop the command
-				}
-			default:
-				runner.HandleMessage(m)
-			}
-		}
-	}()
-	return commands
-}
-
-// leaveAndStop leaves the cluster and then stops the agent. A second signal stops the agent immediately.
-func leaveAndStop(l *link.Link, a *agent, goes func() error, commands <-chan link.Message, log io.Writer) error {
+// leaveCluster waits until the node has left the cluster. A second signal ends the wait.
+func (p *process) leaveCluster(a *agent, leave func() error, log io.Writer) error {
 	left := make(chan error, 1)
-	go func() { left <- goes() }()
-	for {
-		select {
-		case err := <-left:
-			close(a.leaveDone)
-			return errors.Join(err, a.Close())
-		case command, ok := <-commands:
-			switch c := command.(type) {
-			case *link.CheckReload:
-				_ = l.Send(&link.CheckResult{Number: c.Number, Problem: "the agent is about to leave the cluster"}) // an error means that the runner is gone
-				continue
-			case *link.ApplyReload:
-				continue // the preceding Check was refused
-			}
-			if ok {
-				fmt.Fprintln(log, "==> Caught a second signal, stopping at once...")
-			}
-			return errors.Join(errors.New("stopped before the cluster knew that this node leaves"), a.Close())
+	go func() { left <- leave() }()
+	select {
+	case err := <-left:
+		close(a.leaveDone)
+		return err
+	case stop := <-p.stops:
+		if stop != nil {
+			fmt.Fprintln(log, "==> Caught a second signal, stopping at once...")
 		}
+		return errors.New("stopped before the cluster knew that this node leaves")
 	}
-}
-
-// handleReloadPhase executes the check phase or the apply phase of a reload, and sends the result to the
-// runner.
-func (a *agent) handleReloadPhase(l *link.Link, half link.Message) error {
-	switch half := half.(type) {
-	case *link.CheckReload:
-		answer := &link.CheckResult{Number: half.Number}
-		if err := a.checkReload(half); err != nil {
-			answer.Problem, answer.Hint = a.options.paths.textWithHint(err)
-		}
-		return l.Send(answer)
-	case *link.ApplyReload:
-		if !half.Use {
-			a.pendingReload = nil
-			return nil
-		}
-		changed, err := a.applyReload(half.Number)
-		answer := &link.ApplyResult{Number: half.Number, Settings: changed}
-		if err != nil {
-			answer.Problem, _ = a.options.paths.textWithHint(err)
-		}
-		return l.Send(answer)
-	}
-	return nil
 }

@@ -1,12 +1,10 @@
 package network
 
 import (
-	"errors"
 	"io"
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // pathRewriter replaces the /proc/self/fd paths of the home and the state directory with their real paths, in
@@ -20,22 +18,13 @@ func (w pathRewriter) rewrite(text string) string {
 	return w.replacer.Replace(text)
 }
 
-// textWithHint returns the message and the hint of err, with paths rewritten and the length limited for the
-// link.
-func (w pathRewriter) textWithHint(err error) (problem, next string) {
-	say := func(text string) string { return link.Text(w.rewrite(text), link.MaxText) }
-	return say(err.Error()), say(shell.StepOf(err))
-}
-
-// finalMessage returns the last message to the runner, which reports the error that stopped the agent, if
-// any.
-func (w pathRewriter) finalMessage(err error) *link.ExitStatus {
-	if err == nil {
-		return new(link.ExitStatus)
+// linkError converts err for the runner, with paths rewritten. It returns nil for nil.
+func (w pathRewriter) linkError(err error) *link.Error {
+	e := link.NewError(err)
+	if e != nil {
+		e.Text, e.Next = link.Text(w.rewrite(e.Text), link.MaxText), link.Text(w.rewrite(e.Next), link.MaxText)
 	}
-	f := &link.ExitStatus{Setup: errors.Is(err, link.ErrSetup)}
-	f.Problem, f.Hint = w.textWithHint(err)
-	return f
+	return e
 }
 
 // rewritingWriter is an io.Writer that rewrites paths in the log. [service.RewritePaths] does the same for

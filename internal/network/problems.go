@@ -60,14 +60,14 @@ func (f *problemSet) listActive() (all []secgossip.Problem) {
 // cluster's problem list.
 func (a *agent) localProblems() []secgossip.Problem {
 	all := a.problems.listActive()
-	status := a.runner.Status()
+	status, _ := a.runner.Status() // after an error, the previous status
 	for _, h := range status.Handlers {
 		all = append(all, handlerProblems(h, time.Now())...)
 	}
-	all = append(all, valueProblems(status.Report)...)
-	all = append(all, rootAdvice(status.Report)...)
-	all = append(all, settingsProblems(status.Report)...)
-	all = append(all, restartAdvice(status.Report)...)
+	all = append(all, valueProblems(status)...)
+	all = append(all, rootAdvice(status)...)
+	all = append(all, settingsProblems(status)...)
+	all = append(all, restartAdvice(status)...)
 	for i, p := range all {
 		all[i].What, all[i].Next = a.options.paths.rewrite(p.What), a.options.paths.rewrite(p.Next)
 	}
@@ -122,8 +122,8 @@ const slowHandlerHint = "make it faster, or let more events wait: `queue` in its
 
 // handlerProblems returns the problems of a handler. If an error from package handler ends with "; fix: ...",
 // that part becomes the hint.
-func handlerProblems(h *link.Handler, now time.Time) (all []secgossip.Problem) {
-	shown := h.Shown()
+func handlerProblems(h link.Handler, now time.Time) (all []secgossip.Problem) {
+	shown := h.Shown
 	name := fmt.Sprintf("handler %d (%s)", shown.GetNumber(), shown.GetName())
 	if degraded := shown.GetDegraded(); degraded != "" {
 		what, next, found := strings.Cut(degraded, "; fix: ")

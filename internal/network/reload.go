@@ -10,62 +10,43 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// checkedReload holds the settings and identity that checkReload has validated, until applyReload applies
-// them.
-type checkedReload struct {
-	number   uint64
-	settings settings.Settings
-	plan     settings.Plan
-	identity *home.VerifiedIdentity
-}
-
-// checkReload is the first phase of a reload. It validates the settings and identity files from the runner,
-// and stores them without applying them.
-func (a *agent) checkReload(c *link.CheckReload) error {
-	a.pendingReload = nil
+// reconfigure verifies the settings and identity files of a reload. Unless the request is a dry run, it then applies
+// them and returns the keys of the changed settings.
+func (a *agent) reconfigure(c *link.Reconfigure) (changed []string, err error) {
 	settings, err := settings.FromRunner(c.Settings)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	plan, err := settings.Plan()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	files := home.Files{Bundle: c.Bundle, Certificate: c.Certificate, Credential: c.Credential}
 	identity, err := a.identity.Reread(files, time.Now())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if own := a.credential.Load(); identity.Credential.Term().Signed.Before(own.Credential.Term().Signed) {
 		// The credential on disk is older than the one in use, because a write failed or an old file was
 		// restored. Prefer the credential in use, which expires later.
 		certificate, err := a.identity.Identity.Certificate()
 		if err != nil {
-			return err
+			return nil, err
 		}
 		files.Certificate, files.Credential = pki.EncodeCertificates(certificate.Certificate), own.Raw
 		if newer, err := a.identity.Reread(files, time.Now()); err == nil {
 			identity = newer
 		}
 	}
-	a.pendingReload = &checkedReload{c.Number, settings, plan, identity}
-	return nil
-}
-
-// applyReload is the second phase of a reload. It applies the result of checkReload with the same number, and
-// returns the names of the changed settings.
-func (a *agent) applyReload(number uint64) (changed []string, err error) {
-	next := a.pendingReload
-	a.pendingReload = nil
-	if next == nil || next.number != number {
-		return nil, errors.New("internal error: no checked reload has that number")
+	if c.IsDryRun {
+		return nil, nil
 	}
-	if err := a.applyReloadedIdentity(next.identity); err != nil {
+	if err := a.applyReloadedIdentity(identity); err != nil {
 		return nil, err
 	}
-	a.logger.Info("identity reloaded", "until", next.identity.Credential.NotAfter)
-	changed, err = a.applySettings(next.settings, next.plan)
-	if renewErr := a.node.Renew(next.identity.Raw); renewErr != nil {
+	a.logger.Info("identity reloaded", "until", identity.Credential.NotAfter)
+	changed, err = a.applySettings(settings, plan)
+	if renewErr := a.node.Renew(identity.Raw); renewErr != nil {
 		a.logger.Error("cannot announce the new certificate to the cluster: reload again", "error", renewErr)
 		err = errors.Join(err, renewErr)
 	}

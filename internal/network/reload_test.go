@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// The check phase changes nothing. The apply phase applies only the checked reload with the same number.
+// A dry run changes nothing, and the second phase verifies its data again.
 func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	at := newHome(t)
 	a, err := Start(at, loopback(), new(strings.Builder))
@@ -26,25 +26,21 @@ func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	settings.Tags, settings.LogLevel = map[string]string{"role": "web"}, "debug"
 	text, err := settings.ForNetwork()
 	check(t, err)
-	half := &link.CheckReload{Number: 1, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}
-	check(t, a.checkReload(half))
-	if _, err := a.applyReload(2); err == nil {
-		t.Error("what was not checked is used")
-	}
-	if _, err := a.applyReload(1); err == nil {
-		t.Error("what was forgotten is used")
+	half := &link.Reconfigure{Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}
+	half.IsDryRun = true
+	_, err = a.reconfigure(half)
+	check(t, err)
+	half.IsDryRun, half.Credential = false, []byte("damaged")
+	if _, err := a.reconfigure(half); err == nil || errors.Is(err, link.ErrSetup) {
+		t.Errorf("got %v, want the credential refused", err)
 	}
 	if len(a.tags.currentTags()) != 0 {
 		t.Errorf("tags are %v already", a.tags.currentTags())
 	}
-	check(t, a.checkReload(half))
-	changed, err := a.applyReload(1)
+	half.Credential = files.Credential
+	changed, err := a.reconfigure(half)
 	if err != nil || strings.Join(changed, " ") != "log-level tag" || a.tags.currentTags()["role"] != "web" {
 		t.Errorf("got %v, %v; tags %v", changed, err, a.tags.currentTags())
-	}
-	half.Credential = []byte("nobody's")
-	if err := a.checkReload(half); err == nil || errors.Is(err, link.ErrSetup) {
-		t.Errorf("got %v, want the credential refused", err)
 	}
 }
 
@@ -75,8 +71,7 @@ func TestRenewedCertificateOutlivesAFullDiskAndAReload(t *testing.T) {
 	}
 	text, err := loopback().ForNetwork()
 	check(t, err)
-	check(t, a.checkReload(&link.CheckReload{Number: 1, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}))
-	_, err = a.applyReload(1)
+	_, err = a.reconfigure(&link.Reconfigure{Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential})
 	check(t, err)
 	own, err := a.identity.Identity.Certificate()
 	if check(t, err); !bytes.Equal(a.credential.Load().Raw, renewed.Credential) || !bytes.Equal(own.Certificate[0], renewed.Chain[0]) {

@@ -30,7 +30,7 @@ func (a *agent) applyRenewal(ctx context.Context, certificate, credential []byte
 	if err != nil {
 		return err
 	}
-	if err := a.runner.StoreIdentity(ctx, certificate, credential, nil); err != nil {
+	if _, err := callIssuer(ctx, a.runner, &link.StoreIdentity{Certificate: certificate, Credential: credential}); err != nil {
 		a.logger.Error("the renewed certificate is in use, but not on disk: the agent retries", "error", err)
 		a.identityStore.hasUnsavedRenewal = true
 	}
@@ -54,14 +54,14 @@ func (a *agent) renewAtIssuer(request []byte) ([]byte, error) {
 	if !a.mayHaveIssuer() {
 		return nil, secgossip.ErrNotKeeper
 	}
-	return a.runner.Renew(a.ctx, request)
+	return callIssuer(a.ctx, a.runner, &link.Renew{Raw: request})
 }
 
 // applyTrustList sends a new trust list to the runner, so that queued events of clients that are no longer
 // trusted do not run. It also wakes the renewer, because the list may have revoked the issuer of this node.
 func (a *agent) applyTrustList() {
 	a.runInBackground(func() {
-		if err := a.runner.SendTrust(); err != nil && a.ctx.Err() == nil {
+		if err := a.runner.sendTrust(); err != nil && a.ctx.Err() == nil {
 			a.logger.Warn("cannot send the trust list to the runner", "error", err)
 		}
 		select {
@@ -79,7 +79,7 @@ func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {
 		return nil
 	}
 	a.dispatcher.setWaitReason("the agent is not running yet: its certificate has expired, and it waits for a keeper to renew it")
-	a.runner.ReportWait(&link.WaitNotice{Setting: link.Certificate})
+	a.runner.reportWait(&link.WaitNotice{Setting: link.Certificate})
 	if !a.renewer(a.requestRenewalAfterExpiry).Retry(ctx) {
 		return link.ErrStartCanceled
 	}
@@ -94,7 +94,7 @@ func (a *agent) requestRenewalAfterExpiry(ctx context.Context, request []byte) (
 	known := secgossip.ReadSavedState(a.stateDir.State(), a.identity.Trust, time.Now()).Addresses()
 	var own error
 	if a.mayHaveIssuer() {
-		answer, err := a.runner.Renew(ctx, request)
+		answer, err := callIssuer(ctx, a.runner, &link.Renew{Raw: request})
 		if err == nil {
 			return answer, nil
 		}
@@ -131,7 +131,7 @@ func (a *agent) renewClient() {
 }
 
 func (a *agent) renewClientNow(ctx context.Context) error {
-	request, err := a.runner.ClientRenewal(ctx)
+	request, err := callIssuer(ctx, a.runner, new(link.RenewClient))
 	if err != nil || len(request) == 0 {
 		return err
 	}
@@ -139,5 +139,6 @@ func (a *agent) renewClientNow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return a.runner.StoreClient(ctx, answer)
+	_, err = callIssuer(ctx, a.runner, &link.RenewClient{Answer: answer})
+	return err
 }

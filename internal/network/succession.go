@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/internal/succession"
 	"github.com/secgossip/secgossip/pki"
@@ -67,7 +68,7 @@ func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem stri
 	}
 	fresh, err := a.identity.VerifyRenewal(certificate, issued.Raw, time.Now())
 	if err == nil {
-		err = a.runner.StoreIdentity(ctx, certificate, issued.Raw, bundle)
+		_, err = callIssuer(ctx, a.runner, &link.StoreIdentity{Certificate: certificate, Credential: issued.Raw, Bundle: bundle})
 	}
 	if err == nil {
 		err = fresh.Use()

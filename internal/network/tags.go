@@ -6,14 +6,14 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/secgossip/secgossip/internal/runnerclient"
+	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
 // tags tracks the tags of this node and sends changes to the runner. The settings define the initial tags,
 // and changes by clients override them.
 type tags struct {
-	runner   *runnerclient.Runner
+	runner   *runnerClient
 	snapshot atomic.Pointer[map[string]string]
 
 	mu       sync.Mutex        // held while the tags change
@@ -22,7 +22,7 @@ type tags struct {
 
 // newTags returns the tags from the settings. Changes by clients are added after the node has started,
 // because the node stores them.
-func newTags(settings map[string]string, runner *runnerclient.Runner) *tags {
+func newTags(settings map[string]string, runner *runnerClient) *tags {
 	t := &tags{runner: runner, settings: settings}
 	t.snapshot.Store(&settings)
 	return t
@@ -34,7 +34,7 @@ func (t *tags) currentTags() map[string]string { return *t.snapshot.Load() }
 // set stores the node's tags and sends them to the runner.
 func (t *tags) set(all map[string]string) error {
 	t.snapshot.Store(&all)
-	if err := t.runner.Tags(all); err != nil {
+	if err := t.runner.link.Send(&link.Tags{Tags: all}); err != nil {
 		return fmt.Errorf("sending the tags to the runner: %w", err)
 	}
 	return nil

@@ -37,7 +37,11 @@ func (a *agent) forwardValues() {
 		// IsCurrent is read first, so that it never describes values that were read before the comparison.
 		values := &link.Values{IsCurrent: a.node.HasCurrentValues()}
 		if values.Items = a.node.SignedValues(); hadValues || len(values.Items) > 0 {
-			if err := a.runner.SendValues(values); err != nil {
+			err := a.runner.sendTrust() // the runner needs it to verify the values
+			if err == nil {
+				err = a.runner.link.Send(values)
+			}
+			if err != nil {
 				if errors.Is(err, link.ErrClosed) || !retry.Sleep(a.ctx, time.Second) {
 					return
 				}
@@ -57,9 +61,9 @@ func (a *agent) forwardValues() {
 // problems, too, so they do not contain the text of the value.
 func valueProblems(report *link.Report) (all []secgossip.Problem) {
 	for _, record := range report.Values {
-		name, reason := record.Shown.GetName(), record.Shown.GetReason()
+		name, reason := record.GetName(), record.GetReason()
 		p := secgossip.Problem{Kind: secgossip.KindHandlers, Severity: secgossip.SeverityAdvice}
-		switch record.Shown.GetState() {
+		switch record.GetState() {
 		case completion.StateFailed:
 			p.Severity, p.Cause = secgossip.SeverityCritical, "a handler for the value has failed or cannot run"
 			p.Next = "`secgossip handlers runs` shows the output. The agent repeats the run by itself, and at once after `secgossip reload`"

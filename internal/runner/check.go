@@ -23,7 +23,7 @@ func Check(at home.Home, chosen settings.Settings, plan settings.Plan) error {
 		Specs: plan.Handlers, Settings: chosen.ForHandlers(plan.Timeout), Private: r.privatePaths(chosen),
 	})
 	problems = append(problems, handlerError(err))
-	asked, askedErr := r.newProviders(plan.Providers, chosen, false)
+	_, askedErr := r.newProviders(plan.Providers, chosen, false)
 	problems = append(problems, handlerError(askedErr))
 	// Start the timeout only now, because the self-tests of many sandboxes can take longer than CloseTimeout.
 	ctx, cancel := context.WithTimeout(context.Background(), link.CloseTimeout)
@@ -31,7 +31,6 @@ func Check(at home.Home, chosen settings.Settings, plan settings.Plan) error {
 	if err == nil {
 		problems = append(problems, handlers.Close(ctx))
 	}
-	problems = append(problems, asked.close(ctx))
 	return errors.Join(problems...)
 }
 

@@ -27,7 +27,7 @@ func TestClientIsCheckedAgainLaterOrAfterARevocation(t *testing.T) {
 	h := newFakeNetworkAt(t, at)
 	due := func() bool {
 		t.Helper()
-		return len(h.ask(t, &link.RenewClient{RequestID: 1}, nil).Answer) > 0
+		return len(mustCall(t, h, new(link.RenewClient))) > 0
 	}
 	if due() {
 		t.Error("a client that was just issued is to be renewed")
@@ -59,10 +59,10 @@ func TestHomeClientRejectsARenewalThatATrustListInvalidates(t *testing.T) {
 	check(t, err)
 
 	h := newFakeNetworkAt(t, at)
-	request := h.ask(t, &link.RenewClient{RequestID: 1}, nil).Answer
-	answer := h.ask(t, &link.Renew{RequestID: 2, Raw: request}, nil).Answer
+	request := mustCall(t, h, new(link.RenewClient))
+	answer := mustCall(t, h, &link.Renew{Raw: request})
 	check(t, h.Send(&link.Issuer{Certificate: list}))
-	if got := h.ask(t, &link.RenewClient{RequestID: 3, Answer: answer}, nil); !strings.Contains(got.Problem, "trust list") {
-		t.Errorf("got the problem %q, want an end by the trust list", got.Problem)
+	if _, err := callRunner(t, h, &link.RenewClient{Answer: answer}); err == nil || !strings.Contains(err.Error(), "trust list") {
+		t.Errorf("got %v, want an end by the trust list", err)
 	}
 }

@@ -17,7 +17,8 @@ import (
 )
 
 // runEvent verifies a client's event and dispatches it to the handlers.
-func (r *Runner) runEvent(m *link.SignedEvent) {
+func (r *Runner) runEvent(m *link.SignedEvent) error {
+	r.beginOnce.Do(r.beginRuns) // events from before the restart arrive before ReadyNotice
 	e, err := r.verifier.verifyEvent(m.Raw, m.Payload, r.tags)
 	if err == nil && m.Origin != "" {
 		_, err = pki.ParseName(m.Origin) // it becomes an environment variable of the handler
@@ -26,16 +27,26 @@ func (r *Runner) runEvent(m *link.SignedEvent) {
 		r.countRefusal(err)
 		r.progress.noteRefused(m.Raw)
 		r.progress.noteHandlersBegun(m.Number) // no handler will run, so acknowledge the event
-		return
+		return nil
 	}
 	all := e.Each()
 	r.progress.expectHandlers(m.Number, len(all))
 	for _, one := range all {
 		event := r.eventOf(one)
 		event.Origin, event.Number = m.Origin, m.Number
-		r.handlers.Dispatch(event)
+		r.dispatchEvent(event)
 	}
+	return nil
 }
+
+// dispatchEvent passes an event to the handlers, including a program that was just copied to the folder of handlers.
+func (r *Runner) dispatchEvent(e handler.Event) {
+	r.folder.awaitUpdate()
+	r.handlers.Dispatch(e)
+}
+
+// maxFilterNames is the maximum number of names in a link.EventFilter. With more names, all events are forwarded.
+const maxFilterNames = 128
 
 // sendEventFilter sends the names of the user events that have a handler, so that the network process
 // forwards only these events.
@@ -52,7 +63,7 @@ func sendEventFilter(l *link.Link, handlers []handler.Spec) error {
 			}
 		}
 	}
-	if m.All = m.All || len(m.Names) > link.MaxFilterNames; m.All {
+	if m.All = m.All || len(m.Names) > maxFilterNames; m.All {
 		m.Names = nil
 	}
 	return l.Send(m)
@@ -88,12 +99,13 @@ func (r *Runner) eventOf(e *rpcauth.Event) handler.Event {
 // the network process at once.
 func (r *Runner) runQuery(m *link.Query) error {
 	q, err := r.verifier.verifyQuery(m.Raw, r.tags)
-	if err == nil && q.ID.String() != m.Query {
+	if err == nil && q.ID.String() != m.QueryID {
 		err = fmt.Errorf("query %q: the id in the message differs from the signed id", q.Name)
 	}
 	if err != nil {
 		r.countRefusal(err)
-		return r.link.Load().Send(&link.Answer{Query: m.Query, Failure: "refused by the agent; see its log for the reason"})
+		r.sendQueryAnswer(handler.Answer{QueryID: m.QueryID, Failure: "refused by the agent; see its log for the reason"})
+		return nil
 	}
 	// The network process may shorten the deadline, because it saw the query arrive. It cannot exceed the
 	// timeout that the client signed.
@@ -101,7 +113,7 @@ func (r *Runner) runQuery(m *link.Query) error {
 	if told := time.UnixMilli(m.Deadline); told.Before(deadline) {
 		deadline = told
 	}
-	r.handlers.Dispatch(handler.Event{
+	r.dispatchEvent(handler.Event{
 		Kind:      handler.KindQuery,
 		Name:      q.Name,
 		LTime:     q.LTime,
@@ -123,7 +135,7 @@ func (r *Runner) runQuery(m *link.Query) error {
 // may be lost, and the query ends at its deadline.
 func (r *Runner) sendQueryAnswer(a handler.Answer) {
 	if l := r.link.Load(); l != nil {
-		_ = l.Offer(&link.Answer{Query: a.QueryID, Output: a.Output, Found: a.Found, Failure: a.Failure})
+		_ = l.Offer(&link.Answer{QueryID: a.QueryID, Output: a.Output, Found: a.Found, Failure: a.Failure})
 	}
 }
 
@@ -131,7 +143,7 @@ func (r *Runner) sendQueryAnswer(a handler.Answer) {
 // too slow.
 func (r *Runner) sendQueryDelay(queryID string, busy bool) {
 	if l := r.link.Load(); l != nil {
-		_ = l.Offer(&link.QueryDelay{Query: queryID, Busy: busy})
+		_ = l.Offer(&link.QueryDelay{QueryID: queryID, IsBusy: busy})
 	}
 }
 
@@ -140,25 +152,25 @@ func (r *Runner) sendQueryDelay(queryID string, busy bool) {
 func (r *Runner) runMemberEvent(m *link.Members) error {
 	kind := handler.Kind(m.Event)
 	if !kind.OfMembers() && m.Event != link.EventKnown {
-		return fmt.Errorf("%w: unknown member event %q", errInvalidMessage, m.Event)
+		return fmt.Errorf("%w: unknown member event %q", link.ErrInvalid, m.Event)
 	}
 	e := handler.Event{Kind: kind, SelfName: string(r.publicIdentity.Name), SelfTags: r.tags}
 	for _, member := range m.Members {
 		_, err := pki.ParseName(member.Name)
 		if err = errors.Join(err, secgossip.CheckTags(member.Tags)); err != nil {
-			return fmt.Errorf("%w: %w", errInvalidMessage, err)
+			return fmt.Errorf("%w: %w", link.ErrInvalid, err)
 		}
 		addr, _ := netip.AddrFromSlice(member.Addr) // the zero Addr if the address is unknown
 		e.Members = append(e.Members, handler.Member{Name: member.Name, Addr: addr, Role: member.Tags["role"], Tags: member.Tags})
 	}
 	if len(e.Members) == 0 {
-		return fmt.Errorf("%w: a member event without members", errInvalidMessage)
+		return fmt.Errorf("%w: a member event without members", link.ErrInvalid)
 	}
 	for _, member := range m.Members {
 		r.members.noteMemberEvent(kind, member)
 	}
 	if m.Event != link.EventKnown {
-		r.handlers.Dispatch(e)
+		r.dispatchEvent(e)
 	}
 	return nil
 }
@@ -168,14 +180,14 @@ func (r *Runner) runEpochEvent(m *link.Epoch) error {
 	switch secgossip.EpochAction(m.Action) {
 	case secgossip.EpochInstall, secgossip.EpochUse, secgossip.EpochRemove:
 	default:
-		return fmt.Errorf("%w: unknown epoch action %q", errInvalidMessage, m.Action)
+		return fmt.Errorf("%w: unknown epoch action %q", link.ErrInvalid, m.Action)
 	}
 	if m.Keeper != "" {
 		if _, err := pki.ParseName(m.Keeper); err != nil {
-			return fmt.Errorf("%w: %w", errInvalidMessage, err)
+			return fmt.Errorf("%w: %w", link.ErrInvalid, err)
 		}
 	}
-	r.handlers.Dispatch(handler.Event{
+	r.dispatchEvent(handler.Event{
 		Kind:     handler.KindEpoch,
 		Epoch:    handler.Epoch{Number: m.Number, Action: m.Action, Reason: m.Reason, Keeper: m.Keeper},
 		SelfName: string(r.publicIdentity.Name),

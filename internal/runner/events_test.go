@@ -2,7 +2,6 @@ package runner
 
 import (
 	"fmt"
-	"net"
 	"reflect"
 	"slices"
 	"strings"
@@ -36,13 +35,12 @@ func TestBatchCountsAsBegunAfterItsLastEvent(t *testing.T) {
 	})
 }
 
-// A lost outcome would leave an event waiting forever. An outcome that arrives after BegunEvents would make
+// A lost outcome would leave an event waiting forever. An outcome that arrives after Progress.Begun would make
 // the event look as if it had no handler.
 func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const events = 10_000 // more than the link's queue and the outcome.Book hold
-		ours, theirs := net.Pipe()
-		runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
+		const events = 10_000 // more than one message and the outcome.Book hold
+		runner, network := newLinks(t)
 		p := &progress{link: func() *link.Link { return runner }, unstartedInBatch: make(map[uint64]int)}
 		for i := range events {
 			e := handler.Event{Kind: handler.KindUser, EventID: fmt.Sprintf("%032x", i), Number: uint64(i + 1)}
@@ -54,25 +52,19 @@ func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 		}
 		time.Sleep(time.Second)            // simulate a busy network process
 		known := make(map[outcome.ID]bool) // each outcome must arrive once, with its final value
+		reports := receiveMessages[link.Progress](network)
 		for begun := 0; begun < events; {
-			m, err := network.Receive()
-			check(t, err)
-			switch m := m.(type) {
-			case *link.Outcomes:
-				for _, one := range m.All {
-					if want := (outcome.Outcome{Runs: 1, Dropped: 1, Removed: 1}); one.Now != want || known[one.Event] {
-						t.Fatalf("got %+v, want %+v once", one.Now, want)
-					}
-					known[one.Event] = true
+			m := <-reports
+			for _, one := range m.Outcomes {
+				if want := (outcome.Outcome{Runs: 1, Dropped: 1, Removed: 1}); one.Now != want || known[one.Event] {
+					t.Fatalf("got %+v, want %+v once", one.Now, want)
 				}
-			case *link.BegunEvents:
-				if begun += len(m.Numbers); len(known) < begun {
-					t.Fatalf("%d events have begun, and the outcomes of %d are known", begun, len(known))
-				}
+				known[one.Event] = true
+			}
+			if begun += len(m.Begun); len(known) < begun {
+				t.Fatalf("%d events have begun, and the outcomes of %d are known", begun, len(known))
 			}
 		}
-		check(t, runner.Close())
-		check(t, network.Close())
 	})
 }
 
@@ -94,15 +86,11 @@ func TestEventFilterMatchesTheHandlers(t *testing.T) {
 			check(t, err)
 			handlers = append(handlers, spec)
 		}
-		ours, theirs := net.Pipe()
-		runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
+		runner, network := newLinks(t)
 		check(t, sendEventFilter(runner, handlers))
-		got, err := network.Receive()
-		check(t, err)
+		got := <-receiveMessages[link.EventFilter](network)
 		if !reflect.DeepEqual(got, &want) {
 			t.Errorf("%q: got %+v, want %+v", specs, got, want)
 		}
-		check(t, runner.Close())
-		check(t, network.Close())
 	}
 }

@@ -49,6 +49,8 @@ func (f *handlerFolder) awaitUpdate() {
 // updateFolder adds and removes handlers if the folder has changed. It does not read the settings files, because an
 // administrator may not have finished editing them. A program that cannot run becomes a degraded handler.
 func (r *Runner) updateFolder(l *link.Link) error {
+	r.reloadMu.Lock()
+	defer r.reloadMu.Unlock()
 	files := settings.ListFolder(r.home)
 	if slices.Equal(files, r.folder.files) {
 		return nil

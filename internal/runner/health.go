@@ -2,6 +2,7 @@ package runner
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/link"
@@ -10,12 +11,18 @@ import (
 // `systemctl status` shows the state of the agent in one line. The runner sends that line to the service
 // manager, based on the reports of the network process.
 
-// handleHealth stores a health report and updates the status line. It also pings the watchdog, because the
-// report proves that both processes are alive.
-func (r *Runner) handleHealth(m *link.Health) {
+// handleHealth stores a health report, updates the status line and does the periodic work of the runner. It also pings
+// the watchdog, because the report proves that both processes are alive.
+func (r *Runner) handleHealth(m *link.Health) error {
 	r.health.Store(m)
 	r.manager.Status(r.statusLine())
 	r.manager.NotifyAlive()
+	r.verifier.tidy()
+	r.journal.tidy()
+	r.progress.endInterrupted(time.Now())
+	r.retryRefusedValues()
+	r.folder.noteChange()
+	return nil
 }
 
 // statusLine returns the text for `systemctl status`: the cluster membership, the handlers and the first
@@ -60,9 +67,10 @@ func formatStatusLine(cluster string, health *link.Health, handlers []handler.St
 	return text
 }
 
-// reportWait sends the service manager the reason why the agent's startup is waiting. For an address in use,
+// handleWait logs why the agent's startup is waiting, and notifies the service manager. For an address in use,
 // the unit stays in the starting state, because the startup fails after a short wait.
-func (r *Runner) reportWait(m *link.WaitNotice) {
+func (r *Runner) handleWait(m *link.WaitNotice) error {
+	r.logWaiting(m)
 	text := fmt.Sprintf("not in '%s' yet: waiting for the address %s (%s)", r.publicIdentity.Trust.ClusterName(), m.Address, m.Setting)
 	switch {
 	case m.Setting == link.Certificate:
@@ -74,6 +82,7 @@ func (r *Runner) reportWait(m *link.WaitNotice) {
 	default:
 		r.manager.NotifyWaiting(text)
 	}
+	return nil
 }
 
 // lastStatus returns the status line that remains after the agent has ended with err.

@@ -19,25 +19,22 @@ import (
 // requests that the network process forwards. Package issuer authorizes each request by its signatures and
 // does not trust the network process.
 
-const (
-	// issueQueue is the maximum number of requests that wait for the issuer.
-	issueQueue = 64
-	// issueWorkers is the number of requests that are processed concurrently. Requests mostly wait for the
-	// disk, and concurrent requests share its writes.
-	issueWorkers = 16
-)
+// maxIssuerCalls is the maximum number of concurrent requests to the issuer. Requests mostly wait for the disk, and
+// concurrent requests share its writes.
+const maxIssuerCalls = 80
 
-// issuerService holds the issuer of a keeper and its queue of requests.
+var errNoIssuer = errors.New("this node is not a keeper, or its issuer's key cannot be opened")
+
+// issuerService holds the issuer of a keeper.
 type issuerService struct {
 	home        home.Home
 	unlock      home.Unlock
 	trust       *pki.Trust
 	invitations string // path of the invitations file
 
-	issuer   atomic.Pointer[issuer.Issuer] // nil if this node is not a keeper or the key cannot be opened
-	openCh   chan struct{}                 // closed when issuer is set
-	requests chan link.Message
-	logger   *slog.Logger
+	issuer atomic.Pointer[issuer.Issuer] // nil if this node is not a keeper or the key cannot be opened
+	link   func() *link.Link             // returns nil before Serve
+	logger *slog.Logger
 
 	sendMu   sync.Mutex           // ensures that the newest invitation list is sent last
 	mu       sync.Mutex           // guards loggedAt
@@ -45,10 +42,10 @@ type issuerService struct {
 }
 
 // newIssuerService returns the issuerService of a home. It opens the issuing key if the host is a keeper.
-func newIssuerService(at home.Home, unlock home.Unlock, trust *pki.Trust, invitations string, logger *slog.Logger) *issuerService {
+func newIssuerService(at home.Home, unlock home.Unlock, trust *pki.Trust, invitations string, l func() *link.Link, logger *slog.Logger) *issuerService {
 	i := &issuerService{
 		home: at, unlock: unlock, trust: trust, invitations: invitations, logger: logger,
-		openCh: make(chan struct{}), requests: make(chan link.Message, issueQueue), loggedAt: make(map[string]time.Time),
+		link: l, loggedAt: make(map[string]time.Time),
 	}
 	i.openIssuer()
 	return i
@@ -70,7 +67,7 @@ func (i *issuerService) openIssuer() {
 		i.logger.Warn("invitations from before this start cannot be used: make them again", "error", err)
 	}
 	i.issuer.Store(opened)
-	close(i.openCh)
+	i.sendInvitations()
 }
 
 // destroyIssuer erases the issuer's key from memory.
@@ -80,104 +77,57 @@ func (i *issuerService) destroyIssuer() {
 	}
 }
 
-// queueRequest queues a request for the issuer. If there is no issuer or the queue is full, it sends an error
-// reply.
-func (i *issuerService) queueRequest(l *link.Link, ask uint64, m link.Message) error {
-	problem := "this node is not a keeper, or its issuer's key cannot be opened"
-	if i.issuer.Load() != nil {
-		select {
-		case i.requests <- m:
-			return nil
-		default:
-			problem = "the issuer is overloaded: try again"
-		}
+func (i *issuerService) addInvitation(_ context.Context, m *link.Invite) (none struct{}, err error) {
+	if i.issuer.Load() == nil {
+		return none, errNoIssuer
 	}
-	return l.Send(&link.IssuerReply{RequestID: ask, Problem: problem})
+	if err = i.issuer.Load().Invite(m.Raw); err == nil {
+		i.sendInvitations() // before the result, so that the invitation works at once
+	}
+	return none, err
 }
 
-// serve waits until the issuer is open, and then answers queued requests until ctx ends.
-func (i *issuerService) serve(ctx context.Context, l *link.Link) {
-	select {
-	case <-ctx.Done():
-		return
-	case <-i.openCh:
+func (i *issuerService) enrollRequester(_ context.Context, m *link.Enroll) ([]byte, error) {
+	if i.issuer.Load() == nil {
+		return nil, errNoIssuer
 	}
-	i.sendInvitations(l)
-	var workers sync.WaitGroup
-	for range issueWorkers {
-		workers.Go(func() { i.issueRequests(ctx, l) })
-	}
-	workers.Wait()
-}
-
-func (i *issuerService) issueRequests(ctx context.Context, l *link.Link) {
-	for {
-		var answer *link.IssuerReply
-		select {
-		case <-ctx.Done():
-			return
-		case m := <-i.requests:
-			switch m := m.(type) {
-			case *link.Invite:
-				answer = i.inviteAtIssuer(l, m)
-			case *link.Enroll:
-				answer = i.enrollRequester(l, m)
-			case *link.Renew:
-				answer = i.renewRequester(m)
-			case *link.EnrollmentList:
-				answer = i.exchangeEnrollments(m)
-			}
-		}
-		if err := l.Send(answer); err != nil && !errors.Is(err, link.ErrClosed) {
-			i.logger.Error("cannot answer a request to the issuer", "error", err)
-		}
-	}
-}
-
-func (i *issuerService) inviteAtIssuer(l *link.Link, m *link.Invite) *link.IssuerReply {
-	if err := i.issuer.Load().Invite(m.Raw); err != nil {
-		return refusedMessage(m.RequestID, err)
-	}
-	i.sendInvitations(l) // before the reply, so that the invitation works at once
-	return &link.IssuerReply{RequestID: m.RequestID}
-}
-
-func (i *issuerService) enrollRequester(l *link.Link, m *link.Enroll) *link.IssuerReply {
 	answer, err := i.issuer.Load().Enroll(m.Raw, m.InUse)
-	if answer != nil && len(answer.Chain) > 0 {
-		i.sendInvitations(l) // the use count of the invitation has changed
-	}
 	if err != nil {
 		i.logger.Warn("an invited host was refused", "error", err)
 	}
 	if answer == nil {
-		return refusedMessage(m.RequestID, err)
+		return nil, err
 	}
-	return issuedMessage(m.RequestID, answer)
+	if len(answer.Chain) > 0 {
+		i.sendInvitations() // the use count of the invitation has changed
+	}
+	return answer.Append(nil)
 }
 
-func (i *issuerService) renewRequester(m *link.Renew) *link.IssuerReply {
+func (i *issuerService) renewRequester(_ context.Context, m *link.Renew) ([]byte, error) {
+	if i.issuer.Load() == nil {
+		return nil, errNoIssuer
+	}
 	renewed, err := i.issuer.Load().Renew(m.Raw)
 	if err != nil {
-		return refusedMessage(m.RequestID, err)
+		return nil, err
 	}
 	if !renewed.ExpiredAt.IsZero() {
 		i.logExpiredRenewal(string(renewed.Name), renewed.ExpiredAt, renewed.Detail)
 	}
-	return issuedMessage(m.RequestID, &renewed.Answer)
+	return renewed.Answer.Append(nil)
 }
 
-// exchangeEnrollments merges the enrollment list of another keeper and replies with the complete local list.
-func (i *issuerService) exchangeEnrollments(m *link.EnrollmentList) *link.IssuerReply {
+// exchangeEnrollments merges the enrollment list of another keeper and returns the complete local list.
+func (i *issuerService) exchangeEnrollments(_ context.Context, m *link.EnrollmentList) ([]byte, error) {
+	if i.issuer.Load() == nil {
+		return nil, errNoIssuer
+	}
 	byCommands, err := i.home.TokensByCommands(time.Now())
 	if err != nil {
 		i.logger.Warn("cannot read the list of clients that were issued by commands on this host", "error", err)
 	}
-	all, err := i.issuer.Load().Exchange(m.All, byCommands)
-	if err != nil {
-		return refusedMessage(m.RequestID, err)
-	}
-	return &link.IssuerReply{RequestID: m.RequestID, Answer: all}
+	return i.issuer.Load().Exchange(m.All, byCommands)
 }
 
 // logExpiredRenewal logs the renewal request of a node whose certificate had expired. refused is the reason
@@ -200,23 +150,13 @@ func (i *issuerService) logExpiredRenewal(node string, ended time.Time, refused 
 	logger.Info("expired certificate of a node renewed")
 }
 
-// issuedMessage returns a reply that contains the encoded answer.
-func issuedMessage(ask uint64, answer interface{ Append([]byte) ([]byte, error) }) *link.IssuerReply {
-	raw, err := answer.Append(nil)
-	if err != nil {
-		return refusedMessage(ask, err)
-	}
-	return &link.IssuerReply{RequestID: ask, Answer: raw}
-}
-
-// refusedMessage returns a reply that contains err.
-func refusedMessage(ask uint64, err error) *link.IssuerReply {
-	return &link.IssuerReply{RequestID: ask, Problem: link.Text(err.Error(), link.MaxText)}
-}
-
 // sendInvitations sends the valid invitations to the network process. That process silently closes the
 // connections of hosts with other invitations.
-func (i *issuerService) sendInvitations(l *link.Link) {
+func (i *issuerService) sendInvitations() {
+	l := i.link()
+	if l == nil || i.issuer.Load() == nil {
+		return
+	}
 	i.sendMu.Lock()
 	defer i.sendMu.Unlock()
 	m := new(link.Invitations)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,29 +12,11 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/enroll"
-	"github.com/secgossip/secgossip/internal/issuer"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
-
-// ask sends a request and returns the issuer's reply. It stores any Invitations message before the reply in
-// guests.
-func (h *fakeNetwork) ask(t *testing.T, m link.Message, guests *[]link.Invitation) *link.IssuerReply {
-	t.Helper()
-	check(t, h.Send(m))
-	for {
-		answer, err := h.Receive()
-		check(t, err)
-		switch answer := answer.(type) {
-		case *link.Invitations:
-			*guests = answer.All
-		case *link.IssuerReply:
-			return answer
-		}
-	}
-}
 
 // Threat L12: a compromised network process of a keeper can forward signed requests, but cannot obtain any
 // other certificate.
@@ -56,12 +37,13 @@ func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
 	forged, err := rpcauth.SignInvitation(operator.Key, token, [32]byte{1}, order)
 	check(t, err)
 
-	var guests []link.Invitation
-	if answer := h.ask(t, &link.Invite{RequestID: 1, Raw: forged}, &guests); answer.RequestID != 1 || answer.Problem == "" || len(guests) > 0 {
-		t.Errorf("an invitation for another cluster: got %+v, %+v", answer, guests)
+	if _, err := callRunner(t, h, &link.Invite{Raw: forged}); err == nil || len(h.invitations.Load().All) > 0 {
+		t.Errorf("an invitation for another cluster: got %v and %+v, want an error", err, h.invitations.Load())
 	}
-	if answer := h.ask(t, &link.Invite{RequestID: 2, Raw: raw}, &guests); answer.RequestID != 2 || answer.Problem != "" || len(guests) != 1 || guests[0].Name != "web-2" {
-		t.Fatalf("got %+v, %+v", answer, guests)
+	mustCall(t, h, &link.Invite{Raw: raw})
+	guests := h.invitations.Load().All
+	if len(guests) != 1 || guests[0].Name != "web-2" {
+		t.Fatalf("got %+v, want the invitation of web-2", guests)
 	}
 	// The parts of the invitation that the network process receives are not enough to sign a request.
 	told := guests[0]
@@ -69,13 +51,12 @@ func TestRunnerIssuesOnlyWhatAClientAndTheHostHaveSigned(t *testing.T) {
 	want := enroll.KeyRequest{SigningKey: own, Agreement: [32]byte{9}}
 	request, err := stolen.Sign(want, [32]byte{}, cluster)
 	check(t, err)
-	if answer := h.ask(t, &link.Enroll{RequestID: 3, Raw: request}, &guests); answer.Problem == "" || len(answer.Answer) > 0 {
-		t.Errorf("a certificate without the invitation: got %+v", answer)
+	if answer, err := callRunner(t, h, &link.Enroll{Raw: request}); err == nil || len(answer) > 0 {
+		t.Errorf("without the invitation: got %x and %v, want an error", answer, err)
 	}
 	request, err = keys.Sign(want, [32]byte{}, cluster)
 	check(t, err)
-	answer := h.ask(t, &link.Enroll{RequestID: 4, Raw: request}, &guests)
-	granted, err := enroll.ParseAnswer(answer.Answer)
+	granted, err := enroll.ParseAnswer(mustCall(t, h, &link.Enroll{Raw: request}))
 	check(t, err)
 	if granted.Refusal != enroll.Granted || len(granted.Credential) == 0 {
 		t.Errorf("got %+v", granted)
@@ -89,44 +70,25 @@ func TestReloadOpensTheIssuingKeyOfANewKeeper(t *testing.T) {
 	key := filepath.Join(string(at), "node", "issuer.key.age")
 	check(t, os.Rename(key, key+".away"))
 	h := newFakeNetworkAt(t, at)
-	if answer := h.ask(t, &link.EnrollmentList{RequestID: 1}, nil); answer.Problem == "" {
-		t.Fatalf("without an issuing key: got %+v, want a problem", answer)
+	if _, err := callRunner(t, h, new(link.EnrollmentList)); err == nil {
+		t.Fatal("without an issuing key: got a list, want an error")
 	}
 	check(t, os.Rename(key+".away", key))
-	check(t, h.Send(&link.ReloadRequest{RequestID: 2}))
-	for isReloaded := false; !isReloaded; {
-		m, err := h.Receive()
-		check(t, err)
-		switch m := m.(type) {
-		case *link.CheckReload:
-			check(t, h.Send(&link.CheckResult{Number: m.Number}))
-		case *link.ApplyReload:
-			check(t, h.Send(&link.ApplyResult{Number: m.Number}))
-		case *link.ReloadResult:
-			isReloaded = true
-		}
-	}
-	if answer := h.ask(t, &link.EnrollmentList{RequestID: 3}, nil); answer.Problem != "" {
-		t.Errorf("after the reload: got the problem %q, want an answer", answer.Problem)
-	}
+	check(t, h.Send(new(link.ReadyNotice)))
+	mustCall(t, h, new(link.ReloadRequest))
+	mustCall(t, h, new(link.EnrollmentList))
 }
+
+// blockedWriter is a log that blocks until its channel is closed.
+type blockedWriter <-chan struct{}
+
+func (w blockedWriter) Write(line []byte) (int, error) { <-w; return len(line), nil }
 
 // A flood of requests must not block events or the stop of the agent.
 func TestIssuerWithAFullQueueRefusesRequests(t *testing.T) {
-	ours, theirs := net.Pipe()
-	runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
-	i := &issuerService{requests: make(chan link.Message, 1)} // no worker reads this queue
-	i.issuer.Store(new(issuer.Issuer))
-	for ask := range uint64(2) {
-		check(t, i.queueRequest(runner, ask, &link.Renew{RequestID: ask}))
-	}
-	m, err := network.Receive()
-	check(t, err)
-	if answer, ok := m.(*link.IssuerReply); !ok || answer.RequestID != 1 || answer.Problem == "" {
-		t.Errorf("got %+v, want a problem with the second request", m)
-	}
-	check(t, runner.Close())
-	check(t, network.Close())
+	h, release := newFakeNetwork(t), make(chan struct{})
+	h.runner.issuer.logger = slog.New(slog.NewTextHandler(blockedWriter(release), nil)) // the issuer logs each invalid request
+	wantRefusalsAbove(t, h, maxIssuerCalls, new(link.Enroll), release)
 }
 
 // An attacker with the key of an expired certificate can request renewals without limit. That must not fill

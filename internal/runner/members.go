@@ -67,6 +67,13 @@ func (l *memberList) setTags(tags map[string]string) {
 	l.tags, l.text = tags, nil
 }
 
+// localTags returns the tags of the local node. The caller must not modify the map.
+func (l *memberList) localTags() map[string]string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.tags
+}
+
 // snapshotMembers returns the content of the SECGOSSIP_MEMBERS file.
 func (l *memberList) snapshotMembers() []byte {
 	l.mu.Lock()

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/secgossip/secgossip/internal/link"
 )
@@ -19,7 +20,11 @@ import (
 // resolvConf lists the name servers of this host.
 const resolvConf = "/etc/resolv.conf"
 
-const dnsPort = 53
+const (
+	dnsPort = 53
+	// maxNameServers is the number of name servers that a resolver uses, see resolv.conf(5).
+	maxNameServers = 3
+)
 
 // resolvConfInterval is how often resolvConf is checked for changes. Go's resolver uses the same interval.
 const resolvConfInterval = 5 * time.Second
@@ -63,11 +68,11 @@ func readServers(path string) (servers []string, err error) {
 	}
 	for lines := bufio.NewScanner(bytes.NewReader(content)); lines.Scan(); {
 		fields := strings.Fields(lines.Text())
-		if len(fields) < 2 || fields[0] != "nameserver" || len(servers) == link.MaxServers {
+		if len(fields) < 2 || fields[0] != "nameserver" || len(servers) == maxNameServers {
 			continue
 		}
 		// Ignore values that are not IP addresses, as the resolver does.
-		if addr, err := netip.ParseAddr(fields[1]); err == nil && len(fields[1]) <= link.MaxAddress {
+		if addr, err := netip.ParseAddr(fields[1]); err == nil && utf8.ValidString(fields[1]) {
 			servers = append(servers, netip.AddrPortFrom(addr, dnsPort).String())
 		}
 	}

@@ -37,11 +37,10 @@ func TestNameServersOfAReplacedFileAreSent(t *testing.T) {
 		_ = runner.Close()
 		_ = network.Close()
 	}()
+	messages := receiveMessages[link.Servers](network)
 	told := func(want ...string) {
 		t.Helper()
-		m, err := network.Receive()
-		check(t, err)
-		if servers, ok := m.(*link.Servers); !ok || !slices.Equal(servers.Addresses, want) {
+		if m := <-messages; !slices.Equal(m.Addresses, want) {
 			t.Errorf("got %+v, want %q", m, want)
 		}
 	}

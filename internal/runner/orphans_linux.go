@@ -15,7 +15,7 @@ import (
 // process ids.
 
 // orphansPause is how often process 1 searches for zombies. It exceeds the 10 s after which package sandbox
-// reaps a killed pre-forked shim itself.
+// reaps a killed shim itself.
 const orphansPause = 30 * time.Second
 
 // reapOrphans reaps the zombie children of this process until ctx ends. It only reaps a zombie that two

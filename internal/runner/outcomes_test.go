@@ -2,7 +2,6 @@ package runner
 
 import (
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -32,16 +31,12 @@ func restartProgress(t *testing.T, path string) (*progress, map[outcome.ID]outco
 	p, sent := storedProgress(path), make(map[outcome.ID]outcome.Outcome)
 	check(t, p.restoreOutcomes(runner))
 	go runner.Close()
-	for {
-		m, err := network.Receive()
-		if err == io.EOF {
-			return p, sent
-		}
-		check(t, err)
-		for _, one := range m.(*link.Outcomes).All {
+	for m := range receiveMessages[link.Progress](network) {
+		for _, one := range m.Outcomes {
 			sent[one.Event] = one.Now
 		}
 	}
+	return p, sent
 }
 
 func eventNumber(n int) handler.Event {

@@ -3,7 +3,6 @@ package runner
 import (
 	"encoding/hex"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -24,17 +23,17 @@ const reportPause = 100 * time.Millisecond
 type progress struct {
 	link     func() *link.Link // returns nil before Serve
 	outcomes outcome.Book
+	reportMu sync.Mutex // held during a report, so that reports keep their order
 
 	mu            sync.Mutex
 	file          outcomeFile
 	interruptions map[outcome.ID]interruption // events whose handlers had not ended at the last stop of the agent
 
-	numbers          []uint64                     // unreported numbers of events whose handlers have all begun
-	changedOutcomes  []*link.Outcome              // outcomes that changed since the latest report
-	outcomeByID      map[outcome.ID]*link.Outcome // the changed outcomes, by event id
-	unstartedInBatch map[uint64]int               // per batch number, how many events have not begun
-	isReporting      bool                         // a report is scheduled or being sent
-	hasMore          bool                         // something changed after the current report began
+	numbers          []uint64           // unreported numbers of events whose handlers have all begun
+	changedOutcomes  []link.Outcome     // outcomes that changed since the latest report
+	outcomeIndex     map[outcome.ID]int // position of each event in changedOutcomes
+	unstartedInBatch map[uint64]int     // per batch number, how many events have not begun
+	isScheduled      bool               // a report is scheduled
 }
 
 // interruption counts the handlers of an event that had not ended when the agent stopped. The network process delivers the event
@@ -72,60 +71,39 @@ func (p *progress) noteHandlersBegun(number uint64) {
 }
 
 func (p *progress) reportSoonLocked() {
-	if p.hasMore = true; !p.isReporting {
-		p.isReporting = true
-		time.AfterFunc(reportPause, p.reportOutcomes)
+	if !p.isScheduled {
+		p.isScheduled = true
+		time.AfterFunc(reportPause, p.sendReport)
 	}
 }
 
-// reportOutcomes sends the changed outcomes, and then the begun events. The order matters, because the
-// network process assumes that a begun event without an outcome has no handler.
-func (p *progress) reportOutcomes() {
-	p.mu.Lock()
-	begun := len(p.numbers)
-	p.hasMore = false
+// sendReport sends the changed outcomes, and then the begun events. The order matters, because the network process
+// assumes that a begun event without an outcome has no handler. An error means that the agent is ending.
+func (p *progress) sendReport() {
+	p.reportMu.Lock()
+	defer p.reportMu.Unlock()
 	l := p.link()
-	var changed []*link.Outcome
-	if l != nil {
-		changed, p.changedOutcomes, p.outcomeByID = p.changedOutcomes, nil, nil
+	p.mu.Lock()
+	outcomes, begun := p.changedOutcomes, p.numbers
+	if p.isScheduled = false; l != nil {
+		p.changedOutcomes, p.outcomeIndex, p.numbers = nil, nil, nil
 	}
 	p.mu.Unlock()
-	for some := range slices.Chunk(changed, link.MaxOutcomes) {
-		message := new(link.Outcomes)
-		for _, change := range some {
-			message.All = append(message.All, *change)
-		}
-		if l.Deliver(message) != nil {
-			return // the link is closed, so the agent is ending
-		}
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.reportBegunLocked(begun)
-	p.isReporting = false
-	if p.hasMore {
-		p.reportSoonLocked()
+	if l != nil {
+		_ = sendProgress(l, outcomes, begun)
 	}
 }
 
-// reportBegun sends the numbers of all begun events now. It does not wait for the network process.
-func (p *progress) reportBegun() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.reportBegunLocked(len(p.numbers))
-}
-
-// reportBegunLocked sends the numbers of the oldest begun events, up to the count most.
-func (p *progress) reportBegunLocked(most int) {
-	l := p.link()
-	for most = min(most, len(p.numbers)); most > 0 && l != nil; {
-		some := p.numbers[:min(most, link.MaxBegun)]
-		if l.Send(&link.BegunEvents{Numbers: some}) != nil {
-			return // the next report retries
+func sendProgress(l *link.Link, outcomes []link.Outcome, begun []uint64) (err error) {
+	for err == nil && len(outcomes)+len(begun) > 0 {
+		m := &link.Progress{Outcomes: outcomes[:min(len(outcomes), link.MaxList)]}
+		if outcomes = outcomes[len(m.Outcomes):]; len(outcomes) == 0 {
+			m.Begun = begun[:min(len(begun), link.MaxList)]
+			begun = begun[len(m.Begun):]
 		}
-		p.numbers = p.numbers[len(some):]
-		most -= len(some)
+		err = l.Send(m)
 	}
+	return err
 }
 
 // restoreOutcomes reads the outcomes from before the restart and sends them to the network process. It must
@@ -139,20 +117,15 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 		return nil
 	}
 	p.interruptions = make(map[outcome.ID]interruption)
-	for some := range slices.Chunk(all, link.MaxOutcomes) {
-		message := new(link.Outcomes)
-		for _, one := range some {
-			p.outcomes.Change(one.id, func(o *outcome.Outcome) { *o = one.value })
-			if one.value.Waiting > 0 {
-				p.interruptions[one.id] = interruption{one.value.Waiting, one.expires}
-			}
-			message.All = append(message.All, link.Outcome{Event: one.id, Now: one.value})
+	var outcomes []link.Outcome
+	for _, one := range all {
+		p.outcomes.Change(one.id, func(o *outcome.Outcome) { *o = one.value })
+		if one.value.Waiting > 0 {
+			p.interruptions[one.id] = interruption{one.value.Waiting, one.expires}
 		}
-		if err := l.Send(message); err != nil {
-			return err
-		}
+		outcomes = append(outcomes, link.Outcome{Event: one.id, Now: one.value})
 	}
-	return nil
+	return sendProgress(l, outcomes, nil)
 }
 
 // takeInterrupted subtracts up to handlers from the count of an event's handlers that the last stop
@@ -274,15 +247,13 @@ func (p *progress) changeOutcome(e handler.Event, f func(outcome.ID, *outcome.Ou
 func (p *progress) changeLocked(id outcome.ID, expires time.Time, f func(*outcome.Outcome)) {
 	now := p.outcomes.Change(id, f)
 	p.file.add(storedOutcome{id, now, expires})
-	change := p.outcomeByID[id]
-	if change == nil {
-		change = &link.Outcome{Event: id}
-		if p.outcomeByID == nil {
-			p.outcomeByID = make(map[outcome.ID]*link.Outcome)
-		}
-		p.outcomeByID[change.Event] = change
-		p.changedOutcomes = append(p.changedOutcomes, change)
+	if p.outcomeIndex == nil {
+		p.outcomeIndex = make(map[outcome.ID]int)
 	}
-	change.Now = now
+	if _, isListed := p.outcomeIndex[id]; !isListed {
+		p.outcomeIndex[id] = len(p.changedOutcomes)
+		p.changedOutcomes = append(p.changedOutcomes, link.Outcome{Event: id})
+	}
+	p.changedOutcomes[p.outcomeIndex[id]].Now = now
 	p.reportSoonLocked()
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
@@ -26,16 +25,8 @@ const (
 	providerPause = 10 * time.Second
 )
 
-// providers holds the operator's programs that print addresses of nodes. Each program has at most one active
-// run.
-type providers struct {
-	list []*provider
-	ctx  context.Context // canceled by killProviders
-	stop context.CancelFunc
-
-	mu    sync.Mutex // held while a run is started, and while ctx is canceled
-	tasks sync.WaitGroup
-}
+// errProviderBusy is returned for a request to a provider that is running. Requests are not queued.
+var errProviderBusy = errors.New("it is already running")
 
 // provider holds one discovery program and its latest answer.
 type provider struct {
@@ -52,11 +43,9 @@ type provider struct {
 
 // newProviders checks the programs and tests their sandboxes. If patient is true, a program that cannot run
 // causes no error and is checked again at each request.
-func (r *Runner) newProviders(places []string, chosen settings.Settings, patient bool) (*providers, error) {
-	p := new(providers)
-	p.ctx, p.stop = context.WithCancel(context.Background())
+func (r *Runner) newProviders(places []string, chosen settings.Settings, patient bool) (list []*provider, _ error) {
 	var problems []error
-	for number, place := range places {
+	for _, place := range places {
 		path, arguments, _ := discover.Provider(place)
 		prepare := func(chosen settings.Settings) (*handler.Provider, error) {
 			program, err := handler.NewProvider(handler.Config{
@@ -81,8 +70,8 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 		if err != nil {
 			r.logger.Warn("provider cannot run; it is tried again when addresses are needed", "error", err)
 		}
-		p.list = append(p.list, &provider{
-			path: path, logger: r.logger, now: time.Now, latestResult: link.DiscoverResult{Provider: number},
+		list = append(list, &provider{
+			path: path, logger: r.logger, now: time.Now,
 			run: func(ctx context.Context, tags map[string]string) handler.Result {
 				now := *r.currentSettings.Load() // a reload may have changed the user
 				if program == nil || now.HandlerUser != used.HandlerUser || now.HandlerSandbox != used.HandlerSandbox {
@@ -95,67 +84,20 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 			},
 		})
 	}
-	return p, errors.Join(problems...)
+	return list, errors.Join(problems...)
 }
 
-// discover runs a provider in the background and sends the result to the network process. Only the goroutine
-// of Serve may call it.
-func (r *Runner) discover(l *link.Link, m *link.Discover) error {
-	if m.Provider >= len(r.providers.list) {
-		return fmt.Errorf("%w: provider %d of %d", errInvalidMessage, m.Provider, len(r.providers.list))
+// runProvider runs a provider of the settings and returns its addresses. The end of ctx kills the provider.
+func (r *Runner) runProvider(ctx context.Context, m *link.Discover) (link.DiscoverResult, error) {
+	if m.Provider >= uint(len(r.providers)) {
+		return link.DiscoverResult{}, fmt.Errorf("%w: provider %d of %d", link.ErrInvalid, m.Provider, len(r.providers))
 	}
-	p, tags := r.providers.list[m.Provider], maps.Clone(r.tags)
-	// Requests are not queued. A request for a running provider gets an error.
+	p := r.providers[m.Provider]
 	if !p.mu.TryLock() {
-		return l.Send(&link.DiscoverResult{RequestID: m.RequestID, Provider: m.Provider, Problem: "it is already running"})
+		return link.DiscoverResult{}, errProviderBusy
 	}
-	started := r.providers.startProvider(func(ctx context.Context) {
-		found := p.findLocked(ctx, tags)
-		p.mu.Unlock()
-		found.RequestID = m.RequestID
-		if err := l.Send(&found); err != nil && !errors.Is(err, link.ErrClosed) {
-			r.logger.Error("cannot send the addresses of a provider to the network process", "program", p.path, "error", err)
-		}
-	})
-	if !started {
-		p.mu.Unlock()
-	}
-	return nil
-}
-
-// startProvider runs f in a goroutine that close waits for. After killProviders, it returns false and does
-// not run f.
-func (p *providers) startProvider(f func(context.Context)) bool {
-	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ctx.Err() != nil {
-		return false
-	}
-	p.tasks.Go(func() { f(p.ctx) })
-	return true
-}
-
-// killProviders kills the running providers and prevents new runs.
-func (p *providers) killProviders() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.stop()
-}
-
-// close kills the running providers and waits for them.
-func (p *providers) close(ctx context.Context) error {
-	p.killProviders()
-	ended := make(chan struct{})
-	go func() {
-		p.tasks.Wait()
-		close(ended)
-	}()
-	select {
-	case <-ended:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("waiting for providers to end: %w", ctx.Err())
-	}
+	return p.findLocked(ctx, r.members.localTags()), nil
 }
 
 // findLocked runs the provider, unless it ran within providerPause, and returns the answer.

@@ -88,26 +88,28 @@ func TestNetworkProcessCanAskProvidersOfTheSettingsAndNothingElse(t *testing.T) 
 	h := newFakeNetwork(t)
 	release := make(chan struct{})
 	p, _, _ := newFakeProvider(func() handler.Result { <-release; return resultWithOutput("web-1\n") })
-	h.runner.providers.list = []*provider{p}
-	for ask := range uint64(100) {
-		check(t, h.Send(&link.Discover{RequestID: ask}))
+	h.runner.providers = []*provider{p}
+	results := make(chan error)
+	for range 100 {
+		go func() {
+			found, err := callRunner(t, h, new(link.Discover))
+			if err == nil && (!slices.Equal(found.Addresses, []string{"web-1"}) || found.Runs != 1) {
+				err = fmt.Errorf("got %+v, want web-1 from one run", found)
+			}
+			results <- err
+		}()
 	}
-	for ask := range uint64(99) {
-		// Requests during the provider's run are refused at once.
-		if m := receiveMessage[*link.DiscoverResult](t, h); m.RequestID != ask+1 || !strings.Contains(m.Problem, "already") {
-			t.Fatalf("got %+v", m)
+	for range 99 {
+		if err := <-results; err == nil || err.Error() != errProviderBusy.Error() {
+			t.Errorf("during a run: got %v, want %v", err, errProviderBusy)
 		}
 	}
-	if got := h.report(t).Refused; got != 0 {
-		t.Errorf("%d events are refused", got)
-	}
+	h.report(t)
 	close(release)
-	if m := receiveMessage[*link.DiscoverResult](t, h); m.RequestID != 0 || !slices.Equal(m.Addresses, []string{"web-1"}) || m.Runs != 1 {
-		t.Errorf("got %+v", m)
-	}
-	check(t, h.Send(&link.Discover{Provider: 1}))
-	if err := <-h.serveResult; !errors.Is(err, errInvalidMessage) {
-		t.Errorf("one that there is not: got %v, want %v", err, errInvalidMessage)
+	check(t, <-results)
+	go callRunner(t, h, &link.Discover{Provider: 1})
+	if err := <-h.serveResult; !errors.Is(err, link.ErrInvalid) {
+		t.Errorf("one that there is not: got %v, want %v", err, link.ErrInvalid)
 	}
 }
 
@@ -122,7 +124,7 @@ func TestProviderRunsAsTheUserOfTheLatestSettings(t *testing.T) {
 		now := *h.runner.currentSettings.Load()
 		now.HandlerUser = user
 		h.runner.currentSettings.Store(&now)
-		for _, one := range p.list {
+		for _, one := range p {
 			if got := one.run(t.Context(), nil); got.Stdout.String() != user+"\n" {
 				t.Errorf("it runs as %q (%v), want %s", got.Stdout, got.Err, user)
 			}
@@ -133,14 +135,17 @@ func TestProviderRunsAsTheUserOfTheLatestSettings(t *testing.T) {
 func TestRunnerEndsTheProvidersThatRun(t *testing.T) {
 	h := newFakeNetwork(t)
 	p, _, _ := newFakeProvider(nil)
+	isRunning := make(chan struct{})
 	p.run = func(ctx context.Context, _ map[string]string) handler.Result {
+		close(isRunning)
 		<-ctx.Done()
 		return handler.Result{ExitCode: -1, Err: handler.ErrClosed}
 	}
-	h.runner.providers.list = []*provider{p}
-	check(t, h.Send(new(link.Discover)))
-	h.report(t)
-	check(t, h.runner.Close())
+	h.runner.providers = []*provider{p}
+	go callRunner(t, h, new(link.Discover))
+	<-isRunning
+	check(t, h.Send(new(link.ExitStatus)))
+	check(t, <-h.serveResult)
 	if !p.mu.TryLock() {
 		t.Error("it still runs")
 	}

@@ -8,11 +8,10 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/settings"
 )
@@ -34,16 +33,14 @@ const (
 	applyTimeout = 20 * time.Second
 )
 
-// bySignal is the request id of a reload that no client waits for.
-const bySignal = 0
+// maxReloads is the maximum number of reloads that clients have requested and that have not ended.
+const maxReloads = 8
 
-// queueReload queues a reload with the request id ask. It returns false if the queue is full.
-func (r *Runner) queueReload(ask uint64) bool {
+// queueReload requests a reload that no client waits for, unless such a reload is queued.
+func (r *Runner) queueReload() {
 	select {
-	case r.reloads <- ask:
-		return true
+	case r.reloadCh <- struct{}{}:
 	default:
-		return false
 	}
 }
 
@@ -57,52 +54,50 @@ func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 			if err := r.updateFolder(l); err != nil && !errors.Is(err, link.ErrClosed) && !errors.Is(err, handler.ErrClosed) {
 				r.logger.Error("cannot use the changed folder of handlers", "error", err)
 			}
-		case ask := <-r.reloads:
-			r.manager.NotifyReloading()
-			done := recordReload()
-			out, err := r.reloadBoth(ctx, l)
-			out.logChanges(r.logger)
-			if err := done(out, err); err != nil {
-				r.logger.Warn("cannot record the outcome of the reload for the service manager", "error", err)
-			}
-			r.manager.NotifyReloaded()
-			if r.health.Load() != nil { // during startup, keep the status that shows the wait
-				r.manager.Status(r.statusLine())
-			}
-			if ask == bySignal {
-				continue
-			}
-			if err := l.Send(out.toMessage(ask, err)); err != nil && !errors.Is(err, link.ErrClosed) {
-				r.logger.Error("cannot answer the reload request", "error", err)
-			}
+		case <-r.reloadCh:
+			_, _ = r.reloadAndRecord(ctx, l) // the log has the error
 		}
 	}
 }
 
-// lateReload remembers a reload that was requested during startup, for example while the agent waits for an
-// address.
-type lateReload struct {
-	mu          sync.Mutex
-	hasStarted  bool // the agent has started
-	isRequested bool
+// reloadForClient performs a reload and returns the changes.
+func (r *Runner) reloadForClient(ctx context.Context, _ *link.ReloadRequest) (*secgossipv1.ReloadResponse, error) {
+	out, err := r.reloadAndRecord(ctx, r.link.Load())
+	return &secgossipv1.ReloadResponse{
+		Added: link.Names(out.Handlers.Added), Removed: link.Names(out.Handlers.Removed), Changed: link.Names(out.Handlers.Changed),
+		Settings: out.Settings, Restart: out.Restart,
+	}, err
 }
 
-// deferReload schedules a reload for the end of startup. It returns false if the agent has already started.
-func (r *Runner) deferReload() bool {
-	r.deferredReload.mu.Lock()
-	defer r.deferredReload.mu.Unlock()
-	r.deferredReload.isRequested = !r.deferredReload.hasStarted
-	return r.deferredReload.isRequested
-}
-
-// runDeferredReload marks the end of startup and queues the deferred reload, if there is any.
-func (r *Runner) runDeferredReload() {
-	r.deferredReload.mu.Lock()
-	defer r.deferredReload.mu.Unlock()
-	if r.deferredReload.hasStarted = true; r.deferredReload.isRequested {
-		r.deferredReload.isRequested = false
-		r.queueReload(bySignal) // if the queue is full, a reload is pending anyway
+// reloadAndRecord performs a reload, and reports its outcome to the log and the service manager.
+func (r *Runner) reloadAndRecord(ctx context.Context, l *link.Link) (ReloadResult, error) {
+	r.reloadMu.Lock()
+	defer r.reloadMu.Unlock()
+	r.manager.NotifyReloading()
+	done := recordReload()
+	out, err := r.reloadBoth(ctx, l)
+	out.logChanges(r.logger)
+	if err := done(out, err); err != nil {
+		r.logger.Warn("cannot record the outcome of the reload for the service manager", "error", err)
 	}
+	r.manager.NotifyReloaded()
+	if r.health.Load() != nil { // during startup, keep the status that shows the wait
+		r.manager.Status(r.statusLine())
+	}
+	return out, err
+}
+
+// awaitStartup waits until the network process is ready. If its startup takes longer than checkTimeout, for example
+// because an address is missing, awaitStartup schedules a reload for the end of startup and returns an error.
+func (r *Runner) awaitStartup(ctx context.Context) error {
+	select {
+	case <-r.startup.Done():
+		return nil
+	case <-ctx.Done():
+	case <-time.After(checkTimeout):
+	}
+	r.deferOnce.Do(func() { context.AfterFunc(r.startup, r.queueReload) })
+	return errors.New("the agent is still starting: it reads them again as soon as it runs")
 }
 
 // reloadBoth reads the settings, the node's identity and the trusted roots again, for both processes. It also opens the
@@ -142,26 +137,17 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 	if err != nil {
 		return unchanged("settings", err)
 	}
-	number := r.exchange.nextReload()
-	m, err := r.exchange.request(ctx, l, checkTimeout, &link.CheckReload{
-		Number: number, Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential,
-	})
-	if answer, ok := m.(*link.CheckResult); err == nil && (!ok || answer.Problem != "") {
-		err = errInvalidMessage
-		if ok {
-			err = &home.Problem{Err: errors.New(answer.Problem), Next: answer.Hint}
-		}
+	if err := r.awaitStartup(ctx); err != nil {
+		return unchanged("identity", err)
 	}
-	if errors.Is(err, errNoReply) && r.deferReload() {
-		err = errors.New("the agent is still starting: it reads them again as soon as it runs")
-	}
-	if err != nil {
-		return unchanged("identity", errors.Join(err, l.Send(&link.ApplyReload{Number: number})))
+	request := &link.Reconfigure{Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential, IsDryRun: true}
+	if _, err := link.Call(ctx, l, checkTimeout, request); err != nil {
+		return unchanged("identity", err)
 	}
 	// This is the last step that can refuse the reload. Nothing has changed before it.
 	changes, err := r.handlers.Reload(plan.Handlers, settings.ForHandlers(plan.Timeout))
 	if err != nil {
-		return unchanged("settings", errors.Join(settings.AddFileAndLine(handlerError(err)), l.Send(&link.ApplyReload{Number: number})))
+		return unchanged("settings", settings.AddFileAndLine(handlerError(err)))
 	}
 	out := ReloadResult{Handlers: changes, Restart: settingsNeedingRestart(r.settings, settings)}
 	r.level.Set(plan.Level)
@@ -170,18 +156,8 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 	problems := []error{use(), sendEventFilter(l, plan.Handlers)}
 	// If the reload makes this host a keeper, load the issuing key before the network process announces the role.
 	r.issuer.openIssuer()
-	m, err = r.exchange.request(ctx, l, applyTimeout, &link.ApplyReload{Number: number, Use: true})
-	answer, ok := m.(*link.ApplyResult)
-	switch {
-	case err != nil:
-	case !ok:
-		err = errInvalidMessage
-	default:
-		out.Settings = answer.Settings
-		if answer.Problem != "" {
-			err = errors.New(answer.Problem)
-		}
-	}
+	request.IsDryRun = false
+	out.Settings, err = link.Call(ctx, l, applyTimeout, request)
 	if err = errors.Join(append(problems, err)...); err != nil {
 		r.logger.Error("the reload is incomplete: run it again", "error", err)
 	}
@@ -204,18 +180,6 @@ func (r ReloadResult) logChanges(logger *slog.Logger) {
 	if len(r.Restart) > 0 {
 		logger.Warn("changed settings need a restart", "settings", strings.Join(r.Restart, " "))
 	}
-}
-
-// toMessage returns the reply for the client that requested the reload.
-func (r ReloadResult) toMessage(ask uint64, err error) *link.ReloadResult {
-	m := &link.ReloadResult{
-		RequestID: ask, Added: link.Names(r.Handlers.Added), Removed: link.Names(r.Handlers.Removed), Changed: link.Names(r.Handlers.Changed),
-		Settings: r.Settings, Restart: r.Restart,
-	}
-	if err != nil {
-		m.Problem = link.Text(err.Error(), link.MaxText)
-	}
-	return m
 }
 
 // reloadableFields are the fields of settings.Settings that a reload applies.

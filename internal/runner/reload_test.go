@@ -1,9 +1,13 @@
 package runner
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -12,79 +16,53 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// beginReload requests a reload that adds a handler, and returns the runner's CheckReload message.
-func beginReload(t *testing.T) (*fakeNetwork, *link.CheckReload) {
+// newReloadableNetwork returns a started agent whose next reload adds a handler with this program.
+func newReloadableNetwork(t *testing.T, program string) *fakeNetwork {
 	t.Helper()
 	if !canRun(t) {
 		t.Skip("handlers cannot be confined here")
 	}
 	h := newFakeNetwork(t)
 	h.runner.rereadSettings = func() (settings.Settings, error) {
-		return loopbackSettings().Merge(settings.Settings{EventHandlers: []string{"member-failed=/bin/true"}, RPCAddr: "127.0.0.1:1", LeaveOnTerminate: true}), nil
+		return loopbackSettings().Merge(settings.Settings{EventHandlers: []string{"member-failed=" + program}, RPCAddr: "127.0.0.1:1", LeaveOnTerminate: true}), nil
 	}
-	check(t, h.Send(&link.ReloadRequest{RequestID: 5}))
-	return h, receiveMessage[*link.CheckReload](t, h)
-}
-
-// receiveMessage returns the next message, which must have the type M.
-func receiveMessage[M link.Message](t *testing.T, h *fakeNetwork) M {
-	t.Helper()
-	m, err := h.Receive()
-	check(t, err)
-	message, ok := m.(M)
-	if !ok {
-		t.Fatalf("got %T, want %T", m, message)
-	}
-	return message
+	check(t, h.Send(new(link.ReadyNotice)))
+	return h
 }
 
 func TestReloadThatEitherProcessRefusesChangesNothing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	h, first := beginReload(t)
-	if settings, err := settings.FromRunner(first.Settings); err != nil || len(settings.EventHandlers) > 0 || len(first.Certificate) == 0 {
-		t.Errorf("got %+v, %v: handlers are no business of the network process", settings, err)
-	}
-	check(t, h.Send(&link.CheckResult{Number: first.Number - 1})) // a late reply to an earlier reload
-	check(t, h.Send(&link.CheckResult{Number: first.Number, Problem: "it is of another node"}))
-	if second := receiveMessage[*link.ApplyReload](t, h); second.Use || second.Number != first.Number {
-		t.Errorf("got %+v, want it forgotten", second)
-	}
-	over := receiveMessage[*link.ReloadResult](t, h)
-	if over.RequestID != 5 || !strings.Contains(over.Problem, ErrUnchanged.Error()) || !strings.Contains(over.Problem, "another node") {
-		t.Errorf("got %+v", over)
-	}
-	if got := len(h.runner.handlers.Stats()); got != 0 {
-		t.Errorf("there are %d handlers, want none", got)
-	}
-	// Now the runner finds the problem, and the network process must discard the checked data.
-	h.runner.rereadSettings = func() (settings.Settings, error) {
-		return loopbackSettings().Merge(settings.Settings{EventHandlers: []string{"member-failed=/no/such/program"}}), nil
-	}
-	check(t, h.Send(&link.ReloadRequest{RequestID: 6}))
-	third := receiveMessage[*link.CheckReload](t, h)
-	check(t, h.Send(&link.CheckResult{Number: third.Number}))
-	if fourth := receiveMessage[*link.ApplyReload](t, h); fourth.Use {
-		t.Errorf("got %+v, want it forgotten", fourth)
-	}
-	if over := receiveMessage[*link.ReloadResult](t, h); !strings.Contains(over.Problem, "/no/such/program") {
-		t.Errorf("got %+v", over)
+	for program, refusal := range map[string]error{"/bin/true": errors.New("it is of another node"), "/no/such/program": nil} {
+		h := newReloadableNetwork(t, program)
+		h.reconfigure = func(_ context.Context, m *link.Reconfigure) (link.SettingKeys, error) {
+			if got, err := settings.FromRunner(m.Settings); err != nil || len(got.EventHandlers) > 0 || len(m.Certificate) == 0 || !m.IsDryRun {
+				t.Errorf("got %+v and %v, want a dry run with a certificate and without handlers", m, err)
+			}
+			return nil, refusal
+		}
+		want := cmp.Or(refusal, errors.New(program)).Error()
+		if _, err := callRunner(t, h, new(link.ReloadRequest)); err == nil || !strings.Contains(err.Error(), ErrUnchanged.Error()) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q and %q", err, ErrUnchanged, want)
+		}
+		if got := len(h.runner.handlers.Stats()); got != 0 {
+			t.Errorf("there are %d handlers, want none", got)
+		}
 	}
 }
 
 func TestReloadThatBothProcessesAcceptIsUsedByBoth(t *testing.T) {
-	h, first := beginReload(t)
-	check(t, os.RemoveAll(filepath.Join(string(h.runner.home), "client"))) // a private path disappears after startup
-	check(t, h.Send(&link.CheckResult{Number: first.Number}))
-	receiveMessage[*link.EventFilter](t, h) // the filter of the new handlers
-	if second := receiveMessage[*link.ApplyReload](t, h); !second.Use || second.Number != first.Number {
-		t.Errorf("got %+v, want it used", second)
+	h := newReloadableNetwork(t, "/bin/true")
+	h.reconfigure = func(_ context.Context, m *link.Reconfigure) (link.SettingKeys, error) {
+		if m.IsDryRun {
+			return nil, os.RemoveAll(filepath.Join(string(h.runner.home), "client")) // a private path disappears after startup
+		}
+		return link.SettingKeys{"tag"}, nil
 	}
-	check(t, h.Send(&link.ApplyResult{Number: first.Number, Settings: []string{"tag"}}))
-	over := receiveMessage[*link.ReloadResult](t, h)
-	if over.Problem != "" || len(over.Added) != 1 || strings.Join(over.Settings, " ") != "tag" || strings.Join(over.Restart, " ") != "rpc-addr" {
-		t.Errorf("got %+v", over)
+	changes := mustCall(t, h, new(link.ReloadRequest))
+	if len(changes.Added) != 1 || strings.Join(changes.Settings, " ") != "tag" || strings.Join(changes.Restart, " ") != "rpc-addr" {
+		t.Errorf("got %+v, want a new handler, a changed tag and a restart for rpc-addr", changes)
 	}
 	if got := len(h.runner.handlers.Stats()); got != 1 {
 		t.Errorf("there are %d handlers, want 1", got)
@@ -94,72 +72,55 @@ func TestReloadThatBothProcessesAcceptIsUsedByBoth(t *testing.T) {
 	}
 }
 
-// While its startup waits for an address or a certificate, the network process does not answer reload
-// requests.
+// The startup of the network process may wait for an address or a certificate.
 func TestReloadDuringASlowStartIsDoneAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newFakeNetwork(t)
-		check(t, h.Send(&link.ReloadRequest{RequestID: 5}))
-		early := receiveMessage[*link.CheckReload](t, h)
-		if forgotten := receiveMessage[*link.ApplyReload](t, h); forgotten.Use || forgotten.Number != early.Number {
-			t.Errorf("got %+v, want it forgotten", forgotten)
+		var phases atomic.Int32
+		h.reconfigure = func(ctx context.Context, _ *link.Reconfigure) (link.SettingKeys, error) {
+			if phases.Add(1) > 2 {
+				<-ctx.Done()
+			}
+			return nil, nil
 		}
-		if over := receiveMessage[*link.ReloadResult](t, h); !strings.Contains(over.Problem, "still starting") {
-			t.Errorf("got %+v, want that the agent is still starting", over)
+		if _, err := callRunner(t, h, new(link.ReloadRequest)); err == nil || !strings.Contains(err.Error(), "still starting") {
+			t.Errorf("got %v, want that the agent is still starting", err)
 		}
 		check(t, h.Send(new(link.ReadyNotice)))
-		late := receiveMessage[*link.CheckReload](t, h)
-		check(t, h.Send(&link.CheckResult{Number: late.Number}))
-		receiveMessage[*link.EventFilter](t, h)
-		receiveMessage[*link.ApplyReload](t, h)
-		check(t, h.Send(&link.ApplyResult{Number: late.Number}))
-		check(t, h.Send(&link.ReloadRequest{RequestID: 6})) // the test does not answer this check either
-		receiveMessage[*link.CheckReload](t, h)
-		receiveMessage[*link.ApplyReload](t, h)
-		if over := receiveMessage[*link.ReloadResult](t, h); !strings.Contains(over.Problem, errNoReply.Error()) {
-			t.Errorf("got %+v, want that there is no answer", over)
+		if synctest.Wait(); phases.Load() != 2 {
+			t.Errorf("got %d phases of a reload after the start, want 2", phases.Load())
+		}
+		if _, err := callRunner(t, h, new(link.ReloadRequest)); err == nil || !strings.Contains(err.Error(), link.ErrNoReply.Error()) {
+			t.Errorf("got %v, want %v", err, link.ErrNoReply)
 		}
 	})
 }
 
-// A duplicate CheckResult must not count as the reply to ApplyReload.
-func TestReplyToTheWrongReloadPhaseIsAnError(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes long: make full runs it")
-	}
-	h, first := beginReload(t)
-	for range 2 {
-		check(t, h.Send(&link.CheckResult{Number: first.Number}))
-	}
-	receiveMessage[*link.EventFilter](t, h)
-	receiveMessage[*link.ApplyReload](t, h)
-	if over := receiveMessage[*link.ReloadResult](t, h); !strings.Contains(over.Problem, errInvalidMessage.Error()) {
-		t.Errorf("got %+v, want errInvalidMessage", over)
-	}
+func TestReloadsOverTheQueueLimitAreRefused(t *testing.T) {
+	h, release := newFakeNetwork(t), make(chan struct{})
+	h.runner.rereadSettings = func() (settings.Settings, error) { <-release; return settings.Settings{}, errors.New("unreadable") }
+	wantRefusalsAbove(t, h, maxReloads, new(link.ReloadRequest), release)
 }
 
-// The queue of reloads is limited.
-func TestReloadsOverTheQueueLimitAreRefused(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes long: make full runs it")
+// wantRefusalsAbove checks that the runner accepts only limit concurrent calls, and still reports its status. The calls
+// must block until it closes release.
+func wantRefusalsAbove[R any](t *testing.T, h *fakeNetwork, limit int, request link.Request[R], release chan struct{}) {
+	const excess = 3
+	isBusy := make(chan bool)
+	for range limit + excess {
+		go func() {
+			_, err := callRunner(t, h, request)
+			refusal, ok := err.(*link.Error)
+			isBusy <- ok && refusal.IsBusy
+		}()
 	}
-	h, _ := beginReload(t)
-	refused := 0
-	for range 3 * link.MaxReloads {
-		check(t, h.Send(&link.ReloadRequest{RequestID: 7}))
-	}
-	check(t, h.Send(&link.StatusRequest{RequestID: 1, Handler: -1}))
-	for {
-		m, err := h.Receive()
-		check(t, err)
-		if over, ok := m.(*link.ReloadResult); ok && strings.Contains(over.Problem, ErrUnchanged.Error()) {
-			refused++
+	for i := range limit + excess {
+		if i == excess {
+			h.report(t)
+			close(release)
 		}
-		if _, last := m.(*link.Report); last {
-			break
+		if got := <-isBusy; got != (i < excess) {
+			t.Errorf("result %d is a refusal: %t, want %d refusals and then %d results", i, got, excess, limit)
 		}
-	}
-	if refused != 2*link.MaxReloads {
-		t.Errorf("%d are refused, want %d", refused, 2*link.MaxReloads)
 	}
 }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -24,17 +25,17 @@ type homeClient struct {
 	nextCheck time.Time // earliest time of the next renewal check
 }
 
-// requestClientRenewal returns the client's renewal request if two thirds of its lifetime have passed, or if
+// renewClient returns the client's renewal request if two thirds of its lifetime have passed, or if
 // its keeper was revoked. If m contains the answer of a keeper, it stores the renewed client instead.
-func (c *homeClient) requestClientRenewal(m *link.RenewClient) *link.IssuerReply {
+func (c *homeClient) renewClient(_ context.Context, m *link.RenewClient) ([]byte, error) {
 	now := time.Now()
 	if len(m.Answer) == 0 && now.Before(c.nextCheck) {
-		return &link.IssuerReply{RequestID: m.RequestID}
+		return nil, nil
 	}
 	c.nextCheck = now.Add(clientCheckInterval)
 	own, err := c.home.LoadClient(now)
 	if err != nil {
-		return &link.IssuerReply{RequestID: m.RequestID} // no client, or a problem that its next command reports
+		return nil, nil // no client, or a problem that its next command reports
 	}
 	defer own.Key.Destroy()
 	for _, list := range c.trust.TrustLists() {
@@ -45,41 +46,34 @@ func (c *homeClient) requestClientRenewal(m *link.RenewClient) *link.IssuerReply
 		if due.After(now) && due.Before(c.nextCheck) {
 			c.nextCheck = due
 		}
-		return &link.IssuerReply{RequestID: m.RequestID}
+		return nil, nil
 	}
 	c.nextCheck = time.Time{} // check at every request until the client is renewed
 	files, err := home.OpenClientFiles(own)
 	if err != nil {
-		return &link.IssuerReply{RequestID: m.RequestID} // the files are read-only, or a command is renewing them
+		return nil, nil // the files are read-only, or a command is renewing them
 	}
 	defer files.Close()
 	if len(m.Answer) == 0 {
-		request, err := home.ClientRenewal(own, now)
-		if err != nil {
-			return refusedMessage(m.RequestID, err)
-		}
-		return &link.IssuerReply{RequestID: m.RequestID, Answer: request}
+		return home.ClientRenewal(own, now)
 	}
 	renewed, err := home.RenewedClient(own, m.Answer, now)
 	if err == nil {
 		err = files.Write(renewed)
 	}
 	if err != nil {
-		return refusedMessage(m.RequestID, err)
+		return nil, err
 	}
 	c.logger.Info("the client of this home was renewed", "subject", string(own.Name), "until", renewed.Certificate.Leaf.NotAfter)
-	return &link.IssuerReply{RequestID: m.RequestID}
+	return nil, nil
 }
 
 // storeIdentity writes the renewed identity of this node to the home. The identity must have the same name
 // and keys, so that the network process cannot change the identity of this host.
-func (r *Runner) storeIdentity(m *link.StoreIdentity) *link.IssuerReply {
+func (r *Runner) storeIdentity(_ context.Context, m *link.StoreIdentity) (struct{}, error) {
 	err := r.home.StoreRenewal(r.stateDir, home.Files{Certificate: m.Certificate, Credential: m.Credential, Bundle: m.Bundle}, time.Now())
 	if err == nil && len(m.Bundle) > 0 {
 		err = r.publicIdentity.Trust.Extend(m.Bundle) // the home has accepted the new roots, so trust them here, too
 	}
-	if err != nil {
-		return refusedMessage(m.RequestID, err)
-	}
-	return &link.IssuerReply{RequestID: m.RequestID}
+	return struct{}{}, err
 }

@@ -2,7 +2,7 @@
 // It opens no network socket and does not hold the node's keys. On a keeper, it holds the issuing key.
 //
 // Run starts the agent's second process, the network process, and supervises it. The main type, Runner,
-// receives the messages of that process over package link. It assumes that the network process may be
+// serves the calls of that process over package link. It assumes that the network process may be
 // compromised, so it verifies the client's signature on each user event and query again. Then it dispatches
 // the event to package handler and reports the outcome. The Runner also performs reloads, writes renewed
 // identities to the home, and reports the agent's state to systemd.
@@ -26,7 +26,6 @@ import (
 	"github.com/secgossip/secgossip/internal/logs"
 	"github.com/secgossip/secgossip/internal/ports"
 	"github.com/secgossip/secgossip/internal/settings"
-	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/internal/systemd"
 )
 
@@ -166,48 +165,37 @@ const duplicateSignalWindow = 100 * time.Millisecond
 
 // superviseNetwork serves the network process and forwards stop signals to it, until the agent has ended.
 func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan os.Signal) error {
-	type end struct {
-		final *link.ExitStatus
-		err   error
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var watching sync.WaitGroup
 	watching.Go(func() { watchFolder(ctx, r.home, r.folder.noteChange) })
 	defer watching.Wait()
 	defer cancel()
-	served := make(chan end, 1)
-	go func() {
-		final, err := r.Serve(l, func() { gate.Release("") })
-		served <- end{final, err}
-	}()
+	served := make(chan error, 1)
+	go func() { served <- r.Serve(l, func() { gate.Release("") }) }()
 	var overdue <-chan time.Time
 	stops := 0
 	var last os.Signal
 	var at time.Time // time of the last signal
 	for {
 		select {
-		case end := <-served:
+		case err := <-served:
 			r.manager.NotifyStopping("handlers are finishing")
 			// The queued events were accepted, so they must run regardless of how the network process ended.
 			if stops < 2 {
 				r.drain(gate, signals)
 			}
-			switch {
-			case end.final != nil && end.final.Problem == "":
-				return nil
-			case end.final != nil:
-				end.final.Hint = ports.Hint(end.final.Hint, r.addressHolder)
-				return &exitError{end.final}
-			case errors.Is(end.err, io.EOF):
-				return errors.New("the network process ended by itself")
+			if final, ok := err.(*link.Error); ok {
+				final.Next = ports.Hint(final.Next, r.addressHolder)
+			} else if errors.Is(err, io.EOF) {
+				err = errors.New("the network process ended by itself")
 			}
-			return end.err
+			return err
 		case <-overdue:
 			return errors.New("the network process did not end in time, and was killed")
 		case s := <-signals:
 			if s == syscall.SIGHUP {
 				_, _ = fmt.Fprintln(gate, "==> Caught SIGHUP, reading settings and identity again...")
-				r.queueReload(bySignal) // if the queue is full, a reload is pending anyway
+				r.queueReload()
 				continue
 			}
 			// Ignore a duplicate. A terminal or timeout(1) may send a signal to both the process and its
@@ -228,7 +216,7 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 			}
 			_, _ = fmt.Fprintf(gate, "==> Caught %s, %s...\n", name, what)
 			r.manager.NotifyStopping(what)
-			r.progress.reportBegun()
+			r.progress.sendReport()
 			if err := l.Send(&link.Stop{Leave: leave}); err != nil && !errors.Is(err, link.ErrClosed) {
 				return err
 			}
@@ -302,18 +290,4 @@ func (r *Runner) endProcesses(l *link.Link, network *Network) error {
 		}
 	}
 	return errors.Join(problems...)
-}
-
-// exitError is the error that the network process reported in its last message.
-type exitError struct{ finalStatus *link.ExitStatus }
-
-func (e *exitError) Error() string { return e.finalStatus.Problem }
-
-func (e *exitError) Hint() string { text, _ := shell.ReadStep(e.finalStatus.Hint); return text }
-
-// Step returns the hint in the encoding of package shell, which also names the host for each command.
-func (e *exitError) Step() string { return e.finalStatus.Hint }
-
-func (e *exitError) Is(target error) bool {
-	return target == link.ErrSetup && e.finalStatus.Setup
 }

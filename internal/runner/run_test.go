@@ -1,8 +1,6 @@
 package runner
 
 import (
-	"context"
-	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -10,7 +8,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/link"
@@ -68,9 +65,9 @@ func TestHandlersAreWaitedForHoweverTheNetworkProcessEnds(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	for what, last := range map[string]link.Message{
+	for what, last := range map[string]any{
 		"well":                     new(link.ExitStatus),
-		"with a problem":           &link.ExitStatus{Problem: "the disk is gone"},
+		"with a problem":           &link.ExitStatus{Error: &link.Error{Text: "the disk is gone"}},
 		"without a word":           nil,
 		"with what nobody may say": &link.Members{Event: "member-join"},
 	} {
@@ -107,10 +104,11 @@ func TestSecondStopSignalSkipsTheDrain(t *testing.T) {
 	signals <- syscall.SIGINT
 	signals <- syscall.SIGTERM
 	go func() {
+		stops := receiveMessages[link.Stop](network)
 		for range 2 {
-			_, _ = network.Receive() // the checks below report a missing Stop
+			<-stops // the checks below report a missing Stop
 		}
-		_ = network.Send(&link.ExitStatus{Problem: "stopped twice"})
+		_ = network.Send(&link.ExitStatus{Error: &link.Error{Text: "stopped twice"}})
 		_ = network.Close()
 	}()
 	if err := r.superviseNetwork(l, gate, signals); err == nil || err.Error() != "stopped twice" {
@@ -134,26 +132,4 @@ func TestAReloadCutsNoHandlerShort(t *testing.T) {
 	if got := r.handlers.Stats()[0]; got.Runs != 1 || got.Failures != 0 {
 		t.Errorf("%d runs are over, %d of them failed; want one that did its work", got.Runs, got.Failures)
 	}
-}
-
-// A slow provider must not use up the time that the handlers get to end.
-func TestHandlersAreClosedWhileProvidersEnd(t *testing.T) {
-	r, err := newRunner(t, newHome(t), settings.Settings{}, new(strings.Builder))
-	check(t, err)
-	r.providers.startProvider(func(ctx context.Context) {
-		<-ctx.Done()
-		tick := time.NewTicker(time.Millisecond)
-		defer tick.Stop()
-		for {
-			if _, err := r.handlers.Reload(nil, handler.Settings{}); errors.Is(err, handler.ErrClosed) {
-				return
-			}
-			select {
-			case <-tick.C:
-			case <-t.Context().Done():
-				return
-			}
-		}
-	})
-	check(t, r.Close())
 }

@@ -2,13 +2,17 @@ package runner
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
@@ -21,7 +25,9 @@ type fakeNetwork struct {
 	*link.Link
 	runner      *Runner
 	serveResult chan error
-	log         *bytes.Buffer // read it only after serveResult has delivered
+	invitations atomic.Pointer[link.Invitations]
+	reconfigure func(context.Context, *link.Reconfigure) (link.SettingKeys, error) // set it before a reload
+	log         *bytes.Buffer                                                      // read it only after serveResult has delivered
 }
 
 func newFakeNetwork(t *testing.T) *fakeNetwork {
@@ -49,32 +55,63 @@ func newFakeNetworkAt(t *testing.T, at home.Home) *fakeNetwork {
 	check(t, err)
 	runner.host.CheckDescriptors = func(int) error { return nil }
 	h := &fakeNetwork{runner: runner, serveResult: make(chan error, 1), log: log}
-	ours, theirs := net.Pipe()
-	h.Link = link.New(theirs, link.Network)
+	h.reconfigure = func(context.Context, *link.Reconfigure) (link.SettingKeys, error) { return nil, nil }
+	h.invitations.Store(new(link.Invitations))
+	var l *link.Link
+	l, h.Link = newLinks(t)
+	go h.Serve(ignoreMessages[link.EventFilter](), ignoreMessages[link.Progress](), ignoreMessages[link.Answer](), ignoreMessages[link.QueryDelay](),
+		link.OnMessage(func(m *link.Invitations) error { h.invitations.Store(m); return nil }),
+		link.OnCall(link.NewPool(1, "busy"), func(ctx context.Context, m *link.Reconfigure) (link.SettingKeys, error) { return h.reconfigure(ctx, m) }))
+	hasEnded := make(chan struct{})
 	go func() {
-		l := link.New(ours, link.Runner)
-		_, err := h.runner.Serve(l, func() {})
+		defer close(hasEnded)
+		h.serveResult <- h.runner.Serve(l, func() {})
 		_ = l.Close()
-		h.serveResult <- err
 	}()
 	t.Cleanup(func() {
 		_ = h.Link.Close()
+		<-hasEnded
 		check(t, h.runner.Close())
 	})
 	return h
 }
 
-// report requests a Report, and so waits until the runner has handled all earlier messages.
-func (h *fakeNetwork) report(t *testing.T) *link.Report {
+// newLinks returns both ends of a link. They are closed when the test ends.
+func newLinks(t *testing.T) (runner, network *link.Link) {
+	ours, theirs := net.Pipe()
+	runner, network = link.New(ours, link.Runner), link.New(theirs, link.Network)
+	t.Cleanup(func() { _, _ = network.Close(), runner.Close() })
+	return runner, network
+}
+
+func ignoreMessages[M any]() link.Function { return link.OnMessage(func(*M) error { return nil }) }
+
+// receiveMessages serves l in the background, and returns its messages of type M. The channel is closed with the link.
+func receiveMessages[M any](l *link.Link) <-chan *M {
+	messages := make(chan *M, 64)
+	go func() {
+		defer close(messages)
+		_ = l.Serve(link.OnMessage(func(m *M) error { messages <- m; return nil }))
+	}()
+	return messages
+}
+
+func callRunner[R any](t *testing.T, h *fakeNetwork, request link.Request[R]) (R, error) {
+	return link.Call(t.Context(), h.Link, time.Minute, request)
+}
+
+// mustCall is like callRunner, but an error ends the test.
+func mustCall[R any](t *testing.T, h *fakeNetwork, request link.Request[R]) R {
 	t.Helper()
-	check(t, h.Send(&link.StatusRequest{RequestID: 1}))
-	m, err := h.Receive()
+	result, err := callRunner(t, h, request)
 	check(t, err)
-	report, ok := m.(*link.Report)
-	if !ok {
-		t.Fatalf("got %T, want a report", m)
-	}
-	return report
+	return result
+}
+
+// report requests a Report, and so waits until the runner has handled all earlier messages.
+func (h *fakeNetwork) report(t *testing.T) link.Report {
+	t.Helper()
+	return mustCall(t, h, new(link.StatusRequest))
 }
 
 // Threat L12.
@@ -107,7 +144,7 @@ func TestRunnerEndsAtAnInvalidMessage(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	for what, m := range map[string]link.Message{
+	for what, m := range map[string]any{
 		"a user event without a signature": memberEventAbout("user", "web-2", nil),
 		"a query":                          memberEventAbout("query", "web-2", nil),
 		"any event":                        memberEventAbout("*", "web-2", nil),
@@ -124,8 +161,8 @@ func TestRunnerEndsAtAnInvalidMessage(t *testing.T) {
 		check(t, h.Send(m))
 		select {
 		case err := <-h.serveResult:
-			if !errors.Is(err, errInvalidMessage) {
-				t.Errorf("%s: got %v, want %v", what, err, errInvalidMessage)
+			if !errors.Is(err, link.ErrInvalid) {
+				t.Errorf("%s: got %v, want %v", what, err, link.ErrInvalid)
 			}
 		case <-time.After(10 * time.Second):
 			t.Errorf("%s: the runner goes on", what)
@@ -163,18 +200,17 @@ func canRun(t *testing.T) bool {
 func TestLongestRunsFitTheLink(t *testing.T) {
 	kept := bytes.Repeat([]byte("0123456789abcdef"), 2<<10) // 32 KiB
 	out := handler.Output{Head: kept, Tail: kept, Omitted: 1 << 40}
-	a, b := net.Pipe()
-	defer b.Close()
-	l := link.New(a, link.Runner)
-	for i := range link.MaxRuns {
-		m := runMessage(handler.Result{Handler: i, Event: handler.Event{EventID: strings.Repeat("f", 32)}, Stdout: out, Stderr: out}, 1)
-		if len(m.Shown().GetStdout()) != 2*len(kept) || m.Shown().GetStderrOmitted() != 1<<40 {
-			t.Errorf("%d bytes are left", len(m.Shown().GetStdout()))
-		}
-		check(t, l.Send(m))
+	runner, network := newLinks(t)
+	go network.Serve()
+	go runner.Serve(link.OnCall(nil, func(context.Context, *link.RunsRequest) ([]*secgossipv1.Run, error) {
+		run := runMessage(handler.Result{Event: handler.Event{EventID: strings.Repeat("f", 32)}, Begin: today, Stdout: out, Stderr: out})
+		return slices.Repeat([]*secgossipv1.Run{run}, link.MaxRuns), nil
+	}))
+	runs, err := link.Call(t.Context(), network, time.Minute, new(link.RunsRequest))
+	check(t, err)
+	if last := runs[link.MaxRuns-1]; len(last.GetStdout()) != 2*len(kept) || last.GetStderrOmitted() != 1<<40 || !last.GetBegin().AsTime().Equal(today) {
+		t.Errorf("got %d bytes of a run at %v, want %d bytes and %v", len(last.GetStdout()), last.GetBegin(), 2*len(kept), today)
 	}
-	b.Close()
-	_ = l.Close()
 }
 
 // Expired journal entries must be removed even if no more events arrive.
@@ -198,39 +234,31 @@ func TestRunnerForgetsRunsForEventsThatHaveExpired(t *testing.T) {
 func TestRunnerChecksUnsignedFields(t *testing.T) {
 	h := newFakeNetwork(t)
 	operator, token := h.operator(t)
-	event := func(origin string) link.Message {
+	event := func(origin string) any {
 		raw, err := rpcauth.SignEvent(operator.Key, token, rpcauth.EventRequest{Cluster: operator.Trust.Cluster(), Name: "deploy"}, time.Now())
 		check(t, err)
 		return &link.SignedEvent{Raw: raw, Origin: origin}
 	}
-	query := func(other string) link.Message {
+	query := func(other string) any {
 		raw, id, err := rpcauth.SignQuery(operator.Key, token, rpcauth.QueryRequest{
 			Cluster: operator.Trust.Cluster(), Name: "load", Timeout: time.Minute, Origin: "web-1",
 		}, time.Now())
 		check(t, err)
-		return &link.Query{Query: id.String() + other, Raw: raw, Deadline: time.Now().Add(time.Minute).UnixMilli()}
+		return &link.Query{QueryID: id.String() + other, Raw: raw, Deadline: time.Now().Add(time.Minute).UnixMilli()}
 	}
 	want := uint64(0)
 	for _, test := range []struct {
 		what    string
-		message link.Message
+		message any
 		refused uint64
 	}{
 		{"an event", event("web-1"), 0}, {"an origin that is a line of a script", event("web-1\nreboot"), 1},
 		{"a query", query(""), 0}, {"a query by another id", query("0"), 1},
 	} {
 		check(t, h.Send(test.message))
-		check(t, h.Send(&link.StatusRequest{RequestID: 1}))
 		want += test.refused
-		for {
-			m, err := h.Receive()
-			check(t, err)
-			if report, ok := m.(*link.Report); ok {
-				if report.Refused != want {
-					t.Errorf("%s: %d are refused so far, want %d", test.what, report.Refused, want)
-				}
-				break
-			}
+		if got := h.report(t).Refused; got != want {
+			t.Errorf("%s: %d are refused so far, want %d", test.what, got, want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -14,37 +15,31 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
-// answerStatusRequest sends the requested handlers or runs to the network process, followed by a Report.
-func (r *Runner) answerStatusRequest(l *link.Link, ask *link.StatusRequest) error {
-	var messages []link.Message
-	if ask.Runs > 0 {
-		for _, run := range r.matchingRuns(ask) {
-			messages = append(messages, run)
-		}
-	} else {
-		for _, s := range r.handlers.Stats() {
-			if s.Handler < link.MaxHandlers {
-				messages = append(messages, handlerMessage(s, ask.RequestID))
-			}
-		}
-	}
-	totals := r.handlers.Totals()
-	end := &link.Report{
-		RequestID: ask.RequestID, Refused: r.refusedCount, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
+// reportStatus returns the status of the runner and its handlers.
+func (r *Runner) reportStatus(context.Context, *link.StatusRequest) (link.Report, error) {
+	r.folder.awaitUpdate()
+	totals, stats := r.handlers.Totals(), r.handlers.Stats()
+	report := link.Report{
+		Refused: r.refusedCount, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
 		Runs: totals.Runs, Failures: totals.Failures, Dropped: totals.Dropped,
 		Restart:         settingsNeedingRestart(r.settings, *r.currentSettings.Load()),
 		SettingsProblem: r.settingsProblem(),
 		Values:          r.listValueProgress(),
 	}
-	for _, m := range append(messages, end) {
-		if err := l.Send(m); err != nil {
-			return err
-		}
+	for _, s := range stats[:min(len(stats), link.MaxHandlers)] {
+		report.Handlers = append(report.Handlers, handlerMessage(s))
 	}
-	return nil
+	return report, nil
 }
 
-func handlerMessage(s handler.Stats, ask uint64) *link.Handler {
+// Limits for the status of a handler and for a run.
+const (
+	maxFailing = 16      // failures of a handler
+	maxNotes   = 16      // notes of a run
+	maxDetail  = 1 << 10 // bytes in the detail text of a sandbox layer
+)
+
+func handlerMessage(s handler.Stats) link.Handler {
 	shown := &secgossipv1.Handler{
 		Number: uint32(s.Handler), Name: link.Text(s.Title(), link.MaxText),
 		Program: link.Text(s.Spec.Program, link.MaxText), User: link.Text(runsAs(s.Spec.Settings.User), link.MaxName),
@@ -60,8 +55,8 @@ func handlerMessage(s handler.Stats, ask uint64) *link.Handler {
 		shown.Filters = append(shown.Filters, filter.String())
 	}
 	shown.Filters = link.Names(shown.Filters[:min(len(shown.Filters), link.MaxName)])
-	m := &link.Handler{RequestID: ask, Record: link.HandlerRecord{Shown: shown}, Spec: link.Text(s.Spec.String(), link.MaxText)}
-	for _, one := range s.Failing[:min(len(s.Failing), link.MaxFailing)] {
+	m := link.Handler{Shown: shown, Spec: link.Text(s.Spec.String(), link.MaxText)}
+	for _, one := range s.Failing[:min(len(s.Failing), maxFailing)] {
 		m.Failing = append(m.Failing, link.Failure{Event: link.Text(one.Event, link.MaxName), At: one.At.UnixMicro(), Why: link.Text(one.Why, link.MaxName)})
 	}
 	if !s.LastDropped.IsZero() {
@@ -81,7 +76,7 @@ func timestamp(t time.Time) *timestamppb.Timestamp {
 func layerMessages(layers []handler.Layer) (out []*secgossipv1.Layer) {
 	for _, layer := range layers {
 		out = append(out, &secgossipv1.Layer{
-			Name: link.Text(layer.Name, link.MaxName), Enforced: layer.Enforced, Detail: link.Text(layer.Detail, link.MaxDetail),
+			Name: link.Text(layer.Name, link.MaxName), Enforced: layer.Enforced, Detail: link.Text(layer.Detail, maxDetail),
 		})
 	}
 	return out
@@ -95,20 +90,20 @@ func runsAs(user string) string {
 	return user
 }
 
-// matchingRuns returns the latest runs that match the request, newest first.
-func (r *Runner) matchingRuns(ask *link.StatusRequest) (list []*link.Run) {
+// listRuns returns the latest runs that match the request, newest first.
+func (r *Runner) listRuns(_ context.Context, ask *link.RunsRequest) (list []*secgossipv1.Run, _ error) {
 	results := r.handlers.History()
 	if ask.Failing {
 		results = failingResults(results)
 	}
-	for i := len(results) - 1; i >= 0 && len(list) < ask.Runs; i-- {
+	for i := len(results) - 1; i >= 0 && len(list) < ask.Limit; i-- {
 		res := results[i]
 		if ask.EventID != "" && !strings.EqualFold(ask.EventID, res.Event.EventID) || ask.Handler >= 0 && ask.Handler != res.Handler {
 			continue
 		}
-		list = append(list, runMessage(res, ask.RequestID))
+		list = append(list, runMessage(res))
 	}
-	return list
+	return list, nil
 }
 
 // failingResults returns the unresolved failures. For each handler and event name, it returns the latest run
@@ -131,7 +126,7 @@ func failingResults(results []handler.Result) (failing []handler.Result) {
 	return failing
 }
 
-func runMessage(res handler.Result, ask uint64) *link.Run {
+func runMessage(res handler.Result) *secgossipv1.Run {
 	shown := &secgossipv1.Run{
 		Handler: uint32(res.Handler), Program: link.Text(res.Program, link.MaxText),
 		Kind: string(res.Event.Kind), Name: link.Text(res.Event.Name, link.MaxName),
@@ -141,13 +136,13 @@ func runMessage(res handler.Result, ask uint64) *link.Run {
 		Stdout: res.Stdout.Bytes(), StdoutOmitted: uint64(res.Stdout.Omitted),
 		Stderr: res.Stderr.Bytes(), StderrOmitted: uint64(res.Stderr.Omitted),
 	}
-	for _, note := range res.Notes[:min(len(res.Notes), link.MaxNotes)] {
+	for _, note := range res.Notes[:min(len(res.Notes), maxNotes)] {
 		shown.Notes = append(shown.Notes, link.Text(note, link.MaxText))
 	}
 	if res.Err != nil {
 		shown.Error = link.Text(res.Err.Error(), link.MaxText)
 	}
-	return &link.Run{RequestID: ask, Record: link.RunRecord{Shown: shown}}
+	return shown
 }
 
 // degradedText lists the degraded handlers for the startup banner.

@@ -25,6 +25,13 @@ type verifiedValue struct {
 	refusal string // why no handler may run for the value; empty if handlers may run
 }
 
+func (r *Runner) setValues(m *link.Values) error {
+	r.beginOnce.Do(r.beginRuns)
+	r.values.message = *m
+	r.applyValues()
+	return nil
+}
+
 // applyValues verifies the values and passes them to the handlers. It does not trust the network process: a value needs
 // the signature of a keeper, and its client must not be evicted. Call it again when the tags have changed.
 func (r *Runner) applyValues() {
@@ -47,6 +54,7 @@ func (r *Runner) applyValues() {
 		}
 		r.values.verifiedValues = append(r.values.verifiedValues, one)
 	}
+	r.folder.awaitUpdate()
 	r.handlers.SetValues(runnable)
 }
 
@@ -58,7 +66,7 @@ func (r *Runner) retryRefusedValues() {
 }
 
 // listValueProgress returns the progress of the handlers with each value.
-func (r *Runner) listValueProgress() (all []link.ValueRecord) {
+func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
 	for _, v := range r.values.verifiedValues {
 		p := r.handlers.ValueProgress(v.event)
 		shown := &secgossipv1.ValueProgress{Name: link.Text(v.event.Name, link.MaxName), Id: v.event.EventID, CompletedText: p.Text}
@@ -76,7 +84,7 @@ func (r *Runner) listValueProgress() (all []link.ValueRecord) {
 		default:
 			shown.State = completion.StateRunning
 		}
-		all = append(all, link.ValueRecord{Shown: shown})
+		all = append(all, shown)
 	}
 	return all
 }

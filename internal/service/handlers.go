@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"connectrpc.com/connect/v2"
@@ -9,18 +10,27 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/runnerclient"
 )
+
+// Runner calls the runner, the process that runs the handlers.
+type Runner interface {
+	// Status returns the status of the runner. After an error, it returns the previous status with the error.
+	Status() (*link.Report, error)
+	ListRuns(*link.RunsRequest) ([]*secgossipv1.Run, error)
+	Reload(context.Context) (*secgossipv1.ReloadResponse, error)
+	Invite(ctx context.Context, invitation []byte) error
+	Invitations() []link.Invitation
+}
 
 // ListHandlers lists the handlers and their status.
 func (s *service) ListHandlers(context.Context, *secgossipv1.ListHandlersRequest) (*secgossipv1.ListHandlersResponse, error) {
-	answer, err := s.Runner.Ask(&link.StatusRequest{Handler: -1})
+	answer, err := s.Runner.Status()
 	if err != nil {
 		return nil, noRunnerAnswer(err)
 	}
 	out := new(secgossipv1.ListHandlersResponse)
 	for _, h := range answer.Handlers {
-		out.Handlers = append(out.Handlers, h.Shown())
+		out.Handlers = append(out.Handlers, h.Shown)
 	}
 	return out, nil
 }
@@ -39,7 +49,7 @@ func (s *service) ListRuns(_ context.Context, req *secgossipv1.ListRunsRequest) 
 
 // AnswerRuns returns the response to rpcauth.RunsQuery. It contains the same runs as ListRuns, with shortened
 // output.
-func AnswerRuns(runner *runnerclient.Runner, question []byte) ([]byte, error) {
+func AnswerRuns(runner Runner, question []byte) ([]byte, error) {
 	req := new(secgossipv1.ListRunsRequest)
 	if err := proto.Unmarshal(question, req); err != nil {
 		return nil, err
@@ -69,10 +79,10 @@ func shortenOutput(output []byte, omitted uint64) ([]byte, uint64) {
 	return slices.Concat(output[:maxQueryOutput/2], output[len(output)-maxQueryOutput/2:]), omitted + uint64(more)
 }
 
-func listRuns(runner *runnerclient.Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
-	ask := &link.StatusRequest{Runs: int(min(req.GetLimit(), defaultRuns)), EventID: req.GetEventId(), Handler: -1, Failing: req.GetFailing()}
-	if ask.Runs == 0 {
-		ask.Runs = defaultRuns
+func listRuns(runner Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
+	ask := &link.RunsRequest{Limit: int(min(req.GetLimit(), defaultRuns)), EventID: req.GetEventId(), Handler: -1, Failing: req.GetFailing()}
+	if ask.Limit == 0 {
+		ask.Limit = defaultRuns
 	}
 	out := new(secgossipv1.ListRunsResponse)
 	if len(ask.EventID) > link.MaxName || req.GetHandler() >= link.MaxHandlers {
@@ -81,27 +91,22 @@ func listRuns(runner *runnerclient.Runner, req *secgossipv1.ListRunsRequest) (*s
 	if req.Handler != nil {
 		ask.Handler = int(req.GetHandler())
 	}
-	answer, err := runner.Ask(ask)
+	runs, err := runner.ListRuns(ask)
 	if err != nil {
 		return nil, noRunnerAnswer(err)
 	}
-	for _, r := range answer.Runs {
-		out.Runs = append(out.Runs, r.Shown())
-	}
+	out.Runs = runs
 	return out, nil
 }
 
 // Reload asks the runner to reload the agent's settings and identity, and returns the changes.
 func (s *service) Reload(ctx context.Context, _ *secgossipv1.ReloadRequest) (*secgossipv1.ReloadResponse, error) {
 	changes, err := s.Runner.Reload(ctx)
+	if refusal, ok := errors.AsType[*link.Error](err); ok && !refusal.IsBusy {
+		return nil, connect.NewError(connect.CodeFailedPrecondition, refusal.Text)
+	}
 	if err != nil {
 		return nil, noRunnerAnswer(err)
 	}
-	if changes.Problem != "" {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, changes.Problem)
-	}
-	return &secgossipv1.ReloadResponse{
-		Added: changes.Added, Removed: changes.Removed, Changed: changes.Changed,
-		Settings: changes.Settings, Restart: changes.Restart,
-	}, nil
+	return changes, nil
 }

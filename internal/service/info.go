@@ -36,8 +36,9 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 		sections[name] = values
 	}
 	sections["gossip"]["events_coalesced"] = fmt.Sprint(s.CoalescedCount())
-	for _, reported := range s.Runner.Status().Handlers {
-		h := reported.Shown()
+	status, _ := s.Runner.Status() // after an error, the previous status
+	for _, reported := range status.Handlers {
+		h := reported.Shown
 		for _, layer := range h.GetLayers() {
 			sections["sandbox"][fmt.Sprintf("%d %s", h.GetNumber(), layer.GetName())] = fmt.Sprintf("enforced: %t (%s)", layer.GetEnforced(), layer.GetDetail())
 		}

@@ -21,7 +21,6 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/enrollments"
 	"github.com/secgossip/secgossip/internal/logs"
-	"github.com/secgossip/secgossip/internal/runnerclient"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -30,7 +29,7 @@ import (
 // Config holds the parts of the agent that the service uses.
 type Config struct {
 	Node     *secgossip.Node
-	Runner   *runnerclient.Runner
+	Runner   Runner
 	Trust    *pki.Trust
 	Verifier *rpcauth.Verifier
 	Streams  *Hub

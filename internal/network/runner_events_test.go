@@ -1,7 +1,8 @@
-package runnerclient
+package network
 
 import (
 	"net"
+	"slices"
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/link"
@@ -23,39 +24,27 @@ func TestRunnerReceivesOnlyEventsThatMatchItsFilter(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			a, b := net.Pipe()
 			network, runner := link.New(a, link.Network), link.New(b, link.Runner)
-			r := New(network)
-			r.UseTrust(new(pki.Trust))
+			r := newRunnerClient(network)
+			r.trust.trust = new(pki.Trust)
 			acknowledged := 0
-			r.OnAcknowledged(func(keys ...[16]byte) { acknowledged += len(keys) })
+			r.setAcknowledger(func(keys ...[16]byte) { acknowledged += len(keys) })
 			if test.wanted != nil {
-				r.HandleMessage(test.wanted)
+				r.filter.Store(test.wanted)
 			}
 			for i, name := range []string{"deploy", "backup", "deploy"} {
-				if err := r.Event(secgossip.Event{ID: [16]byte{byte(i)}, Name: name, Raw: []byte(name)}); err != nil {
+				if err := r.sendEvent(secgossip.Event{ID: [16]byte{byte(i)}, Name: name, Raw: []byte(name)}); err != nil {
 					t.Fatal(err)
 				}
 			}
-			for _, want := range test.sent {
-				m, err := runner.Receive()
-				if err != nil {
-					t.Fatal(err)
-				}
-				if got, ok := m.(*link.SignedEvent); !ok || string(got.Raw) != want {
-					t.Errorf("the runner got %+v, want %q", m, want)
-				}
+			go network.Close()
+			var sent []string
+			_ = runner.Serve(link.OnMessage(func(m *link.SignedEvent) error { sent = append(sent, string(m.Raw)); return nil }))
+			if !slices.Equal(sent, test.sent) {
+				t.Errorf("the runner got %q, want %q", sent, test.sent)
 			}
 			if acknowledged != 3-len(test.sent) {
 				t.Errorf("%d events acknowledged, want those that were not sent", acknowledged)
 			}
-			if err := network.Send(new(link.ExitStatus)); err != nil {
-				t.Fatal(err)
-			}
-			if m, err := runner.Receive(); err != nil {
-				t.Error(err)
-			} else if _, ok := m.(*link.ExitStatus); !ok {
-				t.Errorf("the runner also got %+v", m)
-			}
-			network.Close()
 			runner.Close()
 		})
 	}

@@ -1,4 +1,4 @@
-package runnerclient
+package network
 
 import (
 	"bytes"
@@ -16,24 +16,21 @@ import (
 type trustSender struct {
 	mu              sync.Mutex
 	trust           *pki.Trust
-	revocations     func() [][]byte // nil before UseRevocations
+	revocations     func() [][]byte // nil before useRevocations
 	issuers         [][]byte
 	sentRevocations map[[sha256.Size]byte]bool // digests of the sent revocations
 	checkedAt       time.Time
 }
 
-// UseTrust sets the source of the issuers and trust lists that are sent to the runner.
-func (r *Runner) UseTrust(trust *pki.Trust) { r.trust.trust = trust }
-
-// UseRevocations sets the source of the revocations that are sent to the runner.
-func (r *Runner) UseRevocations(revocations func() [][]byte) {
+// useRevocations sets the source of the revocations that are sent to the runner.
+func (r *runnerClient) useRevocations(revocations func() [][]byte) {
 	r.trust.mu.Lock()
 	defer r.trust.mu.Unlock()
 	r.trust.revocations = revocations
 }
 
-// SendTrust sends the runner all issuers, trust lists and revocations that it lacks.
-func (r *Runner) SendTrust() error { return r.trust.sendChanges(r.link, time.Now(), 0) }
+// sendTrust sends the runner all issuers, trust lists and revocations that it lacks.
+func (r *runnerClient) sendTrust() error { return r.trust.sendChanges(r.link, time.Now(), 0) }
 
 // revocationCheckInterval is the minimum time between two checks for new revocations while events are sent.
 const revocationCheckInterval = time.Second

@@ -1,8 +1,10 @@
-package runnerclient
+package network
 
 import (
 	"sync"
 
+	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/outcome"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -12,7 +14,7 @@ type pendingEvents struct {
 	mu             sync.Mutex
 	latestNumber   uint64
 	keys           map[uint64][][16]byte
-	onAcknowledged func(keys ...[16]byte) // callback of OnAcknowledged, or nil
+	onAcknowledged func(keys ...[16]byte) // callback of setAcknowledger, or nil
 	earlyKeys      [][16]byte             // keys that were acknowledged before the callback was set
 }
 
@@ -38,9 +40,20 @@ func (d *pendingEvents) takeBegun(numbers []uint64) (keys [][16]byte) {
 	return keys
 }
 
-// Acknowledge reports that these events need not be delivered again after a restart.
-func (r *Runner) Acknowledge(keys ...[16]byte) {
-	r.Outcomes.Acknowledge(keys...)
+// applyProgress stores the outcomes, and then acknowledges the events whose handlers have begun.
+func (r *runnerClient) applyProgress(m *link.Progress) error {
+	for _, one := range m.Outcomes {
+		r.outcomes.Change(one.Event, func(now *outcome.Outcome) { *now = one.Now })
+	}
+	if len(m.Begun) > 0 {
+		r.acknowledgeEvents(r.pendingEvents.takeBegun(m.Begun)...)
+	}
+	return nil
+}
+
+// acknowledgeEvents reports that these events need not be delivered again after a restart.
+func (r *runnerClient) acknowledgeEvents(keys ...[16]byte) {
+	r.outcomes.Acknowledge(keys...)
 	d := &r.pendingEvents
 	d.mu.Lock()
 	acknowledged := d.onAcknowledged
@@ -53,9 +66,9 @@ func (r *Runner) Acknowledge(keys ...[16]byte) {
 	}
 }
 
-// OnAcknowledged sets the callback that receives the keys of acknowledged events. It calls the callback at
+// setAcknowledger sets the callback that receives the keys of acknowledged events. It calls the callback at
 // once with the keys that were acknowledged earlier.
-func (r *Runner) OnAcknowledged(acknowledged func(keys ...[16]byte)) {
+func (r *runnerClient) setAcknowledger(acknowledged func(keys ...[16]byte)) {
 	d := &r.pendingEvents
 	d.mu.Lock()
 	early := d.earlyKeys

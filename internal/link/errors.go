@@ -1,0 +1,54 @@
+package link
+
+import (
+	"errors"
+
+	"github.com/secgossip/secgossip/internal/shell"
+)
+
+// ErrSetup is returned if the agent did not start because of its settings or its home. Nothing was changed,
+// and a retry would fail in the same way.
+var ErrSetup = errors.New("not started")
+
+// ErrStartCanceled is returned if the agent was stopped during startup.
+var ErrStartCanceled = errors.New("stopped while it was starting")
+
+// ErrNoAnswer is returned if the runner does not answer a call in time.
+var ErrNoAnswer = errors.New("the runner of the agent did not answer in time; if the log shows no cause, restart the agent")
+
+// ErrNoReply is returned if the network process does not answer a call in time.
+var ErrNoReply = errors.New("the network process of the agent did not answer in time; if the log shows no cause, restart the agent")
+
+// ErrInvalid is returned for a message that only a faulty or compromised process would send.
+var ErrInvalid = errors.New("invalid message between the processes of the agent")
+
+var errOutOfBounds = errors.New("a field of the message is out of bounds")
+
+// Error is an error of the other process.
+type Error struct {
+	Text    string
+	Next    string // the hint, in the encoding of package shell
+	IsSetup bool   // the error wraps ErrSetup
+	IsBusy  bool   // the function did not run, because its Pool was full
+}
+
+// NewError converts err for the link. It returns nil for nil.
+func NewError(err error) *Error {
+	if same, ok := err.(*Error); ok || err == nil {
+		return same
+	}
+	return &Error{Text: Text(err.Error(), MaxText), Next: Text(shell.StepOf(err), MaxText), IsSetup: errors.Is(err, ErrSetup)}
+}
+
+func (e *Error) Error() string { return e.Text }
+
+// Hint returns the next step as plain text.
+func (e *Error) Hint() string { text, _ := shell.ReadStep(e.Next); return text }
+
+// Step returns the next step with the labels that name the host for each command.
+func (e *Error) Step() string { return e.Next }
+
+// Is reports whether target is ErrSetup and the original error wraps it.
+func (e *Error) Is(target error) bool { return e.IsSetup && target == ErrSetup }
+
+func (e *Error) isValid() bool { return e == nil || isWithin(MaxText, e.Text, e.Next) }

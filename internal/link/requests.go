@@ -1,0 +1,124 @@
+package link
+
+import secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+
+// This file declares the calls of the network process and their results. Results contain messages of the API, which
+// clients receive unchanged. A new field of a handler or a run is therefore only declared in agent.proto.
+
+// StatusRequest asks for the status of the runner and its handlers.
+type StatusRequest struct{ returns[Report] }
+
+// Report is the status of the runner.
+type Report struct {
+	Handlers []Handler
+	Values   []*secgossipv1.ValueProgress // progress of the handlers with each value
+
+	Refused                 uint64 // events and queries that failed the runner's verification
+	Runs, Failures, Dropped uint64 // totals since startup, including handlers that a reload has removed
+
+	HasRoot         bool     // the cluster's root key is in the home
+	HasRootCopies   bool     // the root key was moved to a file that is still on this host
+	Restart         []string // changed settings that need a restart
+	SettingsProblem string   // mistake in the settings files, or cause of a refused reload
+}
+
+// Handler is the status of one handler.
+type Handler struct {
+	Shown       *secgossipv1.Handler
+	Spec        string
+	LastDropped int64 // time of the latest dropped event, in Unix microseconds, or 0
+	Failing     []Failure
+}
+
+// Failure is an event for which the latest run of a handler failed or may not have done all of its work.
+type Failure struct {
+	Event string
+	At    int64  // Unix microseconds
+	Why   string // empty if the run was cut short or exited with 0
+}
+
+// RunsRequest asks for the latest runs, newest first.
+type RunsRequest struct {
+	returns[[]*secgossipv1.Run]
+	Limit   int    // maximum number of runs
+	EventID string // if set, only runs for this event
+	Handler int    // only runs of this handler; -1 for all handlers
+	Failing bool   // only unresolved failures
+}
+
+func (m *RunsRequest) isValid() bool { return m.Limit <= MaxRuns && len(m.EventID) <= MaxName }
+
+// ReloadRequest asks the runner to read the settings and the identity again. The result lists the changes.
+type ReloadRequest struct {
+	returns[*secgossipv1.ReloadResponse]
+}
+
+// Discover asks the runner to run a provider.
+type Discover struct {
+	returns[DiscoverResult]
+	Provider uint // index in the list of providers in the settings
+}
+
+// DiscoverResult holds the addresses that a provider printed. Addresses may contain valid entries even if Problem is
+// set.
+type DiscoverResult struct {
+	Addresses      []string
+	Problem        string
+	Runs, Failures uint64 // totals of the provider
+}
+
+// Invite carries an invitation that a client has signed. The runner verifies and stores it.
+type Invite struct {
+	returns[struct{}]
+	Raw []byte
+}
+
+func (m *Invite) isValid() bool { return len(m.Raw) <= maxSigned }
+
+// Enroll carries the signed request of an invited host. The result is the keeper's answer.
+type Enroll struct {
+	returns[[]byte]
+	Raw   []byte
+	InUse string // describes the member that has the requested name; empty if none
+}
+
+func (m *Enroll) isValid() bool { return len(m.Raw) <= maxSigned && len(m.InUse) <= MaxName }
+
+// Renew carries a signed request to renew a certificate. The result is the keeper's answer.
+type Renew struct {
+	returns[[]byte]
+	Raw []byte
+}
+
+func (m *Renew) isValid() bool { return len(m.Raw) <= maxSigned }
+
+// EnrollmentList carries another keeper's list of enrolled identities, if there is any. The runner merges the
+// list and returns its own list.
+type EnrollmentList struct {
+	returns[[]byte]
+	All []byte
+}
+
+func (m *EnrollmentList) isValid() bool { return len(m.All) <= maxPayload }
+
+// StoreIdentity asks the runner to write this node's renewed certificate and credential to the home, where
+// the network process cannot write.
+type StoreIdentity struct {
+	returns[struct{}]
+	Certificate []byte // PEM, including the issuer's certificate
+	Credential  []byte
+	Bundle      []byte // PEM, if the roots of the cluster were replaced
+}
+
+func (m *StoreIdentity) isValid() bool {
+	return len(m.Certificate) <= maxIssued && len(m.Credential) <= maxStatement && len(m.Bundle) <= maxBundle
+}
+
+// RenewClient asks for the renewal request of the client in the home. The result is empty if no renewal is
+// due. If Answer contains a keeper's answer, the runner stores the renewed client instead.
+type RenewClient struct {
+	returns[[]byte]
+	Answer []byte
+}
+
+func (m *RenewClient) isValid() bool { return len(m.Answer) <= maxIssued }

@@ -1,0 +1,140 @@
+package link
+
+import (
+	"slices"
+
+	"github.com/secgossip/secgossip/internal/cose"
+)
+
+// This file declares the messages without a result that the network process sends. The runner does not trust that
+// process, so each message limits its fields. requests.go declares the messages with a result.
+
+// ReadyNotice reports that the agent is running, and carries the address of the local member.
+type ReadyNotice struct {
+	Addr []byte
+	Port uint16
+}
+
+// WaitNotice reports that the agent's startup waits for an address or a certificate, or that the wait is
+// over.
+type WaitNotice struct {
+	Setting string // bind, rpc-addr or metrics-addr; or Certificate
+	Address string
+	IsInUse bool // another program uses the address; if false, the host lacks the address
+	IsOver  bool // the wait has ended
+}
+
+// Certificate is the value of WaitNotice.Setting while the agent waits for the renewal of an expired
+// certificate.
+const Certificate = "certificate"
+
+func (m *WaitNotice) isValid() bool { return isWithin(MaxName, m.Setting, m.Address) }
+
+// Health is the periodic report about the state of this node in the cluster.
+type Health struct {
+	Alive    int      // number of alive members, including this node
+	Problems []string // problems that an operator should fix
+}
+
+func (m *Health) isValid() bool {
+	return m.Alive >= 0 && len(m.Problems) <= MaxName && isWithin(MaxName, m.Problems...)
+}
+
+// ExitStatus is the last message of the network process. Error is nil after a clean exit.
+type ExitStatus struct{ Error *Error }
+
+func (m *ExitStatus) isValid() bool { return m.Error.isValid() }
+
+// SignedEvent carries a client's event with its signature, which the runner verifies.
+type SignedEvent struct {
+	_       struct{} `cbor:",toarray"` // without field names, because events are frequent
+	Raw     []byte
+	Origin  string // node that accepted the event from the client; the runner cannot verify it
+	Payload []byte // set if Raw contains only the payload's digest
+	Number  uint64 // identifies the event in Progress.Begun
+}
+
+func (m *SignedEvent) isValid() bool {
+	return len(m.Raw) <= maxSigned && len(m.Payload) <= maxPayload && len(m.Origin) <= MaxName
+}
+
+// Query carries a client's query with its signature, which the runner verifies.
+type Query struct {
+	QueryID  string // repeated in the Answer
+	Raw      []byte
+	Deadline int64 // Unix milliseconds; the signed timeout may end the query earlier
+}
+
+func (m *Query) isValid() bool { return len(m.Raw) <= maxSigned && len(m.QueryID) <= MaxName }
+
+// Members carries a member event. The event is not signed, so the runner cannot verify it.
+type Members struct {
+	Event   string
+	Members []Member
+}
+
+// EventKnown is the value of Members.Event for the members that the agent remembers from before a restart. No
+// handler runs for these members.
+const EventKnown = "known"
+
+func (m *Members) isValid() bool {
+	return len(m.Event) <= MaxName && len(m.Members) <= MaxMembers && !slices.ContainsFunc(m.Members, func(one Member) bool {
+		return !isWithin(MaxName, one.Name, one.Status, one.State) || !areTagsValid(one.Tags) || !slices.Contains([]int{0, 4, 16}, len(one.Addr))
+	})
+}
+
+// Member describes one node in a member event.
+type Member struct {
+	Name          string
+	Addr          []byte // 4 or 16 bytes; empty if unknown
+	Port          uint16
+	Tags          map[string]string
+	Status, State string // State is a more detailed form of Status
+}
+
+// Tags carries the new tags of the local node.
+type Tags struct{ Tags map[string]string }
+
+func (m *Tags) isValid() bool { return areTagsValid(m.Tags) }
+
+func areTagsValid(tags map[string]string) bool {
+	ok := len(tags) <= cose.MaxPairs
+	for name, value := range tags {
+		ok = ok && len(name) <= MaxName && len(value) <= maxTag
+	}
+	return ok
+}
+
+// Epoch carries an epoch event, a step in the rotation of the gossip key. The runner cannot verify it.
+type Epoch struct {
+	Number                 uint64
+	Action, Reason, Keeper string
+}
+
+func (m *Epoch) isValid() bool { return isWithin(MaxName, m.Action, m.Reason, m.Keeper) }
+
+// Issuer carries an issuer certificate in DER, or a trust list. The runner verifies it.
+type Issuer struct{ Certificate []byte }
+
+func (m *Issuer) isValid() bool { return len(m.Certificate) <= maxTrustList }
+
+// Revocation carries a revocation and the credential of the keeper that signed it. The runner verifies both.
+type Revocation struct{ Statement, Credential []byte }
+
+func (m *Revocation) isValid() bool { return isWithin(maxStatement, m.Statement, m.Credential) }
+
+// AcceptedIdentities lists the identities that the network process still accepts although the keeper that
+// issued them was revoked. The runner passes the list to pki.Trust.Accept, so that both processes agree.
+type AcceptedIdentities struct{ All []byte }
+
+func (m *AcceptedIdentities) isValid() bool { return len(m.All) <= MaxAccepted }
+
+// Values holds all values of the cluster. The runner verifies them.
+type Values struct {
+	Items     [][]byte // each signed value, followed by the credential of its keeper
+	IsCurrent bool     // the node has compared its values since its start
+}
+
+func (m *Values) isValid() bool {
+	return len(m.Items)%2 == 0 && len(m.Items) <= 2*maxValues && isWithin(maxValueItem, m.Items...)
+}
