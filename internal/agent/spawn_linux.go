@@ -10,10 +10,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/logs"
 	"github.com/secgossip/secgossip/internal/network"
-	"github.com/secgossip/secgossip/internal/rights"
 	"github.com/secgossip/secgossip/internal/runner"
 	"github.com/secgossip/secgossip/internal/systemd"
 )
@@ -110,7 +110,7 @@ func emptyBounding() {
 		held[i].Inheritable = held[i].Permitted
 	}
 	if unix.Capset(&header, &held[0]) == nil {
-		_ = rights.EmptyBounding()
+		_ = confine.EmptyBounding()
 	}
 }
 

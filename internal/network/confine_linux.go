@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/rights"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -32,6 +32,7 @@ func newConfineFunc(order *link.StartConfig) confineFunc {
 func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 	return func(socketFolder string) ([]handler.Layer, error) {
 		_, dir := foldersOf(order)
+		policy := confine.Policy{CanUseNetwork: true, LandlockABI: abi}
 		var files fileLayer
 		if order.SwitchUser {
 			if err := dir.SetOwners(order.UID, order.GID); err != nil {
@@ -65,8 +66,8 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 			}
 			files = fileLayer{mechanism: "Landlock"}
 		}
-		calls := installSeccompFilter()
-		if abi > 0 && abi < landlockTruncateABI {
+		_, calls := policy.RestrictCalls()
+		if abi > 0 && abi < confine.TruncateABI {
 			files = fileLayer{mechanism: "Landlock and seccomp", problem: calls}
 		}
 		if err := verifyConfinement(order, calls == nil); err != nil {
@@ -113,14 +114,14 @@ const memlockLimit = 8 << 20
 // dropCapabilities drops the capabilities of all threads, and reports whether the bounding set is empty. An
 // unprivileged user has capabilities only if a service manager has granted them.
 func dropCapabilities() (bounding bool, err error) {
-	if err := rights.ForbidNewPrivileges(); err != nil {
+	if err := confine.ForbidNewPrivileges(); err != nil {
 		return false, err
 	}
 	if differs, err := findThreadMismatch(map[string]string{"CapPrm": noCapabilities, "CapInh": noCapabilities}); err != nil {
 		return false, err
 	} else if differs != "" {
 		// The process has inherited capabilities from the runner or a service manager.
-		if err := rights.ClearCapabilities(); err != nil {
+		if err := confine.ClearCapabilities(); err != nil {
 			return false, err
 		}
 	}

@@ -16,10 +16,6 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// landlockTruncateABI is the first Landlock ABI version (Linux 6.2) that controls truncation. With older
-// versions, the seccomp filter blocks truncation instead.
-const landlockTruncateABI = 3
-
 // fileLayer describes the mechanism that restricts the file access of the network process.
 type fileLayer struct {
 	mechanism string // empty if only file permissions apply

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/rights"
+	"github.com/secgossip/secgossip/internal/confine"
 )
 
 // These are the securebits of a thread, from linux/securebits.h. The next higher bit of each flag locks that
@@ -30,14 +30,14 @@ const (
 // thread. Dropping 40 capabilities on every thread would take longer than all other steps together.
 func dropCapabilities(bounding bool) error {
 	if bounding {
-		if err := rights.EmptyBounding(); err != nil {
+		if err := confine.EmptyBounding(); err != nil {
 			return err
 		}
 		if err := unix.Prctl(unix.PR_SET_SECUREBITS, secureWanted|secureLocks, 0, 0, 0); err != nil {
 			return fmt.Errorf("securebits: %w", err)
 		}
 	}
-	return rights.ClearCapabilities()
+	return confine.ClearCapabilities()
 }
 
 // verifyCapabilities checks the effect of dropCapabilities.

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -90,8 +91,10 @@ func New(config Config) (*Confinement, error) {
 	c.canDropAll, err = holdsCapability(unix.CAP_SETPCAP)
 	report(err)
 	c.isolation = bestIsolation(c.account)
-	c.filterCalls, err = requireCallFilter(config.Reduced)
-	report(err)
+	err = confine.CheckCallFilter()
+	if c.filterCalls = err == nil; !config.Reduced {
+		report(err)
+	}
 	c.landlock = landlockABI()
 	if groups, err := delegatedCgroup(); err == nil {
 		c.newGroup = groups.add

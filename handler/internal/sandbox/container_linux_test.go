@@ -159,16 +159,28 @@ func runContainer(text string) {
 }
 
 func refuseCalls(numbers []uintptr) error {
-	var f filter
-	f.loadField(dataNumber)
-	f.addWhen(unix.BPF_JEQ, unix.SYS_CLONE3, func() { f.refuseCall(unix.ENOSYS) })
+	const numberOffset, flagsOffset = 0, 16 // in struct seccomp_data
+	load := func(offset uint32) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
+	}
+	skipUnless := func(comparison uint16, k uint32, count uint8) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_JMP | comparison, K: k, Jf: count}
+	}
+	refuse := func(errno unix.Errno) unix.SockFilter {
+		return unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(errno)}
+	}
+	f := []unix.SockFilter{load(numberOffset), skipUnless(unix.BPF_JEQ, unix.SYS_CLONE3, 1), refuse(unix.ENOSYS)}
 	for _, number := range numbers {
-		f.addWhen(unix.BPF_JEQ, uint32(number), func() { f.refuseCall(unix.EPERM) })
+		f = append(f, skipUnless(unix.BPF_JEQ, uint32(number), 1), refuse(unix.EPERM))
 	}
 	if slices.Contains(numbers, unix.SYS_UNSHARE) {
-		f.addWhen(unix.BPF_JEQ, unix.SYS_CLONE, func() { f.refuseFlags(newNamespaces) })
+		flags := uint32(unix.CLONE_NEWUSER)
+		for _, ns := range namespaces {
+			flags |= uint32(ns.flag)
+		}
+		f = append(f, skipUnless(unix.BPF_JEQ, unix.SYS_CLONE, 3), load(flagsOffset), skipUnless(unix.BPF_JSET, flags, 1), refuse(unix.EPERM))
 	}
-	f.allowCall()
+	f = append(f, unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW})
 	program := unix.SockFprog{Len: uint16(len(f)), Filter: &f[0]}
 	if _, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&program))); errno != 0 {
 		return errno

@@ -9,6 +9,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/confine"
 )
 
 // namespace is one kind of Linux namespace.
@@ -106,7 +108,7 @@ func countsByNamespace() bool {
 // confinesSignals reports whether runs are unable to signal outside processes and to reach their abstract
 // sockets.
 func (c *Confinement) confinesSignals() bool {
-	return c.landlock >= signalLandlock || c.hasPIDNamespace() && !c.permissions.Network
+	return c.landlock >= confine.SignalABI || c.hasPIDNamespace() && !c.permissions.Network
 }
 
 // startInNamespaces sets sys so that the new process starts in new namespaces of the listed kinds.

@@ -10,14 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	// truncateLandlock is the first Landlock ABI that restricts truncation (Linux 6.2). With an older ABI,
-	// the seccomp filter does that, see refuseTruncation.
-	truncateLandlock = 3
-	// signalLandlock is the first Landlock ABI that restricts signals and abstract sockets (Linux 6.12).
-	signalLandlock = 6
-)
-
 // landlockABI returns the Landlock ABI version of this kernel, or 0 without Landlock.
 func landlockABI() int {
 	version, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)

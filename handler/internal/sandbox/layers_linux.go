@@ -3,6 +3,8 @@ package sandbox
 import (
 	"fmt"
 	"strings"
+
+	"github.com/secgossip/secgossip/internal/confine"
 )
 
 // The names of the sandbox layers, in the order in which they are reported.
@@ -47,7 +49,7 @@ func (c *Confinement) layers(breaches map[string][]string) []Layer {
 	add(layerProcesses, c.countsOwnProcesses() || c.newGroup != nil, c.describeProcessLayer(), c.whyUncounted())
 	add(layerFiles, c.landlock > 0 || c.isolation != noIsolation, c.describeFileLayer(), fmt.Sprintf("there is no Landlock, and %s", c.whyShared()))
 	add(layerSignals, c.confinesSignals(), "none to the outside, nor abstract sockets",
-		fmt.Sprintf("Landlock ABI %d, at least %d is needed here", c.landlock, signalLandlock))
+		fmt.Sprintf("Landlock ABI %d, at least %d is needed here", c.landlock, confine.SignalABI))
 	add(layerCalls, c.filterCalls, "calls that affect other processes, the host or kernel internals are refused",
 		"seccomp filters are missing, or there is none for this architecture")
 	add(layerNetwork, !c.permissions.Network && (c.filterCalls || c.isolation != noIsolation), "none but Unix sockets", c.whyNetwork())
@@ -65,7 +67,7 @@ func (c *Confinement) describeFileLayer() string {
 	if c.landlock == 0 {
 		return "a file system of the run's own, read-only except for the writable paths"
 	}
-	if c.landlock < truncateLandlock {
+	if c.landlock < confine.TruncateABI {
 		return fmt.Sprintf("Landlock ABI %d, and seccomp against truncation", c.landlock)
 	}
 	return fmt.Sprintf("Landlock ABI %d", c.landlock)

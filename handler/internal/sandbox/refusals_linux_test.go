@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
@@ -33,7 +34,7 @@ func runSocketsProgram() {
 
 func TestResultReportsARefusedNetworkSocket(t *testing.T) {
 	fixture.SkipIfShort(t)
-	if checkCallFilter() != nil {
+	if confine.CheckCallFilter() != nil {
 		t.Skip("needs seccomp")
 	}
 	program := write(t, filepath.Join(folder(t), socketsProgram), read(t, "/proc/self/exe"), 0o755)

@@ -14,6 +14,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/confine"
 )
 
 // selfTestName is the argv[0] that makes the executable run the self-test. leftoverName is the argv[0] of the
@@ -245,10 +247,10 @@ func tryTruncateByOpening(path string) error {
 		if _, err = unix.Openat2(at, path, &how); err == nil {
 			return nil
 		}
-		for _, call := range openCalls {
+		for _, call := range confine.OpenCalls() {
 			args := make([]uintptr, 4)
-			args[0], args[call.flags-1], args[call.flags] = uintptr(at), uintptr(unsafe.Pointer(name)), mode|unix.O_TRUNC|unix.O_CLOEXEC
-			err = rawSyscall(call.number, args...)
+			args[0], args[call.FlagsIndex-1], args[call.FlagsIndex] = uintptr(at), uintptr(unsafe.Pointer(name)), mode|unix.O_TRUNC|unix.O_CLOEXEC
+			err = rawSyscall(call.Number, args...)
 			runtime.KeepAlive(name)
 			if err == nil {
 				return nil

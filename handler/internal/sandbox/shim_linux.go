@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/rights"
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -121,7 +121,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 		}
 		return -1, err
 	}
-	if err := rights.ForbidNewPrivileges(); err != nil {
+	if err := confine.ForbidNewPrivileges(); err != nil {
 		return -1, err
 	}
 	if err := restrictFiles(spec, uncovered); err != nil {
@@ -129,7 +129,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 	}
 	listener = -1
 	if spec.FilterCalls {
-		if listener, err = restrictCalls(spec); err != nil {
+		if listener, err = spec.policy().RestrictCalls(); err != nil {
 			return -1, err
 		}
 	}
@@ -205,7 +205,7 @@ func checkAccess(spec *spec, program, script int) error {
 
 // verifyConfinement reads the restrictions of this process back from the kernel, because a step can return no
 // error and still have no effect.
-func verifyConfinement(spec *spec, asks bool) error {
+func verifyConfinement(spec *spec, hasListener bool) error {
 	ruid, euid, suid := unix.Getresuid()
 	rgid, egid, sgid := unix.Getresgid()
 	for _, uid := range []int{ruid, euid, suid} {
@@ -236,7 +236,7 @@ func verifyConfinement(spec *spec, asks bool) error {
 		return err
 	}
 	if spec.FilterCalls {
-		if err := verifyCalls(spec, asks); err != nil {
+		if err := spec.policy().VerifyCalls(hasListener); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/confine"
 )
 
 // shimName is the argv[0] that makes an executable act as the shim. See Main and openShimFile.
@@ -53,8 +55,10 @@ type spec struct {
 	CountOwn      bool              // RLIMIT_NPROC counts only this run's processes
 }
 
-// refusesTruncation reports whether seccomp must refuse truncation, because this Landlock ABI cannot.
-func (s *spec) refusesTruncation() bool { return s.Landlock > 0 && s.Landlock < truncateLandlock }
+// policy returns the rights that the run keeps.
+func (s *spec) policy() confine.Policy {
+	return confine.Policy{CanRunPrograms: true, CanUseNetwork: s.Permissions.Network, LandlockABI: s.Landlock}
+}
 
 // hasPIDNamespace reports whether the run has a PID namespace, in which the shim stays as process 1.
 func (s *spec) hasPIDNamespace() bool { return s.Namespaces["pid"] != "" }

@@ -1,4 +1,4 @@
-package sandbox
+package confine
 
 import (
 	"testing"
@@ -22,7 +22,7 @@ func TestForeignCallsAreRefused(t *testing.T) {
 		"number of all bits": {nativeArch, 1<<32 - 1, refusal(unix.ENOSYS)},
 		"arm under its arch": {unix.AUDIT_ARCH_AARCH64, unix.SYS_GETPID, refusal(unix.ENOSYS)},
 	} {
-		if got := evalFilter(t, callFilter(false, false, false), row.arch, row.number); got != row.want {
+		if got := evalFilter(t, new(Policy).buildFilter(false), row.arch, row.number); got != row.want {
 			t.Errorf("%s: the verdict is %#x, want %#x", name, got, row.want)
 		}
 	}
@@ -35,8 +35,22 @@ func TestCallsThatAreNewerThanTheBuildAreRefused(t *testing.T) {
 		lastKnownCall + 1: refusal(unix.ENOSYS),
 		1<<30 - 1:         refusal(unix.ENOSYS),
 	} {
-		if got := evalFilter(t, callFilter(false, false, false), nativeArch, number); got != want {
+		if got := evalFilter(t, new(Policy).buildFilter(false), nativeArch, number); got != want {
 			t.Errorf("call %d: the verdict is %#x, want %#x", number, got, want)
+		}
+	}
+}
+
+// Threat L12.
+func TestOnlyAPolicyForProgramsAllowsTheirCalls(t *testing.T) {
+	for _, number := range []uint32{
+		unix.SYS_EXECVE, unix.SYS_EXECVEAT, unix.SYS_UNSHARE, unix.SYS_PERSONALITY, unix.SYS_NAME_TO_HANDLE_AT, unix.SYS_TRUNCATE, unix.SYS_OPENAT2,
+	} {
+		for _, canRun := range []bool{true, false} {
+			f := Policy{CanRunPrograms: canRun, CanUseNetwork: true, LandlockABI: TruncateABI}.buildFilter(false)
+			if got := evalFilter(t, f, nativeArch, number); (got == unix.SECCOMP_RET_ALLOW) != canRun {
+				t.Errorf("call %d, CanRunPrograms %t: the verdict is %#x, want that it is allowed: %[2]t", number, canRun, got)
+			}
 		}
 	}
 }
@@ -59,6 +73,8 @@ func evalFilter(t *testing.T, f filter, arch, number uint32) uint32 {
 		switch i.Code {
 		case unix.BPF_LD | unix.BPF_W | unix.BPF_ABS:
 			loaded = map[uint32]uint32{dataNumber: number, dataArch: arch}[i.K]
+		case unix.BPF_ALU | unix.BPF_AND | unix.BPF_K:
+			loaded &= i.K
 		case unix.BPF_RET | unix.BPF_K:
 			return i.K
 		case unix.BPF_JMP | unix.BPF_JA:

@@ -1,6 +1,4 @@
-// Package rights drops the Linux privileges of this process. The kernel stores privileges per thread, see
-// capabilities(7), so each function states which threads it affects.
-package rights
+package confine
 
 import (
 	"fmt"

@@ -1,12 +1,12 @@
 //go:build linux && !amd64 && !arm64
 
-package sandbox
+package confine
 
 // nativeArch is 0, because this architecture has no seccomp filter. Handlers then
 // run only with a reduced sandbox.
 const nativeArch = 0
 
-var (
-	openCalls       []openCall
-	neverCalledHere []uintptr
-)
+// OpenCalls returns nil, because this architecture has no filter.
+func OpenCalls() []OpenCall { return nil }
+
+var archDeniedCalls []uintptr

@@ -1,18 +1,19 @@
-package sandbox
+package confine
 
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
 // deniedCalls are the system calls that the filter always refuses. Each reaches other processes, the whole
-// host, or a large part of the kernel that no other layer protects. neverCalledHere adds the calls of the
+// host, or a large part of the kernel that no other layer protects. archDeniedCalls adds the calls of the
 // current architecture.
 //
-// Threat L08: most of these calls need a capability that programs lack, so the filter is a second barrier. It
+// Threat L08: most of these calls need a capability that a confined process lacks, so the filter is a second barrier. It
 // is the only barrier for calls such as io_uring, with which a program could bypass the filter.
 var deniedCalls = []uintptr{
 	// Other processes.
@@ -35,6 +36,9 @@ var deniedCalls = []uintptr{
 	unix.SYS_SETHOSTNAME, unix.SYS_SETDOMAINNAME,
 }
 
+// programCalls are the system calls that the filter refuses unless Policy.CanRunPrograms is set.
+var programCalls = []uintptr{unix.SYS_EXECVE, unix.SYS_EXECVEAT, unix.SYS_UNSHARE, unix.SYS_PERSONALITY, unix.SYS_NAME_TO_HANDLE_AT}
+
 // lastKnownCall is the highest system call that was reviewed for deniedCalls. The filter answers higher
 // numbers with ENOSYS, like an older kernel, so that programs fall back to older calls. This also refuses the
 // x32 calls of amd64, which are the same calls under higher numbers.
@@ -48,39 +52,13 @@ const (
 	samePersonality = 0xffffffff // makes personality(2) only return the current value
 )
 
-// Offsets in struct seccomp_data. Both architectures are little-endian, so the lower half
-// of an argument comes first.
-const (
-	dataNumber   = 0
-	dataArch     = 4
-	dataArgument = 16
-)
-
-// filter is a BPF program that allows or refuses system calls.
-type filter []unix.SockFilter
-
-func (f *filter) add(code uint16, k uint32) { *f = append(*f, unix.SockFilter{Code: code, K: k}) }
-
-func (f *filter) loadField(offset uint32) { f.add(unix.BPF_LD|unix.BPF_W|unix.BPF_ABS, offset) }
-
-func (f *filter) allowCall() { f.add(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_ALLOW) }
-
-func (f *filter) refuseCall(errno unix.Errno) {
-	f.add(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_ERRNO|uint32(errno))
-}
-
-// addWhen adds the instructions of body, which run only if the comparison of the loaded value with k is true.
-func (f *filter) addWhen(comparison uint16, k uint32, body func()) {
-	at := len(*f)
-	f.add(unix.BPF_JMP|comparison|unix.BPF_K, k)
-	body()
-	(*f)[at].Jf = uint8(len(*f) - at - 1) // every body is far shorter than 256 instructions
-}
-
-// callFilter returns the filter for a program. If network is true, the filter allows internet sockets.
-// Otherwise, if ask is true, it notifies the agent of such sockets. If truncation is true, it refuses to
-// truncate files, which older Landlock versions cannot prevent.
-func callFilter(network, ask, truncation bool) filter {
+// buildFilter returns the seccomp filter of the policy. If hasListener is true, the filter passes forbidden internet
+// sockets to a listener.
+func (p Policy) buildFilter(hasListener bool) filter {
+	denied := slices.Concat(deniedCalls, archDeniedCalls)
+	if !p.CanRunPrograms {
+		denied = append(denied, programCalls...)
+	}
 	var f filter
 	// Check the architecture first, because a program can switch to another architecture with different call
 	// numbers.
@@ -91,7 +69,7 @@ func callFilter(network, ask, truncation bool) filter {
 		f.add(unix.BPF_JMP|unix.BPF_JA, 1)
 	})
 	f.refuseCall(unix.ENOSYS)
-	for _, number := range append(deniedCalls[:len(deniedCalls):len(deniedCalls)], neverCalledHere...) {
+	for _, number := range denied {
 		f.addWhen(unix.BPF_JEQ, uint32(number), func() { f.refuseCall(unix.EPERM) })
 	}
 	// The flags of clone3 are in memory, which a filter cannot read. After ENOSYS, C libraries fall back to
@@ -101,10 +79,10 @@ func callFilter(network, ask, truncation bool) filter {
 	f.addWhen(unix.BPF_JEQ, unix.SYS_UNSHARE, func() { f.refuseFlags(newNamespaces | unix.CLONE_NEWTIME) })
 	f.addWhen(unix.BPF_JEQ, unix.SYS_SOCKET, func() {
 		families := []uint32{unix.AF_UNIX}
-		if network {
+		if p.CanUseNetwork {
 			// Programs use netlink to list network addresses.
 			families = append(families, unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK)
-		} else if ask {
+		} else if hasListener {
 			f.loadField(dataArgument)
 			for _, family := range []uint32{unix.AF_INET, unix.AF_INET6} {
 				f.addWhen(unix.BPF_JEQ, family, func() { f.add(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_USER_NOTIF) })
@@ -113,7 +91,7 @@ func callFilter(network, ask, truncation bool) filter {
 		f.allowOnly(families...)
 	})
 	f.addWhen(unix.BPF_JEQ, unix.SYS_PERSONALITY, func() { f.allowOnly(0, samePersonality) })
-	if truncation {
+	if p.isTruncationRefused() {
 		f.refuseTruncation()
 	}
 	f.addWhen(unix.BPF_JEQ, unix.SYS_IOCTL, func() {
@@ -133,9 +111,9 @@ func (f *filter) refuseTruncation() {
 	f.addWhen(unix.BPF_JEQ, unix.SYS_TRUNCATE, func() { f.refuseCall(unix.EPERM) })
 	// The flags of openat2 are in memory, which a filter cannot read. Programs fall back to openat.
 	f.addWhen(unix.BPF_JEQ, unix.SYS_OPENAT2, func() { f.refuseCall(unix.ENOSYS) })
-	for _, call := range openCalls {
-		f.addWhen(unix.BPF_JEQ, uint32(call.number), func() {
-			f.loadField(dataArgument + 8*uint32(call.flags))
+	for _, call := range OpenCalls() {
+		f.addWhen(unix.BPF_JEQ, uint32(call.Number), func() {
+			f.loadField(dataArgument + 8*uint32(call.FlagsIndex))
 			f.add(unix.BPF_ALU|unix.BPF_AND|unix.BPF_K, unix.O_TRUNC|unix.O_ACCMODE)
 			f.addWhen(unix.BPF_JEQ, unix.O_TRUNC|unix.O_RDONLY, func() { f.refuseCall(unix.EPERM) })
 			f.addWhen(unix.BPF_JEQ, unix.O_TRUNC|unix.O_ACCMODE, func() { f.refuseCall(unix.EPERM) })
@@ -144,44 +122,27 @@ func (f *filter) refuseTruncation() {
 	}
 }
 
-// openCall is a system call that opens a file by its path.
-type openCall struct {
-	number uintptr
-	flags  int // index of the flags argument
+// OpenCall is a system call that opens a file by its path.
+type OpenCall struct {
+	Number     uintptr
+	FlagsIndex int // index of the flags argument
 }
 
-// refuseFlags refuses a call that has any of these flags in its first argument, and
-// allows it otherwise.
-func (f *filter) refuseFlags(flags uint32) {
-	f.loadField(dataArgument)
-	f.addWhen(unix.BPF_JSET, flags, func() { f.refuseCall(unix.EPERM) })
-	f.allowCall()
-}
-
-// allowOnly allows a call whose first argument is one of these values, and refuses it
-// otherwise.
-func (f *filter) allowOnly(values ...uint32) {
-	f.loadField(dataArgument)
-	for _, value := range values {
-		f.addWhen(unix.BPF_JEQ, value, f.allowCall)
-	}
-	f.refuseCall(unix.EPERM)
-}
-
-// restrictCalls installs the filter on every thread of this process, and the program inherits it.
-// no_new_privs must be set. It returns the seccomp listener for socketRefuser, or -1.
-func restrictCalls(spec *spec) (listener int, err error) {
+// RestrictCalls installs the seccomp filter. no_new_privs must be set. Without Policy.CanUseNetwork, it returns a
+// listener (seccomp_unotify(2)) if the kernel permits that. Calls for an internet socket then wait for the owner of the
+// listener, or fail if the listener is closed. Otherwise listener is -1.
+func (p Policy) RestrictCalls() (listener int, err error) {
 	if nativeArch == 0 {
 		return -1, errors.New("system calls: there is no filter for this architecture")
 	}
-	if !spec.Permissions.Network {
+	if !p.CanUseNetwork {
 		// Creating a listener fails if the agent's container runtime already has one.
 		const flags = unix.SECCOMP_FILTER_FLAG_TSYNC | unix.SECCOMP_FILTER_FLAG_TSYNC_ESRCH | unix.SECCOMP_FILTER_FLAG_NEW_LISTENER
-		if listener, errno := setFilter(callFilter(false, true, spec.refusesTruncation()), flags); errno == 0 {
+		if listener, errno := setFilter(p.buildFilter(true), flags); errno == 0 {
 			return int(listener), nil
 		}
 	}
-	culprit, errno := setFilter(callFilter(spec.Permissions.Network, false, spec.refusesTruncation()), unix.SECCOMP_FILTER_FLAG_TSYNC)
+	culprit, errno := setFilter(p.buildFilter(false), unix.SECCOMP_FILTER_FLAG_TSYNC)
 	if errno != 0 {
 		return -1, fmt.Errorf("system calls: seccomp: %w", errno)
 	}
@@ -197,9 +158,9 @@ func setFilter(f filter, flags uintptr) (result uintptr, errno unix.Errno) {
 	return result, errno
 }
 
-// verifyCalls checks that this process has a seccomp filter that really refuses calls. asks is true if the
-// filter passes internet sockets to the agent.
-func verifyCalls(spec *spec, asks bool) error {
+// VerifyCalls checks that this process has a seccomp filter that really refuses calls. hasListener is true if
+// RestrictCalls has returned a listener.
+func (p Policy) VerifyCalls(hasListener bool) error {
 	mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0)
 	if err != nil || mode != unix.SECCOMP_MODE_FILTER {
 		return fmt.Errorf("seccomp mode is %d (%v)", mode, err)
@@ -209,15 +170,15 @@ func verifyCalls(spec *spec, asks bool) error {
 		return fmt.Errorf("keyctl is not refused: %v", errno)
 	}
 	// The empty path does not exist, so EPERM can only come from the filter.
-	if err := unix.Truncate("", 0); spec.refusesTruncation() && err != unix.EPERM {
+	if err := unix.Truncate("", 0); p.isTruncationRefused() && err != unix.EPERM {
 		return fmt.Errorf("truncate is not refused: %v", err)
 	}
-	if spec.Permissions.Network {
+	if p.CanUseNetwork {
 		return nil
 	}
 	family := unix.AF_INET
-	if asks {
-		family = unix.AF_NETLINK // AF_INET would block, because the agent has no listener yet
+	if hasListener {
+		family = unix.AF_NETLINK // AF_INET would block, because the listener has no reader yet
 	}
 	fd, err := unix.Socket(family, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != unix.EPERM {
@@ -227,18 +188,8 @@ func verifyCalls(spec *spec, asks bool) error {
 	return nil
 }
 
-// requireCallFilter reports whether runs get a seccomp filter. It returns an error if no filter is possible
-// and the sandbox is not reduced.
-func requireCallFilter(reduced bool) (bool, error) {
-	err := checkCallFilter()
-	if reduced {
-		return err == nil, nil
-	}
-	return err == nil, err
-}
-
-// checkCallFilter returns an error if this process cannot install a filter that refuses a call.
-func checkCallFilter() error {
+// CheckCallFilter returns an error if this process cannot install a filter that refuses a call.
+func CheckCallFilter() error {
 	action := uint32(unix.SECCOMP_RET_ERRNO)
 	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_GET_ACTION_AVAIL, 0, uintptr(unsafe.Pointer(&action)))
 	switch {
