@@ -25,7 +25,7 @@ import (
 //
 // The function must run on a thread that lives as long as the process.
 func newConfineFunc(order *link.StartConfig) confineFunc {
-	return newConfineFuncForABI(order, landlockABI())
+	return newConfineFuncForABI(order, confine.LandlockABI())
 }
 
 // newConfineFuncForABI is like newConfineFunc, but assumes the given Landlock ABI version.
@@ -61,7 +61,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 			return nil, err
 		}
 		if abi > 0 {
-			if err := restrictFiles(abi, order, socketFolder); err != nil {
+			if err := restrictFiles(policy, order, socketFolder); err != nil {
 				return nil, err
 			}
 			files = fileLayer{mechanism: "Landlock"}

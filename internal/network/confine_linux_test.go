@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/link"
 )
 
@@ -163,9 +164,9 @@ func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 		abi    int
 		mounts bool // use a mount namespace instead of Landlock
 	}{
-		"this kernel":    {abi: landlockABI()},
-		"Landlock ABI 1": {abi: min(1, landlockABI())},
-		"Landlock ABI 2": {abi: min(2, landlockABI())},
+		"this kernel":    {abi: confine.LandlockABI()},
+		"Landlock ABI 1": {abi: min(1, confine.LandlockABI())},
+		"Landlock ABI 2": {abi: min(2, confine.LandlockABI())},
 		"no Landlock":    {mounts: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/landlock-lsm/go-landlock/landlock"
 	llsyscall "github.com/landlock-lsm/go-landlock/landlock/syscall"
-	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
 )
@@ -32,25 +32,15 @@ func (l fileLayer) missingText() string {
 	return modes + ": this kernel has no Landlock (Linux 5.13), and an agent that is not root, or lacks CAP_SYS_ADMIN, no mounts of its own"
 }
 
-// landlockABI returns the Landlock ABI version of the kernel, or 0 if Landlock is unavailable.
-func landlockABI() int {
-	version, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
-	if errno != 0 {
-		return 0
-	}
-	return int(version)
-}
-
 // WantsOwnMounts reports whether the network process should start in a new mount namespace, where it can hide
 // the files that it does not need. This is the fallback for kernels without Landlock, and it requires root.
-func WantsOwnMounts() bool { return os.Geteuid() == 0 && landlockABI() == 0 }
+func WantsOwnMounts() bool { return os.Geteuid() == 0 && confine.LandlockABI() == 0 }
 
-// restrictFiles uses Landlock with the given ABI version to restrict this process to the files that a running
-// agent needs.
+// restrictFiles uses Landlock to restrict this process to the files that a running agent needs.
 //
 // The process may write files in node/ but not read them, because it has already loaded the keys. Only the
 // current and the previous keyring file stay readable.
-func restrictFiles(abi int, order *link.StartConfig, socketFolder string) error {
+func restrictFiles(policy confine.Policy, order *link.StartConfig, socketFolder string) error {
 	const (
 		look  = llsyscall.AccessFSReadFile | llsyscall.AccessFSReadDir
 		put   = llsyscall.AccessFSWriteFile | llsyscall.AccessFSReadDir | llsyscall.AccessFSRemoveFile | llsyscall.AccessFSMakeReg | llsyscall.AccessFSTruncate
@@ -58,32 +48,24 @@ func restrictFiles(abi int, order *link.StartConfig, socketFolder string) error 
 		write = llsyscall.AccessFSReadFile | llsyscall.AccessFSWriteFile
 		serve = llsyscall.AccessFSMakeSock | llsyscall.AccessFSRemoveFile
 	)
-	known := []landlock.Config{
-		landlock.V1, landlock.V2, landlock.V3, landlock.V4, landlock.V5, landlock.V6, landlock.V7, landlock.V8,
-	}
-	config := known[min(abi, len(known))-1]
-	config.HandledAccessNet = 0 // this process needs the network
-	allow := func(rights landlock.AccessFSSet, paths ...string) landlock.FSRule {
-		return landlock.PathAccess(rights&config.HandledAccessFS, paths...)
-	}
 	at, dir := foldersOf(order)
 	if err := os.Mkdir(dir.State(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	dirs, files := systemPaths(at, order.SwitchUser)
 	rules := []landlock.Rule{
-		allow(put, filepath.Join(string(dir), "node")),
-		allow(put|look, dir.State()),
-		allow(read, dir.Keyring()...).IgnoreIfMissing(),
-		allow(look, append(dirs, "/proc/self")...).IgnoreIfMissing(),
-		allow(read, files...).IgnoreIfMissing(),
-		allow(write, os.DevNull),
+		policy.AllowAccess(put, filepath.Join(string(dir), "node")),
+		policy.AllowAccess(put|look, dir.State()),
+		policy.AllowAccess(read, dir.Keyring()...).IgnoreIfMissing(),
+		policy.AllowAccess(look, append(dirs, "/proc/self")...).IgnoreIfMissing(),
+		policy.AllowAccess(read, files...).IgnoreIfMissing(),
+		policy.AllowAccess(write, os.DevNull),
 	}
 	if socketFolder != "" {
-		rules = append(rules, allow(serve, socketFolder))
+		rules = append(rules, policy.AllowAccess(serve, socketFolder))
 	}
-	if err := config.Restrict(rules...); err != nil {
-		return fmt.Errorf("landlock: %w", err)
+	if err := policy.RestrictFiles(rules...); err != nil {
+		return err
 	}
 	if _, err := os.ReadDir("/"); !errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("landlock is not in force: reading / returned %v", err)

@@ -95,7 +95,7 @@ func New(config Config) (*Confinement, error) {
 	if c.filterCalls = err == nil; !config.Reduced {
 		report(err)
 	}
-	c.landlock = landlockABI()
+	c.landlock = confine.LandlockABI()
 	if groups, err := delegatedCgroup(); err == nil {
 		c.newGroup = groups.add
 	} else {

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
@@ -260,7 +261,7 @@ func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 			if row.ReadOnly && unix.MountSetattr(-1, "", 0, new(unix.MountAttr)) == unix.ENOSYS {
 				t.Skip("needs mount_setattr (Linux 5.12) to make such a container")
 			}
-			if landlockABI() == 0 && row.problem == "" && slices.Contains(row.Refused, unix.SYS_UNSHARE) {
+			if confine.LandlockABI() == 0 && row.problem == "" && slices.Contains(row.Refused, unix.SYS_UNSHARE) {
 				t.Skip("needs Landlock: such a container gives nothing else")
 			}
 			row.Program, row.Private = program, private

@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
@@ -329,8 +330,8 @@ func checkAllAttacksFail(t *testing.T, config Config, take func(*Confinement), a
 	if err != nil {
 		t.Fatal(err)
 	}
-	if take(c); c.landlock > landlockABI() {
-		t.Skipf("this kernel has Landlock ABI %d", landlockABI())
+	if take(c); c.landlock > confine.LandlockABI() {
+		t.Skipf("this kernel has Landlock ABI %d", confine.LandlockABI())
 	}
 	layers, err := c.SelfTest()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
@@ -42,7 +43,7 @@ func needOrdinaryUser(t testing.TB) {
 
 func needConfinement(t testing.TB) {
 	t.Helper()
-	if landlockABI() == 0 && hostIsolation() == noIsolation {
+	if confine.LandlockABI() == 0 && hostIsolation() == noIsolation {
 		t.Skip("needs Landlock or namespaces: nothing here keeps handlers from files")
 	}
 }

@@ -10,28 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// landlockABI returns the Landlock ABI version of this kernel, or 0 without Landlock.
-func landlockABI() int {
-	version, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
-	if errno != 0 {
-		return 0
-	}
-	return int(version)
-}
-
-// landlockConfig returns a configuration that handles exactly the access rights of abi, even on a newer
-// kernel. This way, tests can show that the fallbacks for older kernels work alone.
-//
-// It does not restrict the network, because multipath TCP bypasses Landlock's network rules.
-func landlockConfig(abi int) landlock.Config {
-	known := []landlock.Config{
-		landlock.V1, landlock.V2, landlock.V3, landlock.V4, landlock.V5, landlock.V6, landlock.V7, landlock.V8,
-	}
-	config := known[min(abi, len(known))-1]
-	config.HandledAccessNet = 0
-	return config
-}
-
 // restrictFiles applies the Landlock rules. The program may read and execute below spec.Roots, except for
 // private paths. It may write only to its working directory, /dev/null and the writable paths.
 func restrictFiles(spec *spec, private []string) error {
@@ -52,17 +30,13 @@ func restrictFiles(spec *spec, private []string) error {
 		moreDirs, moreFiles := listReadableInRoot(root, private)
 		dirs, files = append(dirs, moreDirs...), append(files, moreFiles...)
 	}
-	rules = append(rules,
+	return spec.policy().RestrictFiles(append(rules,
 		landlock.RODirs(dirs...).IgnoreIfMissing(),
 		landlock.ROFiles(files...).IgnoreIfMissing(),
 		landlock.RODirs(spec.Readable...),
 		// The program may be in a private directory.
 		landlock.ROFiles(fdPath(programFD)),
-	)
-	if err := landlockConfig(spec.Landlock).Restrict(rules...); err != nil {
-		return fmt.Errorf("landlock: %w", err)
-	}
-	return nil
+	)...)
 }
 
 // writeRules returns the rules for the writable paths. The caller must keep the descriptors in opened open
