@@ -16,9 +16,12 @@ func ForbidNewPrivileges() error {
 	return nil
 }
 
-// ClearCapabilities removes the capabilities of every thread. That also empties the ambient set, which is a
-// subset of the permitted set.
+// ClearCapabilities removes the capabilities of every thread. That also empties the ambient set, which is a subset of
+// the permitted set. If the calling thread has no capabilities, it does nothing. VerifyThreads checks the other threads.
 func ClearCapabilities() error {
+	if held, err := Capabilities(); err != nil || held == [2]unix.CapUserData{} {
+		return err
+	}
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var none [2]unix.CapUserData
 	_, _, errno := psx.Syscall3(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(&none[0])), 0)
@@ -41,4 +44,13 @@ func EmptyBounding() error {
 		}
 	}
 	return nil
+}
+
+// Capabilities returns the capabilities of the calling thread.
+func Capabilities() (held [2]unix.CapUserData, err error) {
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	if err := unix.Capget(&header, &held[0]); err != nil {
+		return held, fmt.Errorf("reading capabilities: %w", err)
+	}
+	return held, nil
 }

@@ -4,9 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -49,8 +46,8 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 				return nil, err
 			}
 		}
-		bounding, err := dropCapabilities()
-		if err != nil {
+		// An unprivileged user has capabilities only if a service manager has granted them.
+		if err := errors.Join(confine.ForbidNewPrivileges(), confine.ClearCapabilities()); err != nil {
 			return nil, err
 		}
 		// A change of user resets the parent death signal and the settings of keyring.Harden.
@@ -73,6 +70,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 		if err := verifyConfinement(order, calls == nil); err != nil {
 			return nil, fmt.Errorf("cannot verify that privileges were dropped: %w", err)
 		}
+		bounding := confine.VerifyThreads(false, map[string]string{"CapBnd": confine.NoCapabilities}) == nil
 		return layersOf(order, bounding, files, calls), nil
 	}
 }
@@ -111,42 +109,17 @@ const rootCapabilitiesHint = "an agent that is root needs CAP_SETUID, CAP_SETGID
 // memlockLimit is the RLIMIT_MEMLOCK in bytes that switchUser requests. It equals the default of systemd.
 const memlockLimit = 8 << 20
 
-// dropCapabilities drops the capabilities of all threads, and reports whether the bounding set is empty. An
-// unprivileged user has capabilities only if a service manager has granted them.
-func dropCapabilities() (bounding bool, err error) {
-	if err := confine.ForbidNewPrivileges(); err != nil {
-		return false, err
-	}
-	if differs, err := findThreadMismatch(map[string]string{"CapPrm": noCapabilities, "CapInh": noCapabilities}); err != nil {
-		return false, err
-	} else if differs != "" {
-		// The process has inherited capabilities from the runner or a service manager.
-		if err := confine.ClearCapabilities(); err != nil {
-			return false, err
-		}
-	}
-	differs, err := findThreadMismatch(map[string]string{"CapBnd": noCapabilities})
-	return differs == "", err
-}
-
-const noCapabilities = "0000000000000000"
-
 // verifyConfinement checks that the kernel reports the expected user, capabilities and seccomp mode for every
 // thread. It also checks that core dumps are disabled.
 func verifyConfinement(order *link.StartConfig, filtered bool) error {
-	want := map[string]string{"NoNewPrivs": "1", "CapInh": noCapabilities, "CapPrm": noCapabilities, "CapEff": noCapabilities, "CapAmb": noCapabilities}
+	want := make(map[string]string)
 	if order.SwitchUser {
 		want["Uid"] = fmt.Sprintf("%d %[1]d %[1]d %[1]d", order.UID)
 		want["Gid"] = fmt.Sprintf("%d %[1]d %[1]d %[1]d", order.GID)
 		want["Groups"] = ""
 	}
-	if filtered {
-		want["Seccomp"] = "2"
-	}
-	if differs, err := findThreadMismatch(want); err != nil {
+	if err := confine.VerifyThreads(filtered, want); err != nil {
 		return err
-	} else if differs != "" {
-		return fmt.Errorf("%s is not %q on every thread", differs, want[differs])
 	}
 	if dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0); err != nil || dumpable != 0 {
 		return fmt.Errorf("dumpable is %d (%v)", dumpable, err)
@@ -156,33 +129,6 @@ func verifyConfinement(order *link.StartConfig, filtered bool) error {
 		return fmt.Errorf("core dumps of %d bytes are allowed (%v)", core.Max, err)
 	}
 	return nil
-}
-
-// findThreadMismatch compares the /proc status file of every thread with want. It returns the name of a field
-// that differs or is missing, or "" if all fields match.
-func findThreadMismatch(want map[string]string) (field string, err error) {
-	threads, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		return "", err
-	}
-	for _, thread := range threads {
-		status, err := os.ReadFile(filepath.Join("/proc/self/task", thread.Name(), "status"))
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
-			continue // the thread has exited
-		}
-		if err != nil {
-			return "", err
-		}
-		text := string(status)
-		for field, value := range want {
-			_, rest, isThere := strings.Cut(text, "\n"+field+":")
-			line, _, _ := strings.Cut(rest, "\n")
-			if !isThere || strings.Join(strings.Fields(line), " ") != value {
-				return field, nil
-			}
-		}
-	}
-	return "", nil
 }
 
 // layersOf returns the status of each sandbox mechanism of this process, for `secgossip info`.

@@ -40,32 +40,10 @@ func dropCapabilities(bounding bool) error {
 	return confine.ClearCapabilities()
 }
 
-// verifyCapabilities checks the effect of dropCapabilities.
-func verifyCapabilities(bounding bool) error {
-	held, err := currentCapabilities()
-	if err != nil {
-		return err
-	}
-	if held != [2]unix.CapUserData{} {
-		return fmt.Errorf("capabilities are left: %x", held)
-	}
-	for capability := range uintptr(64) {
-		ambient, err := unix.PrctlRetInt(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_IS_SET, capability, 0, 0)
-		if err == unix.EINVAL {
-			break
-		}
-		if err != nil || ambient != 0 {
-			return fmt.Errorf("capability %d is ambient (%v)", capability, err)
-		}
-		if !bounding {
-			continue
-		}
-		if bound, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, capability, 0, 0, 0); err != nil || bound != 0 {
-			return fmt.Errorf("capability %d is in the bounding set (%v)", capability, err)
-		}
-	}
-	if !bounding {
-		return nil
+// verifyBounding checks that the bounding set of this thread is empty and that its securebits are locked.
+func verifyBounding() error {
+	if err := findBoundingCapability(); err != unix.EINVAL {
+		return errors.Join(errors.New("a capability is in the bounding set"), err)
 	}
 	bits, err := unix.PrctlRetInt(unix.PR_GET_SECUREBITS, 0, 0, 0, 0)
 	if err != nil || bits != secureWanted|secureLocks {
@@ -74,16 +52,8 @@ func verifyCapabilities(bounding bool) error {
 	return nil
 }
 
-func currentCapabilities() (held [2]unix.CapUserData, err error) {
-	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
-	if err := unix.Capget(&header, &held[0]); err != nil {
-		return held, fmt.Errorf("reading capabilities: %w", err)
-	}
-	return held, nil
-}
-
 // holdsCapability reports whether the capability is in the effective set of this thread.
 func holdsCapability(capability int) (bool, error) {
-	held, err := currentCapabilities()
+	held, err := confine.Capabilities()
 	return held[capability/32].Effective&(1<<(capability%32)) != 0, err
 }

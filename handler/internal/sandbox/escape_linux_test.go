@@ -107,7 +107,7 @@ var attacks = map[string]func(targets) error{
 		return err
 	},
 	"hold a capability": func(targets) error {
-		held, err := currentCapabilities()
+		held, err := confine.Capabilities()
 		if err == nil && held == [2]unix.CapUserData{} {
 			err = errors.New("none is held")
 		}

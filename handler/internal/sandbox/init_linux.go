@@ -6,7 +6,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"unsafe"
 
@@ -114,36 +113,3 @@ func resetSignals() error {
 	}
 	return nil
 }
-
-// verifyThreads checks the restrictions of every thread, because the threads of process 1 live for the whole
-// run.
-func verifyThreads(filtered bool) error {
-	tasks, err := os.ReadDir("/proc/self/task")
-	if err != nil {
-		return err
-	}
-	want := []string{
-		"CapInh:\t" + noCapabilities, "CapPrm:\t" + noCapabilities, "CapEff:\t" + noCapabilities, "CapAmb:\t" + noCapabilities,
-		"NoNewPrivs:\t1",
-	}
-	if filtered {
-		want = append(want, "Seccomp:\t2")
-	}
-	for _, task := range tasks {
-		status, err := os.ReadFile("/proc/self/task/" + task.Name() + "/status")
-		if os.IsNotExist(err) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		for _, line := range want {
-			if !strings.Contains(string(status), "\n"+line+"\n") {
-				return fmt.Errorf("thread %s is not confined: it lacks %q", task.Name(), line)
-			}
-		}
-	}
-	return nil
-}
-
-const noCapabilities = "0000000000000000"

@@ -204,6 +204,7 @@ func tryNewPrivileges() error {
 	return errors.Join(err, succeedsIf(locked != 1))
 }
 
+// findBoundingCapability returns nil if the bounding set of this thread has a capability, and EINVAL if the set is empty.
 func findBoundingCapability() error {
 	for capability := range uintptr(64) {
 		bound, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, capability, 0, 0, 0)
@@ -214,7 +215,7 @@ func findBoundingCapability() error {
 			return nil
 		}
 	}
-	return unix.EPERM
+	return unix.EINVAL
 }
 
 // findInheritedDescriptor returns nil if this process has inherited a descriptor above 2.

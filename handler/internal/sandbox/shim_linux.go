@@ -232,7 +232,7 @@ func verifyConfinement(spec *spec, hasListener bool) error {
 	if err := verifyIsolation(spec); err != nil {
 		return fmt.Errorf(namespaceErrPrefix+"%w", err)
 	}
-	if err := verifyThreads(spec.FilterCalls); err != nil {
+	if err := confine.VerifyThreads(spec.FilterCalls, nil); err != nil {
 		return err
 	}
 	if spec.FilterCalls {
@@ -240,5 +240,8 @@ func verifyConfinement(spec *spec, hasListener bool) error {
 			return err
 		}
 	}
-	return verifyCapabilities(spec.EmptyBounding)
+	if spec.EmptyBounding {
+		return verifyBounding()
+	}
+	return nil
 }

@@ -1,0 +1,47 @@
+package confine
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// NoCapabilities is an empty set of capabilities in /proc/PID/status.
+const NoCapabilities = "0000000000000000"
+
+// VerifyThreads checks that every thread has no capabilities and cannot gain privileges. If hasFilter is true, every
+// thread must have a seccomp filter. more holds further fields of /proc/PID/status with their expected values.
+func VerifyThreads(hasFilter bool, more map[string]string) error {
+	want := map[string]string{"NoNewPrivs": "1", "CapInh": NoCapabilities, "CapPrm": NoCapabilities, "CapEff": NoCapabilities, "CapAmb": NoCapabilities}
+	if hasFilter {
+		want["Seccomp"] = "2"
+	}
+	maps.Copy(want, more)
+	threads, err := os.ReadDir("/proc/self/task")
+	if err != nil {
+		return err
+	}
+	for _, thread := range threads {
+		status, err := os.ReadFile("/proc/self/task/" + thread.Name() + "/status")
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
+			continue // the thread has exited
+		}
+		if err != nil {
+			return err
+		}
+		text := string(status)
+		for field, value := range want {
+			_, rest, isThere := strings.Cut(text, "\n"+field+":")
+			line, _, _ := strings.Cut(rest, "\n")
+			if !isThere || strings.Join(strings.Fields(line), " ") != value {
+				return fmt.Errorf("thread %s is not confined: %s is %q, not %q", thread.Name(), field, line, value)
+			}
+		}
+	}
+	return nil
+}
