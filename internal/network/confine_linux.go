@@ -40,7 +40,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 				return nil, err
 			}
 			if order.OwnMounts {
-				files = mountFiles(order, socketFolder)
+				files = fileLayer{"mounts of its own", mountFiles(policy, order, socketFolder)}
 			}
 			if err := switchUser(order.UID, order.GID); err != nil {
 				return nil, err

@@ -1,74 +1,65 @@
 package network
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/confine"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
 )
 
-// mount describes a host path that stays visible in the new root file system.
-type mount struct {
-	source, target string
-	isWritable     bool
-}
-
 // mountFiles replaces the root file system of this process with one that contains only the required files. It
 // is the fallback for kernels without Landlock. It requires CAP_SYS_ADMIN and a private mount namespace, and
 // changes nothing outside that namespace.
-func mountFiles(order *link.StartConfig, socketFolder string) fileLayer {
-	layer := fileLayer{mechanism: "mounts of its own"}
+func mountFiles(policy confine.Policy, order *link.StartConfig, socketFolder string) error {
+	defer unix.Umask(unix.Umask(0)) // the unprivileged user needs access to the new folders
 	// Use the real paths, because the inherited descriptors refer to mounts in the host's namespace.
 	at, dir := home.Home(order.Home), home.StateDir(order.StateDir)
-	node, state := "/agent/node", home.StateDir("/agent").State()
 	own := fmt.Sprintf("/proc/%d", os.Getpid())
+	type mount struct {
+		source, path string
+		isWritable   bool
+	}
 	mounts := []mount{
-		{filepath.Join(string(dir), "node"), node, true},
-		{dir.State(), state, true},
+		{filepath.Join(string(dir), "node"), "/agent/node", true},
+		{dir.State(), home.StateDir("/agent").State(), true},
 		{os.DevNull, os.DevNull, true},
 		{own, "/proc/self", true},
 		{own, own, true}, // in a cgo build, package psx lists the threads here
+		{socketFolder, socketFolder, true},
 	}
-	if socketFolder != "" {
-		mounts = append(mounts, mount{socketFolder, socketFolder, true})
-	}
-	dirs, _ := systemPaths(at, true)
-	for _, dir := range dirs {
-		mounts = append(mounts, mount{dir, dir, false})
+	readable, _ := systemPaths(at, true)
+	for _, path := range readable {
+		mounts = append(mounts, mount{path, path, false})
 	}
 	// Mounting the new root on the runner's folder also hides that folder.
-	layer.problem = enterRoot(dir.Runner(), mounts)
-	return layer
-}
-
-// enterRoot mounts a tmpfs on root, binds the given mounts into it, and makes it the root directory of this
-// process.
-func enterRoot(root string, mounts []mount) error {
-	defer unix.Umask(unix.Umask(0)) // the unprivileged user needs access to the new folders
-	sources := make([]int, len(mounts))
-	for i, m := range mounts {
-		var err error
-		if sources[i], err = unix.Open(m.source, unix.O_PATH|unix.O_CLOEXEC, 0); err != nil {
-			continue // sources[i] is -1, so the missing path is skipped
-		}
-		defer unix.Close(sources[i])
-	}
-	if err := unix.Mount("agent", root, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "size=64k,mode=0755"); err != nil {
+	tree := confine.Tree(dir.Runner())
+	if err := unix.Mount("agent", dir.Runner(), "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "size=64k,mode=0755"); err != nil {
 		return fmt.Errorf("mounting a root: %w", err)
 	}
-	for i, m := range mounts {
-		if sources[i] < 0 {
-			continue
+	for _, m := range mounts {
+		if _, err := os.Stat(m.source); err != nil {
+			continue // this host lacks the path, or the agent has no socket
 		}
-		if err := bindDescriptor(sources[i], filepath.Join(root, m.target), m.isWritable); err != nil {
-			return fmt.Errorf("mounting %s: %w", m.source, err)
+		err := tree.BindPath(m.source, m.path)
+		if err == nil && !m.isWritable {
+			err = confine.Tree(tree.Path(m.path)).MakeReadOnly(policy)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	agent, err := unix.Open(filepath.Join(root, "agent"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	return enterTree(tree)
+}
+
+// enterTree makes the tree the root directory of this process.
+func enterTree(tree confine.Tree) error {
+	agent, err := unix.Open(tree.Path("agent"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
@@ -81,45 +72,11 @@ func enterRoot(root string, mounts []mount) error {
 			return err
 		}
 	}
-	if err := unix.Mount("", root, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
+	if err := unix.Mount("", string(tree), "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return err
 	}
-	if err := unix.Chdir(root); err != nil {
-		return err
+	if err = tree.ReplaceRoot(); errors.Is(err, confine.ErrPivotRefused) {
+		return unix.Chroot(".") // the tree is the working directory
 	}
-	if err := unix.PivotRoot(".", "."); err == nil {
-		err = unix.Unmount(".", unix.MNT_DETACH) // detach the old root, which is stacked on the new root
-		if err != nil {
-			return err
-		}
-	} else if err := unix.Chroot("."); err != nil { // pivot_root fails on a host that runs from its initramfs
-		return err
-	}
-	return unix.Chdir("/")
-}
-
-// bindDescriptor bind-mounts the file or folder that the descriptor source refers to. The mount is read-only
-// unless write is true.
-func bindDescriptor(source int, to string, write bool) error {
-	from := fmt.Sprintf("/proc/self/fd/%d", source)
-	info, err := os.Stat(from)
-	if err != nil {
-		return err
-	}
-	folder := to
-	if !info.IsDir() {
-		folder = filepath.Dir(to)
-	}
-	if err := os.MkdirAll(folder, 0o755); err != nil {
-		return err
-	}
-	if !info.IsDir() {
-		if err := os.WriteFile(to, nil, 0o600); err != nil {
-			return err
-		}
-	}
-	if err := unix.Mount(from, to, "", unix.MS_BIND|unix.MS_REC, ""); err != nil || write {
-		return err
-	}
-	return unix.Mount("", to, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "")
+	return err
 }

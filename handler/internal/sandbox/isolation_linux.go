@@ -169,7 +169,7 @@ func isolate(spec *spec) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(mountProcAndScratch(spec, t.root), t.mountWritable(spec.Writable), t.pivotInto())
+	return errors.Join(mountProcAndScratch(spec, t.Path("/")), t.mountWritable(spec.Writable), t.ReplaceRoot())
 }
 
 // mountProcAndScratch mounts the run's /proc and scratch directory below root.
