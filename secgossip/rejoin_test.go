@@ -112,6 +112,32 @@ func TestNodesThatSwappedAddressesFindEachOther(t *testing.T) {
 	}
 }
 
+// After the same swap, a and d meet first, and so do b and e. Each pair then holds the last known addresses of
+// the other pair. Only the former addresses of the nodes themselves lead to the other pair.
+func TestPairsThatSwappedAddressesFindEachOther(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.startThree()
+		e := c.host("e").start().join(a)
+		time.Sleep(5 * time.Second)
+		all := []*host{a, b, d, e}
+		for _, h := range all {
+			h.crash()
+		}
+		a.addr, b.addr, d.addr, e.addr = b.addr, d.addr, e.addr, a.addr
+		c.net.Partition([]netip.Addr{a.addr.Addr(), d.addr.Addr()}, []netip.Addr{b.addr.Addr(), e.addr.Addr()})
+		for _, h := range all {
+			h.start()
+		}
+		time.Sleep(time.Minute)
+		if got, want := a.statuses(), "a alive, b failed, d alive, e failed"; got != want {
+			t.Fatalf("a sees %q, want %q", got, want)
+		}
+		c.net.Heal()
+		time.Sleep(time.Minute)
+		c.wantConverged(all...)
+	})
+}
+
 // Both remaining members have moved. One has the old address of a dead member, where the other must find it.
 func TestMemberIsFoundAtTheAddressOfAnother(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {

@@ -284,7 +284,8 @@ func (f *Finder) absentNodes() []*guard.Peer {
 func (f *Finder) isAlone() bool { return f.config.Members.Count() <= 1 }
 
 // tryToReach tries to join through a known node. If that fails, it tries addresses that may have been
-// reassigned to other members.
+// reassigned to other members. A node that is not alone tries them too, because nodes that swapped addresses
+// can form separate groups.
 func (f *Finder) tryToReach(p *guard.Peer) bool {
 	before := f.config.Members.Status(p.Name)
 	err := f.config.Reach(string(p.Name) + "/" + p.VirtualAddr.String())
@@ -299,19 +300,16 @@ func (f *Finder) tryToReach(p *guard.Peer) bool {
 	if endpoint, ok := f.config.Transport.ReassignedEndpoint(p); ok {
 		reassigned = append(reassigned, endpoint)
 	}
-	if f.isAlone() {
-		reassigned = append(reassigned, f.sampleFormerAddresses()...)
-	}
-	return f.reachAny(reassigned)
+	return f.reachAny(append(reassigned, f.sampleFormerAddresses()...))
 }
 
-// reachAny tries to join through each address, and reports whether it reached a member.
+// reachAny tries to join through each address, and reports whether it found a member that was absent.
 func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 	for _, endpoint := range addresses {
 		if f.isKnownAt(endpoint) {
 			continue
 		}
-		if f.config.Reach(endpoint.String()) == nil && !f.isAlone() {
+		if before := f.config.Members.Count(); f.config.Reach(endpoint.String()) == nil && f.config.Members.Count() > before {
 			f.logger.Info("a member answered at a former address", slog.String("address", endpoint.String()))
 			return true
 		}
