@@ -71,22 +71,19 @@ func TestFramesAndTheirSizesAreThoseOfTheCode(t *testing.T) {
 		got = append(got, row[0]+" "+row[1]+" "+figure(t, row[3]))
 	}
 	walk(t, wireFolder, func(node ast.Node) {
-		function, ok := node.(*ast.FuncDecl)
-		if !ok || function.Name.Name != "maxBody" {
+		table, ok := node.(*ast.ValueSpec)
+		if !ok || table.Names[0].Name != "maxFrameBody" {
 			return
 		}
-		ast.Inspect(function, func(node ast.Node) bool {
-			if clause, ok := node.(*ast.CaseClause); ok && len(clause.List) == 1 {
-				frame := clause.List[0].(*ast.Ident).Name
-				size, ok := evaluate(constants, clause.Body[0].(*ast.ReturnStmt).Results[0])
-				if !ok {
-					t.Errorf("%s: its size is no constant", frame)
-					return true
-				}
-				want = append(want, fmt.Sprintf("%s %s %s", constants[frame], strings.TrimPrefix(frame, "Frame"), size))
+		for _, element := range table.Values[0].(*ast.CompositeLit).Elts {
+			row := element.(*ast.KeyValueExpr)
+			frame := row.Key.(*ast.Ident).Name
+			size, ok := evaluate(constants, row.Value)
+			if !ok {
+				t.Errorf("%s: its size is no constant", frame)
 			}
-			return true
-		})
+			want = append(want, fmt.Sprintf("%s %s %s", constants[frame], strings.TrimPrefix(frame, "Frame"), size))
+		}
 	})
 	compare(t, "frames", got, want)
 }

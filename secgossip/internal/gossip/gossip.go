@@ -76,7 +76,7 @@ const (
 
 // Queue adds a queue. Each round sends the queues in the order in which they were added.
 func (s *Spreader) Queue(kind wire.PacketType, fallback Fallback) *Queue {
-	q := &Queue{spreader: s, kind: kind, batch: kind.Batch(), fallback: fallback}
+	q := &Queue{spreader: s, kind: kind, fallback: fallback}
 	s.queues = append(s.queues, q)
 	return q
 }

@@ -16,7 +16,6 @@ import (
 type Queue struct {
 	spreader *Spreader
 	kind     wire.PacketType
-	batch    wire.Batch
 	fallback Fallback
 
 	mu        sync.Mutex
@@ -60,7 +59,7 @@ func (q *Queue) Spread(items ...[]byte) []byte { return q.SpreadUntil(time.Time{
 // SpreadUntil is like Spread, for items that are useless after a deadline. The items leave the queue at the
 // deadline, even if this node has no peers.
 func (q *Queue) SpreadUntil(deadline time.Time, items ...[]byte) []byte {
-	payload, err := q.batch.Append(nil, items)
+	payload, err := q.kind.Batch().Append(nil, items)
 	if err != nil {
 		panic("internal error: an item larger than its limit: " + err.Error())
 	}

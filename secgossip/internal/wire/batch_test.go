@@ -25,7 +25,7 @@ func TestEmptyBatchIsValidOnlyInStreams(t *testing.T) {
 
 func TestBatchOverItsLimitsIsRefused(t *testing.T) {
 	for _, batch := range []Batch{BatchEvents, BatchEpochs, BatchRoster, BatchIssuers, BatchStatements, BatchRepair} {
-		_, most, longest, total := batch.limits()
+		most, longest, total := batch.maxItems, batch.maxItem, batch.maxSize
 
 		tooLong := [][]byte{make([]byte, longest+1)}
 		if _, err := batch.Append(nil, tooLong); !errors.Is(err, ErrTooLarge) {

@@ -9,7 +9,7 @@ import (
 
 func TestEveryFrameTypeTravelsAtItsLimit(t *testing.T) {
 	for _, frameType := range allFrames() {
-		body := make([]byte, frameType.maxBody())
+		body := make([]byte, maxFrameBody[frameType])
 		if frameType == FrameRefusal {
 			body[0] = byte(RefusedBusy)
 		}
