@@ -73,7 +73,7 @@ func (n *Node) Info() map[string]map[string]string {
 		"held_back":  versions.HeldBack(wire.Features),
 		"problems":   problems,
 		"causes":     causes,
-		"disk":       n.unwritten.List(),
+		"disk":       n.files.Unwritten.List(),
 		"quarantine": quarantine,
 		"clock": {
 			"offset":   view.Offset.Round(time.Second).String(),

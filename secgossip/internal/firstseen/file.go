@@ -72,7 +72,7 @@ func (s *Store) Save() {
 	defer s.saveMu.Unlock()
 	s.mu.Lock()
 	s.correctLocked()
-	if !s.isChanged {
+	if !s.isChanged && !s.files.Unwritten.Has(File) {
 		s.mu.Unlock()
 		return
 	}
@@ -85,21 +85,13 @@ func (s *Store) Save() {
 		Identities:  slices.Collect(slices.Chunk(records.Identities, pageSize)),
 		Revocations: slices.Collect(slices.Chunk(records.Revocations, pageSize)),
 	})
-	if err == nil {
-		err = s.state.Write(File, body)
-	}
-	s.unwritten.Note(File, err)
-	if err != nil {
-		s.mu.Lock()
-		s.isChanged = true // the next call tries again
-		s.mu.Unlock()
-	}
+	_ = s.files.Save(File, body, err) // the next call repeats a failed write
 }
 
 // Load reads the records of earlier runs. Errors are those of persist.Folder.Load. Without a file, or with a damaged file, the
 // store begins to record now.
 func (s *Store) Load() error {
-	return s.state.Load(File, maxFile, func(body []byte) error {
+	return s.files.Load(File, maxFile, func(body []byte) error {
 		records, err := parse(body, s.now())
 		if err != nil {
 			return err

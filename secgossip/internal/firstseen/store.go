@@ -6,7 +6,6 @@ package firstseen
 
 import (
 	"bytes"
-	"context"
 	"net/netip"
 	"sync"
 	"time"
@@ -59,9 +58,6 @@ const (
 	// MaxRevocations is the maximum number of revocations, four times the number that a cluster can have in force.
 	MaxRevocations = 4 * wire.MaxRevocations
 
-	// saveInterval is the time between two writes.
-	saveInterval = 2 * time.Second
-
 	// forgetAfter is how long after the expiry of an identity its record may be removed. By then no keeper
 	// renews the identity.
 	forgetAfter = 2 * pki.ReturnTime
@@ -73,10 +69,9 @@ const (
 
 // Store holds the records of this host. It is safe for concurrent use.
 type Store struct {
-	state     persist.Folder
-	unwritten *persist.Unwritten
-	now       func() time.Time
-	trust     Trust
+	files *persist.Files
+	now   func() time.Time
+	trust Trust
 
 	openedAt        time.Time     // monotonic time when the store was created
 	suspendedAtOpen time.Duration // total suspend time of the host when the store was created
@@ -111,9 +106,9 @@ type Trust interface {
 }
 
 // New returns a store that begins to record now. The function now returns the time of the host's clock.
-func New(state persist.Folder, unwritten *persist.Unwritten, trust Trust, now func() time.Time) *Store {
+func New(files *persist.Files, trust Trust, now func() time.Time) *Store {
 	s := &Store{
-		state: state, unwritten: unwritten, now: now, trust: trust, openedAt: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now().Round(0),
+		files: files, now: now, trust: trust, openedAt: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now().Round(0),
 		identities: make(map[identityKey]*Identity), revocations: make(map[revocationKey]*Revocation), isChanged: true,
 	}
 	s.firstObservation = s.seenNow()
@@ -256,19 +251,4 @@ func dropNewest[K comparable, R any](all map[K]*R, read func(*R) (signer cose.Ke
 		}
 	}
 	delete(all, newest)
-}
-
-// Run writes changes to the state folder until ctx ends.
-func (s *Store) Run(ctx context.Context) {
-	tick := time.NewTicker(saveInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			s.Save()
-			return
-		case <-tick.C:
-			s.Save()
-		}
-	}
 }

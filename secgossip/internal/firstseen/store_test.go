@@ -32,7 +32,7 @@ func (h *hostFiles) now() time.Time { return time.Now().Add(h.clockOffset) }
 
 func (h *hostFiles) start() *Store {
 	h.t.Helper()
-	s := New(h.state, persist.NewUnwritten(h.state.Logger), noLists{}, h.now)
+	s := New(persist.NewFiles(h.state), noLists{}, h.now)
 	if err := s.Load(); err != nil {
 		h.t.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func TestFullDiskKeepsRecordsUntilThereIsRoom(t *testing.T) {
 		want := time.Now()
 		s.AddNode(node("b", 2), wire.Record{})
 		s.Save()
-		if got := h.read(); len(got.Identities) != 1 || !s.unwritten.Has(File) {
+		if got := h.read(); len(got.Identities) != 1 || !s.files.Unwritten.Has(File) {
 			t.Fatalf("the disk has %d identities, want 1 and a report", len(got.Identities))
 		}
 		if err := os.RemoveAll(inTheWay); err != nil {
@@ -157,7 +157,7 @@ func TestFullDiskKeepsRecordsUntilThereIsRoom(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		s.Save()
-		if got := h.read().firstSeenAt(t, "b"); !got.Equal(want) || s.unwritten.Has(File) {
+		if got := h.read().firstSeenAt(t, "b"); !got.Equal(want) || s.files.Unwritten.Has(File) {
 			t.Errorf("b is recorded since %s, want %s", got, want)
 		}
 	})

@@ -44,8 +44,7 @@ type Config struct {
 	Name        pki.Name
 	Logger      *slog.Logger
 	Now         func() time.Time
-	State       persist.Folder
-	Unwritten   *persist.Unwritten
+	Files       *persist.Files
 	Trust       Trust
 	Roster      Roster
 	Revocations Revocations
@@ -298,14 +297,13 @@ func (m *Monitor) Run(ctx context.Context) {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	said := make(problemLog)
-	saved := m.replacement.currentHolder(time.Time{}) // the record that Load has read
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
-		saved = m.saveReplacement(saved)
+		m.saveReplacement()
 		m.port.testPort(m.config.Members.Peers(), m.config.Transport)
 		all := m.findProblems()
 		m.problemTimes.keepCurrent(all)

@@ -72,7 +72,7 @@ func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor))
 		}
 		logger := slog.New(slog.DiscardHandler)
 		story(t, n, New(Config{
-			Name: "a", Logger: logger, Now: time.Now, State: persist.Folder{}, Unwritten: persist.NewUnwritten(logger),
+			Name: "a", Logger: logger, Now: time.Now, Files: persist.NewFiles(persist.Folder{Logger: logger}),
 			Trust: n, Roster: n, Revocations: n, LocalNode: n, Members: n, Transport: n,
 			Epoch: func() uint64 { return 1 }, RotateEvery: time.Hour, Suspicion: func(int) time.Duration { return 24 * time.Second },
 			MissedEvents: func() []persist.Missed { return n.missedEvents },

@@ -44,28 +44,17 @@ func (r *replacement) currentHolder(letIn time.Time) *guard.Peer {
 // Load reads the replacement record that an earlier run has stored. It verifies the record again, because
 // this host may have the new identity by now, or the other certificate may have expired.
 func (m *Monitor) Load() error {
-	return m.config.State.Load(ReplacedFile, wire.MaxRecord, func(raw []byte) error {
+	return m.config.Files.Load(ReplacedFile, wire.MaxRecord, func(raw []byte) error {
 		_, _ = m.config.Roster.Admit(raw, m.config.Now()) // calls NoteReplacement if the record still applies
 		return nil
 	})
 }
 
-// saveReplacement updates ReplacedFile if the holder of the name differs from saved. It returns the node that
-// the file now contains.
-func (m *Monitor) saveReplacement(saved *guard.Peer) *guard.Peer {
-	by := m.replacement.currentHolder(m.config.Transport.Acceptance().LastAccepted)
-	if by == saved {
-		return saved
+// saveReplacement updates or removes ReplacedFile. The next call repeats a failed attempt.
+func (m *Monitor) saveReplacement() {
+	if by := m.replacement.currentHolder(m.config.Transport.Acceptance().LastAccepted); by != nil {
+		_ = m.config.Files.Save(ReplacedFile, by.Raw, nil)
+	} else if m.config.Files.IsInUse(ReplacedFile) {
+		_ = m.config.Files.Remove(ReplacedFile)
 	}
-	var err error
-	if by != nil {
-		err = m.config.State.Write(ReplacedFile, by.Raw)
-	} else {
-		err = m.config.State.Remove(ReplacedFile)
-	}
-	m.config.Unwritten.Note(ReplacedFile, err)
-	if err != nil {
-		return saved
-	}
-	return by
 }

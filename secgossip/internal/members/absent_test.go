@@ -14,7 +14,7 @@ func TestTimesOfManyAbsentMembersAreKnownAfterARestart(t *testing.T) {
 	folder := t.TempDir()
 	const count = 300
 	restart := func(t *testing.T, l lab) {
-		l.config.State, l.config.Unwritten = persist.Folder{Path: folder, Logger: l.logger}, persist.NewUnwritten(l.logger)
+		l.config.Files = persist.NewFiles(persist.Folder{Path: folder, Logger: l.logger})
 		for i := range count {
 			name := fmt.Sprintf("down-%d", i)
 			l.record(pki.Name(name), 1, false)
@@ -27,7 +27,7 @@ func TestTimesOfManyAbsentMembersAreKnownAfterARestart(t *testing.T) {
 	inLab(t, func(t *testing.T, l lab) {
 		restart(t, l)
 		time.Sleep(8 * time.Minute)
-		l.SaveAbsent(time.Second)
+		l.saveAbsent(time.Second)
 	})
 	inLab(t, func(t *testing.T, l lab) {
 		restart(t, l)

@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -52,7 +53,7 @@ func inLab(t *testing.T, story func(t *testing.T, l lab)) {
 			records: make(map[pki.Name]*guard.Peer), revokedNames: make(map[pki.Name]bool), validRemovals: make(map[string]Removal),
 		}
 		l := lab{world: w, List: New(Config{
-			Name: "a", Logger: slog.New(slog.DiscardHandler), Now: time.Now, Roster: w, LocalNode: w,
+			Name: "a", Logger: slog.New(slog.DiscardHandler), Now: time.Now, Roster: w, LocalNode: w, Files: persist.NewFiles(persist.Folder{}),
 			Tags:      func() map[string]string { return map[string]string{"role": "own"} },
 			Epoch:     func() uint64 { return 7 },
 			Suspicion: func(int) time.Duration { return 24 * time.Second },

@@ -1,7 +1,6 @@
 package persist
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -23,11 +22,9 @@ type Clocks struct {
 	folder Folder
 	now    func() time.Time
 
-	mu           sync.Mutex
-	times        Times
-	savedTimes   Times
-	isLoaded     bool          // Load has succeeded, so Save may overwrite the file
-	saveRequests chan struct{} // wakes Run when the clocks need saving
+	mu       sync.Mutex
+	times    Times
+	isLoaded bool // Load has succeeded, so Save may overwrite the file
 }
 
 // Times holds the values of the three clocks. It is also the content of ClocksFile.
@@ -43,14 +40,11 @@ const (
 
 	// MaxClocksFile is the maximum size of the content of ClocksFile, in bytes.
 	MaxClocksFile = 64
-
-	// saveEvery is the delay before changed clocks are saved. A crash loses the changes of this period.
-	saveEvery = time.Second
 )
 
 // NewClocks returns clocks that start at 1. now returns the cluster time.
 func NewClocks(folder Folder, now func() time.Time) *Clocks {
-	return &Clocks{folder: folder, now: now, times: Times{1, 1, 1}, saveRequests: make(chan struct{}, 1)}
+	return &Clocks{folder: folder, now: now, times: Times{1, 1, 1}}
 }
 
 // maxAcceptedTime returns the cluster time plus pki.Tolerance, in milliseconds. Later times are capped at
@@ -70,10 +64,7 @@ func (c *Clocks) witness(clock *uint64, seen uint64) {
 	seen = min(seen, c.maxAcceptedTime())
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if seen >= *clock {
-		*clock = seen + 1
-		c.SaveSoon()
-	}
+	*clock = max(*clock, seen+1)
 }
 
 // Times returns the values of the clocks, capped just above maxAcceptedTime. The cap applies if the host's
@@ -115,53 +106,19 @@ func (c *Clocks) Load() error {
 		defer c.mu.Unlock()
 		// Saved member records may already have advanced the clocks.
 		c.times = Times{max(c.times.Event, kept.Event), max(c.times.Query, kept.Query), max(c.times.Member, kept.Member)}
-		c.savedTimes = kept
 		return nil
 	})
 	c.isLoaded = err == nil // never overwrite the file of another cluster
 	return err
 }
 
-// Run saves changed clocks in the background until ctx ends, so that callers never wait for the disk. It
-// reports the result of each write to unwritten.
-func (c *Clocks) Run(ctx context.Context, unwritten *Unwritten) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-c.saveRequests:
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(saveEvery):
-		}
-		unwritten.Note(ClocksFile, c.Save())
-	}
-}
-
-// SaveSoon asks Run to save the clocks. It does not block.
-func (c *Clocks) SaveSoon() {
-	select {
-	case c.saveRequests <- struct{}{}:
-	default: // a save is already pending
-	}
-}
-
-// Save writes the clocks if they have changed. It must not be called while Run is running.
-func (c *Clocks) Save() error {
-	c.mu.Lock()
-	now := c.times
-	c.mu.Unlock()
-	if !c.isLoaded || now == c.savedTimes {
+// Save writes the clocks to files if they have changed.
+func (c *Clocks) Save(files *Files) error {
+	if !c.isLoaded {
 		return nil
 	}
-	body, err := cose.Marshal(now)
-	if err == nil {
-		err = c.folder.Write(ClocksFile, body)
-	}
-	if err == nil {
-		c.savedTimes = now
-	}
-	return err
+	c.mu.Lock()
+	body, err := cose.Marshal(c.times)
+	c.mu.Unlock()
+	return files.Save(ClocksFile, body, err)
 }

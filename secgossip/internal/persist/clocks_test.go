@@ -34,7 +34,7 @@ func TestLoadDoesNotTurnClocksBack(t *testing.T) {
 	}
 	before.WitnessEvent(10)
 	before.WitnessMember(10)
-	if err := before.Save(); err != nil {
+	if err := before.Save(NewFiles(folder)); err != nil {
 		t.Fatal(err)
 	}
 	after := start()

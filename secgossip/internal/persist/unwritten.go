@@ -1,7 +1,6 @@
 package persist
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"maps"
@@ -25,28 +24,6 @@ type Unwritten struct {
 type failedFile struct {
 	err        error
 	lastLogged time.Time // when the error was last logged; zero if never
-}
-
-// RetryEvery is the interval between attempts to write a failed file.
-const RetryEvery = 5 * time.Second
-
-// Retry periodically calls write[name] for each failed file, until ctx ends. It skips files that have no
-// entry in write.
-func (u *Unwritten) Retry(ctx context.Context, write map[string]func()) {
-	tick := time.NewTicker(RetryEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		for file, again := range write {
-			if u.Has(file) {
-				again()
-			}
-		}
-	}
 }
 
 // logRepeatInterval is the interval at which the log repeats that a file cannot be written.

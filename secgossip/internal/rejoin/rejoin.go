@@ -30,14 +30,11 @@ type Finder struct {
 
 	formerAddresses []netip.AddrPort // addresses from saved records that were not admitted; see tryFormer
 	tries           chan struct{}    // semaphore for concurrent join attempts
-	tasks           sync.WaitGroup   // tracks the join attempts and keepSaving
+	tasks           sync.WaitGroup   // tracks the join attempts
 
 	saveMu            sync.Mutex // held while the files are written
 	unverifiedRecords [][]byte   // saved records that failed verification; kept until a member is reached
-	savedRecords      [32]byte   // digest of the records in RecordsFile
-	savedIssuers      [32]byte   // digest of IssuersFile
-	savedAccepted     uint64     // pki.Trust.AcceptedCount when AcceptedFile was written
-	savedTags         [32]byte   // digest of TagsFile
+	savedAccepted     uint64     // pki.Trust.AcceptedCount at the last write of AcceptedFile
 }
 
 // Config holds the dependencies of a Finder.
@@ -45,8 +42,7 @@ type Config struct {
 	Name      pki.Name
 	Logger    *slog.Logger
 	Now       func() time.Time
-	State     persist.Folder
-	Unwritten *persist.Unwritten
+	Files     *persist.Files
 	Trust     Trust
 	Roster    Roster
 	LocalNode LocalNode
@@ -144,10 +140,9 @@ func New(config Config) *Finder {
 }
 
 // Run rejoins the cluster of an earlier run and then periodically tries absent nodes, until ctx ends. It
-// makes no attempts while the node is leaving. It also saves the files that Load reads.
+// makes no attempts while the node is leaving.
 func (f *Finder) Run(ctx context.Context) {
 	defer f.tasks.Wait()
-	f.tasks.Go(func() { f.keepSaving(ctx) })
 	begin := time.Now()
 	f.rejoinKnownNodes(ctx)
 	former := retry.NewTimer(Interval, formerPause)

@@ -53,7 +53,7 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *cluster) {
 	}
 	logger := slog.New(slog.DiscardHandler)
 	return New(Config{
-		Name: "a", Logger: logger, Now: time.Now, State: persist.Folder{Path: folder, Logger: logger}, Unwritten: persist.NewUnwritten(logger),
+		Name: "a", Logger: logger, Now: time.Now, Files: persist.NewFiles(persist.Folder{Path: folder, Logger: logger}),
 		Trust: c, Roster: c, LocalNode: c, Members: c, Transport: c, Reach: c.reach,
 	}), c
 }
@@ -162,13 +162,14 @@ func TestNodeCanBeJoinedWhileItTriesManyAbsentNodes(t *testing.T) {
 			c.dialDelay = silence
 			ctx, cancel := context.WithCancel(t.Context())
 			go f.Run(ctx)
+			go f.config.Files.Run(ctx, f.Save, nil)
 			time.Sleep(5 * time.Second)
 			c.mu.Lock()
-			c.nodes = append(slices.Clone(c.nodes), &guard.Peer{Name: "new", Raw: []byte("new"), Digest: [32]byte{1}})
+			c.nodes = append(slices.Clone(c.nodes), &guard.Peer{Name: "new", Raw: []byte("new")})
 			c.status["new"] = members.StatusAlive
 			c.mu.Unlock()
-			time.Sleep(saveInterval + time.Second)
-			if got, err := f.config.State.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("new")) {
+			time.Sleep(persist.SaveEvery + time.Second)
+			if got, err := f.config.Files.Folder.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("new")) {
 				t.Errorf("got %q, %v, want the record of the new member", got, err)
 			}
 			time.Sleep(20 * time.Second)
@@ -189,7 +190,7 @@ func TestNodeThatLeftKeepsNoRecords(t *testing.T) {
 	f, c := newTestFinder(folder, "b")
 	c.isRenewing = true
 	f.Save()
-	if got, err := f.config.State.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("b")) {
+	if got, err := f.config.Files.Folder.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("b")) {
 		t.Fatalf("got %q, %v", got, err)
 	}
 	var saving sync.WaitGroup
@@ -208,7 +209,7 @@ func TestNodeThatLeftKeepsNoRecords(t *testing.T) {
 	}
 	saving.Wait()
 	f.Save()
-	if _, err := os.Stat(f.config.State.File(RecordsFile)); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(f.config.Files.Folder.File(RecordsFile)); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v, want no records", err)
 	}
 }
@@ -220,7 +221,7 @@ func TestRemovedMemberIsNotKept(t *testing.T) {
 	f.Save()
 	c.goneNodes = map[pki.Name]bool{"d": true}
 	f.Save()
-	if got, err := f.config.State.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("b")) || bytes.Contains(got, []byte("d")) {
+	if got, err := f.config.Files.Folder.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("b")) || bytes.Contains(got, []byte("d")) {
 		t.Errorf("got %q, %v, want a and b", got, err)
 	}
 }
@@ -228,15 +229,15 @@ func TestRemovedMemberIsNotKept(t *testing.T) {
 func TestRecordsOfAnotherClusterAreRefused(t *testing.T) {
 	f, _ := newTestFinder(t.TempDir())
 	f.Save()
-	before, err := os.ReadFile(f.config.State.File(RecordsFile))
+	before, err := os.ReadFile(f.config.Files.Folder.File(RecordsFile))
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.config.State.Cluster = pki.ClusterID{1}
+	f.config.Files.Folder.Cluster = pki.ClusterID{1}
 	if err := f.Load(); !errors.Is(err, pki.ErrForeign) {
 		t.Errorf("got %v, want pki.ErrForeign", err)
 	}
-	if after, err := os.ReadFile(f.config.State.File(RecordsFile)); err != nil || !bytes.Equal(before, after) {
+	if after, err := os.ReadFile(f.config.Files.Folder.File(RecordsFile)); err != nil || !bytes.Equal(before, after) {
 		t.Error("the file was touched")
 	}
 }
@@ -272,7 +273,7 @@ func (c *cluster) ValidPeers() []*guard.Peer {
 	}
 	c.changes++
 	all, own := slices.Clone(c.nodes), *c.nodes[0]
-	binary.BigEndian.PutUint64(own.Digest[:], c.changes)
+	own.Raw = binary.BigEndian.AppendUint64(nil, c.changes)
 	all[0] = &own
 	return all
 }

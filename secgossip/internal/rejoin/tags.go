@@ -1,7 +1,6 @@
 package rejoin
 
 import (
-	"crypto/sha256"
 	"fmt"
 
 	"github.com/secgossip/secgossip/internal/cose"
@@ -26,7 +25,7 @@ type memberTags struct {
 
 // loadTags restores the tags that saveTagsLocked has written.
 func (f *Finder) loadTags() error {
-	return f.config.State.Load(TagsFile, maxTagsFile, func(body []byte) error {
+	return f.config.Files.Load(TagsFile, maxTagsFile, func(body []byte) error {
 		var all []memberTags
 		if err := cose.Unmarshal(body, &all); err != nil {
 			return err
@@ -38,7 +37,6 @@ func (f *Finder) loadTags() error {
 			}
 			f.config.Members.RestoreTags(one.Name, decoded)
 		}
-		f.savedTags = sha256.Sum256(body)
 		return nil
 	})
 }
@@ -51,19 +49,8 @@ func (f *Finder) saveTagsLocked(names []pki.Name) {
 			all = append(all, memberTags{Name: name, Tags: encoded})
 		}
 	}
-	if len(all) == 0 && f.savedTags == [sha256.Size]byte{} {
-		return // do not create an empty file
-	}
-	body, err := cose.Marshal(all)
-	digest := sha256.Sum256(body)
-	if err == nil && digest == f.savedTags {
-		return
-	}
-	if err == nil {
-		err = f.config.State.Write(TagsFile, body)
-	}
-	f.config.Unwritten.Note(TagsFile, err)
-	if err == nil {
-		f.savedTags = digest
+	if len(all) > 0 || f.config.Files.IsInUse(TagsFile) { // do not create an empty file
+		body, err := cose.Marshal(all)
+		_ = f.config.Files.Save(TagsFile, body, err)
 	}
 }

@@ -28,17 +28,16 @@ var ErrFull = fmt.Errorf("%d names have a value, which is the limit: remove a va
 // Store holds the latest value of each name. Hosts that have received the same values store the same values,
 // regardless of the order of arrival. It is safe for concurrent use.
 type Store struct {
-	trust     *pki.Trust
-	folder    persist.Folder
-	unwritten *persist.Unwritten
+	trust *pki.Trust
+	files *persist.Files
 
 	mu     sync.Mutex
 	byName map[string]*Value
 }
 
-// NewStore returns an empty store that writes its values to folder.
-func NewStore(trust *pki.Trust, folder persist.Folder, unwritten *persist.Unwritten) *Store {
-	return &Store{trust: trust, folder: folder, unwritten: unwritten, byName: make(map[string]*Value)}
+// NewStore returns an empty store that writes its values to files.
+func NewStore(trust *pki.Trust, files *persist.Files) *Store {
+	return &Store{trust: trust, files: files, byName: make(map[string]*Value)}
 }
 
 // Get returns the value of a name, which may be an unset value. It returns nil if the name is unknown.
@@ -94,7 +93,7 @@ func (s *Store) merge(items [][]byte, now time.Time) (changes []change) {
 		}
 		v, err := Verify(s.trust, pair[0], pair[1], now)
 		if err != nil {
-			s.folder.Logger.Debug("value refused", slog.String("value", signed.Name), slog.Any("error", err))
+			s.files.Folder.Logger.Debug("value refused", slog.String("value", signed.Name), slog.Any("error", err))
 			continue
 		}
 		if putValue(s.byName, v) {
@@ -158,7 +157,7 @@ func (s *Store) removeEnded() {
 	before := len(s.byName)
 	maps.DeleteFunc(s.byName, func(_ string, v *Value) bool { return v.isEnded(s.trust) })
 	if count := before - len(s.byName); count > 0 {
-		s.folder.Logger.Warn("values removed: a trust list has ended their clients", slog.Int("count", count))
+		s.files.Folder.Logger.Warn("values removed: a trust list has ended their clients", slog.Int("count", count))
 		_ = s.writeLocked(s.byName)
 	}
 }
@@ -170,21 +169,17 @@ func (s *Store) Save() {
 	_ = s.writeLocked(s.byName)
 }
 
-// writeLocked writes the file and reports the result to s.unwritten, which calls Save after an error.
+// writeLocked writes the file. After an error, persist.Files.Run calls Save.
 func (s *Store) writeLocked(byName map[string]*Value) error {
 	body, err := wire.BatchValues.Append(nil, Items(sortByName(byName)...))
-	if err == nil {
-		err = s.folder.Write(File, body)
-	}
-	s.unwritten.Note(File, err)
-	return err
+	return s.files.Save(File, body, err)
 }
 
 // Load reads the values of an earlier run. The trust lists must be loaded already. The errors are those of
 // persist.Folder.Load.
 func (s *Store) Load() error {
 	defer s.removeEnded()
-	return s.folder.Load(File, wire.MaxValuesBody, func(body []byte) error {
+	return s.files.Load(File, wire.MaxValuesBody, func(body []byte) error {
 		items, err := wire.BatchValues.Parse(body)
 		if err != nil || len(items)%2 != 0 {
 			return cmp.Or(err, errors.New("a value has no credential"))
