@@ -82,7 +82,7 @@ func (d *Detector) Start(ctx context.Context, config Config) (err error) {
 	s.Name, s.Transport = string(config.Name), config.Transport
 	s.Delegate, s.Alive, s.Events, s.Ping = d, d, d, config.Members
 	s.DelegateProtocolMin, s.DelegateProtocolMax, s.DelegateProtocolVersion = protocol, protocol, protocol
-	s.Logger = log.New(&logWriter{Detector: d}, "", 0)
+	s.Logger = log.New(newLogWriter(d), "", 0)
 	d.list, err = memberlist.Create(s)
 	return err
 }

@@ -6,10 +6,11 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/pattern"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 )
@@ -22,31 +23,16 @@ import (
 type logWriter struct {
 	*Detector
 
-	mu              sync.Mutex
-	second          time.Time // when the current second began
-	warningCount    int       // warnings written in the current second
-	skippedWarnings int       // warnings skipped since the last written warning
+	warningRate     *slots.RateLimit[slog.Level]
+	skippedWarnings atomic.Int64 // warnings skipped since the last written warning
 }
 
 // maxWarnings is the maximum number of warnings per second. A startup or a network outage causes fewer. At
 // 200 bytes per line, the limit allows 170 MB per day.
 const maxWarnings = 10
 
-// admitWarning reports whether a warning may be written now, and returns the number of warnings skipped
-// before it.
-func (l *logWriter) admitWarning(now time.Time) (skipped int, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if since := now.Sub(l.second); since < 0 || since >= time.Second {
-		l.second, l.warningCount = now, 0
-	}
-	if l.warningCount >= maxWarnings {
-		l.skippedWarnings++
-		return 0, false
-	}
-	l.warningCount++
-	skipped, l.skippedWarnings = l.skippedWarnings, 0
-	return skipped, true
+func newLogWriter(d *Detector) *logWriter {
+	return &logWriter{Detector: d, warningRate: slots.NewRateLimit[slog.Level](maxWarnings, time.Second)}
 }
 
 // duplicateWarnings holds substrings of memberlist warnings that are logged at debug level only. Other
@@ -86,12 +72,12 @@ func (l *logWriter) Write(line []byte) (int, error) {
 	}
 	attrs := []slog.Attr{slog.String("detail", text)}
 	if level == slog.LevelWarn {
-		skipped, ok := l.admitWarning(time.Now())
-		if !ok {
+		if !l.warningRate.Allow(level, time.Now()) {
+			l.skippedWarnings.Add(1)
 			return len(line), nil
 		}
-		if skipped > 0 {
-			attrs = append(attrs, slog.Int("skipped", skipped))
+		if skipped := l.skippedWarnings.Swap(0); skipped > 0 {
+			attrs = append(attrs, slog.Int64("skipped", skipped))
 		}
 	}
 	l.config.Logger.LogAttrs(context.Background(), level, "memberlist", attrs...)

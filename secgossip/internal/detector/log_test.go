@@ -41,7 +41,7 @@ func newTestLogWriter(t *testing.T, shutOut bool) (*logWriter, *bytes.Buffer) {
 		Name: "a", Roster: roster{}, ShutOut: func() bool { return shutOut },
 		Logger: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
-	return &logWriter{Detector: d}, out
+	return newLogWriter(d), out
 }
 
 func TestWarningsOfMemberlistAreBounded(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -74,7 +75,9 @@ type Transport interface {
 }
 
 // New returns the Checker of a node.
-func New(config Config) *Checker { return &Checker{config: config, wake: make(chan struct{}, 1)} }
+func New(config Config) *Checker {
+	return &Checker{config: config, wake: make(chan struct{}, 1), refutation: refutation{answerRate: slots.NewRateLimit[pki.Name](1, answerInterval)}}
+}
 
 // TrackSentPacket records a packet that memberlist sends to a member. It returns the signed evidence for the
 // packet, and the vouch requests that must be sent with it.

@@ -1,19 +1,19 @@
 package failurereport
 
 import (
-	"maps"
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// refutation tracks how this node refutes suspicions about itself. The zero value is ready to use.
+// refutation tracks how this node refutes suspicions about itself.
 type refutation struct {
 	mu           sync.Mutex
-	aliveMessage guard.Message          // latest alive message that the local memberlist has sent about this node
-	lastAnswers  map[pki.Name]time.Time // time of the last answer to each member, within answerInterval
+	aliveMessage guard.Message // latest alive message that the local memberlist has sent about this node
+	answerRate   *slots.RateLimit[pki.Name]
 
 	// suspectedAt and incarnation describe a suspicion of this node that memberlist has yet to refute.
 	suspectedAt time.Time // zero: no open suspicion
@@ -69,15 +69,7 @@ func (r *refutation) answerTo(from pki.Name, m guard.Message, now time.Time) (an
 		r.incarnation = max(r.incarnation, m.Incarnation)
 		return guard.Message{}, false
 	}
-	maps.DeleteFunc(r.lastAnswers, func(_ pki.Name, at time.Time) bool { return now.Sub(at) >= answerInterval })
-	if _, recent := r.lastAnswers[from]; recent {
-		return guard.Message{}, false
-	}
-	if r.lastAnswers == nil {
-		r.lastAnswers = make(map[pki.Name]time.Time)
-	}
-	r.lastAnswers[from] = now
-	return r.aliveMessage, true
+	return r.aliveMessage, r.answerRate.Allow(from, now)
 }
 
 // checkOverdue reports whether memberlist has sent no refutation within refuteTimeout (overdue), or still has

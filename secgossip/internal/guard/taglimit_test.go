@@ -47,16 +47,16 @@ func TestTagChangesAreLimited(t *testing.T) {
 
 // An alive message with unchanged tags can refute a suspicion, so the limit for changes must not drop it.
 func TestRefutationPassesDespiteTagLimit(t *testing.T) {
-	var c tagsLimiter
+	f, node := newTestFilter("b", newSigningRoster(1, "a", "b")), new(nodeClaims)
 	for i := range maxChanges {
-		if !c.allowTags([]byte{byte(i)}, testNow) {
+		if !f.allowTagsLocked(node, "a", []byte{byte(i)}, testNow) {
 			t.Fatalf("change %d is not heard", i)
 		}
 	}
-	if c.allowTags([]byte("another"), testNow) {
+	if f.allowTagsLocked(node, "a", []byte("another"), testNow) {
 		t.Error("one change too many is heard")
 	}
-	if !c.allowTags([]byte{maxChanges - 1}, testNow) {
+	if !f.allowTagsLocked(node, "a", []byte{maxChanges - 1}, testNow) {
 		t.Error("the tags that it has are not heard again")
 	}
 }

@@ -20,8 +20,9 @@ import (
 
 // Exchange gossips the problems of this host in signed health reports, and stores the reports of other hosts.
 type Exchange struct {
-	config Config
-	inbox  *slots.FairQueue[pki.Name, []byte] // health reports that await verification
+	config      Config
+	inbox       *slots.FairQueue[pki.Name, []byte] // health reports that await verification
+	forwardRate *slots.RateLimit[pki.Name]         // by author of the report
 
 	mu            sync.Mutex
 	localReport   ownReport
@@ -59,11 +60,10 @@ type ownReport struct {
 
 // report is the latest report of another host.
 type report struct {
-	boot          [wire.BootSize]byte
-	number        uint64
-	receivedAt    time.Time // when the report was received
-	lastForwarded time.Time // when a report of this host was last forwarded
-	list          []Problem
+	boot       [wire.BootSize]byte
+	number     uint64
+	receivedAt time.Time // when the report was received
+	list       []Problem
 }
 
 const (
@@ -91,7 +91,7 @@ const (
 
 // New returns an Exchange without any reports.
 func New(config Config) *Exchange {
-	return &Exchange{config: config, inbox: slots.NewQueue[pki.Name, []byte](maxReceived), remoteReports: make(map[pki.Name]*report)}
+	return &Exchange{config: config, inbox: slots.NewQueue[pki.Name, []byte](maxReceived), remoteReports: make(map[pki.Name]*report), forwardRate: slots.NewRateLimit[pki.Name](1, minForwardInterval)}
 }
 
 // Report gossips the problems of this host if their keys have changed. keys identifies the problems, whose
@@ -173,13 +173,8 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 		return false
 	}
 	now := time.Now()
-	latest := &report{boot: r.Boot, number: r.Number, receivedAt: now, lastForwarded: before.lastForwarded, list: listOf(r.HealthReport, now)}
-	isDue := now.Sub(before.lastForwarded) >= minForwardInterval
-	if isDue {
-		latest.lastForwarded = now
-	}
-	e.remoteReports[name] = latest
-	return isDue
+	e.remoteReports[name] = &report{boot: r.Boot, number: r.Number, receivedAt: now, list: listOf(r.HealthReport, now)}
+	return e.forwardRate.Allow(name, now)
 }
 
 // listOf returns the problems in a report of another host.

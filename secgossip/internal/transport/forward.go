@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
@@ -156,7 +155,7 @@ func (t *Transport) handleForward(from *guard.Peer, payload []byte) error {
 		return t.openForwarded(from, forward.Datagram)
 	}
 	to := t.config.Roster.GetByKeyHint(forward.To)
-	if to == nil || !t.forwardLimiter.allowForwarding(from.Name, t.now()) {
+	if to == nil || !t.forwardRate.Allow(from.Name, t.now()) {
 		return nil
 	}
 	if p := t.sessions.get(to.Name); p != nil && !p.isCutOff.Load() && t.supportsForwarding(p) {
@@ -197,22 +196,4 @@ func (t *Transport) confirmForwarded(p *session) {
 	}
 	alive := wire.Response{Time: t.config.Clock()} // the zero token matches no challenge
 	t.forward(p, wire.FallbackPacket{Type: wire.PacketPathResponse, Payload: alive.Append(nil)})
-}
-
-// forwardLimiter counts the packets that were forwarded for each member in the current second. The zero value
-// is ready to use.
-type forwardLimiter struct {
-	mu          sync.Mutex
-	windowStart time.Time
-	counts      map[pki.Name]int
-}
-
-func (c *forwardLimiter) allowForwarding(name pki.Name, now time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.counts == nil || now.Sub(c.windowStart) >= time.Second {
-		c.windowStart, c.counts = now, make(map[pki.Name]int)
-	}
-	c.counts[name]++
-	return c.counts[name] <= maxForwardsPerSecond
 }

@@ -10,7 +10,6 @@ import (
 func (s *sessions) forgetSession(name pki.Name) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.lastWarnings, name)
 	p := s.get(name)
 	if p == nil {
 		return

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
@@ -24,8 +25,8 @@ type sessions struct {
 	epochs        map[uint64]seal.EpochSecret
 	primaryEpoch  uint64
 	runs          runSet
-	retiredCounts map[uint64]uint64      // datagrams that dropped senders have sealed, by epoch
-	lastWarnings  map[pki.Name]time.Time // time of the last key warning for each node
+	retiredCounts map[uint64]uint64          // datagrams that dropped senders have sealed, by epoch
+	warningRate   *slots.RateLimit[pki.Name] // limits the key warnings about each node
 
 	// retiredSessions holds the sessions of forgotten nodes until their epochs are removed. If such a node
 	// returns earlier, its keys must not be derived a second time; see runSet.
@@ -43,7 +44,7 @@ func newSessions(config Config) *sessions {
 		peers:         make(map[pki.Name]*session),
 		runs:          newRunSet(),
 		retiredCounts: make(map[uint64]uint64),
-		lastWarnings:  make(map[pki.Name]time.Time),
+		warningRate:   slots.NewRateLimit[pki.Name](1, keyWarningInterval),
 
 		retiredSessions: make(map[pki.Name]*session),
 	}
@@ -252,8 +253,7 @@ func (s *sessions) cutOffOrReadmitLocked(p *session) {
 const keyWarningInterval = time.Hour
 
 func (s *sessions) warnLocked(name pki.Name, err error) {
-	if last := s.lastWarnings[name]; last.IsZero() || time.Since(last) >= keyWarningInterval {
-		s.lastWarnings[name] = time.Now()
+	if s.warningRate.Allow(name, time.Now()) {
 		s.config.Logger.Warn("cannot derive traffic keys for peer", slog.String("node", string(name)), slog.Any("error", err))
 	}
 }
