@@ -16,7 +16,7 @@ import (
 
 // receiveRemovals simulates a packet of removals from b.
 func (h *host) receiveRemovals(removals [][]byte) {
-	h.node.members.ReceiveRemovals(&guard.Peer{Name: "b"}, wire.PacketRemovals, removals)
+	h.node.gossip.Receive(&guard.Peer{Name: "b"}, wire.PacketRemovals, removals)
 }
 
 // removal signs a removal of the named node, for the record that host by has of it.

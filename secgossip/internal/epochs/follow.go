@@ -118,9 +118,9 @@ const (
 	reportPause   = 300 * time.Millisecond
 )
 
-// reportLoop sends this node's epoch state to the keepers whenever it changes, so that a rotating keeper does
-// not have to poll.
-func (r *Rotator) reportLoop() {
+// SendReports sends this node's epoch state to the keepers whenever it changes, so that a rotating keeper does
+// not have to poll. It returns when the node closes.
+func (r *Rotator) SendReports() {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	left := 0
@@ -161,41 +161,11 @@ func (r *Rotator) PassOn(items [][]byte) {
 	}
 }
 
-// ReceiveStatements queues the epoch statements of a packet. If they announce an unknown epoch, statementLoop
-// fetches its secret from the sender over a stream.
-func (r *Rotator) ReceiveStatements(from *guard.Peer, _ wire.PacketType, items [][]byte) {
-	if len(items)%2 != 0 {
-		r.statementsBad.Add(1)
-		return
-	}
-	if !r.statements.Add(from.Name, receivedStatements{from, items}) { // if dropped, gossip or the next sync repeats them
-		r.statementsBad.Add(1)
-	}
-}
-
-// receivedStatements holds the epoch statements of one packet and their sender.
-type receivedStatements struct {
-	sender *guard.Peer
-	items  [][]byte
-}
-
-// statementQueue is the size of the queues in which received statements wait for signature verification and,
-// rarely, a disk write.
-const statementQueue = 64
-
-// statementLoop applies the queued epoch statements, so that the goroutine that receives packets never
-// blocks.
-func (r *Rotator) statementLoop() {
-	for {
-		select {
-		case <-r.ctx.Done():
-			return
-		case sent := <-r.statements.Items():
-			t := r.statements.Release(sent)
-			if wanted := r.config.Ledger.Learn(t.items); len(wanted) > 0 {
-				r.catchUp(t.sender, wanted)
-			}
-		}
+// storeStatements applies the epoch statements of a packet. If they announce an unknown epoch, it fetches the
+// secret from the sender over a stream.
+func (r *Rotator) storeStatements(from *guard.Peer, items [][]byte) {
+	if wanted := r.config.Ledger.Learn(items); len(wanted) > 0 {
+		r.catchUp(from, wanted)
 	}
 }
 

@@ -18,7 +18,6 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/clock"
@@ -37,11 +36,9 @@ type Rotator struct {
 	ctx       context.Context // canceled when the node closes
 	transport Transport
 
-	statements     *slots.FairQueue[pki.Name, receivedStatements] // received epoch statements that await verification
-	revocationsIn  *slots.FairQueue[pki.Name, [][]byte]           // received revocations that await verification
-	epochsToReport chan struct{}                                  // wakes reportLoop when the epochs have changed
-	epochsToKeep   chan struct{}                                  // wakes Keep when the epochs have changed
-	progress       chan struct{}                                  // wakes Distribute when a member has reported its state
+	epochsToReport chan struct{} // wakes SendReports when the epochs have changed
+	epochsToKeep   chan struct{} // wakes Keep when the epochs have changed
+	progress       chan struct{} // wakes Distribute when a member has reported its state
 
 	rotateMu sync.Mutex // held during a rotation or a single step
 	signMu   sync.Mutex // held during a rotation, a step, or the cleanup after a rotation
@@ -53,8 +50,7 @@ type Rotator struct {
 
 	inUse atomic.Pointer[epochInUse]
 
-	rotations     atomic.Uint64 // number of changes of the primary epoch
-	statementsBad atomic.Uint64 // statement or revocation packets that were malformed or found the queue full
+	rotations atomic.Uint64 // number of changes of the primary epoch
 }
 
 // epochInUse holds the number of the primary epoch and the time at which this node switched to it.
@@ -106,21 +102,22 @@ type Transport interface {
 	SetEpochs(primary uint64, held map[uint64]seal.EpochSecret)
 }
 
-// New returns an idle Rotator. Call Connect and then Learn to start it. ctx must be canceled when the node
+// New returns an idle Rotator. Call Connect, and then run SendReports and Keep. ctx must be canceled when the node
 // closes.
 func New(ctx context.Context, config Config) *Rotator {
 	if config.VolumeMark == 0 {
 		config.VolumeMark = volumeMark
 	}
-	return &Rotator{
+	r := &Rotator{
 		config:         config,
 		ctx:            ctx,
-		statements:     slots.NewQueue[pki.Name, receivedStatements](statementQueue),
-		revocationsIn:  slots.NewQueue[pki.Name, [][]byte](statementQueue),
 		epochsToReport: make(chan struct{}, 1),
 		epochsToKeep:   make(chan struct{}, 1),
 		progress:       make(chan struct{}, 1),
 	}
+	config.EpochQueue.Store(2, r.storeStatements)
+	config.RevocationQueue.Store(2, func(_ *guard.Peer, items [][]byte) { config.Revocations.Learn(items) })
+	return r
 }
 
 // Connect sets the transport and passes the stored epochs to it.
@@ -129,20 +126,14 @@ func (r *Rotator) Connect(transport Transport) {
 	r.Follow()
 }
 
-// Learn starts the goroutines that apply received statements and report this node's epoch state to the
-// keepers. They run until the node closes.
-func (r *Rotator) Learn(running *sync.WaitGroup) {
-	running.Go(r.statementLoop)
-	running.Go(r.revocationLoop)
-	running.Go(r.reportLoop)
-}
-
 // Rotations returns how often the primary epoch has changed.
 func (r *Rotator) Rotations() uint64 { return r.rotations.Load() }
 
 // BadStatements returns the number of dropped statement and revocation packets. A packet is dropped if it has
 // an odd number of items or the queue is full.
-func (r *Rotator) BadStatements() uint64 { return r.statementsBad.Load() }
+func (r *Rotator) BadStatements() uint64 {
+	return r.config.EpochQueue.DroppedPackets.Load() + r.config.RevocationQueue.DroppedPackets.Load()
+}
 
 // wakeReader signals the reader of c without blocking. c must have a buffer of one, so that several signals
 // merge.

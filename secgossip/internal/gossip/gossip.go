@@ -10,9 +10,12 @@ package gossip
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/pace"
+	"github.com/secgossip/secgossip/internal/slots"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -76,15 +79,20 @@ const (
 
 // Queue adds a queue. Each round sends the queues in the order in which they were added.
 func (s *Spreader) Queue(kind wire.PacketType, fallback Fallback) *Queue {
-	q := &Queue{spreader: s, kind: kind, fallback: fallback}
+	q := &Queue{spreader: s, kind: kind, fallback: fallback, inbox: slots.NewQueue[pki.Name, receivedPacket](maxReceived)}
 	s.queues = append(s.queues, q)
 	return q
 }
 
-// Run sends queued items until ctx ends. It starts a round when an item is added, and at every interval while
-// items remain.
+// Run stores received items and sends queued items until ctx ends. It starts a round when an item is added, and
+// at every interval while items remain.
 func (s *Spreader) Run(ctx context.Context, members Members, transport Transport) {
 	s.members, s.transport = members, transport
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	for _, q := range s.queues {
+		loops.Go(func() { q.storeLoop(ctx) })
+	}
 	streams := pace.New(s.wake)
 	var tick <-chan time.Time // nil while all queues are empty
 	for {

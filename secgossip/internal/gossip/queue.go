@@ -5,18 +5,28 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Queue holds the items of one packet type that wait to be gossiped. Unlike memberlist's queue, it tracks the
-// recipients of each item. Otherwise most members of a small cluster would get each item eight times.
+// Queue holds the items of one packet type that wait to be gossiped or verified. Unlike memberlist's queue, it
+// tracks the recipients of each item. Otherwise most members of a small cluster would get each item eight times.
 type Queue struct {
 	spreader *Spreader
 	kind     wire.PacketType
 	fallback Fallback
+
+	inbox     *slots.FairQueue[pki.Name, receivedPacket]
+	itemCount int                                    // items per received statement
+	store     func(from *guard.Peer, items [][]byte) // nil if the owner of the queue receives the packets itself
+
+	// DroppedPackets and DroppedItems count the received data that had an incomplete statement or found inbox full.
+	DroppedPackets, DroppedItems atomic.Uint64
 
 	mu        sync.Mutex
 	items     []*item // sorted by beginRound: least often sent first

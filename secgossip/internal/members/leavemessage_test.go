@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -49,12 +50,13 @@ func TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute(t *testing.T) {
 
 // Threat C10: one member cannot fill the queue of unverified removals.
 func TestRemovalsOfOneMemberLeaveRoomForOthers(t *testing.T) {
-	l := New(Config{}) // not running, so the queue fills
-	for range removalQueueSize {
-		l.ReceiveRemovals(&guard.Peer{Name: "b"}, wire.PacketRemovals, [][]byte{{1}})
+	spreader := gossip.New(gossip.Config{}) // not running, so the queue fills
+	l := New(Config{Removals: spreader.Queue(wire.PacketRemovals, gossip.NoFallback)})
+	for range 100 {
+		spreader.Receive(&guard.Peer{Name: "b"}, wire.PacketRemovals, [][]byte{{1}})
 	}
 	before := l.Counters()["removals_overflow"]
-	l.ReceiveRemovals(&guard.Peer{Name: "d"}, wire.PacketRemovals, [][]byte{{1}})
+	spreader.Receive(&guard.Peer{Name: "d"}, wire.PacketRemovals, [][]byte{{1}})
 	if got := l.Counters()["removals_overflow"]; before == 0 || got != before {
 		t.Errorf("%d removals of b were dropped, and %d of d; want some and none", before, got-before)
 	}

@@ -15,7 +15,7 @@ import (
 
 // receiveRemovals simulates a packet of removals from a member.
 func (l lab) receiveRemovals(from pki.Name, removals [][]byte) {
-	l.ReceiveRemovals(&guard.Peer{Name: from}, wire.PacketRemovals, removals)
+	l.storeReceivedRemovals(&guard.Peer{Name: from}, removals)
 }
 
 // A duplicate or equivalent removal is not forwarded, even if another client signed it.
@@ -87,25 +87,6 @@ func TestRemovalThatNobodySignedIsRefused(t *testing.T) {
 		synctest.Wait()
 		if got := l.removals.refusedCount.Load(); got != 1 {
 			t.Errorf("%d removals were refused, want 1", got)
-		}
-	})
-}
-
-// Removals must be copied, because the packet buffer is reused while they wait for verification.
-func TestRemovalsOutliveTheirPacket(t *testing.T) {
-	inLab(t, func(t *testing.T, l lab) {
-		l.notifyLeave("d")
-		var packet [][]byte
-		for range removalQueueSize / 2 {
-			packet = append(packet, l.removal(1, "d", 1, false))
-		}
-		l.receiveRemovals("b", packet)
-		for _, raw := range packet {
-			clear(raw)
-		}
-		synctest.Wait()
-		if got := l.removals.refusedCount.Load(); got != 0 || l.Status("d") != StatusLeft {
-			t.Errorf("%d of %d removals were refused, and d is %s", got, len(packet), l.Status("d"))
 		}
 	})
 }

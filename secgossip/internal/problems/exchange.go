@@ -1,8 +1,6 @@
 package problems
 
 import (
-	"bytes"
-	"context"
 	"crypto"
 	"fmt"
 	"log/slog"
@@ -21,8 +19,7 @@ import (
 // Exchange gossips the problems of this host in signed health reports, and stores the reports of other hosts.
 type Exchange struct {
 	config      Config
-	inbox       *slots.FairQueue[pki.Name, []byte] // health reports that await verification
-	forwardRate *slots.RateLimit[pki.Name]         // by author of the report
+	forwardRate *slots.RateLimit[pki.Name] // by author of the report
 
 	mu            sync.Mutex
 	localReport   ownReport
@@ -84,14 +81,11 @@ const (
 	// maxHosts is the maximum number of hosts whose problems are stored. More reports would not help an
 	// operator, and would overload the network of a large cluster.
 	maxHosts = 64
-
-	// maxReceived is the maximum number of reports that wait for verification.
-	maxReceived = 64
 )
 
 // New returns an Exchange without any reports.
 func New(config Config) *Exchange {
-	return &Exchange{config: config, inbox: slots.NewQueue[pki.Name, []byte](maxReceived), remoteReports: make(map[pki.Name]*report), forwardRate: slots.NewRateLimit[pki.Name](1, minForwardInterval)}
+	return &Exchange{config: config, remoteReports: make(map[pki.Name]*report), forwardRate: slots.NewRateLimit[pki.Name](1, minForwardInterval)}
 }
 
 // Report gossips the problems of this host if their keys have changed. keys identifies the problems, whose
@@ -122,24 +116,11 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	e.config.Gossip.SpreadUntil(now.Add(gossipDuration), raw)
 }
 
-// ReceiveReports queues the health reports of a packet. If the queue is full it drops them, because hosts
-// repeat their reports.
-func (e *Exchange) ReceiveReports(from *guard.Peer, _ wire.PacketType, items [][]byte) {
+// StoreReports verifies, stores and forwards the health reports of a packet.
+func (e *Exchange) StoreReports(_ *guard.Peer, items [][]byte) {
 	for _, raw := range items {
-		_ = e.inbox.Add(from.Name, bytes.Clone(raw))
-	}
-}
-
-// Run verifies and forwards the reports of other hosts until ctx ends.
-func (e *Exchange) Run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case sent := <-e.inbox.Items():
-			if raw := e.inbox.Release(sent); e.acceptReport(raw) {
-				e.config.Gossip.SpreadUntil(time.Now().Add(gossipDuration), raw)
-			}
+		if e.acceptReport(raw) {
+			e.config.Gossip.SpreadUntil(time.Now().Add(gossipDuration), raw)
 		}
 	}
 }
