@@ -67,11 +67,11 @@ func TestRotationThatWasCutShortIsResumed(t *testing.T) {
 			b.start().join(a)
 			d.start().join(a)
 			c.settle()
-			begin, install, err := a.node.rotator.Begin("operator")
+			install, err := a.node.rotator.Begin("operator")
 			if err != nil {
 				t.Fatal(err)
 			}
-			a.node.rotator.Distribute(t.Context(), install, StepInstalled, func(Progress) {}, epochs.HasInstalled(begin.Number))
+			a.node.rotator.Distribute(t.Context(), install, nil)
 			a.crash()
 			if got := d.epochs(); got != "1* 2" {
 				t.Fatalf("d holds %q, want %q", got, "1* 2")

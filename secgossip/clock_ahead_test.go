@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -207,7 +207,7 @@ func TestRootReplacesARevocationThatIsDatedAhead(t *testing.T) {
 		k.start().join(a)
 		c.settle()
 		mild := evictionOf(k, 0)
-		mild.Verb, mild.Issued, mild.Before = wire.VerbUnban, time.Now().Add(ledger.MaxRevocationAhead-time.Minute), time.Now().Add(-24*time.Hour)
+		mild.Verb, mild.Issued, mild.Before = wire.VerbUnban, time.Now().Add(epochs.MaxRevocationAhead-time.Minute), time.Now().Add(-24*time.Hour)
 		a.node.revocations.Learn(c.signRevocation(thief, mild))
 		if got := len(a.node.Revocations()); got != 1 {
 			t.Fatalf("a knows %d revocations, want that of the attacker", got)

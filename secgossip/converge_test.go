@@ -124,7 +124,7 @@ func TestUnusedAndUsedEpochsOfOneNumberConverge(t *testing.T) {
 			c.net.Partition([]netip.Addr{b.addr.Addr()})
 			time.Sleep(time.Minute)
 			c.rotate(a)
-			if _, _, err := b.node.rotator.Begin("operator"); err != nil {
+			if _, err := b.node.rotator.Begin("operator"); err != nil {
 				t.Fatal(err)
 			}
 			before := primaryEpochs(a)

@@ -242,8 +242,8 @@ func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 			b.sendToAll(wire.PacketEpochs, pair[0], pair[1])
 			c.settle()
 			for _, h := range []*host{a, d} {
-				if got := h.epochs(); got != "1*" || h.node.ledger.PendingCount() > 0 {
-					t.Errorf("%s: %s holds %q and waits for %d", name, h.name, got, h.node.ledger.PendingCount())
+				if got := h.epochs(); got != "1*" || len(h.node.ledger.Learn(nil)) > 0 {
+					t.Errorf("%s: %s holds %q and waits for %d", name, h.name, got, len(h.node.ledger.Learn(nil)))
 				}
 			}
 		}
@@ -254,7 +254,7 @@ func TestSecretThatWasNotCommittedToIsNotInstalled(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		time.Sleep(rejoin.FreshFor) // so that b does not fetch the real secret meanwhile
-		_, install, err := a.node.rotator.Begin("operator")
+		install, err := a.node.rotator.Begin("operator")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -197,7 +197,7 @@ func revocationProblems(hosts []*historyHost) (problems []string) {
 func staleEpochProblems(hosts, evicted []*historyHost) (problems []string) {
 	for _, m := range hosts {
 		_, primary := m.node.EpochState()
-		if sum, _ := m.node.revocations.Sum(); m.node.ledger.RevocationSum(primary) != sum {
+		if sum, _ := m.node.revocations.Sum(); m.node.ledger.InstallStatement(primary).RevocationsDigest != sum {
 			problems = append(problems, fmt.Sprintf("%s uses epoch %d, from before the last revocation: it has %s", m.name, primary, m.epochs()))
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/keyring"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -13,7 +13,7 @@ import (
 type announcement struct {
 	statement    wire.Statement
 	secret       []byte
-	install, use *ledger.Statement
+	install, use *epochs.Statement
 }
 
 func (c *cluster) announce(keeper *host, number uint64, issued time.Time) announcement {
@@ -26,11 +26,11 @@ func (c *cluster) announce(keeper *host, number uint64, issued time.Time) announ
 		Number: number, Previous: [32]byte{1}, Commitment: secret.Commitment(),
 		Keeper: keeper.name, Issued: issued, Reason: "operator",
 	}}
-	sign := func(action wire.Action) *ledger.Statement {
+	sign := func(action wire.Action) *epochs.Statement {
 		s := a.statement
 		s.Action = action
 		signed := must(wire.SignStatement(keeper.identity.Signing, c.root.Trust().Cluster(), s))(c.t)
-		return &ledger.Statement{Statement: s, Raw: signed, Credential: keeper.identity.Credential}
+		return &epochs.Statement{Statement: s, Raw: signed, Credential: keeper.identity.Credential}
 	}
 	a.install, a.use = sign(wire.ActionInstall), sign(wire.ActionUse)
 	return a
@@ -40,7 +40,7 @@ func (a announcement) request() wire.SecretRequest {
 	return wire.SecretRequest{Number: a.statement.Number, Commitment: a.statement.Commitment}
 }
 
-func learn(h *host, all ...*ledger.Statement) []wire.SecretRequest {
+func learn(h *host, all ...*epochs.Statement) []wire.SecretRequest {
 	var items [][]byte
 	for _, s := range all {
 		items = append(items, s.Raw, s.Credential)
@@ -92,7 +92,7 @@ func TestRotationGoesOnWithAnEpochLeftUnused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		for range 2 * keyring.MaxEpochs { // simulates a keeper that crashes repeatedly
-			if _, _, err := a.node.rotator.Begin("operator"); err != nil {
+			if _, err := a.node.rotator.Begin("operator"); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 )
@@ -15,14 +15,14 @@ import (
 // RevocationList holds the revocations for a process that runs no node, and that receives them from a node.
 // It verifies the signature of each revocation.
 type RevocationList struct {
-	revocations *ledger.Revocations
+	revocations *epochs.Revocations
 	trust       *pki.Trust
 	folder      persist.Folder
 }
 
 // NewRevocationList returns an empty list, and makes trust use it for revocation checks.
 func NewRevocationList(trust *pki.Trust, logger *slog.Logger) *RevocationList {
-	l := &RevocationList{revocations: ledger.NewRevocations(ledger.RevocationsConfig{Trust: trust, Logger: logger, Now: time.Now}), trust: trust}
+	l := &RevocationList{revocations: epochs.NewRevocations(epochs.RevocationsConfig{Trust: trust, Logger: logger, Now: time.Now}), trust: trust}
 	trust.SetRevoked(l.revocations.Revoked)
 	return l
 }
@@ -30,9 +30,9 @@ func NewRevocationList(trust *pki.Trust, logger *slog.Logger) *RevocationList {
 // OpenRevocationList is like NewRevocationList, but loads the list that Update has written to folder. It
 // ignores unreadable files.
 func OpenRevocationList(folder string, trust *pki.Trust) *RevocationList {
-	l := NewRevocationList(trust, slog.New(slog.DiscardHandler))
-	l.folder = persist.Folder{Path: folder, Cluster: trust.Cluster()}
-	l.revocations.Read(l.folder, time.Now())
+	l := &RevocationList{trust: trust, folder: persist.Folder{Path: folder, Cluster: trust.Cluster()}}
+	l.revocations = epochs.ReadRevocations(l.folder, trust, time.Now())
+	trust.SetRevoked(l.revocations.Revoked)
 	if accepted, err := l.folder.Read(rejoin.AcceptedFile, pki.MaxAccepted); err == nil {
 		_ = trust.Accept(accepted, time.Now())
 	}

@@ -36,7 +36,7 @@ func TestFollowersOfAnEvictedKeeperConvergeAfterAPartition(t *testing.T) {
 						t.Errorf("%s sees %q, want %q", h.name, got, want)
 					}
 				}
-				if a.node.ledger.RevocationSum(mustPrimary(a)) != a.revocationSum() {
+				if a.node.ledger.InstallStatement(mustPrimary(a)).RevocationsDigest != a.revocationSum() {
 					t.Error("the epoch in use does not cover the revocation")
 				}
 				if got := primaryEpochs(a, d, e); len(got) != 1 {

@@ -14,7 +14,6 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -146,7 +145,7 @@ func TestUnbanByARevokedKeeperDoesNotEndABan(t *testing.T) {
 		ban.Verb, ban.Before = wire.VerbBan, wire.Forever
 		unban := evictionOf(x, 50)
 		unban.Verb = wire.VerbUnban
-		r := ledger.NewRevocations(ledger.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler), Now: time.Now})
+		r := epochs.NewRevocations(epochs.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler), Now: time.Now})
 		r.Load(persist.Folder{Path: t.TempDir(), Cluster: c.root.Trust().Cluster()}, time.Now())
 		for _, items := range [][][]byte{
 			c.signRevocation(a, ban), c.signRevocation(k, unban), c.signRevocation(a, evictionOf(k, 20)),
@@ -168,7 +167,7 @@ func TestKeeperCannotWeakenItsOwnEviction(t *testing.T) {
 		mild.Before = time.Now().Add(-time.Hour)
 		eviction, itself := c.signRevocation(a, evictionOf(k, 20)), c.signRevocation(k, mild)
 		for _, order := range [][][][]byte{{eviction, itself}, {itself, eviction}} {
-			r := ledger.NewRevocations(ledger.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler), Now: time.Now})
+			r := epochs.NewRevocations(epochs.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler), Now: time.Now})
 			for _, items := range order {
 				r.Learn(items)
 			}

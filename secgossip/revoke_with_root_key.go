@@ -9,7 +9,7 @@ import (
 
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -105,9 +105,9 @@ func (k *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revoc
 		return nil, err
 	}
 	defer agreement.Destroy()
-	name := pki.Name(ledger.RootKeeper)
+	name := pki.Name(epochs.RootKeeper)
 	if slices.ContainsFunc(all, func(r wire.Revocation) bool { return r.Name == string(name) }) {
-		name = ledger.OtherRootKeeper // a keeper cannot revoke its own name
+		name = epochs.OtherRootKeeper // a keeper cannot revoke its own name
 	}
 	life := pki.MinLife
 	for i := range all {

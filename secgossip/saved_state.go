@@ -2,7 +2,6 @@ package secgossip
 
 import (
 	"errors"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 	"github.com/secgossip/secgossip/secgossip/internal/health"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/tags"
@@ -24,7 +22,7 @@ type SavedState struct {
 	trust       *pki.Trust
 	folder      persist.Folder
 	nodes       []wire.Record
-	revocations *ledger.Revocations
+	revocations *epochs.Revocations
 	foreignErr  error // set if the folder holds the state of another cluster
 }
 
@@ -32,9 +30,8 @@ type SavedState struct {
 // saved issuer certificates to trust. After a change of the root key, only the certificates from the new root
 // key are valid, and a host's identity files lack them.
 func ReadSavedState(stateDir string, trust *pki.Trust, now time.Time) *SavedState {
-	k := &SavedState{trust: trust, revocations: ledger.NewRevocations(ledger.RevocationsConfig{Trust: trust, Logger: slog.New(slog.DiscardHandler), Now: time.Now})}
 	folder := persist.Folder{Path: stateDir, Cluster: trust.Cluster()}
-	k.folder = folder
+	k := &SavedState{trust: trust, folder: folder}
 	if body, err := folder.Read(rejoin.RecordsFile, wire.MaxRoster); err == nil {
 		all, _ := wire.BatchRoster.Parse(body)
 		for _, raw := range all {
@@ -49,9 +46,9 @@ func ReadSavedState(stateDir string, trust *pki.Trust, now time.Time) *SavedStat
 			_, _ = trust.AddIssuer(issuer, now) // ignore expired issuers
 		}
 	}
-	k.revocations.Read(folder, now)
-	for _, name := range []string{rejoin.RecordsFile, ledger.RevocationsFile, health.ReplacedFile, tags.File, persist.ClocksFile} {
-		if _, err := folder.Read(name, ledger.MaxRevocationsFile); errors.Is(err, pki.ErrForeign) {
+	k.revocations = epochs.ReadRevocations(folder, trust, now)
+	for _, name := range []string{rejoin.RecordsFile, epochs.RevocationsFile, health.ReplacedFile, tags.File, persist.ClocksFile} {
+		if _, err := folder.Read(name, epochs.MaxRevocationsFile); errors.Is(err, pki.ErrForeign) {
 			k.foreignErr = err
 			break
 		}
@@ -78,7 +75,7 @@ func (k *SavedState) Refusal(own *pki.Credential) error {
 // of other nodes, and other data that the cluster cannot supply again.
 func BackedUp() []string {
 	return []string{
-		ledger.TrustListsFile, ledger.RevocationsFile, rejoin.RecordsFile, rejoin.TagsFile, rejoin.IssuersFile, rejoin.AcceptedFile, persist.ClocksFile, tags.File,
+		epochs.TrustListsFile, epochs.RevocationsFile, rejoin.RecordsFile, rejoin.TagsFile, rejoin.IssuersFile, rejoin.AcceptedFile, persist.ClocksFile, tags.File,
 		firstseen.File,
 	}
 }

@@ -261,7 +261,7 @@ func (w *theftWorld) evict(at, whom *actor, isAttacker bool) {
 	}
 	fact := evictionFact{signer: at.id, subjects: whom.id, endedKeepers: combine(w.lists).endedActors, isByAttacker: isAttacker, reachedActors: at.id}
 	for pair := range slices.Chunk(at.host.node.SignedRevocations(), 2) {
-		if said[0].IsAmong(pair) {
+		if must(wire.ParseRevocation(pair[0]))(w.t).Revocation.Subject == said[0].Subject {
 			fact.items = pair
 		}
 	}
@@ -305,7 +305,7 @@ func (w *theftWorld) makeKey(at *actor) {
 	if len(w.keys) == 2 { // a keyring holds four keys
 		return
 	}
-	if said, _, err := at.host.node.rotator.Begin("operator"); err == nil {
+	if said, err := at.host.node.rotator.Begin("operator"); err == nil {
 		w.keys = append(w.keys, keyFact{request: wire.SecretRequest{Number: said.Number, Commitment: said.Commitment}, lists: w.listsOf(at)})
 	}
 }

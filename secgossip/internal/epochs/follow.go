@@ -1,56 +1,49 @@
 package epochs
 
 import (
-	"context"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
 	"github.com/secgossip/secgossip/internal/retry"
-	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Follow passes the current epochs of the keyring to the transport. Calls are serialized, because a stale
-// list would remove an epoch, and the transport never accepts a removed epoch again.
-func (r *Rotator) Follow() {
+// applyKeyring passes the current epochs of the keyring to the transport, and then gossips the new statements.
+// Calls are serialized, because a stale list would remove an epoch, and the transport never accepts a removed
+// epoch again.
+func (r *Rotator) applyKeyring(news [][]byte) {
 	r.followMu.Lock()
 	defer r.followMu.Unlock()
-	ring := r.config.Keyring.Keyring()
-	held := make(map[uint64]seal.EpochSecret)
-	for _, info := range ring.List() {
-		if epoch, ok := ring.Get(info.Number); ok {
-			held[info.Number] = epoch.Secret
+	secrets, held := make(map[uint64]seal.EpochSecret), make(map[uint64]Event)
+	for _, info := range r.ledger.file.Keyring().List() {
+		if e := r.ledger.readEpoch(info.Number); e.Number != 0 {
+			secrets[e.Number] = e.Secret
+			held[e.Number] = Event{Number: e.Number, Reason: e.install.Reason, Keeper: e.install.Keeper, Fingerprint: info.Fingerprint}
 		}
 	}
-	primary := r.config.Ledger.State().Primary
-	if r.lastPrimary != 0 && r.lastPrimary != primary {
-		r.rotations.Add(1)
-	}
-	if r.lastPrimary != primary {
+	before, primary := r.inUse.Load().number, r.ledger.Primary()
+	if before != primary {
+		r.rotations.Add(min(before, 1)) // the first epoch is no rotation
 		r.inUse.Store(&epochInUse{primary, time.Now()})
 	}
-	r.notifyEpochChanges(ring.List(), r.lastPrimary, primary)
-	r.lastPrimary = primary
-	r.transport.SetEpochs(primary, held)
+	if r.lastEpochs != nil { // the first call only records the initial epochs
+		r.notifyEpochChanges(held, before, primary)
+	}
+	r.lastEpochs = held
+	r.transport.SetEpochs(primary, secrets)
 	wakeReader(r.epochsToReport)
 	wakeReader(r.epochsToKeep)
+	r.config.EpochQueue.SpreadEach(news)
 }
 
 // UsedSince returns when this node switched to its primary epoch, or the zero time if it has no epoch.
-func (r *Rotator) UsedSince() time.Time {
-	if inUse := r.inUse.Load(); inUse != nil {
-		return inUse.startedAt
-	}
-	return time.Time{}
-}
+func (r *Rotator) UsedSince() time.Time { return r.inUse.Load().startedAt }
 
 // Action is a step in the life cycle of an epoch on one node.
 type Action string
@@ -71,39 +64,25 @@ type Event struct {
 	Fingerprint string
 }
 
-// notifyEpochChanges calls Config.OnEvent for each change since the previous call. The first call only
-// records the initial epochs.
-func (r *Rotator) notifyEpochChanges(list []keyring.EpochInfo, before, primary uint64) {
-	now := make(map[uint64]Event)
-	var news []Event
-	add := func(e Event, action Action) {
+// notifyEpochChanges calls Config.OnEvent for each difference between lastEpochs and held.
+func (r *Rotator) notifyEpochChanges(held map[uint64]Event, before, primary uint64) {
+	notify := func(e Event, action Action) {
 		e.Action = action
-		news = append(news, e)
+		r.config.OnEvent(e)
 	}
-	for _, info := range list {
-		install, _ := r.config.Ledger.InstallStatement(info.Number)
-		e := Event{Number: info.Number, Reason: install.Reason, Keeper: install.Keeper, Fingerprint: info.Fingerprint}
-		now[info.Number] = e
-		told, held := r.lastEpochs[info.Number]
-		if !held || told.Fingerprint != e.Fingerprint { // another keeper's epoch may have replaced this number
-			add(e, Install)
+	// Compare fingerprints, because another keeper's epoch may have replaced an epoch of the same number.
+	for _, number := range slices.Sorted(maps.Keys(held)) {
+		if r.lastEpochs[number].Fingerprint != held[number].Fingerprint {
+			notify(held[number], Install)
 		}
 	}
-	if e, held := now[primary]; held && (before != primary || r.lastEpochs[primary].Fingerprint != e.Fingerprint) {
-		add(e, Use)
+	if e, ok := held[primary]; ok && (before != primary || r.lastEpochs[primary].Fingerprint != e.Fingerprint) {
+		notify(e, Use)
 	}
 	for _, number := range slices.Sorted(maps.Keys(r.lastEpochs)) {
-		if _, held := now[number]; !held {
-			add(r.lastEpochs[number], Remove)
+		if _, ok := held[number]; !ok {
+			notify(r.lastEpochs[number], Remove)
 		}
-	}
-	first := r.lastEpochs == nil
-	r.lastEpochs = now
-	if first {
-		return
-	}
-	for _, e := range news {
-		r.config.OnEvent(e)
 	}
 }
 
@@ -154,17 +133,10 @@ func (r *Rotator) reportState() {
 // NoteReport wakes a rotation that waits for members to report their epoch state.
 func (r *Rotator) NoteReport() { wakeReader(r.progress) }
 
-// PassOn gossips new epoch statements. items holds pairs of statement and credential.
-func (r *Rotator) PassOn(items [][]byte) {
-	for i := 0; i+1 < len(items); i += 2 {
-		r.config.EpochQueue.Spread(items[i], items[i+1])
-	}
-}
-
 // storeStatements applies the epoch statements of a packet. If they announce an unknown epoch, it fetches the
 // secret from the sender over a stream.
 func (r *Rotator) storeStatements(from *guard.Peer, items [][]byte) {
-	if wanted := r.config.Ledger.Learn(items); len(wanted) > 0 {
+	if wanted := r.ledger.Learn(items); len(wanted) > 0 {
 		r.catchUp(from, wanted)
 	}
 }
@@ -176,9 +148,7 @@ func (r *Rotator) catchUp(from *guard.Peer, wanted []wire.SecretRequest) {
 	if !r.transport.CanDial(from) && r.catchUpElsewhere(wanted) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, syncTimeout)
-	defer cancel()
-	if _, err := r.transport.Sync(ctx, memberlist.Address{Name: string(from.Name)}); err != nil {
+	if _, err := r.syncWith(r.ctx, from); err != nil {
 		r.config.Logger.Warn("cannot fetch an epoch", slog.Uint64("epoch", wanted[0].Number),
 			slog.String("node", string(from.Name)), slog.Any("error", err))
 		retry.Sleep(r.ctx, time.Second)
@@ -196,19 +166,11 @@ func (r *Rotator) catchUpElsewhere(wanted []wire.SecretRequest) bool {
 	others := slices.DeleteFunc(slices.Clone(r.config.Members.Peers()), func(p *guard.Peer) bool { return !r.transport.CanDial(p) })
 	pause := 50 * time.Millisecond
 	for try := 0; try < catchUpAttempts && len(others) > 0 && retry.Sleep(r.ctx, pause); try++ {
-		ctx, cancel := context.WithTimeout(r.ctx, syncTimeout)
-		_, _ = r.transport.Sync(ctx, memberlist.Address{Name: string(others[rand.IntN(len(others))].Name)}) // on error, try another member
-		cancel()
-		if highest, _ := r.epochNumbers(); highest >= wanted[0].Number {
+		_, _ = r.syncWith(r.ctx, others[rand.IntN(len(others))]) // on error, try another member
+		if r.ledger.State().Highest >= wanted[0].Number {
 			break
 		}
 		pause *= 2
 	}
 	return len(others) > 0
-}
-
-// epochNumbers returns the numbers of the highest stored epoch and the primary epoch.
-func (r *Rotator) epochNumbers() (highest, primary uint64) {
-	state := r.config.Ledger.State()
-	return state.Highest, state.Primary
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -53,25 +52,25 @@ func (r *Rotator) Keep() {
 		if r.isEpochOlder(r.config.Clock.Now(), r.config.RotateEvery) && time.Since(warned) >= WarnEvery && r.ActingKeeper() == "" {
 			warned = time.Now()
 			r.config.Logger.Warn("no live keeper: gossip keys are not rotated until one is back",
-				slog.Uint64("epoch", r.config.Keyring.Keyring().Primary().Number))
+				slog.Uint64("epoch", r.ledger.file.Keyring().Primary().Number))
 		}
 		before, acts := r.keepersBefore()
 		if !acts {
 			clear(turns.dueSince)
 			continue
 		}
-		if r.config.Ledger.IsBehind() { // another keeper may have done the due work already
+		if r.ledger.IsBehind() { // another keeper may have done the due work already
 			r.syncSome(r.ctx, 0, 1)
 		}
 		now := r.config.Clock.Cluster()
-		if _, unsaid := r.config.Ledger.UnannouncedInstall(now); turns.shouldAct(taskAnnounce, unsaid, before) {
+		if _, unsaid := r.ledger.findUnannounced(now); turns.shouldAct(taskAnnounce, unsaid, before) {
 			r.announcePrimary(turns)
 		}
 		if turns.shouldAct(taskSignAgain, len(r.revocationsToSignAgain(now)) > 0, before) {
 			turns.noteAttempt(taskSignAgain, r.config.Logger, "cannot sign revocations again", r.signRevocationsAgain(now))
 		}
 		reason := r.rotationReason(now)
-		sum, _ := r.config.Revocations.Sum()
+		sum, _ := r.revocations.Sum()
 		switch {
 		case turns.shouldAct(taskRotate, reason != "" && !turns.hasRotatedFor(reason, sum, before), r.keepersToWaitFor(before, now)):
 			r.rotateAutomatically(turns, reason)
@@ -97,8 +96,8 @@ func (r *Rotator) keepersToWaitFor(before int, now time.Time) int {
 
 // rotationReason returns the reason why a rotation is due, or "" if no rotation is due.
 func (r *Rotator) rotationReason(now time.Time) string {
-	install, begun := r.config.Ledger.UnusedInstall(now)
-	primary := r.config.Keyring.Keyring().Primary()
+	install, begun := r.ledger.findUnused(now)
+	primary := r.ledger.file.Keyring().Primary()
 	age := now.Sub(primary.Created)
 	switch {
 	case r.isEpochOlder(now, r.config.RotateEvery), r.isFromFuture(now):
@@ -109,7 +108,7 @@ func (r *Rotator) rotationReason(now time.Time) string {
 		return reasonRevocation
 	case r.isUnderFormerRoot(primary.Number):
 		return "new root"
-	case primary.Number > 0 && primary.Number <= r.config.Ledger.HighestRevoked() && age >= UnfinishedAfter: // rate-limited: an attacker may hold the revoked key
+	case primary.Number > 0 && primary.Number <= r.ledger.HighestRevoked() && age >= UnfinishedAfter: // rate-limited: an attacker may hold the revoked key
 		return reasonRevocation
 	case begun && install.Reason != reasonByHand && (now.Sub(install.Issued) >= UnfinishedAfter || r.isAbandoned(install)):
 		return "resumed" // the keeper that began the rotation has stopped
@@ -124,15 +123,15 @@ func (r *Rotator) isUnderFormerRoot(number uint64) bool {
 	if !trust.IsRootChanging() && !trust.IsRootReplaced() {
 		return false
 	}
-	keeper, held := r.config.Ledger.KeeperOf(number)
+	keeper, keeperErr := trust.ReadVerified(r.ledger.InstallStatement(number).Credential)
 	own, err := trust.ReadVerified(r.config.Credential())
-	return held && err == nil && trust.IssuerRevoked(keeper) && !trust.IssuerRevoked(own)
+	return keeperErr == nil && err == nil && trust.IssuerRevoked(keeper) && !trust.IssuerRevoked(own)
 }
 
 // isAbandoned reports whether the keeper that began a rotation has stopped working on it. This is the case if
 // that keeper is not alive or is this node. A node without live peers, for example just after startup, cannot
 // decide and returns false.
-func (r *Rotator) isAbandoned(install *ledger.Statement) bool {
+func (r *Rotator) isAbandoned(install *Statement) bool {
 	if len(r.config.Members.Peers()) == 0 {
 		return false
 	}
@@ -142,19 +141,19 @@ func (r *Rotator) isAbandoned(install *ledger.Statement) bool {
 // isEpochExposed reports whether a revoked node may have the primary epoch and no rotation is about to
 // replace it. The keeper that signed the revocation gets KeepEvery to begin that rotation.
 func (r *Rotator) isEpochExposed(now time.Time) bool {
-	sum, since := r.config.Revocations.Sum()
+	sum, since := r.revocations.Sum()
 	held := now.Sub(since) // negative if the clock was ahead then
-	if r.config.Ledger.RevocationSum(r.config.Ledger.State().Primary) == sum || held >= 0 && held < KeepEvery {
+	if r.ledger.InstallStatement(r.ledger.Primary()).RevocationsDigest == sum || held >= 0 && held < KeepEvery {
 		return false
 	}
-	begun, ok := r.config.Ledger.UnusedInstall(now)
+	begun, ok := r.ledger.findUnused(now)
 	return !ok || begun.RevocationsDigest != sum || now.Sub(begun.Issued) >= UnfinishedAfter
 }
 
 // isEpochOlder reports whether the primary epoch has reached the given age. It returns false if there is no
 // epoch.
 func (r *Rotator) isEpochOlder(now time.Time, age time.Duration) bool {
-	primary := r.config.Keyring.Keyring().Primary()
+	primary := r.ledger.file.Keyring().Primary()
 	return primary.Number > 0 && now.Sub(primary.Created) >= age
 }
 
@@ -162,20 +161,15 @@ func (r *Rotator) isEpochOlder(now time.Time, age time.Duration) bool {
 // such an epoch, and it would stay in use for too long. A node that is alone returns false, because its own
 // clock may be behind, as on a host that has just booted.
 func (r *Rotator) isFromFuture(now time.Time) bool {
-	return r.config.Keyring.Keyring().Primary().Created.After(now.Add(pki.Tolerance)) && r.config.Clock.View().Clocks > 1
+	return r.ledger.file.Keyring().Primary().Created.After(now.Add(pki.Tolerance)) && r.config.Clock.View().Clocks > 1
 }
 
 // rotateAutomatically runs a rotation that no operator has requested, and logs the result.
 func (r *Rotator) rotateAutomatically(turns *keeperTurns, reason string) {
 	begin := time.Now()
-	sum, _ := r.config.Revocations.Sum()
-	rotation, err := r.rotateBecause(r.ctx, reason, func(Progress) {})
-	switch {
-	case r.ctx.Err() != nil:
-		return
-	case errors.Is(err, ErrRotating): // another rotation is running
-		return
-	case errors.Is(err, ledger.ErrUnwritten): // the ledger has logged the error
+	sum, _ := r.revocations.Sum()
+	rotation, err := r.rotateBecause(r.ctx, reason, nil)
+	if r.ctx.Err() != nil || errors.Is(err, ErrRotating) {
 		return
 	}
 	turns.noteAttempt(taskRotate, r.config.Logger.With(slog.String("reason", reason)), "rotation failed; the agent retries", err)
@@ -195,15 +189,12 @@ func (r *Rotator) rotateAutomatically(turns *keeperTurns, reason string) {
 // announcePrimary signs a use statement for the primary epoch if it has none. The statement is missing if the
 // epoch won against another epoch with the same number.
 func (r *Rotator) announcePrimary(turns *keeperTurns) {
-	install, ok := r.config.Ledger.UnannouncedInstall(r.config.Clock.Cluster())
+	install, ok := r.ledger.findUnannounced(r.config.Clock.Cluster())
 	if !ok || !r.signMu.TryLock() { // if locked, a rotation step is running
 		return
 	}
 	defer r.signMu.Unlock()
 	use, err := r.signAndApply(install.Statement, wire.ActionUse)
-	if errors.Is(err, ledger.ErrUnwritten) {
-		return // the ledger has logged the error
-	}
 	turns.noteAttempt(taskAnnounce, r.config.Logger, "cannot announce the active epoch", err)
 	if err == nil {
 		r.announceStatement(use)
@@ -213,11 +204,11 @@ func (r *Rotator) announcePrimary(turns *keeperTurns) {
 // leftoverEpochs returns the old epochs that a rotation did not remove because a live member lacked the new
 // epoch. It returns nil while a keeper or operator may still be working on that rotation.
 func (r *Rotator) leftoverEpochs(now time.Time) []keyring.EpochInfo {
-	ring := r.config.Keyring.Keyring()
+	ring := r.ledger.file.Keyring()
 	primary := ring.Primary()
-	install, ok := r.config.Ledger.VerifiedInstall(primary.Number, now)
+	install, ok := r.ledger.verifyInstall(primary.Number, now)
 	switch {
-	case r.config.Ledger.UseReason() == reasonByHand && !r.isEpochOlder(now, r.config.RotateEvery):
+	case r.ledger.readEpoch(primary.Number).use.Reason == reasonByHand && !r.isEpochOlder(now, r.config.RotateEvery):
 		return nil // the operator removes the old epoch
 	case now.Sub(primary.Created) < UnfinishedAfter && !(ok && r.isAbandoned(install)):
 		return nil
@@ -227,26 +218,22 @@ func (r *Rotator) leftoverEpochs(now time.Time) []keyring.EpochInfo {
 
 // hasLaggingMember reports whether a live member has not reported that it uses the primary epoch.
 func (r *Rotator) hasLaggingMember() bool {
-	primary := r.config.Ledger.State().Primary
-	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool { return !isUsing(primary)(r.transport.PeerStatus(p).State) })
+	primary := r.ledger.State().Primary
+	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool { return r.transport.PeerStatus(p).State.Primary < primary })
 }
 
 // finishRotation removes the older epochs if no live member needs them any more.
 func (r *Rotator) finishRotation(turns *keeperTurns, older []keyring.EpochInfo) {
-	ring := r.config.Keyring.Keyring()
-	if len(r.laggingMembers(r.ctx, ring.Primary().Number)) > 0 || !r.signMu.TryLock() { // if locked, a rotation step is running
+	if len(r.laggingMembers(r.ctx, r.ledger.Primary())) > 0 || !r.signMu.TryLock() { // if locked, a rotation step is running
 		return
 	}
 	defer r.signMu.Unlock()
 	for _, info := range older {
-		epoch, held := ring.Get(info.Number)
-		if !held {
+		epoch := r.ledger.readEpoch(info.Number)
+		if epoch.Number == 0 {
 			continue
 		}
-		remove, err := r.signAndApply(r.removeStatement(epoch), wire.ActionRemove)
-		if errors.Is(err, ledger.ErrUnwritten) {
-			return // the ledger has logged the error
-		}
+		remove, err := r.signAndApply(removeStatement(epoch), wire.ActionRemove)
 		turns.noteAttempt(taskFinish, r.config.Logger.With(slog.Uint64("epoch", info.Number)), "epoch not removed", err)
 		if err != nil {
 			return

@@ -1,7 +1,9 @@
 package epochs
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -61,7 +63,7 @@ type Rotation struct {
 const RotateDeadline = 20 * time.Second
 
 // Rotate replaces the gossip key in three steps. All live nodes install a new epoch, then encrypt with it,
-// and then remove the old epoch. Rotate calls report for each node and step, and report must not block.
+// and then remove the old epoch. Rotate calls report for each node and step, and report must not block. It may be nil.
 //
 // If a live node does not follow, the old epoch stays, so that the packets of that node can still be
 // decrypted. The errors include ErrNotKeeper, ErrNoEpoch, ErrRotating and errors of the local keyring. After
@@ -77,47 +79,46 @@ func (r *Rotator) rotateBecause(ctx context.Context, reason string, report func(
 
 // runAllSteps runs the install, use and remove steps of a rotation.
 func (r *Rotator) runAllSteps(ctx context.Context, reason string, report func(Progress)) (Rotation, error) {
-	old := r.config.Keyring.Keyring().Primary()
-	retire := r.removeStatement(old)
-	begin, install, err := r.Begin(reason)
+	old := r.ledger.parseEpoch(r.ledger.file.Keyring().Primary())
+	retire := removeStatement(old)
+	install, err := r.Begin(reason)
 	if err != nil {
 		return Rotation{}, err
 	}
-	rotation := Rotation{Epoch: begin.Number, Previous: old.Number}
-	if epoch, ok := r.config.Keyring.Keyring().Get(begin.Number); ok {
-		rotation.Fingerprint = epoch.Secret.Fingerprint()
-	}
-	r.Distribute(ctx, install, StepInstalled, report, HasInstalled(begin.Number))
+	rotation := Rotation{Epoch: install.Number, Previous: old.Number, Fingerprint: r.fingerprintOf(install.Number)}
+	r.Distribute(ctx, install, report)
 	if err := ctx.Err(); err != nil {
 		return rotation, err // do not activate an epoch that members may lack
 	}
-	begin.Reason = reason // a resumed manual rotation must not wait for an operator again
-	use, err := r.signAndApply(begin, wire.ActionUse)
+	template := install.Statement
+	template.Reason = reason // a resumed manual rotation must not wait for an operator again
+	use, err := r.signAndApply(template, wire.ActionUse)
 	if err != nil {
 		return rotation, err
 	}
-	reached, behind := r.Distribute(ctx, use, StepUsing, report, isUsing(begin.Number))
-	rotation.Using, rotation.Missing = len(reached)+1, r.missingMembers(reached)
-	if behind {
+	step, isComplete := r.Distribute(ctx, use, report)
+	rotation.Using, rotation.Missing = step.Using, step.Missing
+	if !isComplete {
 		return rotation, nil
 	}
 	remove, err := r.signAndApply(retire, wire.ActionRemove)
-	if err != nil {
-		return rotation, err
+	if err == nil {
+		_, rotation.Removed = r.Distribute(ctx, remove, report)
 	}
-	_, behind = r.Distribute(ctx, remove, StepRemoved, report, hasRemovedEpoch(old.Number))
-	rotation.Removed = !behind
-	return rotation, nil
+	return rotation, err
+}
+
+// fingerprintOf returns the fingerprint of a stored epoch, or "".
+func (r *Rotator) fingerprintOf(number uint64) string {
+	if epoch, ok := r.ledger.file.Keyring().Get(number); ok {
+		return epoch.Secret.Fingerprint()
+	}
+	return ""
 }
 
 // removeStatement returns the unsigned statement that removes an epoch.
-func (r *Rotator) removeStatement(old keyring.Epoch) wire.Statement {
-	return wire.Statement{
-		Number:     old.Number,
-		Previous:   r.config.Ledger.PreviousDigest(old.Number),
-		Commitment: old.Secret.Commitment(),
-		Reason:     "rotated",
-	}
+func removeStatement(old storedEpoch) wire.Statement {
+	return wire.Statement{Number: old.Number, Previous: old.install.Previous, Commitment: old.Secret.Commitment(), Reason: "rotated"}
 }
 
 // missingMembers returns the names of the expected members that are not in reached.
@@ -132,86 +133,80 @@ func (r *Rotator) missingMembers(reached map[pki.Name]bool) []string {
 }
 
 // Begin creates an epoch and installs it on this node, or resumes an unused epoch of an earlier rotation. It
-// returns the template for further statements about the epoch, and the signed install statement.
-func (r *Rotator) Begin(reason string) (wire.Statement, *ledger.Statement, error) {
-	sum, named := r.config.Revocations.NamedRevocations(r.config.Clock.Cluster())
+// returns the signed install statement.
+func (r *Rotator) Begin(reason string) (*Statement, error) {
+	sum, named := r.revocations.NamedRevocations(r.config.Clock.Cluster())
 	// Do not resume an epoch from before the latest revocation, because the revoked node may have it.
-	if install, ok := r.config.Ledger.UnusedInstall(r.config.Clock.Cluster()); ok && install.RevocationsDigest == sum && install.Number > r.config.Ledger.HighestRevoked() {
-		return install.Statement, install, nil
+	if install, ok := r.ledger.findUnused(r.config.Clock.Cluster()); ok && install.RevocationsDigest == sum && install.Number > r.ledger.HighestRevoked() {
+		return install, nil
 	}
-	highest := r.config.Ledger.State().Highest
 	secret, err := keyring.NewSecret()
 	if err != nil {
-		return wire.Statement{}, nil, err
+		return nil, err
 	}
-	said := wire.Statement{
-		Number:            r.config.Ledger.NextNumber(),
-		Previous:          r.config.Ledger.InstallDigest(highest),
-		Commitment:        secret.Commitment(),
-		Reason:            reason,
-		RevocationsDigest: sum,
-		NamedRevocations:  named,
+	s := wire.Statement{Number: r.ledger.NextNumber(), Commitment: secret.Commitment(), Reason: reason, RevocationsDigest: sum, NamedRevocations: named}
+	if previous := r.ledger.InstallStatement(r.ledger.State().Highest); previous.Raw != nil {
+		s.Previous = sha256.Sum256(previous.Raw)
 	}
-	install, err := r.signStatement(said, wire.ActionInstall)
+	install, err := r.signStatement(s, wire.ActionInstall)
 	if err == nil {
-		err = r.config.Ledger.Begin(install, secret)
+		err = r.ledger.addOwnEpoch(install, secret)
 	}
 	if err != nil {
 		secret.Destroy()
-		return wire.Statement{}, nil, err
+		return nil, err
 	}
-	return said, install, nil
+	r.applyKeyring(nil)
+	return install, nil
 }
 
 // signStatement signs s with the given action, this node's name and the cluster time.
-func (r *Rotator) signStatement(s wire.Statement, action wire.Action) (*ledger.Statement, error) {
+func (r *Rotator) signStatement(s wire.Statement, action wire.Action) (*Statement, error) {
 	s.Action, s.Keeper, s.Issued = action, string(r.config.Name), r.config.Clock.Cluster()
 	if action != wire.ActionInstall {
 		s.RevocationsDigest, s.NamedRevocations = [wire.RevocationsDigestSize]byte{}, nil
 	}
-	raw, err := wire.SignStatement(r.config.SigningKey, r.config.Trust.Cluster(), s)
-	if err != nil {
-		return nil, err
-	}
-	return ledger.VerifyStatement(r.config.Trust, raw, r.config.Credential(), r.config.Clock.Cluster())
+	return signAndVerify(r.config.Trust, r.config.SigningKey, r.config.Credential(), s)
 }
 
 // signAndApply signs a statement and applies it to the local ledger.
-func (r *Rotator) signAndApply(s wire.Statement, action wire.Action) (*ledger.Statement, error) {
+func (r *Rotator) signAndApply(s wire.Statement, action wire.Action) (*Statement, error) {
 	signed, err := r.signStatement(s, action)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.config.Ledger.Apply(signed); err != nil {
+	if err := r.ledger.applyOwnStatement(signed); err != nil {
 		return nil, err
 	}
+	r.applyKeyring(nil)
 	return signed, nil
 }
 
-// HasInstalled returns a function that reports whether a member has installed the given epoch or a later
-// epoch.
-func HasInstalled(number uint64) func(transport.State) bool {
-	return func(s transport.State) bool { return s.Highest >= number }
+// describeStep returns the step that a statement orders, and a function that reports whether a member has taken
+// this step or a later step.
+func describeStep(s *Statement) (Step, func(transport.State) bool) {
+	switch s.Action {
+	case wire.ActionInstall:
+		return StepInstalled, func(state transport.State) bool { return state.Highest >= s.Number }
+	case wire.ActionUse:
+		return StepUsing, func(state transport.State) bool { return state.Primary >= s.Number }
+	}
+	return StepRemoved, func(state transport.State) bool { return state.Lowest > s.Number }
 }
 
-func isUsing(number uint64) func(transport.State) bool {
-	return func(s transport.State) bool { return s.Primary >= number }
-}
-
-func hasRemovedEpoch(number uint64) func(transport.State) bool {
-	return func(s transport.State) bool { return s.Lowest > number }
-}
-
-// Distribute gossips a statement and waits until done is true for all live members, for at most
-// RotateDeadline. It syncs with members that do not report in time. It returns the other members that are
-// done, and whether any live member is not done.
-func (r *Rotator) Distribute(ctx context.Context, s *ledger.Statement, step Step, report func(Progress), done func(transport.State) bool) (reached map[pki.Name]bool, behind bool) {
+// Distribute gossips a statement and waits until all live members have followed it, for at most RotateDeadline.
+// It syncs with members that do not report in time. isComplete is false if a live member has not followed.
+func (r *Rotator) Distribute(ctx context.Context, s *Statement, report func(Progress)) (_ Rotation, isComplete bool) {
+	if report == nil {
+		report = func(Progress) {}
+	}
+	step, done := describeStep(s)
 	ctx, cancel := context.WithTimeout(ctx, RotateDeadline)
 	defer cancel()
 	payload := r.config.EpochQueue.Spread(s.Raw, s.Credential)
 	told := make(map[pki.Name]bool)
 	report(Progress{Node: string(r.config.Name), Step: step})
-	reached = make(map[pki.Name]bool)
+	reached := make(map[pki.Name]bool)
 	reach := func(name pki.Name) {
 		reached[name] = true
 		report(Progress{Node: string(name), Step: step})
@@ -231,7 +226,7 @@ func (r *Rotator) Distribute(ctx context.Context, s *ledger.Statement, step Step
 			}
 		}
 		if len(waiting) == 0 || ctx.Err() != nil {
-			return reached, len(waiting) > 0
+			return Rotation{Epoch: s.Number, Fingerprint: r.fingerprintOf(s.Number), Using: len(reached) + 1, Missing: r.missingMembers(reached)}, len(waiting) == 0
 		}
 		if len(reached) > before {
 			quiet.Reset(reportWithin)
@@ -270,7 +265,7 @@ func (r *Rotator) sendStatement(waiting []*guard.Peer, told map[pki.Name]bool, p
 }
 
 // announceStatement sends a statement to all members and does not wait for their reports.
-func (r *Rotator) announceStatement(s *ledger.Statement) {
+func (r *Rotator) announceStatement(s *Statement) {
 	payload := r.config.EpochQueue.Spread(s.Raw, s.Credential)
 	for _, p := range r.config.Members.Peers() {
 		_ = r.transport.Send(p, wire.PacketEpochs, payload)
@@ -300,10 +295,10 @@ type Rehearsal struct {
 
 // Rehearse checks which members a rotation would reach. It does not create an epoch.
 func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
-	if err := errors.Join(r.needKeeper(), r.needEpoch()); err != nil {
+	if err := cmp.Or(r.needKeeper(), r.needEpoch()); err != nil {
 		return Rehearsal{}, err
 	}
-	state := r.config.Ledger.State()
+	state := r.ledger.State()
 	all := Rehearsal{Epoch: state.Highest + 1, Previous: state.Primary, Reached: []string{string(r.config.Name)}}
 	reached := make(map[pki.Name]bool)
 	peers := slices.Clone(r.config.Members.Peers())
@@ -314,7 +309,7 @@ func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
 		}
 	}
 	peers = slices.DeleteFunc(peers, func(p *guard.Peer) bool { return reached[p.Name] })
-	for _, name := range r.syncAll(ctx, peers, func(transport.State) bool { return true }) {
+	for _, name := range r.syncAll(ctx, peers, nil) {
 		reached[name] = true
 		all.Reached = append(all.Reached, string(name))
 	}
@@ -330,7 +325,8 @@ const (
 	syncTimeout = 10 * time.Second
 )
 
-// syncAll syncs with all peers and returns the sorted names of the peers whose state satisfies done.
+// syncAll syncs with all peers and returns the sorted names of the peers that answered. If done is not
+// nil, their state must also satisfy done.
 func (r *Rotator) syncAll(ctx context.Context, peers []*guard.Peer, done func(transport.State) bool) []pki.Name {
 	var mu sync.Mutex
 	var names []pki.Name
@@ -340,10 +336,7 @@ func (r *Rotator) syncAll(ctx context.Context, peers []*guard.Peer, done func(tr
 		slots <- struct{}{}
 		group.Go(func() {
 			defer func() { <-slots }()
-			ctx, cancel := context.WithTimeout(ctx, syncTimeout)
-			defer cancel()
-			state, err := r.transport.Sync(ctx, memberlist.Address{Name: string(p.Name)})
-			if err != nil || !done(state) {
+			if state, err := r.syncWith(ctx, p); err != nil || done != nil && !done(state) {
 				return
 			}
 			mu.Lock()
@@ -356,17 +349,27 @@ func (r *Rotator) syncAll(ctx context.Context, peers []*guard.Peer, done func(tr
 	return names
 }
 
-// needKeeper returns nil on a keeper. On other nodes it returns ErrNotKeeper with the names of the live
-// keepers.
+// syncWith syncs with a member and returns its state.
+func (r *Rotator) syncWith(ctx context.Context, p *guard.Peer) (transport.State, error) {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	return r.transport.Sync(ctx, memberlist.Address{Name: string(p.Name)})
+}
+
+// needKeeper returns nil on a running keeper. On other nodes it returns persist.ErrClosed, or ErrNotKeeper with
+// the names of the live keepers.
 func (r *Rotator) needKeeper() error {
-	if r.IsKeeper() {
+	switch {
+	case r.ctx.Err() != nil:
+		return persist.ErrClosed
+	case r.IsKeeper():
 		return nil
 	}
-	return fmt.Errorf("%w; keepers are: %s", ErrNotKeeper, strings.Join(r.keepers(), ", "))
+	return fmt.Errorf("%w; keepers are: %s", ErrNotKeeper, cmp.Or(strings.Join(r.liveKeepers(), ", "), "not reachable"))
 }
 
 func (r *Rotator) needEpoch() error {
-	if r.config.Ledger.State().Primary == 0 {
+	if r.ledger.State().Primary == 0 {
 		return ErrNoEpoch
 	}
 	return nil
@@ -376,14 +379,6 @@ func (r *Rotator) needEpoch() error {
 func (r *Rotator) IsKeeper() bool {
 	p := r.config.Roster.Get(r.config.Name)
 	return p != nil && p.Credential.HasRole(pki.RoleKeeper) && !r.config.Roster.IsRevoked(p)
-}
-
-// keepers returns the names of the live keepers for an error message, or a placeholder if there are none.
-func (r *Rotator) keepers() []string {
-	if names := r.liveKeepers(); len(names) > 0 {
-		return names
-	}
-	return []string{"not reachable"}
 }
 
 // liveKeepers returns the names of the live keepers other than this node.

@@ -4,11 +4,17 @@
 // signs three statements: install the new epoch, use it, and remove the old epoch. Members gossip the
 // statements, fetch the secret over a stream, and report their progress to the keepers.
 //
-// Every node has a [Rotator], which passes received statements to package ledger and the resulting keys to
-// the transport. On a keeper, [Rotator.Keep] also starts the rotations that are due.
+// Every change requires a statement that a keeper has signed. All nodes reach the same state, regardless of the
+// order in which they receive the statements. A [Ledger] applies epoch statements to the keyring. [Revocations]
+// stores revocations and trust lists, and pki.Trust consults it in every verification. The transport exchanges
+// both with each member that it syncs with.
+//
+// Every node has a [Rotator], which passes received statements to the ledger and the resulting keys to the
+// transport. On a keeper, [Rotator.Keep] also starts the rotations that are due.
 package epochs
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"log/slog"
@@ -18,12 +24,10 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/clock"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -32,9 +36,11 @@ import (
 // Rotator keeps the epochs of a node up to date. On a keeper it also signs revocations and creates epochs. It
 // creates an epoch when the primary epoch is due, on request, and after a revocation.
 type Rotator struct {
-	config    Config
-	ctx       context.Context // canceled when the node closes
-	transport Transport
+	config      Config
+	ctx         context.Context // canceled when the node closes
+	transport   Transport
+	ledger      *Ledger
+	revocations *Revocations
 
 	epochsToReport chan struct{} // wakes SendReports when the epochs have changed
 	epochsToKeep   chan struct{} // wakes Keep when the epochs have changed
@@ -44,9 +50,8 @@ type Rotator struct {
 	signMu   sync.Mutex // held during a rotation, a step, or the cleanup after a rotation
 	revokeMu sync.Mutex // held while a revocation is signed and stored
 
-	followMu    sync.Mutex
-	lastPrimary uint64           // primary epoch at the last Follow; guarded by followMu
-	lastEpochs  map[uint64]Event // epochs at the last Follow, by number; guarded by followMu
+	followMu   sync.Mutex
+	lastEpochs map[uint64]Event // epochs at the last applyKeyring, by number; guarded by followMu
 
 	inUse atomic.Pointer[epochInUse]
 
@@ -65,14 +70,11 @@ type Config struct {
 	SigningKey crypto.Signer
 	Credential func() []byte // returns this node's current credential
 	Trust      *pki.Trust
-	Keyring    *keyring.File
 	Logger     *slog.Logger
 
 	RotateEvery time.Duration // age at which an epoch is replaced
 	VolumeMark  uint64        // cluster-wide packet count at which an epoch is replaced; default: volumeMark
 
-	Ledger          *ledger.Epochs
-	Revocations     *ledger.Revocations
 	Clock           *clock.Clock
 	Roster          *guard.Roster
 	Members         Followers
@@ -104,26 +106,28 @@ type Transport interface {
 
 // New returns an idle Rotator. Call Connect, and then run SendReports and Keep. ctx must be canceled when the node
 // closes.
-func New(ctx context.Context, config Config) *Rotator {
-	if config.VolumeMark == 0 {
-		config.VolumeMark = volumeMark
-	}
+func New(ctx context.Context, ledger *Ledger, config Config) *Rotator {
+	config.VolumeMark = cmp.Or(config.VolumeMark, volumeMark)
 	r := &Rotator{
 		config:         config,
 		ctx:            ctx,
+		ledger:         ledger,
+		revocations:    ledger.revocations,
 		epochsToReport: make(chan struct{}, 1),
 		epochsToKeep:   make(chan struct{}, 1),
 		progress:       make(chan struct{}, 1),
 	}
+	r.inUse.Store(new(epochInUse))
+	ledger.onChange = r.applyKeyring
 	config.EpochQueue.Store(2, r.storeStatements)
-	config.RevocationQueue.Store(2, func(_ *guard.Peer, items [][]byte) { config.Revocations.Learn(items) })
+	config.RevocationQueue.Store(2, func(_ *guard.Peer, items [][]byte) { r.revocations.Learn(items) })
 	return r
 }
 
 // Connect sets the transport and passes the stored epochs to it.
 func (r *Rotator) Connect(transport Transport) {
 	r.transport = transport
-	r.Follow()
+	r.applyKeyring(nil)
 }
 
 // Rotations returns how often the primary epoch has changed.

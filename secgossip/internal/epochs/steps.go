@@ -1,12 +1,14 @@
 package epochs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
-	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -24,12 +26,12 @@ const reasonByHand = "by hand"
 // same errors as Rotate.
 func (r *Rotator) Install(ctx context.Context, report func(Progress)) (Rotation, error) {
 	return r.takeEpochStep(func() (Rotation, error) {
-		begin, install, err := r.Begin(reasonByHand)
+		install, err := r.Begin(reasonByHand)
 		if err != nil {
 			return Rotation{}, err
 		}
-		reached, _ := r.Distribute(ctx, install, StepInstalled, report, HasInstalled(begin.Number))
-		return r.stepDone(begin.Number, reached), nil
+		done, _ := r.Distribute(ctx, install, report)
+		return done, nil
 	})
 }
 
@@ -37,11 +39,8 @@ func (r *Rotator) Install(ctx context.Context, report func(Progress)) (Rotation,
 // ErrStep or the errors of Rotate.
 func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress)) (Rotation, error) {
 	return r.takeEpochStep(func() (Rotation, error) {
-		highest, primary := r.epochNumbers()
-		if number == 0 {
-			number = highest
-		}
-		install, ok := r.config.Ledger.VerifiedInstall(number, r.config.Clock.Cluster())
+		primary, number := r.ledger.Primary(), cmp.Or(number, r.ledger.State().Highest)
+		install, ok := r.ledger.verifyInstall(number, r.config.Clock.Cluster())
 		switch {
 		case !ok:
 			return Rotation{}, fmt.Errorf("%w: epoch %d is not installed on this node", ErrStep, number)
@@ -52,8 +51,7 @@ func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress))
 		if err != nil {
 			return Rotation{}, err
 		}
-		reached, _ := r.Distribute(ctx, use, StepUsing, report, isUsing(number))
-		done := r.stepDone(number, reached)
+		done, _ := r.Distribute(ctx, use, report)
 		done.Previous = primary
 		return done, nil
 	})
@@ -63,10 +61,9 @@ func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress))
 // returns ErrStep with their names. It can also return the errors of Rotate.
 func (r *Rotator) Remove(ctx context.Context, number uint64, report func(Progress)) (Rotation, error) {
 	return r.takeEpochStep(func() (Rotation, error) {
-		primary := r.config.Keyring.Keyring().Primary().Number
-		epoch, held := r.config.Keyring.Keyring().Get(number)
+		primary, epoch := r.ledger.Primary(), r.ledger.readEpoch(number)
 		switch {
-		case !held:
+		case epoch.Number == 0:
 			return Rotation{}, fmt.Errorf("%w: epoch %d is not installed on this node", ErrStep, number)
 		case number >= primary:
 			return Rotation{}, fmt.Errorf("%w: epoch %d is in use or not yet activated", ErrStep, number)
@@ -74,13 +71,12 @@ func (r *Rotator) Remove(ctx context.Context, number uint64, report func(Progres
 		if behind := r.laggingMembers(ctx, primary); len(behind) > 0 {
 			return Rotation{}, fmt.Errorf("%w: epoch %d is needed by %s", ErrStep, number, strings.Join(behind, ", "))
 		}
-		remove, err := r.signAndApply(r.removeStatement(epoch), wire.ActionRemove)
+		remove, err := r.signAndApply(removeStatement(epoch), wire.ActionRemove)
 		if err != nil {
 			return Rotation{}, err
 		}
-		reached, behind := r.Distribute(ctx, remove, StepRemoved, report, hasRemovedEpoch(number))
-		done := r.stepDone(number, reached)
-		done.Previous, done.Removed = number, !behind
+		done, isComplete := r.Distribute(ctx, remove, report)
+		done.Previous, done.Removed = number, isComplete
 		return done, nil
 	})
 }
@@ -88,13 +84,7 @@ func (r *Rotator) Remove(ctx context.Context, number uint64, report func(Progres
 // takeEpochStep calls take if this node is a keeper with an epoch and a usable clock, and no other rotation
 // is running.
 func (r *Rotator) takeEpochStep(take func() (Rotation, error)) (Rotation, error) {
-	if err := r.needKeeper(); err != nil {
-		return Rotation{}, err
-	}
-	if err := r.needEpoch(); err != nil {
-		return Rotation{}, err
-	}
-	if err := r.config.Clock.Check(); err != nil {
+	if err := cmp.Or(r.needKeeper(), r.needEpoch(), r.config.Clock.Check()); err != nil {
 		return Rotation{}, err
 	}
 	if !r.rotateMu.TryLock() {
@@ -106,24 +96,13 @@ func (r *Rotator) takeEpochStep(take func() (Rotation, error)) (Rotation, error)
 	return take()
 }
 
-func (r *Rotator) stepDone(number uint64, reached map[pki.Name]bool) Rotation {
-	done := Rotation{Epoch: number, Using: len(reached) + 1, Missing: r.missingMembers(reached)}
-	if epoch, ok := r.config.Keyring.Keyring().Get(number); ok {
-		done.Fingerprint = epoch.Secret.Fingerprint()
-	}
-	return done
-}
-
 // laggingMembers syncs with all live members and returns the names of the members that are not confirmed to
 // use epoch number or a later epoch.
 func (r *Rotator) laggingMembers(ctx context.Context, number uint64) (names []string) {
 	peers := r.config.Members.Peers()
-	done := make(map[pki.Name]bool)
-	for _, name := range r.syncAll(ctx, peers, isUsing(number)) {
-		done[name] = true
-	}
+	done := r.syncAll(ctx, peers, func(s transport.State) bool { return s.Primary >= number })
 	for _, p := range peers {
-		if !done[p.Name] {
+		if _, isDone := slices.BinarySearch(done, p.Name); !isDone {
 			names = append(names, string(p.Name))
 		}
 	}

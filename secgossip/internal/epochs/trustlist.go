@@ -2,14 +2,12 @@ package epochs
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -54,7 +52,7 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 		if len(spread.Missing) == 0 && round > 0 || ctx.Err() != nil {
 			return spread
 		}
-		for _, name := range r.syncAll(ctx, waiting, func(transport.State) bool { return true }) {
+		for _, name := range r.syncAll(ctx, waiting, nil) {
 			synced[name] = true
 		}
 		retry.Sleep(ctx, retryStep)
@@ -65,8 +63,4 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 const trustListSources = 8
 
 // FetchTrustLists syncs with some members, so that this node receives their trust lists.
-func (r *Rotator) FetchTrustLists(ctx context.Context) {
-	peers := slices.Clone(r.config.Members.Peers())
-	rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
-	r.syncAll(ctx, peers[:min(len(peers), trustListSources)], func(transport.State) bool { return true })
-}
+func (r *Rotator) FetchTrustLists(ctx context.Context) { r.syncSome(ctx, 0, trustListSources) }

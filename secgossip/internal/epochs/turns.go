@@ -1,6 +1,7 @@
 package epochs
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -61,8 +62,12 @@ func (t *keeperTurns) hasRotatedFor(reason string, revocations [wire.Revocations
 	return reason == reasonRevocation && before > 0 && revocations == t.rotatedFor
 }
 
-// noteAttempt records the result of a task. It rate-limits the log messages about a lasting failure.
+// noteAttempt records the result of a task. It rate-limits the log messages about a lasting failure. It ignores
+// ErrUnwritten, which is already logged.
 func (t *keeperTurns) noteAttempt(what task, logger *slog.Logger, message string, err error) {
+	if errors.Is(err, ErrUnwritten) {
+		return
+	}
 	if t.failures[what] == nil {
 		t.failures[what] = new(retry.Reminder)
 	}
@@ -110,7 +115,7 @@ func (r *Rotator) actingOrder() []string {
 		}
 	}
 	if r.IsKeeper() && !view.IsOff() {
-		add(r.config.Name, r.config.Ledger.IsBehind())
+		add(r.config.Name, r.ledger.IsBehind())
 	}
 	slices.Sort(follow)
 	slices.Sort(lag)
@@ -122,5 +127,5 @@ func (r *Rotator) actingOrder() []string {
 func (r *Rotator) isLagging(p *guard.Peer) bool {
 	inUse := r.inUse.Load()
 	seen := r.transport.PeerStatus(p)
-	return inUse != nil && seen.State.Primary < inUse.number && seen.StateTime.Sub(inUse.startedAt) >= UnfinishedAfter
+	return seen.State.Primary < inUse.number && seen.StateTime.Sub(inUse.startedAt) >= UnfinishedAfter
 }

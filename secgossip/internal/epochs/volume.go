@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -86,5 +85,5 @@ func (r *Rotator) syncSome(ctx context.Context, long time.Duration, count int) {
 	// Shuffle, so that unresponsive members cannot starve the other members.
 	rand.Shuffle(len(unheard), func(i, j int) { unheard[i], unheard[j] = unheard[j], unheard[i] })
 	unheard = unheard[:min(len(unheard), count)]
-	r.syncAll(ctx, unheard, func(transport.State) bool { return true })
+	r.syncAll(ctx, unheard, nil)
 }

@@ -66,6 +66,13 @@ const (
 // encoded batch.
 func (q *Queue) Spread(items ...[]byte) []byte { return q.SpreadUntil(time.Time{}, items...) }
 
+// SpreadEach calls Spread for each statement in items. A statement has as many items as were passed to Store.
+func (q *Queue) SpreadEach(items [][]byte) {
+	for statement := range slices.Chunk(items, q.itemCount) {
+		q.Spread(statement...)
+	}
+}
+
 // SpreadUntil is like Spread, for items that are useless after a deadline. The items leave the queue at the
 // deadline, even if this node has no peers.
 func (q *Queue) SpreadUntil(deadline time.Time, items ...[]byte) []byte {

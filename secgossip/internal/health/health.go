@@ -20,9 +20,9 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/clock"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
@@ -111,7 +111,7 @@ type Roster interface {
 
 // Revocations looks up the revocations that are in effect.
 type Revocations interface {
-	ListForNode(name pki.Name, key ed25519.PublicKey) []*ledger.Revocation
+	ListForNode(name pki.Name, key ed25519.PublicKey) []*epochs.VerifiedRevocation
 }
 
 // LocalNode provides the credential and the advertised address of this node.

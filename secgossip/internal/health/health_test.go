@@ -16,8 +16,8 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/clock"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
@@ -29,7 +29,7 @@ import (
 type node struct {
 	ownCredential *pki.Credential
 	b             *guard.Peer
-	revocations   []*ledger.Revocation
+	revocations   []*epochs.VerifiedRevocation
 	acceptance    transport.Acceptance
 	peerStatus    transport.PeerStatus
 	endpoint      string // advertised address; default: a public address
@@ -145,7 +145,7 @@ func TestAuthoritiesThatExpireSoonAreNamed(t *testing.T) {
 // A ban that is older than the node's certificate counts only after a member has refused the node.
 func TestBanOlderThanTheIdentityCountsOnlyAfterARefusal(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
-		n.revocations = []*ledger.Revocation{{Revocation: wire.Revocation{
+		n.revocations = []*epochs.VerifiedRevocation{{Revocation: wire.Revocation{
 			Verb: wire.VerbBan, Keeper: "k\x1b", Issued: time.Now().Add(-time.Hour), Before: time.Now().Add(24 * 365 * time.Hour), Reason: "stolen\x1b",
 		}}}
 		if err := m.findRevoked(false); err != nil {
@@ -318,7 +318,7 @@ func (n *node) Authorities() []pki.Description               { return n.authorit
 func (n *node) Get(pki.Name) *guard.Peer                     { return n.b }
 func (n *node) ValidPeers() []*guard.Peer                    { return []*guard.Peer{n.b} }
 func (n *node) Admit([]byte, time.Time) (*guard.Peer, error) { return nil, nil }
-func (n *node) ListForNode(pki.Name, ed25519.PublicKey) []*ledger.Revocation {
+func (n *node) ListForNode(pki.Name, ed25519.PublicKey) []*epochs.VerifiedRevocation {
 	return slices.Clone(n.revocations)
 }
 func (n *node) Credential() []byte { return nil }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/ledger"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -94,9 +94,9 @@ func (m *Monitor) findRevoked(refused bool) *ShutOut {
 // RevocationError returns the error for the latest revocation in about that applies to own, or nil. about
 // must be sorted oldest first. A ban that is older than the credential applies only if refused is true,
 // because such a ban was probably lifted before the credential was issued.
-func RevocationError(about []*ledger.Revocation, own *pki.Credential, refused bool) *ShutOut {
+func RevocationError(about []*epochs.VerifiedRevocation, own *pki.Credential, refused bool) *ShutOut {
 	issued := issuedAt(own)
-	all := slices.DeleteFunc(about, func(one *ledger.Revocation) bool {
+	all := slices.DeleteFunc(about, func(one *epochs.VerifiedRevocation) bool {
 		return !issued.Before(one.Before) || !refused && one.Issued.Before(issued)
 	})
 	if len(all) == 0 {

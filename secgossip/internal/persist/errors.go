@@ -26,3 +26,6 @@ var (
 	// ErrTooLarge is returned if an event exceeds the size limit.
 	ErrTooLarge = errors.New("event is too large")
 )
+
+// ErrClosed is returned if the node was closed.
+var ErrClosed = errors.New("the node is closed")

@@ -1,4 +1,4 @@
-package ledger
+package epochs
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,7 +17,6 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -29,19 +29,15 @@ type Revocations struct {
 	config RevocationsConfig
 	folder persist.Folder // state folder, set by Load
 
-	onChange func() // the three callbacks are set by Notify
-	onNews   func(items [][]byte)
-	onList   func()
-
 	mu        sync.Mutex
-	bySubject map[wire.Subject]*Revocation
+	bySubject map[wire.Subject]*VerifiedRevocation
 	isFull    bool // the limit was reached and has been logged
 
 	setInForce atomic.Pointer[revocationSet]
 }
 
-// Revocation is a verified revocation with its encoded form and the credential of its signer.
-type Revocation struct {
+// VerifiedRevocation is a verified revocation with its encoded form and the credential of its signer.
+type VerifiedRevocation struct {
 	wire.Revocation
 	digest          [32]byte
 	raw, credential []byte
@@ -50,7 +46,7 @@ type Revocation struct {
 
 	// predecessor is the previous revocation of the same subject by another keeper. It applies again if the keeper
 	// of this revocation turns out to be revoked.
-	predecessor *Revocation
+	predecessor *VerifiedRevocation
 }
 
 // revocationSet is an immutable snapshot of the revocations that are in effect.
@@ -58,7 +54,7 @@ type revocationSet struct {
 	names map[kindAndName]time.Time // identities issued before this time are revoked
 	keys  map[[32]byte]time.Time
 
-	list        []*Revocation // revocations by the root key first, then oldest first
+	list        []*VerifiedRevocation // revocations by the root key first, then oldest first
 	issueTimes  map[[wire.SubjectSize]byte]time.Time
 	digest      [32]byte                         // hash of the signed revocations
 	sum         [wire.RevocationsDigestSize]byte // hash of subjects, cutoff times and trust lists; zero if there are none
@@ -114,58 +110,38 @@ var ErrRevocations = fmt.Errorf("the limit of %d revocations is reached: an evic
 // errSelfRevocation is returned if a keeper revokes its own name or key.
 var errSelfRevocation = errors.New("a keeper revokes itself")
 
-// RevocationsConfig holds the dependencies of Revocations. Unwritten and HasRenewableIdentity may be nil.
+// RevocationsConfig holds the dependencies of Revocations. Only Trust, Logger and Now are required.
 type RevocationsConfig struct {
 	Trust  *pki.Trust
 	Logger *slog.Logger
 	Now    func() time.Time // returns the cluster time
 
-	Unwritten Unwritten // receives the result of each attempt to write the revocations
+	Unwritten *persist.Unwritten // receives the result of each write
 
 	// HasRenewableIdentity reports whether this host knows an identity with this name that would be usable again if its
 	// eviction were dropped.
 	HasRenewableIdentity func(kind pki.Kind, name pki.Name) bool
-}
 
-// Unwritten tracks the files that could not be written.
-type Unwritten interface {
-	Mark(file string, err error)
-	Note(file string, err error) // like Mark, but also logs
+	// OnChange is called without a lock after an identity was revoked or became valid again. news holds the new
+	// revocations with their credentials. It is nil if the cause is a new trust list.
+	OnChange func(news [][]byte)
 }
 
 // NewRevocations returns an empty Revocations. Call Load to restore the revocations of an earlier run.
 func NewRevocations(config RevocationsConfig) *Revocations {
-	r := &Revocations{config: config, bySubject: make(map[wire.Subject]*Revocation)}
+	config.Unwritten = cmp.Or(config.Unwritten, persist.NewUnwritten(config.Logger))
+	if config.OnChange == nil {
+		config.OnChange = func([][]byte) {}
+	}
+	r := &Revocations{config: config, bySubject: make(map[wire.Subject]*VerifiedRevocation)}
 	r.setInForce.Store(new(revocationSet))
 	return r
-}
-
-func (r *Revocations) notifyChanged(news []*Revocation) {
-	if r.onChange != nil {
-		r.onChange()
-	}
-	if r.onNews != nil {
-		r.onNews(itemsOf(news))
-	}
-}
-
-// Notify sets three callbacks, which are called without a lock. changed is called after an identity was
-// revoked or became valid again. news receives the new revocations. listed is called after a new trust list
-// was stored. Call Notify before Load.
-func (r *Revocations) Notify(changed func(), news func(items [][]byte), listed func()) {
-	r.onChange, r.onNews, r.onList = changed, news, listed
-}
-
-func (r *Revocations) noteWrite(err error) {
-	if r.config.Unwritten != nil {
-		r.config.Unwritten.Note(RevocationsFile, err)
-	}
 }
 
 // VerifyRevocation verifies a revocation with the credential of its keeper. The credential must have been
 // valid when the revocation was issued. VerifyRevocation does not check whether the keeper was revoked;
 // activeSet does that.
-func VerifyRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential []byte, now time.Time) (*Revocation, error) {
+func VerifyRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential []byte, now time.Time) (*VerifiedRevocation, error) {
 	if signed.Issued.After(now.Add(MaxRevocationAhead)) {
 		return nil, fmt.Errorf("revocation is dated %s, more than %v ahead", signed.Issued.UTC().Format(time.RFC3339), MaxRevocationAhead)
 	}
@@ -177,7 +153,7 @@ func VerifyRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential
 }
 
 // readRevocation is like VerifyRevocation, but takes a credential that is already verified.
-func readRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential []byte, keeper *pki.Credential) (*Revocation, error) {
+func readRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential []byte, keeper *pki.Credential) (*VerifiedRevocation, error) {
 	if keeper.Kind != pki.KindNode || !keeper.HasRole(pki.RoleKeeper) || string(keeper.Name) != signed.Keeper {
 		return nil, errNotKeeper
 	}
@@ -191,23 +167,20 @@ func readRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential [
 	if signed.Kind == wire.KindNode && signed.Name == signed.Keeper || bytes.Equal(signed.Key[:], keeper.SigningKey) {
 		return nil, errSelfRevocation
 	}
-	return &Revocation{
+	return &VerifiedRevocation{
 		Revocation: signed.Revocation, digest: signed.Digest, raw: signed.Raw,
 		credential: bytes.Clone(credential), signer: keeper, isByRoot: trust.IsByRoot(keeper),
 	}, nil
 }
 
 // IsPermitted reports whether the trust lists permit the revocation.
-func (r *Revocation) IsPermitted(trust *pki.Trust) bool { return trust.CountsEviction(r.signer) }
-
-// IsAmong reports whether items contains the encoded revocation.
-func (r *Revocation) IsAmong(items [][]byte) bool {
-	return slices.ContainsFunc(items, func(item []byte) bool { return bytes.Equal(item, r.raw) })
+func (r *VerifiedRevocation) IsPermitted(trust *pki.Trust) bool {
+	return trust.CountsEviction(r.signer)
 }
 
 // isLaterThan reports whether r was issued after other. If the times are equal, the revocation with the lower
 // digest counts as later and so wins.
-func (r *Revocation) isLaterThan(other *Revocation) bool {
+func (r *VerifiedRevocation) isLaterThan(other *VerifiedRevocation) bool {
 	return cmp.Or(r.Issued.Compare(other.Issued), bytes.Compare(other.digest[:], r.digest[:])) > 0
 }
 
@@ -226,7 +199,7 @@ func (f *revocationSet) isIdentityRevoked(kind wire.Kind, name string, key []byt
 }
 
 // addRevocation puts a revocation into the set while the set is being built.
-func (f *revocationSet) addRevocation(r *Revocation) {
+func (f *revocationSet) addRevocation(r *VerifiedRevocation) {
 	name := kindAndName{r.Kind, r.Name}
 	if r.Before.After(f.names[name]) {
 		f.names[name] = r.Before
@@ -244,8 +217,8 @@ func (f *revocationSet) addRevocation(r *Revocation) {
 //
 // Threat K17: revocations by the root key are applied first, so that a keeper cannot undo its eviction by
 // backdating.
-func (r *Revocations) activeSet(held map[wire.Subject]*Revocation, now time.Time) *revocationSet {
-	latest := make([]*Revocation, 0, len(held))
+func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now time.Time) *revocationSet {
+	latest := make([]*VerifiedRevocation, 0, len(held))
 	for _, one := range held {
 		for one != nil && !one.IsPermitted(r.config.Trust) {
 			one = one.predecessor
@@ -258,7 +231,7 @@ func (r *Revocations) activeSet(held map[wire.Subject]*Revocation, now time.Time
 		f := &revocationSet{
 			names: make(map[kindAndName]time.Time), keys: make(map[[32]byte]time.Time), effectiveAt: now,
 		}
-		slices.SortFunc(latest, func(a, b *Revocation) int {
+		slices.SortFunc(latest, func(a, b *VerifiedRevocation) int {
 			if a.isByRoot != b.isByRoot {
 				if b.isByRoot {
 					return 1
@@ -286,18 +259,18 @@ func (r *Revocations) activeSet(held map[wire.Subject]*Revocation, now time.Time
 		}
 		spare := -1
 		if len(f.list) > wire.MaxRevocations {
-			spare = slices.IndexFunc(f.list, func(one *Revocation) bool { return r.isSpare(one, now) })
+			spare = slices.IndexFunc(f.list, func(one *VerifiedRevocation) bool { return r.isSpare(one, now) })
 		}
 		if spare < 0 {
 			return f
 		}
-		latest = slices.DeleteFunc(latest, func(one *Revocation) bool { return one == f.list[spare] })
+		latest = slices.DeleteFunc(latest, func(one *VerifiedRevocation) bool { return one == f.list[spare] })
 	}
 }
 
 // isSpare reports whether a revocation may be dropped to make room for a later revocation. This applies to
 // evictions whose certificates have expired, and to evictions of a name that no known node had.
-func (r *Revocations) isSpare(one *Revocation, now time.Time) bool {
+func (r *Revocations) isSpare(one *VerifiedRevocation, now time.Time) bool {
 	isOfRootKey := one.isByRoot && (one.Keeper == RootKeeper || one.Keeper == OtherRootKeeper)
 	isUnused := one.Kind == wire.KindNode && one.Key == [32]byte{}
 	if one.Verb == wire.VerbBan || isOfRootKey || !isUnused && now.Sub(one.Before) < spareAfter {
@@ -347,7 +320,7 @@ func (r *Revocations) Revocations() [][]byte { return itemsOf(r.setInForce.Load(
 
 // NodeRevocations is like Revocations, but omits the revocations of clients.
 func (r *Revocations) NodeRevocations() [][]byte {
-	return itemsOf(slices.DeleteFunc(slices.Clone(r.List()), func(one *Revocation) bool { return one.Kind != wire.KindNode }))
+	return itemsOf(slices.DeleteFunc(slices.Clone(r.List()), func(one *VerifiedRevocation) bool { return one.Kind != wire.KindNode }))
 }
 
 // itemsOf encodes revocations as pairs of revocation and credential, for the network and the disk.
@@ -355,7 +328,7 @@ func (r *Revocations) NodeRevocations() [][]byte {
 // Threat K17: if a keeper's revocation has replaced a revocation by the root key, both are included, up to
 // wire.MaxRevocations in total. Otherwise the revoked keeper could send the receiver a backdated revocation
 // of the other keeper.
-func itemsOf(all []*Revocation) [][]byte {
+func itemsOf(all []*VerifiedRevocation) [][]byte {
 	var items [][]byte
 	room := wire.MaxRevocations - len(all)
 	for _, one := range all {
@@ -370,7 +343,7 @@ func itemsOf(all []*Revocation) [][]byte {
 
 // replacedRoot returns the revocation by the root key that r has replaced. It returns nil if there is none or
 // r is itself by the root key.
-func (r *Revocation) replacedRoot() *Revocation {
+func (r *VerifiedRevocation) replacedRoot() *VerifiedRevocation {
 	if r.isByRoot {
 		return nil
 	}
@@ -382,8 +355,8 @@ func (r *Revocation) replacedRoot() *Revocation {
 }
 
 // ListForNode returns the revocations that match the name or the key of a node.
-func (r *Revocations) ListForNode(node pki.Name, key ed25519.PublicKey) []*Revocation {
-	return slices.DeleteFunc(slices.Clone(r.List()), func(one *Revocation) bool {
+func (r *Revocations) ListForNode(node pki.Name, key ed25519.PublicKey) []*VerifiedRevocation {
+	return slices.DeleteFunc(slices.Clone(r.List()), func(one *VerifiedRevocation) bool {
 		return !(one.Kind == wire.KindNode && one.Name == string(node)) && !bytes.Equal(one.Key[:], key)
 	})
 }
@@ -394,7 +367,7 @@ func (r *Revocations) RevocationsOf(node pki.Name, key ed25519.PublicKey) (issue
 	all := r.ListForNode(node, key)
 	for _, one := range all {
 		issuer := r.config.Trust.SignerCertificate(one.signer)
-		if issuer != nil && !slices.ContainsFunc(issuers, func(known []byte) bool { return bytes.Equal(known, issuer) }) {
+		if issuer != nil && !containsItem(issuers, issuer) {
 			issuers = append(issuers, issuer)
 		}
 	}
@@ -413,7 +386,7 @@ func (r *Revocations) Digest() [32]byte { return r.setInForce.Load().digest }
 
 // List returns the revocations in effect. Revocations by the root key come first, and each group is sorted
 // oldest first.
-func (r *Revocations) List() []*Revocation { return r.setInForce.Load().list }
+func (r *Revocations) List() []*VerifiedRevocation { return r.setInForce.Load().list }
 
 // NamedRevocations returns the revocation checksum and the list of recent revocations for a new install statement.
 // The list also has an entry for each trust list.
@@ -448,16 +421,16 @@ func (r *Revocations) HasAll(named []wire.NamedRevocation) bool {
 // and are in effect when Learn returns.
 func (r *Revocations) Learn(items [][]byte) {
 	if news := r.learnRevocations(items, sync.OnceValue(r.config.Now)); len(news) > 0 {
-		r.notifyChanged(news)
+		r.announceNews(news)
 	}
 }
 
 // learnRevocations implements Learn. It calls now only for unknown revocations, because computing the cluster
 // time is expensive.
-func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (news []*Revocation) {
+func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (news []*VerifiedRevocation) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	var fresh []*Revocation
+	var fresh []*VerifiedRevocation
 	for pair := range slices.Chunk(items, 2) {
 		if len(pair) != 2 {
 			continue
@@ -466,7 +439,7 @@ func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (ne
 		if err == nil && r.isKnownLocked(signed) {
 			continue
 		}
-		var one *Revocation
+		var one *VerifiedRevocation
 		if err == nil {
 			one, err = VerifyRevocation(r.config.Trust, signed, pair[1], now())
 		}
@@ -478,7 +451,7 @@ func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (ne
 	}
 	// Apply the oldest first, so that a revocation by an already revoked keeper cannot replace a valid
 	// revocation.
-	slices.SortFunc(fresh, func(a, b *Revocation) int { return a.Issued.Compare(b.Issued) })
+	slices.SortFunc(fresh, func(a, b *VerifiedRevocation) int { return a.Issued.Compare(b.Issued) })
 	for _, one := range fresh {
 		if r.acceptLocked(one, now()) {
 			news = append(news, one)
@@ -486,7 +459,6 @@ func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (ne
 	}
 	if len(news) > 0 {
 		r.enactLocked(now())
-		r.logNewRevocations(news)
 	}
 	return news
 }
@@ -495,12 +467,12 @@ func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (ne
 // not verify a signature.
 func (r *Revocations) isKnownLocked(signed wire.SignedRevocation) bool {
 	held := r.bySubject[signed.Subject]
-	return held != nil && !(&Revocation{Revocation: signed.Revocation, digest: signed.Digest}).isLaterThan(held)
+	return held != nil && !(&VerifiedRevocation{Revocation: signed.Revocation, digest: signed.Digest}).isLaterThan(held)
 }
 
 // acceptLocked stores a revocation if it would take effect and the limit allows it. It reports whether it
 // stored the revocation.
-func (r *Revocations) acceptLocked(one *Revocation, now time.Time) bool {
+func (r *Revocations) acceptLocked(one *VerifiedRevocation, now time.Time) bool {
 	held := r.bySubject[one.Subject]
 	if held != nil && !one.isLaterThan(held) {
 		return false
@@ -525,15 +497,15 @@ func (r *Revocations) acceptLocked(one *Revocation, now time.Time) bool {
 
 // formerChain returns the chain of fallback revocations for later, which replaces r. The chain holds the
 // latest revocation of each other keeper, up to maxFormer.
-func (r *Revocation) formerChain(later *Revocation) *Revocation {
+func (r *VerifiedRevocation) formerChain(later *VerifiedRevocation) *VerifiedRevocation {
 	seen := []string{later.Keeper}
-	var kept []*Revocation
+	var kept []*VerifiedRevocation
 	for ; r != nil && len(kept) < maxFormer; r = r.predecessor {
 		if !slices.Contains(seen, r.Keeper) {
 			seen, kept = append(seen, r.Keeper), append(kept, r)
 		}
 	}
-	var former *Revocation
+	var former *VerifiedRevocation
 	for _, one := range slices.Backward(kept) {
 		again := *one // copy, because the original belongs to another chain
 		again.predecessor = former
@@ -547,15 +519,8 @@ func (r *Revocation) formerChain(later *Revocation) *Revocation {
 // Retry succeeds, it receives them from other members again.
 func (r *Revocations) enactLocked(now time.Time) {
 	next := r.dropOutlivedLocked(now)
-	r.noteWrite(r.saveAll(r.folder, next))
+	_ = r.saveLocked(next)
 	r.setInForce.Store(next)
-}
-
-// Retry writes the trust lists and revocations again after a failed write.
-func (r *Revocations) Retry() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.noteWrite(r.saveAll(r.folder, r.setInForce.Load()))
 }
 
 // dropOutlivedLocked drops the stored revocations that are no longer in effect, and returns the set of the
@@ -573,22 +538,18 @@ func (r *Revocations) dropOutlivedLocked(now time.Time) *revocationSet {
 
 // AddOwn applies revocations that this node has signed. They are on disk when AddOwn returns. If it returns
 // an error, the revocations in effect are unchanged.
-func (r *Revocations) AddOwn(all []*Revocation, now time.Time) error {
+func (r *Revocations) AddOwn(all []*VerifiedRevocation, now time.Time) error {
 	if err := r.saveOwn(all, now); err != nil {
 		return err
 	}
-	r.logNewRevocations(all)
-	r.notifyChanged(all)
+	r.announceNews(all)
 	return nil
 }
 
-func (r *Revocations) saveOwn(all []*Revocation, now time.Time) error {
+func (r *Revocations) saveOwn(all []*VerifiedRevocation, now time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	next := make(map[wire.Subject]*Revocation, len(r.bySubject)+len(all))
-	for subject, one := range r.bySubject {
-		next[subject] = one
-	}
+	next := maps.Clone(r.bySubject)
 	for _, one := range all {
 		one.predecessor = next[one.Subject].formerChain(one)
 		next[one.Subject] = one
@@ -597,9 +558,7 @@ func (r *Revocations) saveOwn(all []*Revocation, now time.Time) error {
 	if len(settled.list) > wire.MaxRevocations {
 		return ErrRevocations
 	}
-	err := r.saveAll(r.folder, settled)
-	r.noteWrite(err)
-	if err != nil {
+	if err := r.saveLocked(settled); err != nil {
 		return fmt.Errorf("writing revocations: %w", err)
 	}
 	r.bySubject = next
@@ -607,9 +566,10 @@ func (r *Revocations) saveOwn(all []*Revocation, now time.Time) error {
 	return nil
 }
 
-// logNewRevocations logs each new revocation. For a large batch, such as a new member receives, it logs only the
-// count.
-func (r *Revocations) logNewRevocations(news []*Revocation) {
+// announceNews logs each new revocation, and then calls OnChange. For a large batch, such as a new member receives,
+// it logs only the count.
+func (r *Revocations) announceNews(news []*VerifiedRevocation) {
+	defer r.config.OnChange(itemsOf(news))
 	const most = 8
 	if len(news) > most {
 		r.config.Logger.Info("revocations learned", slog.Int("count", len(news)))
@@ -621,97 +581,38 @@ func (r *Revocations) logNewRevocations(news []*Revocation) {
 	}
 }
 
-// save replaces RevocationsFile atomically.
-func (f *revocationSet) save(folder persist.Folder) error {
-	body, err := wire.BatchAllRevocations.Append(nil, itemsOf(f.list))
-	if err != nil {
-		return err
-	}
-	return folder.Write(RevocationsFile, body)
-}
-
-// SaveTo writes the trust lists and revocations to folder, which may differ from the folder passed to Load.
-func (r *Revocations) SaveTo(folder persist.Folder) error {
-	return r.saveAll(folder, r.setInForce.Load())
-}
-
-// Load reads the trust lists and revocations of an earlier run, and makes folder the target of later writes.
-// It ignores a damaged file, because every other member has the same content. It returns the errors of
-// persist.Folder.Load.
-func (r *Revocations) Load(folder persist.Folder, now time.Time) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.folder = folder
-	err := errors.Join(
-		folder.Load(TrustListsFile, wire.MaxTrustLists, r.readTrustLists),
-		folder.Load(RevocationsFile, MaxRevocationsFile, r.readLocked))
-	next := r.dropOutlivedLocked(now)
-	next.effectiveAt = time.Time{}
-	r.setInForce.Store(next)
-	return err
-}
-
-// Read is like Load, but never modifies folder. It ignores files that are damaged or unreadable.
-func (r *Revocations) Read(folder persist.Folder, now time.Time) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if body, err := folder.Read(TrustListsFile, wire.MaxTrustLists); err == nil {
-		_ = r.readTrustLists(body)
-	}
-	if body, err := folder.Read(RevocationsFile, MaxRevocationsFile); err == nil {
-		_ = r.readLocked(body)
-	}
-	r.setInForce.Store(r.dropOutlivedLocked(now))
-}
-
-// readLocked parses the content of RevocationsFile. If any entry is invalid, it stores nothing.
-func (r *Revocations) readLocked(body []byte) error {
-	items, err := wire.BatchAllRevocations.Parse(body)
-	if err == nil && len(items)%2 != 0 {
-		err = errors.New("a revocation without its keeper's credential")
-	}
-	held := make(map[wire.Subject]*Revocation)
-	for pair := range slices.Chunk(items, 2) {
-		if err != nil {
-			break
-		}
-		var signed wire.SignedRevocation
-		if signed, err = wire.ParseRevocation(pair[0]); err != nil {
-			break
-		}
-		// The credential was verified before it was written. Verifying it again could fail, because its
-		// issuer may be unknown or expired, or the local clock may be behind.
-		var keeper *pki.Credential
-		if keeper, err = r.config.Trust.ReadVerified(pair[1]); err != nil {
-			break
-		}
-		var one *Revocation
-		if one, err = readRevocation(r.config.Trust, signed, pair[1], keeper); err != nil {
-			break
-		}
-		one.predecessor = held[one.Subject].formerChain(one)
-		held[one.Subject] = one
-	}
-	if err == nil {
-		r.bySubject = held
-	}
-	return err
-}
-
 // ByName returns the revocations with the given kind and name.
-func (r *Revocations) ByName(kind wire.Kind, name string) []*Revocation {
-	return slices.DeleteFunc(slices.Clone(r.List()), func(one *Revocation) bool { return one.Kind != kind || one.Name != name })
+func (r *Revocations) ByName(kind wire.Kind, name string) []*VerifiedRevocation {
+	return slices.DeleteFunc(slices.Clone(r.List()), func(one *VerifiedRevocation) bool { return one.Kind != kind || one.Name != name })
 }
 
 // ToSignAgain returns the revocations that new members would reject now or soon. Either their keeper is
 // revoked, or the keeper's issuer is unknown or expires within signAgainMargin and before until. The caller
 // passes the expiry of its own issuer as until. ToSignAgain does not verify signatures.
-func (r *Revocations) ToSignAgain(now, until time.Time) []*Revocation {
+func (r *Revocations) ToSignAgain(now, until time.Time) []*VerifiedRevocation {
 	f := r.setInForce.Load()
-	return slices.DeleteFunc(slices.Clone(f.list), func(one *Revocation) bool {
+	return slices.DeleteFunc(slices.Clone(f.list), func(one *VerifiedRevocation) bool {
 		ends := r.config.Trust.SignerEnd(one.signer)
 		return !f.hasRevoked(one.signer) && (ends.After(now.Add(signAgainMargin)) || !until.After(ends))
 	})
 }
 
-var _ transport.Revocations = (*Revocations)(nil)
+// LearnTrustLists verifies trust lists and stores the new lists. When it returns, the lists apply to
+// revocations and members.
+func (r *Revocations) LearnTrustLists(lists [][]byte) {
+	isNews := false
+	for _, raw := range lists {
+		added, err := r.config.Trust.AddTrustList(raw)
+		if err != nil {
+			r.config.Logger.Debug("trust list refused", slog.Any("error", err))
+		}
+		isNews = isNews || added
+	}
+	if isNews {
+		r.config.Logger.Info("trust list learned")
+		r.mu.Lock()
+		r.enactLocked(r.config.Now())
+		r.mu.Unlock()
+		r.config.OnChange(nil)
+	}
+}

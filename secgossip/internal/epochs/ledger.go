@@ -1,13 +1,4 @@
-// Package ledger tracks the gossip keys of a cluster and its revoked identities.
-//
-// An epoch is one numbered gossip key. A keeper is a node that may create epochs and revoke identities. Every
-// change in the ledger requires a statement that a keeper has signed. All nodes reach the same state,
-// regardless of the order in which they receive the statements.
-//
-// [Epochs] applies epoch statements to the keyring. [Revocations] stores revocations and trust lists, and
-// pki.Trust consults it in every verification. The transport exchanges both with each member that it syncs
-// with. Package epochs creates the statements.
-package ledger
+package epochs
 
 import (
 	"bytes"
@@ -27,19 +18,18 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Epochs applies the signed statements of keepers to the keyring. It implements transport.Ledger, so two
+// Ledger applies the signed statements of keepers to the keyring. It implements transport.Ledger, so two
 // members bring each other up to date whenever they sync.
-//
-// Each epoch is stored with its statements. The credential of the signing keeper follows each statement, so
-// that a receiver can verify the statement without a third party:
-//
-//	install N | credential | use N | credential | remove N-1 | credential
-type Epochs struct {
-	config   EpochsConfig
-	file     *keyring.File
-	follower Follower
+type Ledger struct {
+	config      RevocationsConfig
+	file        *keyring.File
+	revocations *Revocations
 
-	mu               sync.Mutex
+	// onChange is called without a lock after a change. news holds the statements that other members should
+	// receive.
+	onChange func(news [][]byte)
+
+	mu               sync.Mutex               // held while the keyring changes
 	pendingEpochs    map[uint64]*pendingEpoch // announced epochs whose secret is missing, by number
 	writeErrorLogged time.Time                // when a keyring write error was last logged; zero if writes succeed
 	highestRevoked   uint64                   // highest epoch number announced by a revoked keeper
@@ -56,43 +46,13 @@ type pendingEpoch struct {
 // MaxPending is the maximum number of announced epochs that wait for their secret.
 const MaxPending = 4
 
-// EpochsConfig holds the dependencies of Epochs.
-type EpochsConfig struct {
-	Trust  *pki.Trust
-	File   *keyring.File
-	Logger *slog.Logger
-	Now    func() time.Time // returns the estimated cluster time
-
-	// Revocations holds the known revocations. Secret withholds the secret of an epoch until all revocations
-	// that the epoch names are known.
-	Revocations *Revocations
-
-	Unwritten Unwritten // receives the failures and the recovery of keyring writes
-}
-
 // KeyringFile is the name under which write errors of the keyring are reported to Unwritten.
 const KeyringFile = "keyring"
 
-// NewEpochs returns an Epochs for the keyring in config.File. Call Connect to set its follower.
-func NewEpochs(config EpochsConfig) *Epochs {
-	return &Epochs{config: config, file: config.File, pendingEpochs: make(map[uint64]*pendingEpoch), follower: noFollower{}}
+// NewLedger returns the Ledger of a keyring. It shares the dependencies of revocations.
+func NewLedger(file *keyring.File, revocations *Revocations) *Ledger {
+	return &Ledger{config: revocations.config, file: file, revocations: revocations, pendingEpochs: make(map[uint64]*pendingEpoch), onChange: func([][]byte) {}}
 }
-
-// Follower is notified of changes to the epochs.
-type Follower interface {
-	// Follow is called after the keyring has changed. PassOn is called with new statements that other members
-	// should receive. Both are called without a lock.
-	Follow()
-	PassOn(statements [][]byte)
-}
-
-type noFollower struct{}
-
-func (noFollower) Follow()         {}
-func (noFollower) PassOn([][]byte) {}
-
-// Connect sets the follower. Call it before the first statement is applied.
-func (l *Epochs) Connect(follower Follower) { l.follower = follower }
 
 // ErrUnwritten is returned if the keyring cannot be written. The keyring is then unchanged, because a node
 // must not use an epoch that it would lose in a crash.
@@ -100,7 +60,7 @@ var ErrUnwritten = errors.New("the keyring cannot be written, so this node keeps
 
 // updateLocked applies change to the keyring, on disk first. It logs write errors at most once an hour, and
 // logs when writes succeed again.
-func (l *Epochs) updateLocked(change func(k *keyring.Keyring) error) error {
+func (l *Ledger) updateLocked(change func(k *keyring.Keyring) error) error {
 	var refused error
 	err := l.file.Update(func(k *keyring.Keyring) error {
 		refused = change(k)
@@ -128,85 +88,17 @@ func (l *Epochs) updateLocked(change func(k *keyring.Keyring) error) error {
 
 // Retry writes the unchanged keyring to find out whether the disk works again. It does not repeat the failed
 // change, because members or the keeper send that change again.
-func (l *Epochs) Retry() {
+func (l *Ledger) Retry() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_ = l.updateLocked(func(*keyring.Keyring) error { return nil }) // updateLocked logs the error
 }
 
-// Statement is a verified epoch statement with its encoded form and the credential of its keeper.
-type Statement struct {
-	wire.Statement
-	Raw, Credential []byte
-}
-
-// errNotKeeper is returned if the signer of a statement is not the keeper that the statement names.
-var errNotKeeper = errors.New("signed by a node that is not a keeper")
-
-// VerifyStatement verifies an epoch statement with the credential of its keeper. Protocol: epoch statements.
-//
-// The credential must have been valid when the statement was issued. This lets a node that was offline accept
-// statements from a keeper that has since renewed its credential. If the keeper or its issuer was revoked,
-// VerifyStatement returns the statement and pki.ErrRevoked.
-func VerifyStatement(trust *pki.Trust, raw, credential []byte, now time.Time) (*Statement, error) {
-	signed, err := wire.ParseStatement(raw)
-	if err != nil {
-		return nil, err
-	}
-	if signed.Statement.Issued.After(now.Add(pki.Tolerance)) {
-		return nil, errors.New("epoch statement from the future")
-	}
-	keeper, err := trust.VerifyFormer(credential, signed.Statement.Issued)
-	forged := errors.Is(err, pki.ErrSignerRevoked)
-	if err != nil && !forged {
-		return nil, fmt.Errorf("keeper's credential: %w", err)
-	}
-	if !trust.IsKeeper(keeper) && !forged || string(keeper.Name) != signed.Statement.Keeper {
-		return nil, errNotKeeper
-	}
-	if err := signed.Verify(keeper.SigningKey, trust.Cluster()); err != nil {
-		return nil, err
-	}
-	s := &Statement{Statement: signed.Statement, Raw: signed.Raw, Credential: bytes.Clone(credential)}
-	if forged {
-		return s, fmt.Errorf("%w: %w", pki.ErrRevoked, err)
-	}
-	if err := trust.CheckRevoked(keeper.Kind, keeper.Name, keeper.SigningKey, keeper.NotBefore); err != nil {
-		return s, fmt.Errorf("keeper %q: %w", keeper.Name, err)
-	}
-	return s, nil
-}
-
-// Statements returns the statements of all stored epochs, each followed by the credential of its keeper.
-func (l *Epochs) Statements() [][]byte {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var all [][]byte
-	for _, info := range l.file.Keyring().List() {
-		all = append(all, l.pairsLocked(info.Number)...)
-	}
-	return all
-}
-
-// pairsLocked returns the pairs of statement and credential that are stored with an epoch.
-func (l *Epochs) pairsLocked(number uint64) [][]byte {
-	epoch, ok := l.file.Keyring().Get(number)
-	if !ok || len(epoch.Statement) == 0 {
-		return nil
-	}
-	pairs, err := wire.BatchStatements.Parse(epoch.Statement)
-	if err != nil || len(pairs)%2 != 0 {
-		l.config.Logger.Error("cannot read the statements stored with an epoch", slog.Uint64("epoch", number))
-		return nil
-	}
-	return pairs
-}
-
 // Primary returns the number of the epoch that this node encrypts with, or 0 if it has no epoch.
-func (l *Epochs) Primary() uint64 { return l.State().Primary }
+func (l *Ledger) Primary() uint64 { return l.State().Primary }
 
 // State returns the numbers of the lowest, the highest and the primary epoch in the keyring.
-func (l *Epochs) State() (s transport.State) {
+func (l *Ledger) State() (s transport.State) {
 	for i, info := range l.file.Keyring().List() { // sorted by ascending number
 		if i == 0 {
 			s.Lowest = info.Number
@@ -221,18 +113,17 @@ func (l *Epochs) State() (s transport.State) {
 
 // Learn verifies and applies pairs of statement and credential, and forwards new statements. It ignores
 // invalid pairs. It returns a request for each announced epoch whose secret is missing.
-func (l *Epochs) Learn(items [][]byte) []wire.SecretRequest {
+func (l *Ledger) Learn(items [][]byte) []wire.SecretRequest {
 	wanted, news := l.learnStatements(items, sync.OnceValue(l.config.Now))
 	if len(news) > 0 {
-		l.follower.Follow()
-		l.follower.PassOn(news)
+		l.onChange(news)
 	}
 	return wanted
 }
 
 // learnStatements implements Learn. It calls now only for unknown statements, because computing the cluster
 // time visits all members and gossip delivers each statement many times.
-func (l *Epochs) learnStatements(items [][]byte, now func() time.Time) (wanted []wire.SecretRequest, news [][]byte) {
+func (l *Ledger) learnStatements(items [][]byte, now func() time.Time) (wanted []wire.SecretRequest, news [][]byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for pair := range slices.Chunk(items, 2) {
@@ -269,25 +160,20 @@ func (l *Epochs) learnStatements(items [][]byte, now func() time.Time) (wanted [
 }
 
 // isKnownLocked reports whether an identical statement is stored with an installed or pending epoch.
-func (l *Epochs) isKnownLocked(raw []byte) bool {
-	has := func(pairs [][]byte) bool {
-		return slices.ContainsFunc(pairs, func(item []byte) bool { return bytes.Equal(item, raw) })
-	}
-	for _, info := range l.file.Keyring().List() {
-		if has(l.pairsLocked(info.Number)) {
-			return true
-		}
-	}
+func (l *Ledger) isKnownLocked(raw []byte) bool {
+	all := l.Statements()
 	for _, p := range l.pendingEpochs {
-		if has(p.statements) {
-			return true
-		}
+		all = append(all, p.statements...)
 	}
-	return false
+	return containsItem(all, raw)
+}
+
+func containsItem(items [][]byte, raw []byte) bool {
+	return slices.ContainsFunc(items, func(item []byte) bool { return bytes.Equal(item, raw) })
 }
 
 // applyLocked applies a verified statement. It reports whether the statement changed anything.
-func (l *Epochs) applyLocked(s *Statement, now time.Time) (bool, error) {
+func (l *Ledger) applyLocked(s *Statement, now time.Time) (bool, error) {
 	switch s.Action {
 	case wire.ActionInstall:
 		return l.announceLocked(s, now)
@@ -309,7 +195,7 @@ const MaxAhead = 1 << 20
 
 // noteRevokedEpochLocked records the number of an epoch that a revoked keeper has announced. Nodes that
 // installed this epoch before the revocation need a higher number for the next epoch.
-func (l *Epochs) noteRevokedEpochLocked(s *Statement, now time.Time) {
+func (l *Ledger) noteRevokedEpochLocked(s *Statement, now time.Time) {
 	if highest := l.State().Highest; highest > 0 && s.Number <= highest+MaxAhead && !l.isTooOldLocked(s, now) {
 		l.highestRevoked = max(l.highestRevoked, s.Number)
 	}
@@ -321,7 +207,7 @@ func (l *Epochs) noteRevokedEpochLocked(s *Statement, now time.Time) {
 //
 // If all clocks were ahead, the primary epoch may be dated in the future. It then counts as created now,
 // because otherwise no epoch could replace it.
-func (l *Epochs) isTooOldLocked(s *Statement, now time.Time) bool {
+func (l *Ledger) isTooOldLocked(s *Statement, now time.Time) bool {
 	inUse := l.file.Keyring().Primary().Created
 	if inUse.After(now) {
 		inUse = now
@@ -331,19 +217,19 @@ func (l *Epochs) isTooOldLocked(s *Statement, now time.Time) bool {
 
 // HighestRevoked returns the highest epoch number seen from a revoked keeper. The next epoch must have a
 // higher number, because some nodes may have installed that epoch.
-func (l *Epochs) HighestRevoked() uint64 {
+func (l *Ledger) HighestRevoked() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.highestRevoked
 }
 
-func (l *Epochs) announceLocked(s *Statement, now time.Time) (bool, error) {
+func (l *Ledger) announceLocked(s *Statement, now time.Time) (bool, error) {
 	epoch, held := l.file.Keyring().Get(s.Number)
 	primary := l.file.Keyring().Primary()
 	switch {
 	case held && epoch.Secret.Commitment() == s.Commitment:
 		return false, nil
-	case held && !winsTieBreak(s.Raw, l.pairsLocked(s.Number)):
+	case held && !winsTieBreak(s.Raw, l.InstallStatement(s.Number).Raw):
 		return false, nil // two keepers chose the same number, and the stored epoch wins
 	case s.Number < primary.Number || s.Number == primary.Number && !held:
 		return false, nil // older than the primary epoch, so not needed
@@ -357,7 +243,7 @@ func (l *Epochs) announceLocked(s *Statement, now time.Time) (bool, error) {
 	if _, room := roomFor(l.file.Keyring(), s.Number); !held && !room {
 		return false, nil // the keyring is full of later epochs
 	}
-	if p := l.pendingEpochs[s.Number]; p != nil && (p.commitment == s.Commitment || !winsTieBreak(s.Raw, p.statements)) {
+	if p := l.pendingEpochs[s.Number]; p != nil && (p.commitment == s.Commitment || !winsTieBreak(s.Raw, p.statements[0])) {
 		return false, nil
 	}
 	if l.pendingEpochs[s.Number] == nil && !l.makeRoomLocked(s.Number) {
@@ -371,19 +257,16 @@ func (l *Epochs) announceLocked(s *Statement, now time.Time) (bool, error) {
 	return true, nil
 }
 
-// winsTieBreak reports whether install beats the install statement in pairs, which has the same epoch number.
-// The lower SHA-256 wins, so that all nodes choose the same epoch in any order of arrival.
-func winsTieBreak(install []byte, pairs [][]byte) bool {
-	if len(pairs) == 0 {
-		return false
-	}
-	one, other := sha256.Sum256(install), sha256.Sum256(pairs[0])
-	return bytes.Compare(one[:], other[:]) < 0
+// winsTieBreak reports whether install beats the stored install statement with the same epoch number. The lower
+// SHA-256 wins, so that all nodes choose the same epoch in any order of arrival.
+func winsTieBreak(install, stored []byte) bool {
+	one, other := sha256.Sum256(install), sha256.Sum256(stored)
+	return stored != nil && bytes.Compare(one[:], other[:]) < 0
 }
 
 // makeRoomLocked makes room for another pending epoch and reports whether it succeeded. It drops the lowest
 // pending epoch, whose secret may no longer exist anywhere, unless number is lower still.
-func (l *Epochs) makeRoomLocked(number uint64) bool {
+func (l *Ledger) makeRoomLocked(number uint64) bool {
 	if len(l.pendingEpochs) < MaxPending {
 		return true
 	}
@@ -395,7 +278,7 @@ func (l *Epochs) makeRoomLocked(number uint64) bool {
 	return true
 }
 
-func (l *Epochs) useLocked(s *Statement) (bool, error) {
+func (l *Ledger) useLocked(s *Statement) (bool, error) {
 	if p := l.pendingEpochs[s.Number]; p != nil && p.commitment == s.Commitment {
 		if p.hasUse { // an epoch has room for only a few statements
 			return false, nil
@@ -404,18 +287,15 @@ func (l *Epochs) useLocked(s *Statement) (bool, error) {
 		p.statements = append(p.statements, s.Raw, s.Credential)
 		return true, nil
 	}
-	epoch, held := l.file.Keyring().Get(s.Number)
-	if !held || epoch.Secret.Commitment() != s.Commitment {
+	epoch := l.readEpoch(s.Number)
+	if epoch.Number == 0 || epoch.Secret.Commitment() != s.Commitment {
 		return false, nil // members send this statement again with its install statement
 	}
-	if s.Number < l.file.Keyring().Primary().Number {
-		return false, nil
-	}
-	if _, used := l.useStatementLocked(epoch); used {
+	if s.Number < l.Primary() || epoch.use.Raw != nil {
 		return false, nil
 	}
 	err := l.updateLocked(func(k *keyring.Keyring) error {
-		if err := l.storeStatementLocked(k, s.Number, [][]byte{s.Raw, s.Credential}); err != nil {
+		if err := l.storeStatementLocked(k, s.Number, s); err != nil {
 			return err
 		}
 		return switchTo(k, s.Number)
@@ -425,47 +305,6 @@ func (l *Epochs) useLocked(s *Statement) (bool, error) {
 	}
 	l.dropOvertakenLocked()
 	return true, nil
-}
-
-// useStatementLocked returns the use statement that is stored with an epoch, if there is one.
-func (l *Epochs) useStatementLocked(epoch keyring.Epoch) (wire.Statement, bool) {
-	for pair := range slices.Chunk(l.pairsLocked(epoch.Number), 2) {
-		s, err := wire.ParseStatement(pair[0])
-		if err == nil && s.Action == wire.ActionUse && s.Commitment == epoch.Secret.Commitment() {
-			return s.Statement, true
-		}
-	}
-	return wire.Statement{}, false
-}
-
-// UseReason returns the reason in the use statement of the primary epoch, or "" if there is no such
-// statement.
-func (l *Epochs) UseReason() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	primary := l.file.Keyring().Primary()
-	if primary.Number == 0 {
-		return ""
-	}
-	use, _ := l.useStatementLocked(primary)
-	return use.Reason
-}
-
-// UnannouncedInstall returns the install statement of the primary epoch if that epoch has no use statement.
-// This happens when the epoch has replaced another epoch with the same number. Without a use statement, a
-// member that was offline does not switch to the epoch.
-func (l *Epochs) UnannouncedInstall(now time.Time) (*Statement, bool) {
-	l.mu.Lock()
-	primary := l.file.Keyring().Primary()
-	said := primary.Number == 0
-	if !said {
-		_, said = l.useStatementLocked(primary)
-	}
-	l.mu.Unlock()
-	if said {
-		return nil, false
-	}
-	return l.VerifiedInstall(primary.Number, now)
 }
 
 // switchTo makes an epoch the primary. It removes all epochs below number-1, because no live member encrypts
@@ -485,14 +324,14 @@ func switchTo(k *keyring.Keyring, number uint64) error {
 }
 
 // dropOvertakenLocked drops the pending epochs that are older than the primary epoch or identical to it.
-func (l *Epochs) dropOvertakenLocked() {
+func (l *Ledger) dropOvertakenLocked() {
 	primary := l.file.Keyring().Primary()
 	maps.DeleteFunc(l.pendingEpochs, func(number uint64, p *pendingEpoch) bool {
 		return number < primary.Number || number == primary.Number && p.commitment == primary.Secret.Commitment()
 	})
 }
 
-func (l *Epochs) removeLocked(s *Statement) (bool, error) {
+func (l *Ledger) removeLocked(s *Statement) (bool, error) {
 	primary := l.file.Keyring().Primary().Number
 	epoch, held := l.file.Keyring().Get(s.Number)
 	if !held || epoch.Secret.Commitment() != s.Commitment || s.Number >= primary {
@@ -503,13 +342,14 @@ func (l *Epochs) removeLocked(s *Statement) (bool, error) {
 			return err
 		}
 		// Store the remove statement with the primary epoch, so that members receive it in later syncs.
-		return l.storeStatementLocked(k, primary, [][]byte{s.Raw, s.Credential})
+		return l.storeStatementLocked(k, primary, s)
 	})
 }
 
 // storeStatementLocked appends a statement and its credential to the statements of an epoch.
-func (l *Epochs) storeStatementLocked(k *keyring.Keyring, number uint64, pair [][]byte) error {
-	body, err := wire.BatchStatements.Append(nil, append(l.pairsLocked(number), pair...))
+func (l *Ledger) storeStatementLocked(k *keyring.Keyring, number uint64, s *Statement) error {
+	epoch, _ := k.Get(number)
+	body, err := wire.BatchStatements.Append(nil, append(l.splitStatements(epoch), s.Raw, s.Credential))
 	if err != nil {
 		return err
 	}
@@ -521,12 +361,12 @@ var ErrUnknownRevocations = errors.New("epoch names revocations that are not kno
 
 // Secret returns the secret of an epoch for a verified member. If this node lacks a revocation that the epoch
 // names, Secret returns ErrUnknownRevocations, because the member might be the revoked node.
-func (l *Epochs) Secret(of wire.SecretRequest) ([]byte, error) {
-	epoch, ok := l.file.Keyring().Get(of.Number)
-	if !ok || epoch.Secret.Commitment() != of.Commitment {
+func (l *Ledger) Secret(of wire.SecretRequest) ([]byte, error) {
+	epoch := l.readEpoch(of.Number)
+	if epoch.Number == 0 || epoch.Secret.Commitment() != of.Commitment {
 		return nil, keyring.ErrUnknownEpoch
 	}
-	if install, ok := l.InstallStatement(of.Number); ok && !l.config.Revocations.HasAll(install.NamedRevocations) {
+	if !l.revocations.HasAll(epoch.install.NamedRevocations) {
 		return nil, ErrUnknownRevocations
 	}
 	var out bytes.Buffer
@@ -539,12 +379,12 @@ func (l *Epochs) Secret(of wire.SecretRequest) ([]byte, error) {
 
 // Install stores the secret of a pending epoch if the secret matches the keeper's commitment. Unless the
 // keyring is memory-only, the epoch is on disk when Install returns.
-func (l *Epochs) Install(asked wire.SecretRequest, raw []byte) error {
+func (l *Ledger) Install(asked wire.SecretRequest, raw []byte) error {
 	secret, err := keyring.SecretFrom(raw)
 	if err != nil {
 		return err
 	}
-	statements, err := l.install(asked.Number, secret)
+	statements, err := l.installPending(asked.Number, secret)
 	if len(statements) == 0 {
 		secret.Destroy()
 		if errors.Is(err, ErrUnwritten) {
@@ -552,15 +392,14 @@ func (l *Epochs) Install(asked wire.SecretRequest, raw []byte) error {
 		}
 		return err
 	}
-	l.follower.Follow()
-	l.follower.PassOn(statements)
+	l.onChange(statements)
 	return nil
 }
 
-// install adds a pending epoch to the keyring and returns its statements. If it returns no statements, the
+// installPending adds a pending epoch to the keyring and returns its statements. If it returns no statements, the
 // caller still owns secret. An epoch that is already installed is not an error. The pending epoch replaces a
 // different stored epoch with the same number.
-func (l *Epochs) install(number uint64, secret *keyring.Secret) (statements [][]byte, err error) {
+func (l *Ledger) installPending(number uint64, secret *keyring.Secret) (statements [][]byte, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if held, ok := l.file.Keyring().Get(number); ok && held.Secret.Commitment() == secret.Commitment() {
@@ -631,59 +470,21 @@ func addEpoch(k *keyring.Keyring, e keyring.Epoch) error {
 	return k.Install(e)
 }
 
-// Begin installs an epoch that this node has created as a keeper.
-func (l *Epochs) Begin(s *Statement, secret *keyring.Secret) error {
-	if err := l.installOwn(s, secret); err != nil {
-		return err
-	}
-	l.follower.Follow()
-	return nil
-}
-
-func (l *Epochs) installOwn(s *Statement, secret *keyring.Secret) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// addOwnEpoch installs an epoch that this node has created as a keeper.
+func (l *Ledger) addOwnEpoch(s *Statement, secret *keyring.Secret) error {
 	body, err := wire.BatchStatements.Append(nil, [][]byte{s.Raw, s.Credential})
 	if err != nil {
 		return err
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	return l.updateLocked(func(k *keyring.Keyring) error {
 		return addEpoch(k, keyring.Epoch{Number: s.Number, Created: s.Issued, Statement: body, Secret: secret})
 	})
 }
 
-// UnusedInstall returns the install statement of the highest stored epoch if that epoch is not the primary
-// yet. Such an epoch belongs to an unfinished rotation.
-func (l *Epochs) UnusedInstall(now time.Time) (*Statement, bool) {
-	state := l.State()
-	if state.Highest <= state.Primary {
-		return nil, false
-	}
-	return l.VerifiedInstall(state.Highest, now)
-}
-
-// VerifiedInstall verifies the install statement of a stored epoch again and returns it. It returns false if
-// the statement is missing or no longer valid.
-func (l *Epochs) VerifiedInstall(number uint64, now time.Time) (*Statement, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	pairs := l.pairsLocked(number)
-	if len(pairs) < 2 {
-		return nil, false
-	}
-	s, err := VerifyStatement(l.config.Trust, pairs[0], pairs[1], now)
-	return s, err == nil
-}
-
-// PendingCount returns the number of announced epochs whose secret has not arrived yet.
-func (l *Epochs) PendingCount() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.pendingEpochs)
-}
-
 // IsBehind reports whether the cluster uses a later epoch whose secret this node lacks.
-func (l *Epochs) IsBehind() bool {
+func (l *Ledger) IsBehind() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	primary := l.file.Keyring().Primary().Number
@@ -697,7 +498,7 @@ func (l *Epochs) IsBehind() bool {
 
 // NextNumber returns the number for a new epoch. It is higher than all stored and pending epochs and all
 // known epochs of revoked keepers.
-func (l *Epochs) NextNumber() uint64 {
+func (l *Ledger) NextNumber() uint64 {
 	highest := l.State().Highest
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -708,64 +509,10 @@ func (l *Epochs) NextNumber() uint64 {
 	return highest + 1
 }
 
-// Apply applies a statement that this node has signed.
-func (l *Epochs) Apply(s *Statement) error {
-	now := l.config.Now()
-	l.mu.Lock()
-	_, err := l.applyLocked(s, now)
-	l.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	l.follower.Follow()
-	return nil
-}
-
-// InstallDigest returns the SHA-256 of the install statement of an epoch. The statements of the next epoch
-// contain this digest.
-func (l *Epochs) InstallDigest(number uint64) [32]byte {
+// applyOwnStatement applies a statement that this node has signed.
+func (l *Ledger) applyOwnStatement(s *Statement) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if pairs := l.pairsLocked(number); len(pairs) > 0 {
-		return sha256.Sum256(pairs[0])
-	}
-	return [32]byte{}
+	_, err := l.applyLocked(s, s.Issued)
+	return err
 }
-
-// PreviousDigest returns the digest by which the install statement of an epoch refers to the preceding epoch.
-func (l *Epochs) PreviousDigest(number uint64) [32]byte {
-	install, _ := l.InstallStatement(number)
-	return install.Previous
-}
-
-// RevocationSum returns the checksum of all revocations that the keeper had when it created an epoch.
-func (l *Epochs) RevocationSum(number uint64) [wire.RevocationsDigestSize]byte {
-	install, _ := l.InstallStatement(number)
-	return install.RevocationsDigest
-}
-
-// InstallStatement returns the install statement of a stored epoch, without verifying it again.
-func (l *Epochs) InstallStatement(number uint64) (wire.Statement, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if pairs := l.pairsLocked(number); len(pairs) > 0 {
-		if signed, err := wire.ParseStatement(pairs[0]); err == nil {
-			return signed.Statement, true
-		}
-	}
-	return wire.Statement{}, false
-}
-
-// KeeperOf returns the credential of the keeper that created a stored epoch, without verifying it again.
-func (l *Epochs) KeeperOf(number uint64) (*pki.Credential, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	pairs := l.pairsLocked(number)
-	if len(pairs) < 2 {
-		return nil, false
-	}
-	keeper, err := l.config.Trust.ReadVerified(pairs[1])
-	return keeper, err == nil
-}
-
-var _ transport.Ledger = (*Epochs)(nil)

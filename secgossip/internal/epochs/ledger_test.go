@@ -1,4 +1,4 @@
-package ledger
+package epochs
 
 import (
 	"bytes"
@@ -50,12 +50,12 @@ func (c *cluster) epoch(by identity, number uint64, change func(*wire.Statement)
 }
 
 // installSecret passes the secret of e to Install.
-func (l *Epochs) installSecret(e epoch) error {
+func (l *Ledger) installSecret(e epoch) error {
 	return l.Install(e.SecretRequest, bytes.Clone(e.secret))
 }
 
 // describeKeyring returns the stored epochs as text. A star marks the primary.
-func (l *Epochs) describeKeyring() string {
+func (l *Ledger) describeKeyring() string {
 	var all []string
 	for _, info := range l.file.Keyring().List() {
 		text := fmt.Sprintf("%d-%x", info.Number, info.Commitment[:2])
@@ -155,7 +155,7 @@ func TestStatementsOutOfTheirLimitsAreRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		l.config.Revocations.Learn(c.sign(a, parseRevocation("a evict revoked 0")))
+		l.revocations.Learn(c.sign(a, parseRevocation("a evict revoked 0")))
 		if wanted := l.Learn(test.said.install); (len(wanted) == 1) != test.want {
 			t.Errorf("%s: asks for %v, want that it asks: %v", test.what, wanted, test.want)
 		}
@@ -196,7 +196,7 @@ func TestKeeperMakesRoomForItsNextEpoch(t *testing.T) {
 	for number := range uint64(keyring.MaxEpochs + 2) {
 		next := c.epoch(a, 2+number, nil)
 		install := must(VerifyStatement(l.config.Trust, next.install[0], next.install[1], now))(t)
-		if err := l.Begin(install, must(keyring.SecretFrom(bytes.Clone(next.secret)))(t)); err != nil {
+		if err := l.addOwnEpoch(install, must(keyring.SecretFrom(bytes.Clone(next.secret)))(t)); err != nil {
 			t.Errorf("epoch %d beside %q: %v", next.Number, l.describeKeyring(), err)
 		}
 	}
@@ -228,12 +228,12 @@ func TestNextEpochIsAboveThoseOfARevokedKeeper(t *testing.T) {
 	a, k := c.keeper("a"), c.keeper("k")
 	file, _ := c.keyring(t.TempDir())
 	l := c.epochs(file)
-	l.config.Revocations.Learn(c.sign(a, parseRevocation("a evict k 0")))
+	l.revocations.Learn(c.sign(a, parseRevocation("a evict k 0")))
 	l.Learn(c.epoch(k, 7, nil).install)
 	l.Learn(c.epoch(k, 8+MaxAhead, nil).install)
 	l.Learn(c.epoch(k, 9, func(s *wire.Statement) { s.Issued = now.Add(-MaxFork - time.Second) }).install)
-	if l.PendingCount() != 0 || l.HighestRevoked() != 7 || l.NextNumber() != 8 {
-		t.Errorf("%d are asked for, and after %d comes %d; want none, and 8 after 7", l.PendingCount(), l.HighestRevoked(), l.NextNumber())
+	if len(l.pendingEpochs) != 0 || l.HighestRevoked() != 7 || l.NextNumber() != 8 {
+		t.Errorf("%d are asked for, and after %d comes %d; want none, and 8 after 7", len(l.pendingEpochs), l.HighestRevoked(), l.NextNumber())
 	}
 }
 
@@ -253,13 +253,13 @@ func TestEpochIsPassedOnOnceItsSecretIsHere(t *testing.T) {
 	c := newCluster(t, "demo")
 	file, _ := c.keyring(t.TempDir())
 	l, two := c.epochs(file), c.epoch(c.keeper("a"), 2, nil)
-	var told statementRecorder
-	l.Connect(&told)
-	if l.Learn(two.install); len(told.items) > 0 {
+	var told [][]byte
+	l.onChange = func(news [][]byte) { told = append(told, news...) }
+	if l.Learn(two.install); len(told) > 0 {
 		t.Error("an epoch is passed on whose secret nobody can fetch here")
 	}
-	if err := l.installSecret(two); err != nil || !slices.EqualFunc(told.items, two.install, bytes.Equal) {
-		t.Errorf("with its secret %d items are passed on, want what installs it; error %v", len(told.items), err)
+	if err := l.installSecret(two); err != nil || !slices.EqualFunc(told, two.install, bytes.Equal) {
+		t.Errorf("with its secret %d items are passed on, want what installs it; error %v", len(told), err)
 	}
 }
 
@@ -301,12 +301,12 @@ func TestStatementsOutliveTheirPacket(t *testing.T) {
 	if err := l.installSecret(two); err != nil {
 		t.Fatal(err)
 	}
-	if got := l.pairsLocked(2); !slices.EqualFunc(got, two.install, bytes.Equal) {
+	if got := l.splitStatements(l.readEpoch(2).Epoch); !slices.EqualFunc(got, two.install, bytes.Equal) {
 		t.Error("what is passed on of an epoch is not what was learned")
 	}
 	revocation := c.sign(a, parseRevocation("a evict x 0"))
-	learn(l.config.Revocations.Learn, revocation)
-	if got := l.config.Revocations.Revocations(); !slices.EqualFunc(got, revocation, bytes.Equal) {
+	learn(l.revocations.Learn, revocation)
+	if got := l.revocations.Revocations(); !slices.EqualFunc(got, revocation, bytes.Equal) {
 		t.Error("what is passed on of a revocation is not what was learned")
 	}
 }
@@ -322,7 +322,7 @@ func TestEpochsAreBounded(t *testing.T) {
 		all = append(all, c.epoch(a, 2+number, nil))
 		l.Learn(all[number].install)
 	}
-	if got := l.PendingCount(); got != MaxPending {
+	if got := len(l.pendingEpochs); got != MaxPending {
 		t.Errorf("%d are asked for, want %d", got, MaxPending)
 	}
 	for _, e := range all {
@@ -352,7 +352,7 @@ func TestNoOlderEpochIsUsedAgain(t *testing.T) {
 	if got, want := l.describeKeyring(), fmt.Sprintf("3-%x 4-%x*", three.Commitment[:2], four.Commitment[:2]); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got := l.PendingCount(); got > 0 {
+	if got := len(l.pendingEpochs); got > 0 {
 		t.Errorf("%d older epochs are still asked for", got)
 	}
 }
@@ -400,12 +400,12 @@ func TestSecretIsWithheldUntilItsRevocationsAreKnown(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"a evict y 5", "a evict x 4"} {
-		l.config.Revocations.Learn(c.sign(a, parseRevocation(text)))
+		l.revocations.Learn(c.sign(a, parseRevocation(text)))
 		if _, err := l.Secret(two.SecretRequest); !errors.Is(err, ErrUnknownRevocations) {
 			t.Errorf("with %q: got %v, want ErrUnknownRevocations", text, err)
 		}
 	}
-	l.config.Revocations.Learn(c.sign(a, evicted))
+	l.revocations.Learn(c.sign(a, evicted))
 	if got, err := l.Secret(two.SecretRequest); err != nil || !bytes.Equal(got, two.secret) {
 		t.Errorf("with the revocation: %v, or another secret", err)
 	}

@@ -1,4 +1,4 @@
-package ledger
+package epochs
 
 import (
 	"crypto/ed25519"
@@ -12,7 +12,6 @@ import (
 
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // must fails the test on an error.
@@ -114,20 +113,10 @@ func (c *cluster) keyring(folder string) (*keyring.File, *keyring.Locker) {
 	return must(keyring.CreateFile(filepath.Join(folder, "keyring"), locker, ring))(c.t), locker
 }
 
-// epochs returns a new Epochs that uses file.
-func (c *cluster) epochs(file *keyring.File) *Epochs {
-	r := c.revocations()
-	return NewEpochs(EpochsConfig{
-		Trust: r.config.Trust, File: file, Logger: r.config.Logger, Now: r.config.Now, Revocations: r,
-		Unwritten: persist.NewUnwritten(r.config.Logger),
-	})
+// epochs returns a new Ledger that uses file.
+func (c *cluster) epochs(file *keyring.File) *Ledger {
+	return NewLedger(file, c.revocations())
 }
-
-// statementRecorder is a Follower that records the statements passed to PassOn.
-type statementRecorder struct{ items [][]byte }
-
-func (p *statementRecorder) Follow()               {}
-func (p *statementRecorder) PassOn(items [][]byte) { p.items = append(p.items, items...) }
 
 // shuffleMessages shuffles pairs and splits them into messages of one or more pairs.
 func shuffleMessages(random *rand.Rand, pairs [][][]byte) (messages [][][]byte) {

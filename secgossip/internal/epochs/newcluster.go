@@ -1,4 +1,4 @@
-package ledger
+package epochs
 
 import (
 	"crypto"
@@ -85,14 +85,11 @@ func installFirstEpoch(ring *keyring.Keyring, secret *keyring.Secret, founder Fo
 	var pairs [][]byte
 	for _, action := range []wire.Action{wire.ActionInstall, wire.ActionUse} {
 		said.Action = action
-		raw, err := wire.SignStatement(founder.SigningKey, trust.Cluster(), said)
+		signed, err := signAndVerify(trust, founder.SigningKey, founder.Credential, said)
 		if err != nil {
 			return err
 		}
-		if _, err := VerifyStatement(trust, raw, founder.Credential, now); err != nil {
-			return err
-		}
-		pairs = append(pairs, raw, founder.Credential)
+		pairs = append(pairs, signed.Raw, signed.Credential)
 	}
 	body, err := wire.BatchStatements.Append(nil, pairs)
 	if err != nil {

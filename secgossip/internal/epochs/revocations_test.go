@@ -1,4 +1,4 @@
-package ledger
+package epochs
 
 import (
 	"bytes"
@@ -179,8 +179,8 @@ func TestRandomRevocationsConvergeInAnyOrder(t *testing.T) {
 		}
 		for _, pair := range pairs {
 			one := must(wire.ParseRevocation(pair[0]))(t)
-			counts := slices.ContainsFunc(first.List(), func(r *Revocation) bool { return r.digest == one.Digest })
-			overruled := slices.ContainsFunc(first.List(), func(r *Revocation) bool { return overrules(r, one) })
+			counts := slices.ContainsFunc(first.List(), func(r *VerifiedRevocation) bool { return r.digest == one.Digest })
+			overruled := slices.ContainsFunc(first.List(), func(r *VerifiedRevocation) bool { return overrules(r, one) })
 			if counts == overruled {
 				t.Errorf("seed %d: %s's about %s: counts %v, overruled %v, beside %q", seed, one.Keeper, one.Name, counts, overruled, first.texts())
 			}
@@ -189,7 +189,7 @@ func TestRandomRevocationsConvergeInAnyOrder(t *testing.T) {
 }
 
 // overrules reports whether r, which is in effect, cancels other.
-func overrules(r *Revocation, other wire.SignedRevocation) bool {
+func overrules(r *VerifiedRevocation, other wire.SignedRevocation) bool {
 	order := cmp.Or(r.Issued.Compare(other.Issued), bytes.Compare(other.Digest[:], r.digest[:]))
 	if r.Subject == other.Subject {
 		return order > 0
@@ -366,7 +366,7 @@ func TestRevocationsHaveALimit(t *testing.T) {
 	if got := strings.Count(log.String(), "revocation not accepted"); got != 1 {
 		t.Errorf("the limit is logged %d times, want once", got)
 	}
-	if err := r.AddOwn([]*Revocation{one}, now); !errors.Is(err, ErrRevocations) {
+	if err := r.AddOwn([]*VerifiedRevocation{one}, now); !errors.Is(err, ErrRevocations) {
 		t.Errorf("one more of our own: got %v, want ErrRevocations", err)
 	}
 }
@@ -387,7 +387,7 @@ func TestKeeperThatFilledTheListCanBeRevoked(t *testing.T) {
 		}
 		if by == "itself" {
 			own := must(VerifyRevocation(r.config.Trust, must(wire.ParseRevocation(eviction[0]))(t), eviction[1], now))(t)
-			if err := r.AddOwn([]*Revocation{own}, now); err != nil {
+			if err := r.AddOwn([]*VerifiedRevocation{own}, now); err != nil {
 				t.Error(err)
 			}
 		} else {
@@ -470,7 +470,7 @@ func TestUnwritableDiskBlocksOnlyOwnRevocations(t *testing.T) {
 	}
 	signed := must(wire.ParseRevocation(c.sign(a, parseRevocation("a evict y 1"))[0]))(t)
 	own := must(VerifyRevocation(r.config.Trust, signed, a.credential, now))(t)
-	if err := r.AddOwn([]*Revocation{own}, now); err == nil || len(r.List()) > 0 || !unwritten.Has(RevocationsFile) {
+	if err := r.AddOwn([]*VerifiedRevocation{own}, now); err == nil || len(r.List()) > 0 || !unwritten.Has(RevocationsFile) {
 		t.Errorf("of our own: got %v, and %q counts, or that is not noted", err, r.texts())
 	}
 	unwritten.Mark(RevocationsFile, nil)
