@@ -83,12 +83,12 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 				t.Errorf("when a's clock is right a and d report %q as the acting keeper, want a", got)
 			}
 			c.wantConverged(a, b, d)
-			for what, want := range map[string]int{"the clock of this host is wrong": 1, "the clock is right again": 1} {
+			for what, want := range map[string]int{`msg="the clock of this host is wrong`: 1, `solved" problem="the clock of this host`: 1} {
 				if got := len(lines(log, what)); got != want {
 					t.Errorf("a logs %q %d times, want %d", what, got, want)
 				}
 			}
-			if got := lines(logD, "the clock of a node is wrong"); len(got) != 1 || !strings.Contains(got[0], "node=a") {
+			if got := lines(logD, `msg="the clock of a node is wrong`); len(got) != 1 || !strings.Contains(got[0], ": a is ") {
 				t.Errorf("d logs %q, want one line that names a", got)
 			}
 		})

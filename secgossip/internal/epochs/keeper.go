@@ -23,18 +23,14 @@ const (
 
 	// finishEvery is the interval between attempts to finish a rotation that some members have not followed.
 	finishEvery = 30 * time.Second
-
-	// WarnEvery is the interval between warnings that no keeper can rotate.
-	WarnEvery = time.Hour
 )
 
-// Keep runs the periodic tasks of a keeper until the node closes or leaves. On other nodes it only warns if a
-// rotation is due and no keeper is alive.
+// Keep runs the periodic tasks of a keeper until the node closes or leaves. It does nothing on other nodes.
 func (r *Rotator) Keep() {
 	ticker := time.NewTicker(KeepEvery)
 	defer ticker.Stop()
 	turns := newKeeperTurns()
-	var asked, warned time.Time
+	var asked time.Time
 	for {
 		select {
 		case <-r.ctx.Done():
@@ -48,11 +44,6 @@ func (r *Rotator) Keep() {
 		}
 		if r.config.IsLeaving() {
 			return
-		}
-		if r.isEpochOlder(r.config.Clock.Now(), r.config.RotateEvery) && time.Since(warned) >= WarnEvery && r.ActingKeeper() == "" {
-			warned = time.Now()
-			r.config.Logger.Warn("no live keeper: gossip keys are not rotated until one is back",
-				slog.Uint64("epoch", r.ledger.file.Keyring().Primary().Number))
 		}
 		before, acts := r.keepersBefore()
 		if !acts {

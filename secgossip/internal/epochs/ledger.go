@@ -14,6 +14,7 @@ import (
 
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -29,10 +30,9 @@ type Ledger struct {
 	// receive.
 	onChange func(news [][]byte)
 
-	mu               sync.Mutex               // held while the keyring changes
-	pendingEpochs    map[uint64]*pendingEpoch // announced epochs whose secret is missing, by number
-	writeErrorLogged time.Time                // when a keyring write error was last logged; zero if writes succeed
-	highestRevoked   uint64                   // highest epoch number announced by a revoked keeper
+	mu             sync.Mutex               // held while the keyring changes
+	pendingEpochs  map[uint64]*pendingEpoch // announced epochs whose secret is missing, by number
+	highestRevoked uint64                   // highest epoch number announced by a revoked keeper
 }
 
 // pendingEpoch is an epoch that a keeper has announced and whose secret has not arrived yet.
@@ -46,9 +46,6 @@ type pendingEpoch struct {
 // MaxPending is the maximum number of announced epochs that wait for their secret.
 const MaxPending = 4
 
-// KeyringFile is the name under which write errors of the keyring are reported to Unwritten.
-const KeyringFile = "keyring"
-
 // NewLedger returns the Ledger of a keyring. It shares the dependencies of revocations.
 func NewLedger(file *keyring.File, revocations *Revocations) *Ledger {
 	return &Ledger{config: revocations.config, file: file, revocations: revocations, pendingEpochs: make(map[uint64]*pendingEpoch), onChange: func([][]byte) {}}
@@ -58,30 +55,19 @@ func NewLedger(file *keyring.File, revocations *Revocations) *Ledger {
 // must not use an epoch that it would lose in a crash.
 var ErrUnwritten = errors.New("the keyring cannot be written, so this node keeps its current keys: free disk space, and the agent retries")
 
-// updateLocked applies change to the keyring, on disk first. It logs write errors at most once an hour, and
-// logs when writes succeed again.
+// updateLocked applies change to the keyring, on disk first. It reports the result of the write to Unwritten.
 func (l *Ledger) updateLocked(change func(k *keyring.Keyring) error) error {
 	var refused error
 	err := l.file.Update(func(k *keyring.Keyring) error {
 		refused = change(k)
 		return refused
 	})
-	switch now := time.Now(); {
-	case refused != nil:
-		return refused
-	case errors.Is(err, keyring.ErrDestroyed): // the agent has closed the keyring
-		return err
-	case err != nil:
-		l.config.Unwritten.Mark(KeyringFile, err)
-		if l.writeErrorLogged.IsZero() || now.Sub(l.writeErrorLogged) >= time.Hour {
-			l.writeErrorLogged = now
-			l.config.Logger.Error("keyring cannot be written: this node keeps its current keys and retries", slog.Any("error", err))
-		}
+	if refused != nil || errors.Is(err, keyring.ErrDestroyed) { // destroyed: the agent has closed the keyring
+		return cmp.Or(refused, err)
+	}
+	l.config.Unwritten.Note(persist.KeyringFile, err)
+	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnwritten, err)
-	case !l.writeErrorLogged.IsZero():
-		l.writeErrorLogged = time.Time{}
-		l.config.Unwritten.Mark(KeyringFile, nil)
-		l.config.Logger.Info("keyring can be written again")
 	}
 	return nil
 }
@@ -91,7 +77,7 @@ func (l *Ledger) updateLocked(change func(k *keyring.Keyring) error) error {
 func (l *Ledger) Retry() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = l.updateLocked(func(*keyring.Keyring) error { return nil }) // updateLocked logs the error
+	_ = l.updateLocked(func(*keyring.Keyring) error { return nil }) // updateLocked reports the error
 }
 
 // Primary returns the number of the epoch that this node encrypts with, or 0 if it has no epoch.

@@ -473,7 +473,7 @@ func TestUnwritableDiskBlocksOnlyOwnRevocations(t *testing.T) {
 	if err := r.AddOwn([]*VerifiedRevocation{own}, now); err == nil || len(r.List()) > 0 || !unwritten.Has(RevocationsFile) {
 		t.Errorf("of our own: got %v, and %q counts, or that is not noted", err, r.texts())
 	}
-	unwritten.Mark(RevocationsFile, nil)
+	unwritten.Note(RevocationsFile, nil)
 	if r.Learn(c.sign(a, parseRevocation("a evict x 1"))); len(r.List()) != 1 || !unwritten.Has(RevocationsFile) {
 		t.Errorf("of others: %q counts, want that it does and is noted", r.texts())
 	}

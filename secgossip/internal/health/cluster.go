@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
@@ -30,14 +31,14 @@ func (m *Monitor) hostProblems() (all []problem) {
 	switch {
 	case view.IsOff():
 		all = append(all, problem{
-			key: "clock", kind: problems.Clock, isShared: true, isDerived: true,
+			key: "clock", replacedKey: "clocks", kind: problems.Clock, isShared: true, isDerived: true, isLogged: m.hasLasted("clock"),
 			summary: fmt.Sprintf("the clock of this host is wrong: the clocks of most members are %v ahead of it", view.Offset.Round(time.Second)),
 			cause:   "the clock is not synchronized",
 			hint:    "set the clock of that host: `timedatectl set-ntp true`",
 		})
 	case !view.IsSure():
 		all = append(all, problem{
-			key: "clocks", kind: problems.Clock, isDerived: true,
+			key: "clocks", replacedKey: "clock", kind: problems.Clock, isDerived: true, isLogged: m.hasLasted("clocks"),
 			summary: "clocks differ, and most of them do not agree with this agent's",
 			cause:   "the clocks of some hosts are not synchronized",
 			hint:    "set the clocks; `secgossip info` shows how many were compared",
@@ -62,6 +63,33 @@ func (m *Monitor) hostProblems() (all []problem) {
 			key: "agent: " + p.What, kind: p.Kind, isShared: true,
 			summary: p.What, cause: p.Cause, hint: p.Next, severity: p.Severity,
 		})
+	}
+	return all
+}
+
+// clockLogDelay is how long a clock must be wrong before a warning is logged. A host that resumes from suspend
+// may need a moment to set its clock.
+const clockLogDelay = time.Minute
+
+// hasLasted reports whether the problem with this key has existed for clockLogDelay.
+func (m *Monitor) hasLasted(key string) bool {
+	return time.Since(m.problemTimes.sinceWhen(key)) >= clockLogDelay
+}
+
+// memberClockProblems returns a problem for each member whose clock differs from the local clock. These problems
+// are only for the log, because each member shares the problem of its own clock. They are not logged while the
+// local clock is unconfirmed.
+func (m *Monitor) memberClockProblems() (all []problem) {
+	isSure := m.config.Clock.View().IsSure()
+	for _, p := range m.config.Roster.ValidPeers() {
+		if ahead, isKnown := m.config.Clock.OffsetOf(p); isKnown && ahead.Abs() > pki.Tolerance {
+			key := "clock of " + string(p.Name)
+			all = append(all, problem{
+				key: key, isDerived: true, isLogged: isSure && m.hasLasted(key) && m.config.Members.Status(p.Name) == members.StatusAlive,
+				summary: fmt.Sprintf("the clock of a node is wrong: %s is %v ahead of this host", p.Name, ahead.Round(time.Second)),
+				hint:    "set the clock of that host: `timedatectl set-ntp true`",
+			})
+		}
 	}
 	return all
 }
@@ -108,9 +136,10 @@ func (m *Monitor) missingKeeper() []problem {
 	}
 	missing := problem{
 		key: "keeper", kind: problems.Keys, isDerived: true,
-		summary: "no live keeper with a correct clock: gossip keys are not rotated",
-		cause:   "the agents of all keepers are off, or their clocks are wrong",
-		hint:    "start the agent of a keeper; on the host with the root key, `root: secgossip pki issue node NAME --role keeper --out DIR` creates another keeper",
+		isLogged: m.config.Epoch() > 0 && m.config.Now().Sub(m.config.EpochCreated()) >= m.config.RotateEvery, // a rotation is due
+		summary:  "no live keeper with a correct clock: gossip keys are not rotated",
+		cause:    "the agents of all keepers are off, or their clocks are wrong",
+		hint:     "start the agent of a keeper; on the host with the root key, `root: secgossip pki issue node NAME --role keeper --out DIR` creates another keeper",
 	}
 	// Another keeper would not help if the cause is on this host.
 	switch isAlone := m.config.Members.Count() == 1; {

@@ -13,7 +13,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -31,12 +30,13 @@ import (
 
 // Monitor detects the problems of a node and its cluster.
 type Monitor struct {
-	config       Config
-	startedAt    time.Time
-	replacement  replacement
-	copies       copyDetector
-	port         portCheck
-	problemTimes problemTimes
+	config         Config
+	startedAt      time.Time
+	replacement    replacement
+	copies         copyDetector
+	port           portCheck
+	problemTimes   problemTimes
+	loggedProblems problemLog
 }
 
 // Config holds the dependencies of a Monitor.
@@ -77,6 +77,7 @@ type Config struct {
 type Clock interface {
 	View() clock.View
 	Cluster() time.Time
+	OffsetOf(p *guard.Peer) (ahead time.Duration, isKnown bool)
 }
 
 // Exchange is the part of problems.Exchange that a Monitor uses.
@@ -148,7 +149,9 @@ type Transport interface {
 }
 
 // New returns a Monitor for a node that is starting.
-func New(config Config) *Monitor { return &Monitor{config: config, startedAt: config.Now()} }
+func New(config Config) *Monitor {
+	return &Monitor{config: config, startedAt: config.Now(), loggedProblems: make(problemLog)}
+}
 
 // problem is a condition that an operator should fix. `secgossip status` shows all current problems, and the
 // log repeats each problem once a day.
@@ -163,9 +166,10 @@ type problem struct {
 	isUnanswered bool              // the problem is that members do not answer
 	isShared     bool              // sent to the other members, which cannot detect it
 	// isDerived reports whether early versions of the command-line client detect the problem themselves, from other
-	// RPC responses. Info omits such a problem, so that these clients do not show it twice. The Monitor does not log
-	// such a problem, because the affected component logs it.
+	// RPC responses. Info omits such a problem, so that these clients do not show it twice.
 	isDerived bool
+	// isLogged reports whether a derived problem is logged now, as a warning. Other problems are always logged.
+	isLogged bool
 
 	replacedKey string // key of an earlier problem that has turned into this problem
 }
@@ -296,7 +300,6 @@ const checkInterval = 5 * time.Second
 func (m *Monitor) Run(ctx context.Context) {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
-	said := make(problemLog)
 	for {
 		select {
 		case <-ctx.Done():
@@ -305,11 +308,16 @@ func (m *Monitor) Run(ctx context.Context) {
 		}
 		m.saveReplacement()
 		m.port.testPort(m.config.Members.Peers(), m.config.Transport)
-		all := m.findProblems()
-		m.problemTimes.keepCurrent(all)
-		m.reportProblems(all)
-		said.logChanged(m.config.Logger, slices.DeleteFunc(all, func(p problem) bool { return p.isDerived }))
+		m.checkProblems()
 	}
+}
+
+// checkProblems finds the current problems, and shares and logs the changes.
+func (m *Monitor) checkProblems() {
+	all := append(m.findProblems(), m.memberClockProblems()...)
+	m.problemTimes.keepCurrent(all)
+	m.reportProblems(all)
+	m.loggedProblems.logChanged(m.config.Logger, all)
 }
 
 // problemLog records when each problem was logged, by key. It holds at most a few entries per member.
@@ -328,10 +336,10 @@ func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
 	there := make(map[string]bool)
 	for _, p := range all {
 		there[p.key], there[p.replacedKey] = true, true
-		if s := l[p.key]; s == nil || now.Sub(s.loggedAt) >= logRepeatInterval {
+		if s := l[p.key]; (!p.isDerived || p.isLogged) && (s == nil || now.Sub(s.loggedAt) >= logRepeatInterval) {
 			l[p.key] = &loggedProblem{now, p.summary, true}
 			level := slog.LevelError
-			if cmp.Or(p.severity, problems.Critical) != problems.Critical {
+			if p.isDerived || cmp.Or(p.severity, problems.Critical) != problems.Critical {
 				level = slog.LevelWarn
 			}
 			next, _ := shell.ReadStep(p.hint)

@@ -40,6 +40,7 @@ type node struct {
 	epochCreatedAt   time.Time // creation time of the epoch
 	keeper           string
 	clocks           clock.View
+	clockOffset      time.Duration // how far the clock of b is ahead
 	members          []members.Member
 	quarantine       map[string]string
 	found            []problems.Problem
@@ -335,6 +336,7 @@ func (n *node) Acceptance() transport.Acceptance            { return n.acceptanc
 func (n *node) PeerStatus(*guard.Peer) transport.PeerStatus { return n.peerStatus }
 func (n *node) RequestCallback(*guard.Peer) bool            { n.calls++; return true }
 func (n *node) View() clock.View                            { return n.clocks }
+func (n *node) OffsetOf(*guard.Peer) (time.Duration, bool)  { return n.clockOffset, true }
 func (n *node) Cluster() time.Time                          { return time.Now() }
 func (n *node) All() []members.Member                       { return n.members }
 func (n *node) ListQuarantined() map[string]string          { return n.quarantine }

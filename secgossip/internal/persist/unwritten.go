@@ -18,7 +18,7 @@ type Unwritten struct {
 	logger *slog.Logger
 
 	mu    sync.Mutex
-	files map[string]*failedFile
+	files map[string]failedFile
 }
 
 type failedFile struct {
@@ -31,41 +31,32 @@ const logRepeatInterval = time.Hour
 
 // NewUnwritten returns an empty Unwritten.
 func NewUnwritten(logger *slog.Logger) *Unwritten {
-	return &Unwritten{logger: logger, files: make(map[string]*failedFile)}
+	return &Unwritten{logger: logger, files: make(map[string]failedFile)}
 }
 
-// Mark records the result of writing a file. A nil error clears an earlier failure.
-func (u *Unwritten) Mark(file string, err error) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.markLocked(file, err)
-}
+// KeyringFile is the name under which write errors of the keyring are recorded.
+const KeyringFile = "keyring"
 
-func (u *Unwritten) markLocked(file string, err error) *failedFile {
-	if err == nil {
-		delete(u.files, file)
-		return nil
-	}
-	if u.files[file] == nil {
-		u.files[file] = new(failedFile)
-	}
-	u.files[file].err = err
-	return u.files[file]
-}
-
-// Note is like Mark, but also logs. It logs a failure at most once an hour, and logs when the file can be
-// written again.
+// Note records the result of writing a file. A nil error clears an earlier failure. Note logs a failure at most
+// once an hour, and logs when the file can be written again.
 func (u *Unwritten) Note(file string, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	before := u.files[file]
-	f := u.markLocked(file, err)
-	switch now := time.Now(); {
-	case f == nil && before != nil:
-		u.logger.Info("state file can be written again", slog.String("file", file))
-	case f != nil && (f.lastLogged.IsZero() || now.Sub(f.lastLogged) >= logRepeatInterval):
-		f.lastLogged = now
-		u.logger.Error("state file cannot be written: its old version stays, and the agent retries", slog.String("file", file), slog.Any("error", err))
+	failure, recovery := "state file cannot be written: its old version stays, and the agent retries", "state file can be written again"
+	if file == KeyringFile {
+		failure, recovery = "keyring cannot be written: this node keeps its current keys and retries", "keyring can be written again"
+	}
+	f, hasFailed := u.files[file]
+	switch {
+	case err != nil:
+		if time.Since(f.lastLogged) >= logRepeatInterval {
+			f.lastLogged = time.Now()
+			u.logger.Error(failure, slog.String("file", file), slog.Any("error", err))
+		}
+		u.files[file] = failedFile{err, f.lastLogged}
+	case hasFailed:
+		delete(u.files, file)
+		u.logger.Info(recovery, slog.String("file", file))
 	}
 }
 
@@ -73,7 +64,7 @@ func (u *Unwritten) Note(file string, err error) {
 func (u *Unwritten) Has(file string) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.files[file] != nil
+	return u.files[file].err != nil
 }
 
 // Count returns the number of files whose last write failed.
