@@ -132,3 +132,21 @@ func TestStepsThatAnEpochCannotTakeAreRefused(t *testing.T) {
 		}
 	})
 }
+
+func TestRehearsalPredictsTheNumberOfTheNextRotation(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		expectEpoch := func(when string, want uint64) {
+			t.Helper()
+			predicted := must(a.node.Rehearse(t.Context()))(t).Epoch
+			if got := c.rotate(a).Epoch; predicted != want || got != want {
+				t.Errorf("%s: predicted epoch %d and got epoch %d, want %d", when, predicted, got, want)
+			}
+		}
+		expectEpoch("at first", 2)
+		must(a.node.Install(t.Context(), nil))(t)
+		expectEpoch("with an unused epoch", 3)
+		learn(a, c.announce(a, 7, time.Now()).install)
+		expectEpoch("with an announced epoch whose secret is missing", 8)
+	})
+}

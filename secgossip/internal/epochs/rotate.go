@@ -136,8 +136,7 @@ func (r *Rotator) missingMembers(reached map[pki.Name]bool) []string {
 // returns the signed install statement.
 func (r *Rotator) Begin(reason string) (*Statement, error) {
 	sum, named := r.revocations.NamedRevocations(r.config.Clock.Cluster())
-	// Do not resume an epoch from before the latest revocation, because the revoked node may have it.
-	if install, ok := r.ledger.findUnused(r.config.Clock.Cluster()); ok && install.RevocationsDigest == sum && install.Number > r.ledger.HighestRevoked() {
+	if install, ok := r.findResumable(sum); ok {
 		return install, nil
 	}
 	secret, err := keyring.NewSecret()
@@ -158,6 +157,14 @@ func (r *Rotator) Begin(reason string) (*Statement, error) {
 	}
 	r.applyKeyring(nil)
 	return install, nil
+}
+
+// findResumable returns the install statement of an unused epoch that the next rotation continues. sum is the
+// current checksum of the revocations. An epoch from before the latest revocation is not resumed, because the
+// revoked node may have it.
+func (r *Rotator) findResumable(sum [wire.RevocationsDigestSize]byte) (*Statement, bool) {
+	install, ok := r.ledger.findUnused(r.config.Clock.Cluster())
+	return install, ok && install.RevocationsDigest == sum && install.Number > r.ledger.HighestRevoked()
 }
 
 // signStatement signs s with the given action, this node's name and the cluster time.
@@ -298,8 +305,7 @@ func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
 	if err := cmp.Or(r.needKeeper(), r.needEpoch()); err != nil {
 		return Rehearsal{}, err
 	}
-	state := r.ledger.State()
-	all := Rehearsal{Epoch: state.Highest + 1, Previous: state.Primary, Reached: []string{string(r.config.Name)}}
+	all := Rehearsal{Reached: []string{string(r.config.Name)}}
 	reached := make(map[pki.Name]bool)
 	peers := slices.Clone(r.config.Members.Peers())
 	for _, p := range peers {
@@ -313,7 +319,12 @@ func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
 		reached[name] = true
 		all.Reached = append(all.Reached, string(name))
 	}
-	all.Missing = r.missingMembers(reached)
+	// Read the numbers last, because the syncs may have brought newer epochs.
+	all.Epoch, all.Previous, all.Missing = r.ledger.NextNumber(), r.ledger.Primary(), r.missingMembers(reached)
+	sum, _ := r.revocations.Sum()
+	if install, ok := r.findResumable(sum); ok {
+		all.Epoch = install.Number
+	}
 	return all, nil
 }
 
