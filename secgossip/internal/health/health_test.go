@@ -163,6 +163,29 @@ func TestBanOlderThanTheIdentityCountsOnlyAfterARefusal(t *testing.T) {
 	})
 }
 
+// The revocations of the root key come first in the list, regardless of their time.
+func TestErrorNamesTheBanOrElseTheLatestRevocation(t *testing.T) {
+	now := time.Now()
+	own := &pki.Credential{Name: "a", NotBefore: now.Add(-24 * time.Hour)}
+	revoke := func(verb wire.Verb, keeper string, age time.Duration) *epochs.VerifiedRevocation {
+		r := wire.Revocation{Verb: verb, Keeper: keeper, Issued: now.Add(-age), Before: now.Add(-age)}
+		if verb == wire.VerbBan {
+			r.Before = wire.Forever
+		}
+		return &epochs.VerifiedRevocation{Revocation: r}
+	}
+	for want, list := range map[string][]*epochs.VerifiedRevocation{
+		"evicted by keeper root": {revoke(wire.VerbEvict, "root", 0), revoke(wire.VerbEvict, "k", time.Hour)},
+		"evicted by keeper k":    {revoke(wire.VerbEvict, "root", time.Hour), revoke(wire.VerbEvict, "k", 0)},
+		"banned by keeper root":  {revoke(wire.VerbBan, "root", 0), revoke(wire.VerbEvict, "k", time.Hour)},
+		"banned by keeper k":     {revoke(wire.VerbBan, "k", time.Hour), revoke(wire.VerbEvict, "j", 0)},
+	} {
+		if got := RevocationError(list, own, false); got == nil || !strings.Contains(got.Error(), want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 // One closed connection proves nothing, because the member may be busy or restarting.
 func TestRefusalsCountIfNoMemberAcceptsTheNode(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {

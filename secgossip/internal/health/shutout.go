@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -91,9 +92,11 @@ func (m *Monitor) findRevoked(refused bool) *ShutOut {
 	return RevocationError(m.config.Revocations.ListForNode(own.Name, own.SigningKey), own, refused)
 }
 
-// RevocationError returns the error for the latest revocation in about that applies to own, or nil. about
-// must be sorted oldest first. A ban that is older than the credential applies only if refused is true,
-// because such a ban was probably lifted before the credential was issued.
+// RevocationError returns the error for a revocation in about that applies to own, or nil. It names a ban if there
+// is one, because a new identity does not help then. Otherwise it names the revocation with the latest cutoff time.
+//
+// A ban that is older than the credential applies only if refused is true, because such a ban was probably lifted
+// before the credential was issued.
 func RevocationError(about []*epochs.VerifiedRevocation, own *pki.Credential, refused bool) *ShutOut {
 	issued := issuedAt(own)
 	all := slices.DeleteFunc(about, func(one *epochs.VerifiedRevocation) bool {
@@ -102,7 +105,10 @@ func RevocationError(about []*epochs.VerifiedRevocation, own *pki.Credential, re
 	if len(all) == 0 {
 		return nil
 	}
-	one, done, unban := all[len(all)-1], "revoked", ""
+	one := slices.MaxFunc(all, func(a, b *epochs.VerifiedRevocation) int {
+		return cmp.Or(a.Before.Compare(b.Before), a.Issued.Compare(b.Issued)) // a ban has the latest cutoff time
+	})
+	done, unban := "revoked", ""
 	switch one.Verb {
 	case wire.VerbEvict:
 		done = "evicted"
