@@ -320,7 +320,7 @@ var defences = map[string]string{
 		"TestRunnerForgetsNoEventThatIsStillValid TestRunnerWithACompleteJournalAcceptsEventsFromBeforeItsStart " +
 		"TestRunnerAsksWhetherAClientWasRevoked TestRunnerRefusesAndCountsUnverifiedEvents " +
 		"TestRunnerEndsAtAnInvalidMessage TestDamagedFramesAreRefused " +
-		"FuzzParsedIsWrittenTheSame TestSlowReaderLosesOnlyTheOldestOfferedMessages " +
+		"FuzzParsedIsWrittenTheSame TestSlowReaderLosesOnlyOfferedMessages TestLinkEndsAtAnythingUnknown " +
 		"TestSendQueueIsLimitedInBytes TestLongestRunsFitTheLink TestLargestMessagesFitTheirFrames " +
 		"TestRunnerFolderMustBePrivate TestStatusOfASilentRunnerIsItsLastStatus " +
 		"TestReloadThatEitherProcessRefusesChangesNothing TestReplyToTheWrongReloadPhaseIsAnError " +
