@@ -1,6 +1,7 @@
 package docs
 
-// defences maps each threat id in threats.md to the tests of its defence.
+// defences maps each threat id in threats.md to the tests of its defence. `make defences` verifies that one test of
+// each id fails without the defence. See internal/test/defences.
 var defences = map[string]string{
 	"N02": "TestReplayIsDropped TestDatagramBehindTheWindowIsDropped TestCopiesOpenedAtOnceAreAcceptedOnce " +
 		"TestPeerAddedTwiceKeepsItsWindow TestRecordedTrafficIsNeverAcceptedAgain TestReplayToAnotherNodeIsDropped " +
@@ -197,7 +198,8 @@ var defences = map[string]string{
 		"TestStreamsAloneRepairALongAbsence TestWithStreamGetsAllTimeLeftAfterTheDial " +
 		"TestEventsFromBeforeAStartAreNotMissedHoweverLateTheNextComes TestEventsFromBeforeThisRunAreAwaitedOnce " +
 		"TestOnlyObtainableEventsAreAwaited TestFirstEventAfterARestartWaitsForNothingThatExpired " +
-		"TestEventsHoursApartWaitForNothingAndNoneIsMissed TestInflatedSummaryDoesNotReorderLaterEvents",
+		"TestEventsHoursApartWaitForNothingAndNoneIsMissed TestInflatedSummaryDoesNotReorderLaterEvents " +
+		"TestPacketsAloneRepairALostEvent",
 	"C07": "TestDeclaredLengthsInAStreamCostNoMemory TestStateThatNoMemberWritesIsRefused TestStreamIsFilteredAtBothEnds " +
 		"TestRosterIsFullAt4096Nodes TestDamagedRecordIsRefused TestBatchOverItsLimitsIsRefused",
 	"C08": "TestRelayedProbesAreLimited TestProbeWithAFalseSourceIsForged TestEndpointThatIsNoHostIsRefused " +

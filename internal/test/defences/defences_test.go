@@ -16,7 +16,7 @@ import (
 	"testing"
 )
 
-var ids = flag.String("ids", "", "remove the defences with these threat ids, separated by commas or spaces, or `all`")
+var ids = flag.String("ids", "", "remove the defences with these threat ids, separated by commas or spaces, or all")
 
 // moduleDir is the top folder of the source tree.
 const moduleDir = "../../.."

@@ -55,9 +55,9 @@ var removals = []removal{
 	},
 	{
 		id: "N09", effect: "any number of handshakes compute at once",
-		file: "internal/slots/conn.go", test: "TestHandshakeThatWaitsHasNoTurn",
-		old: "if err := c.awaitTurn(); err != nil {",
-		new: "if err := error(nil); err != nil {",
+		file: "internal/slots/semaphore.go", test: "TestHandshakeThatWaitsHasNoTurn",
+		old: "awaitTurn() error {",
+		new: "awaitTurn() error { return nil;",
 	},
 	{
 		id: "N10", effect: "the gossip port accepts any MAC",
@@ -235,7 +235,7 @@ var removals = []removal{
 	},
 	{
 		id: "C02", effect: "one member's report marks another member as dead",
-		file: "secgossip/internal/guard/filter.go", test: "TestOneAccuserCannotFailAMember",
+		file: "secgossip/internal/guard/filter.go", test: "TestFilterSelectsMessagesForMemberlist",
 		old: "append(accepted, m.convertDead())",
 		new: "append(accepted, m)",
 	},
@@ -258,8 +258,8 @@ var removals = []removal{
 		new: "!twice",
 	},
 	{
-		id: "C06", effect: "members do not send the events that another member lacks",
-		file: "secgossip/internal/events/repair.go", test: "TestEventThatNoDatagramBroughtIsRepaired", testDir: "secgossip",
+		id: "C06", effect: "members send no packets with the events that another member lacks",
+		file: "secgossip/internal/events/repair.go", test: "TestPacketsAloneRepairALostEvent", testDir: "secgossip",
 		old: "for len(items) > 0 {",
 		new: "for false {",
 	},
@@ -378,14 +378,14 @@ var removals = []removal{
 		new: "unix.PR_SET_DUMPABLE, 1,",
 	},
 	{
-		id: "L04", effect: "a handler keeps the descriptors that the agent inherited",
-		file: "handler/internal/sandbox/init_linux.go", test: "TestHandlerHasThreeDescriptors",
-		old: "err == nil && fd > 2",
-		new: "false && err == nil",
+		id: "L04", effect: "a handler inherits the agent's environment",
+		file: "handler/internal/sandbox/start_linux.go", test: "TestNothingIsInheritedFromTheAgentsEnvironment", testDir: "handler",
+		old: "s.c.withHome(env,",
+		new: "s.c.withHome(append(env, os.Environ()...),",
 	},
 	{
-		id: "L05", effect: "a handler keeps the bounding set of capabilities",
-		file: "handler/internal/sandbox/job_linux.go", test: "TestKernelConfirmsTheConfinement",
+		id: "L05", effect: "the sandbox does not empty the bounding set of capabilities",
+		file: "handler/internal/sandbox/spec_linux.go", test: "TestKernelConfirmsTheConfinement",
 		old: "EmptyBounding: c.canEmptyBounding(),",
 		new: "",
 	},
@@ -402,7 +402,7 @@ var removals = []removal{
 		new: "os.OpenFile(path, os.O_RDONLY",
 	},
 	{
-		id: "L08", effect: "Landlock does not restrict a handler",
+		id: "L08", effect: "the sandbox does not apply Landlock",
 		file: "handler/internal/sandbox/landlock_linux.go", test: "TestPrivateDirectoryCannotBeReadWhateverItsModes",
 		old: "if spec.Landlock == 0 {",
 		new: "if true {",
