@@ -319,7 +319,7 @@ func TestFilesAreThoseOfAHome(t *testing.T) {
 }
 
 func TestLogKeysAreThoseOfTheCode(t *testing.T) {
-	dirs := []string{"../internal/agent", "../internal/runner", "../internal/network", "../internal/service", "../internal/runnerclient", "../internal/logs", "../internal/rpc", "../handler", "../handler/internal/sandbox", "../secgossip"}
+	dirs := []string{"../internal/agent", "../internal/runner", "../internal/network", "../internal/service", "../internal/logs", "../internal/rpc", "../handler", "../handler/internal/sandbox", "../secgossip"}
 	core, err := filepath.Glob("../secgossip/internal/*")
 	if err != nil || len(core) == 0 {
 		t.Fatalf("the parts of the core: %q, %v", core, err)
