@@ -63,7 +63,10 @@ func makeAgentHome(t *testing.T, made time.Time) (dir, addr string) {
 func runAgent(t *testing.T, dir, addr string) (stop func()) {
 	t.Helper()
 	at := home.Home(dir)
-	all := settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: addr, Profile: "local"})
+	all, err := settings.Values{}.Add("bind", "127.0.0.1:0").Add("rpc-addr", addr).Add("profile", "local").Parse()
+	if err != nil {
+		t.Fatal(err)
+	}
 	signals, ended := make(chan os.Signal, 1), make(chan error, 1)
 	go func() { ended <- agent.Run("", at, all, agent.Source{}, t.Output(), signals) }()
 	stop = sync.OnceFunc(func() {

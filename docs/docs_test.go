@@ -246,7 +246,7 @@ func TestCommandsAreThoseOfTheProgram(t *testing.T) {
 
 func TestSettingsAreThoseOfTheAgent(t *testing.T) {
 	source := read(t, "../internal/settings/settings.go")
-	compare(t, "settings", firstColumn(t, "configuration.md", "## Settings"), allMatches("`yaml:\"([a-z][a-z-]*)\"`", source))
+	compare(t, "settings", firstColumn(t, "configuration.md", "## Settings"), allMatches(`(?m)^\t\t\{"([a-z][a-z-]*)", `, source))
 	for _, row := range rows(t, "configuration.md", "## Settings") {
 		value := row[1]
 		if regexp.MustCompile(`\d`).MatchString(value) && value != "0" && !strings.Contains(source, strconv.Quote(value)) {
@@ -263,7 +263,7 @@ func TestSettingsOfHandlersAreThoseOfTheAgent(t *testing.T) {
 		got = append(got, row[0])
 		defaults[row[0]] = row[1]
 	}
-	compare(t, "settings of a handler", got, allMatches("`yaml:\"([a-z][a-z-]*)\"`", source))
+	compare(t, "settings of a handler", got, allMatches(`\{name: "([a-z][a-z-]*)"`, source))
 	constants := constantsOf(t, "../handler", "settings.go")
 	if value, ok := constants["DefaultTimeout"]; !ok || !isDuration(defaults["timeout"], value.ExactString()) {
 		t.Errorf("handlers.md gives timeout the default %s, the code %v", defaults["timeout"], value)

@@ -170,21 +170,19 @@ func writeRestoredSettings(w io.Writer, at home.Home) {
 		fmt.Fprintf(w, "Its settings cannot be read: %s\n", safeText(err.Error()))
 		return
 	}
-	handlers := slices.Clone(inFiles.EventHandlers)
-	for _, own := range inFiles.Handlers {
-		handlers = append(handlers, cmp.Or(own.Name, own.Run))
-	}
-	inFolder, _ := inFiles.FolderHandlers(settings.ListFolder(at))
-	for _, spec := range inFolder {
-		handlers = append(handlers, spec.Name)
+	all, _ := inFiles.Parse() // the agent reports invalid settings
+	all, _ = all.WithFolder(settings.ListFolder(at))
+	var handlers []string
+	for _, spec := range all.Handlers {
+		handlers = append(handlers, cmp.Or(spec.Name, spec.String()))
 	}
 	var tags []string
-	for _, name := range slices.Sorted(maps.Keys(inFiles.Tags)) {
-		tags = append(tags, name+"="+inFiles.Tags[name])
+	for _, name := range slices.Sorted(maps.Keys(all.Tags)) {
+		tags = append(tags, name+"="+all.Tags[name])
 	}
 	list := func(items ...string) string { return cmp.Or(safeText(strings.Join(items, ", ")), "none") }
 	fmt.Fprintf(w, "Its settings have:\n  handlers: %s\n  tags: %s\n  rpc-addr: %s\n  metrics-addr: %s\n",
-		list(handlers...), list(tags...), list(cmp.Or(inFiles.RPCAddr, settings.Default().RPCAddr)), list(inFiles.MetricsAddr))
+		list(handlers...), list(tags...), list(all.RPC.String()), list(inFiles.Text("metrics-addr")))
 	fmt.Fprint(w, "Later settings, and programs and folders outside the home, are missing. Compare with config.yaml, config.d and handlers of another host.\n")
 }
 

@@ -67,7 +67,7 @@ func newEnrollCmd(e *env) *cobra.Command {
 
 // enrollHome reads an invitation, requests a certificate from the keeper, and creates the home. It returns
 // the new identity.
-func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Settings, node string) (who pki.Identity, err error) {
+func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.FirstConfig, node string) (who pki.Identity, err error) {
 	if err := at.CheckEnroll(); err != nil {
 		return who, err // fail before the prompt for the invitation
 	}
@@ -103,7 +103,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Setti
 			return nil
 		}
 		first.RetryJoin, first.Profile = got.Join, got.Profile
-		admitted.Config, err = settings.ConfigFor(first)
+		admitted.Config, err = first.Marshal()
 		return err
 	})
 	return who, err

@@ -54,7 +54,7 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 	}
 	ours, err := settings.FromSerf(theirs, config.Host{Node: node, Open: settings.ReadAny, IsForAnotherHost: true, IsSerfRunning: beside})
 	if err == nil {
-		err = settings.Default().Merge(ours.Settings).Check()
+		_, err = ours.Values.Parse()
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)

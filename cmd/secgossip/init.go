@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -44,7 +43,7 @@ func newInitCmd(e *env) *cobra.Command {
 			if isLocalAddress(e.rpcAddr) {
 				first.RPCAddr = e.rpcAddr
 			}
-			if req.Config, err = settings.ConfigFor(first); err != nil {
+			if req.Config, err = first.Marshal(); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
 			if err := cmp.Or(at.CheckVacant(), agent.checkStartable(at)); err != nil {

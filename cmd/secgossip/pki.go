@@ -73,7 +73,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 			if order.StateDir, err = settings.StateDirOf(at); err != nil {
 				return err
 			}
-			if order.Config, err = settings.ConfigFor(settings.Settings{Advertise: advertisedAddresses(advertise), RetryJoin: seeds}); err != nil {
+			if order.Config, err = (settings.FirstConfig{Advertise: advertisedAddresses(advertise), RetryJoin: seeds}).Marshal(); err != nil {
 				return fmt.Errorf("%w: --advertise: %w", errUsage, err)
 			}
 			ctx, stop := untilSignal(cmd.Context())

@@ -98,22 +98,21 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 		return exitFailed
 	}
 	own := settings.NewFiles(at, nil)
-	merge := func(inHome settings.Settings, err error) (settings.Settings, error) {
+	merge := func(inHome settings.Values, err error) (settings.Settings, error) {
 		if err != nil {
-			return inHome, err
+			return settings.Settings{}, err
 		}
 		theirs, err := config.Read(files, settings.ReadTrusted)
 		if err != nil {
-			return inHome, err
+			return settings.Settings{}, err
 		}
 		ours, err := e.translateSerfSettings(theirs.Merge(flags), at)
-		ours.LogFormat = logs.Text // serf.CopyLog converts the text format to Serf's format
-		return settings.Default().Merge(inHome).Merge(ours), err
+		if err != nil {
+			return settings.Settings{}, err
+		}
+		return inHome.Merge(ours).Add("log-format", logs.Text).Parse() // serf.CopyLog converts the text format to Serf's format
 	}
 	all, err := merge(own.Read())
-	if err == nil {
-		err = all.Check()
-	}
 	if err != nil {
 		fmt.Fprintf(log, "==> %s\n", safeLines(err.Error()))
 		return exitFailed

@@ -12,27 +12,27 @@ import (
 )
 
 // settingsOfSerf translates the agent flags that only Serf has into settings; see normalizeFlags.
-func (e *env) settingsOfSerf(at home.Home) (settings.Settings, error) {
+func (e *env) settingsOfSerf(at home.Home) (settings.Values, error) {
 	if len(e.serfFlags) == 0 {
-		return settings.Settings{}, nil
+		return nil, nil
 	}
 	var theirs config.Config
 	flags := flag.NewFlagSet("agent", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	theirs.Flags(flags)
 	if err := flags.Parse(e.serfFlags); err != nil {
-		return settings.Settings{}, err
+		return nil, err
 	}
 	return e.translateSerfSettings(theirs, at)
 }
 
 // translateSerfSettings translates Serf settings, and warns about each setting that has no equivalent.
-func (e *env) translateSerfSettings(theirs config.Config, at home.Home) (settings.Settings, error) {
+func (e *env) translateSerfSettings(theirs config.Config, at home.Home) (settings.Values, error) {
 	ours, err := settings.FromSerf(theirs, config.Host{Node: nodeOf(at), Open: settings.ReadTrusted})
 	for _, remark := range ours.Remarks {
 		e.warn(fmt.Sprintf("%s: %s", remark.Setting, shell.WriteStep(remark.Next, nil)))
 	}
-	return ours.Settings, err
+	return ours.Values, err
 }
 
 // nodeOf returns the name of the node of a home, or "" if the home has no node. The certificate in the home may have

@@ -37,21 +37,21 @@ func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
 }
 
 // firstSettings validates the flags and returns the initial settings of the new home.
-func (a *agentSetup) firstSettings() (settings.Settings, error) {
-	reached, runs := settings.Settings{Advertise: advertisedAddresses(a.advertise)}, settings.Settings{EventHandlers: a.handlers}
-	if _, err := settings.ConfigFor(reached); err != nil {
-		return reached, fmt.Errorf("%w: --advertise: %w", errUsage, err)
+func (a *agentSetup) firstSettings() (settings.FirstConfig, error) {
+	first := settings.FirstConfig{Advertise: advertisedAddresses(a.advertise)}
+	if _, err := first.Marshal(); err != nil {
+		return first, fmt.Errorf("%w: --advertise: %w", errUsage, err)
 	}
-	if _, err := settings.ConfigFor(runs); err != nil {
-		return runs, fmt.Errorf("%w: --event-handler: %w", errUsage, err)
+	first.EventHandlers, first.HandlerWritable, first.HandlerNetwork = a.handlers, a.writablePaths, a.hasNetwork
+	if _, err := first.Marshal(); err != nil {
+		return first, fmt.Errorf("%w: --event-handler: %w", errUsage, err)
 	}
 	for _, path := range a.writablePaths {
 		if !filepath.IsAbs(path) {
-			return runs, fmt.Errorf("%w: --handler-writable: %q: use an absolute path", errUsage, path)
+			return first, fmt.Errorf("%w: --handler-writable: %q: use an absolute path", errUsage, path)
 		}
 	}
-	runs.HandlerWritable, runs.HandlerNetwork = a.writablePaths, a.hasNetwork
-	return reached.Merge(runs), nil
+	return first, nil
 }
 
 // createWritable creates the folder path for the default user of handlers. It does not change an existing path.

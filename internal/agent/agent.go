@@ -75,16 +75,12 @@ type Findings struct{ Settings, Limits, Addresses, Home, Handlers error }
 
 // Find performs the checks of Check and returns the problems by category.
 func Find(at home.Home, chosen settings.Settings, known error) Findings {
-	plan, err := chosen.Plan()
-	if s := handler.Sandbox(chosen.HandlerSandbox); s != handler.Strict && s != handler.Reduced {
-		chosen.HandlerSandbox = settings.Default().HandlerSandbox // Plan has already reported this value
-	}
 	return Findings{
-		Settings:  errors.Join(known, err),
-		Limits:    checkDescriptors(plan.RunsAtOnce()),
-		Addresses: network.CheckAddresses(at, plan),
-		Home:      at.CheckNode(chosen.StateDir, chosen.Unlock(), chosen.Keyring == settings.KeyringMemory, time.Now()),
-		Handlers:  runner.Check(at, chosen, plan),
+		Settings:  known,
+		Limits:    checkDescriptors(chosen.RunsAtOnce()),
+		Addresses: network.CheckAddresses(at, chosen),
+		Home:      at.CheckNode(chosen.StateDir, chosen.Unlock, chosen.Keyring == settings.KeyringMemory, time.Now()),
+		Handlers:  runner.Check(at, chosen),
 	}
 }
 

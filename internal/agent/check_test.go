@@ -4,12 +4,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
-
-	"github.com/secgossip/secgossip/internal/settings"
 )
 
 func TestCheckReportsAProviderThatCannotRun(t *testing.T) {
-	missing := loopbackSettings().Merge(settings.Settings{RetryJoin: []string{"exec:/no/such/program"}})
+	missing := loopbackSettings("retry-join=exec:/no/such/program")
 	if err := Check(newHome(t), missing, nil); !errors.Is(err, ErrSetup) || !strings.Contains(err.Error(), "provider") {
 		t.Errorf("got %v, want %v with the provider", err, ErrSetup)
 	}

@@ -4,12 +4,12 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/settings"
-	"github.com/secgossip/secgossip/secgossip"
 )
 
 // TestMain lets the test binary act as the network process and as the shim.
@@ -28,9 +28,18 @@ func newHome(t *testing.T) home.Home {
 	return at
 }
 
-// loopbackSettings returns settings for an agent on free loopback ports.
-func loopbackSettings() settings.Settings {
-	return settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", Profile: string(secgossip.ProfileLocal)})
+// loopbackSettings returns settings for an agent on free loopback ports. Each flag has the form KEY=TEXT and must be valid.
+func loopbackSettings(flags ...string) settings.Settings {
+	var values settings.Values
+	for _, flag := range append([]string{"bind=127.0.0.1:0", "rpc-addr=127.0.0.1:0", "profile=local"}, flags...) {
+		key, text, _ := strings.Cut(flag, "=")
+		values = values.Add(key, text)
+	}
+	chosen, err := values.Parse()
+	if err != nil {
+		panic(err)
+	}
+	return chosen
 }
 
 func check(t *testing.T, err error) {

@@ -3,8 +3,8 @@ package agent
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"syscall"
 	"testing"
@@ -30,12 +30,12 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 	check(t, err)
 	defer lock.Close()
 	for want, test := range map[string]struct {
-		at   home.Home
-		over settings.Settings
+		at       home.Home
+		settings settings.Settings
 	}{
-		"the address is not on this host":           {newHome(t), settings.Settings{Bind: "192.0.2.1"}},
-		"the clock of this host is behind":          {behind, settings.Settings{}},
-		"another agent is running with this home: ": {running, settings.Settings{}},
+		"the address is not on this host":           {newHome(t), loopbackSettings("bind=192.0.2.1")},
+		"the clock of this host is behind":          {behind, loopbackSettings()},
+		"another agent is running with this home: ": {running, loopbackSettings()},
 	} {
 		signals := make(chan os.Signal, 1)
 		reader, log := io.Pipe()
@@ -54,7 +54,7 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 				}
 			}
 		}()
-		if err := Run("", test.at, loopbackSettings().Merge(test.over), Source{}, log, signals); err != nil {
+		if err := Run("", test.at, test.settings, Source{}, log, signals); err != nil {
 			t.Errorf("%s: %v", want, err)
 		}
 		log.Close()
@@ -65,9 +65,9 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 func TestAHomeIsFreeWhenItsAgentWasRefused(t *testing.T) {
 	at := newHome(t)
 	for range 2 {
-		settings := loopbackSettings().Merge(settings.Settings{Advertise: make([]string, 9)})
-		for i := range settings.Advertise { // more addresses than a node may advertise
-			settings.Advertise[i] = fmt.Sprintf("192.0.2.%d", i+1)
+		settings := loopbackSettings()
+		for i := range byte(9) { // more addresses than a node may advertise
+			settings.Advertise = append(settings.Advertise, netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, i + 1}), 7946))
 		}
 		if err := Run("", at, settings, Source{}, os.Stderr, nil); !errors.Is(err, link.ErrSetup) {
 			t.Errorf("got %v, want %v", err, link.ErrSetup)

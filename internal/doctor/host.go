@@ -32,15 +32,12 @@ type host struct {
 func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Finding) {
 	h := &host{homeDir: at}
 	files := settings.NewFiles(at, nil)
-	chosen, mistakes := files.Read()
-	if partly, ok := errors.AsType[*settings.Mistakes](mistakes); ok {
-		chosen = partly.Rest
-	}
-	chosen = settings.Default().Merge(chosen)
+	values, mistakes := files.Read()
+	chosen, badValues := values.Parse()
 	h.settings = chosen
 	dir := at.StateDir(chosen.StateDir)
 	h.readIdentity(dir)
-	all := agent.Find(at, chosen, errors.Join(mistakes, files.CheckNames()))
+	all := agent.Find(at, chosen, errors.Join(mistakes, files.CheckNames(), badValues))
 	if owner, ok := at.OtherOwner(); ok {
 		// Report the owner once, instead of an error for each file.
 		h.findings = append(h.findings, Finding{
@@ -165,13 +162,12 @@ func (h *host) nameFinding(place string, err error) Finding {
 
 // addressNote returns a note if the settings advertise an address that no interface of this host has.
 func (h *host) addressNote(chosen settings.Settings) []Finding {
-	plan, _ := chosen.Plan() // the check of the settings reports this error
 	own, err := net.InterfaceAddrs()
 	if err != nil {
 		return nil
 	}
-	for _, at := range plan.Advertise {
-		if !at.IsValid() || slices.ContainsFunc(own, func(a net.Addr) bool {
+	for _, at := range chosen.Advertise {
+		if slices.ContainsFunc(own, func(a net.Addr) bool {
 			return strings.HasPrefix(a.String(), at.Addr().String()+"/") || at.Addr().IsLoopback()
 		}) {
 			continue

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,7 +19,6 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/settings"
-	"github.com/secgossip/secgossip/secgossip"
 )
 
 // newHome creates a home with a new cluster.
@@ -33,9 +33,18 @@ func newHome(t *testing.T) home.Home {
 	return at
 }
 
-// loopback returns settings for an agent that listens on free loopback ports.
-func loopback() settings.Settings {
-	return settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", Profile: string(secgossip.ProfileLocal)})
+// loopback returns settings for an agent on free loopback ports. Each flag has the form KEY=TEXT and must be valid.
+func loopback(flags ...string) settings.Settings {
+	var values settings.Values
+	for _, flag := range append([]string{"bind=127.0.0.1:0", "rpc-addr=127.0.0.1:0", "profile=local"}, flags...) {
+		key, text, _ := strings.Cut(flag, "=")
+		values = values.Add(key, text)
+	}
+	chosen, err := values.Parse()
+	if err != nil {
+		panic(err)
+	}
+	return chosen
 }
 
 // listenSilently starts a listener that accepts connections and never replies.
@@ -98,8 +107,8 @@ func TestAnAgentThatIsJoiningCanBeStopped(t *testing.T) {
 	at := newHome(t)
 	address, taken := listenSilently(t)
 	leaks := goleak.IgnoreCurrent()
-	for what, settings := range map[string]settings.Settings{"join": {Join: []string{address}}, "retry-join": {RetryJoin: []string{address}}} {
-		a, err := Start(at, loopback().Merge(settings), io.Discard)
+	for _, what := range []string{"join", "retry-join"} {
+		a, err := Start(at, loopback(what+"="+address), io.Discard)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -120,24 +129,23 @@ func TestFailedStartLeavesNothingRunning(t *testing.T) {
 	check(t, err)
 	defer lock.Close()
 	leaks := goleak.IgnoreCurrent()
-	var tooMany []string
+	tooMany := loopback("bind=127.0.0.1:1")
 	for i := range 9 {
-		tooMany = append(tooMany, fmt.Sprintf("192.0.2.%d", i+1))
+		tooMany.Advertise = append(tooMany.Advertise, netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:1", i+1)))
 	}
 	for what, test := range map[string]struct {
-		at    home.Home
-		over  settings.Settings
-		setup bool // whether the error must wrap link.ErrSetup
+		at       home.Home
+		settings settings.Settings
+		setup    bool // whether the error must wrap link.ErrSetup
 	}{
-		"settings":      {at, settings.Settings{Bind: "host"}, true},
-		"no home":       {home.Home(t.TempDir()), settings.Settings{}, true},
-		"rpc-addr":      {at, settings.Settings{RPCAddr: taken}, false},
-		"bind":          {at, settings.Settings{Bind: taken}, false},
-		"advertised":    {at, settings.Settings{Bind: "127.0.0.1:1", Advertise: tooMany}, true},
-		"home is taken": {running, settings.Settings{}, false},
+		"no home":       {home.Home(t.TempDir()), loopback(), true},
+		"rpc-addr":      {at, loopback("rpc-addr=" + taken), false},
+		"bind":          {at, loopback("bind=" + taken), false},
+		"advertised":    {at, tooMany, true},
+		"home is taken": {running, loopback(), false},
 	} {
 		t.Run(what, func(t *testing.T) {
-			a, err := Start(test.at, loopback().Merge(test.over), io.Discard)
+			a, err := Start(test.at, test.settings, io.Discard)
 			if err == nil {
 				a.Close()
 				t.Fatal("it was started")
@@ -152,12 +160,7 @@ func TestFailedStartLeavesNothingRunning(t *testing.T) {
 
 // Imported settings may repeat an address that config.yaml already contains.
 func TestAnAddressThatIsNamedTwiceIsAdvertisedOnce(t *testing.T) {
-	over := settings.Settings{Bind: "127.0.0.1:7946", Advertise: []string{"192.0.2.1", "192.0.2.1:7946", "192.0.2.1:7947", "192.0.2.1"}}
-	plan, err := settings.Default().Merge(over).Plan()
-	if err != nil {
-		t.Fatal(err)
-	}
-	a := &agent{plan: plan}
+	a := &agent{settings: loopback("bind=127.0.0.1:7946", "advertise=192.0.2.1, 192.0.2.1:7946, 192.0.2.1:7947, 192.0.2.1")}
 	if got := fmt.Sprint(a.advertisedAddresses()); got != "[192.0.2.1:7946 192.0.2.1:7947]" {
 		t.Errorf("got %s", got)
 	}
@@ -168,7 +171,7 @@ func TestBannerShowsHandlerUsers(t *testing.T) {
 	for want, specs := range map[string][]handler.Spec{
 		"none": nil, "1, as ": make([]handler.Spec, 1), "2, as ": {{}, own},
 	} {
-		got := settings.Default().HandlersText(settings.Plan{Handlers: specs})
+		got := settings.Settings{Handlers: specs}.HandlersText()
 		if !strings.HasPrefix(got, want) || strings.Contains(got, "''") {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -183,14 +186,14 @@ func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 	at := newHome(t)
 	settings := loopback()
 	if canRunHandlers(t) {
-		settings.EventHandlers = []string{"member-join=/bin/sh"} // fails, because its input is not a shell script
+		settings = loopback("event-handler=member-join=/bin/sh") // fails, because its input is not a shell script
 	}
 	a, err := Start(at, settings, io.Discard)
 	check(t, err)
 	defer a.Close()
 	answer, err := a.agent.runner.Status()
 	check(t, err)
-	if len(answer.Handlers) != len(settings.EventHandlers) {
+	if len(answer.Handlers) != len(settings.Handlers) {
 		t.Errorf("got %+v", answer)
 	}
 	for _, h := range answer.Handlers {

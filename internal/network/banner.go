@@ -11,7 +11,7 @@ func (a *agent) banner() string {
 	rows := [][2]string{
 		{"Cluster", fmt.Sprintf("'%s' (%s)", a.identity.Trust.ClusterName(), a.identity.Trust.Cluster())},
 		{"Node name", fmt.Sprintf("'%s'", a.identity.Identity.Name)},
-		{"Bind addr", fmt.Sprintf("'%s'", netip.AddrPortFrom(a.plan.Bind.Addr(), a.node.Port()))},
+		{"Bind addr", fmt.Sprintf("'%s'", netip.AddrPortFrom(a.settings.Bind.Addr.Addr(), a.node.Port()))},
 		{"Advertise addr", fmt.Sprintf("'%s'", a.node.Endpoint())},
 		{"RPC addr", fmt.Sprintf("'%s'", a.rpc.Addr())},
 		{"Encrypted", a.encryptionText()},

@@ -20,7 +20,7 @@ import (
 // CheckAddresses tests whether an agent could listen on its configured addresses. The error lists addresses
 // that are not on this host, ports that are in use or privileged, and ports that appear in two settings. A
 // port that the home's own agent uses is not an error. CheckAddresses closes all sockets before it returns.
-func CheckAddresses(at home.Home, plan settings.Plan) error {
+func CheckAddresses(at home.Home, chosen settings.Settings) error {
 	var problems []error
 	var open []io.Closer
 	defer func() {
@@ -29,15 +29,15 @@ func CheckAddresses(at home.Home, plan settings.Plan) error {
 		}
 	}()
 	var figures netip.AddrPort // invalid if metrics are off or use a Unix socket
-	if plan.MetricsNetwork == "tcp" {
-		figures, _ = netip.ParseAddrPort(plan.MetricsAddr) // Plan has validated it
+	if chosen.Metrics.Network == "tcp" {
+		figures, _ = netip.ParseAddrPort(chosen.Metrics.Addr) // Parse has validated it
 	}
 	for _, one := range []struct {
 		flag string
 		addr netip.AddrPort
-	}{{"bind", plan.Bind}, {"rpc-addr", plan.RPC}, {metricsAddr, figures}} {
+	}{{"bind", chosen.Bind.Addr}, {"rpc-addr", chosen.RPC}, {metricsAddr, figures}} {
 		if !one.addr.IsValid() {
-			continue // not set, or Plan has reported the error
+			continue // not set, or Parse has reported the error
 		}
 		sockets, err := tryAddress(one.addr, one.flag == "bind")
 		open = append(open, sockets...)
@@ -63,8 +63,8 @@ func CheckAddresses(at home.Home, plan settings.Plan) error {
 			problems = append(problems, fmt.Errorf("%s: %w", one.flag, err))
 		}
 	}
-	if plan.MetricsNetwork == "unix" {
-		if _, err := os.Stat(filepath.Dir(plan.MetricsAddr)); err != nil {
+	if chosen.Metrics.Network == "unix" {
+		if _, err := os.Stat(filepath.Dir(chosen.Metrics.Addr)); err != nil {
 			problems = append(problems, metricsError(err))
 		}
 	}

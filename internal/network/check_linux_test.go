@@ -4,8 +4,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-
-	"github.com/secgossip/secgossip/internal/settings"
 )
 
 func TestCheckNamesAddressesThatAnAgentCannotOpen(t *testing.T) {
@@ -24,10 +22,9 @@ func TestCheckNamesAddressesThatAnAgentCannotOpen(t *testing.T) {
 		"not on this host":  {"192.0.2.1:7374", "metrics-addr: address 192.0.2.1 is not on this host now"},
 		"named by two keys": {addr, "address " + addr + " is already in use; two settings name this port"},
 	} {
-		plan, err := settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: addr, MetricsAddr: test.metrics}).Plan()
-		check(t, err)
+		chosen := loopback("rpc-addr="+addr, "metrics-addr="+test.metrics)
 		got := ""
-		if err := CheckAddresses(at, plan); err != nil {
+		if err := CheckAddresses(at, chosen); err != nil {
 			got = err.Error()
 			if with, ok := err.(interface{ Unwrap() []error }); ok {
 				if hint, ok := with.Unwrap()[0].(interface{ Hint() string }); ok {

@@ -107,7 +107,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 			answer.Join = a.rpcAddressesFor(local)
 		} else {
 			met := a.liveAddresses() // includes other members, in case this node is down
-			answer.Join, answer.Profile = met[:min(len(met), enroll.MaxJoin)], a.settings.Profile
+			answer.Join, answer.Profile = met[:min(len(met), enroll.MaxJoin)], string(a.settings.Profile)
 		}
 	case enroll.Used:
 		record.Result = "the invitation was used already, " + answer.Detail
@@ -125,7 +125,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 // rpcAddressesFor returns the RPC address for an enrolling client that reached the gossip port at the address
 // local. It returns nil if that RPC address would be reachable only from this host.
 func (a *agent) rpcAddressesFor(local net.Addr) []string {
-	at := a.plan.RPC
+	at := a.settings.RPC
 	if tcp, ok := local.(*net.TCPAddr); ok && at.Addr().IsUnspecified() {
 		at = netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), at.Port())
 	}

@@ -26,7 +26,7 @@ func TestInvitedClientReceivesReachableRPCAddress(t *testing.T) {
 		{"[::]:7373", "[::ffff:10.0.0.7]:7946", []string{"10.0.0.7:7373"}},
 		{"0.0.0.0:7373", "127.0.0.1:7946", nil},
 	} {
-		a := &agent{plan: settings.Plan{RPC: netip.MustParseAddrPort(test.rpc)}}
+		a := &agent{settings: settings.Settings{RPC: netip.MustParseAddrPort(test.rpc)}}
 		if got := a.rpcAddressesFor(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(test.came))); !slices.Equal(got, test.want) {
 			t.Errorf("rpc-addr %s, reached at %s: got %q, want %q", test.rpc, test.came, got, test.want)
 		}

@@ -3,7 +3,6 @@ package network
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -34,17 +33,13 @@ type testAgent struct {
 
 // Start starts a testAgent. It does the same as Run up to the banner, and does not join.
 func Start(at home.Home, settings settings.Settings, log io.Writer) (_ *testAgent, err error) {
-	plan, err := settings.Plan()
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", link.ErrSetup, err)
-	}
 	w := &testAgent{serveDone: make(chan struct{})}
 	lock, lockErr := at.Lock()
 	if lockErr != nil && lock == nil && !errors.Is(lockErr, os.ErrNotExist) {
 		return nil, lockErr
 	}
 	w.lock = lock
-	if w.runner, err = runner.New(at, settings, plan, runner.Account{}, io.Discard); err != nil {
+	if w.runner, err = runner.New(at, settings, runner.Account{}, io.Discard); err != nil {
 		lock.Close()
 		return nil, err
 	}
@@ -57,7 +52,7 @@ func Start(at home.Home, settings settings.Settings, log io.Writer) (_ *testAgen
 		_ = runnerEnd.Close()
 	}()
 	remote := serveRunner(w.link, func() {}).runner
-	if w.agent, err = startAgent(at, settings, remote, startOptions{ctx: context.Background(), handlers: settings.HandlersText(plan)}, log); err != nil {
+	if w.agent, err = startAgent(at, settings, remote, startOptions{ctx: context.Background(), handlers: settings.HandlersText()}, log); err != nil {
 		return nil, errors.Join(err, w.stopRunner())
 	}
 	return w, nil
@@ -81,10 +76,8 @@ func check(t *testing.T, err error) {
 // canRunHandlers reports whether this machine supports the handler sandbox.
 func canRunHandlers(t *testing.T) bool {
 	t.Helper()
-	settings := loopback().Merge(settings.Settings{EventHandlers: []string{"member-failed=/bin/true"}})
-	plan, err := settings.Plan()
-	check(t, err)
-	r, err := runner.New(newHome(t), settings, plan, runner.Account{}, io.Discard)
+	settings := loopback("event-handler=member-failed=/bin/true")
+	r, err := runner.New(newHome(t), settings, runner.Account{}, io.Discard)
 	if err == nil {
 		check(t, r.Close())
 	}

@@ -175,7 +175,7 @@ func (j *joiner) tryToJoin() (answered int, err error) {
 // retryJoin tries the retry-join targets until a member answers, retry-max is reached or the agent stops.
 func (a *agent) retryJoin() error {
 	series := joiner{agent: a, targets: a.settings.RetryJoin}
-	attempts, counts := newJoinSchedule(a.plan.RetryInterval, time.Now()), true
+	attempts, counts := newJoinSchedule(a.settings.RetryInterval, time.Now()), true
 	for {
 		answered, err := series.tryToJoin()
 		if err == nil {
@@ -185,7 +185,7 @@ func (a *agent) retryJoin() error {
 		if a.ctx.Err() != nil {
 			return nil
 		}
-		if counts && attempts.count == a.plan.RetryMax {
+		if counts && attempts.count == a.settings.RetryMax {
 			return a.joinProblem(fmt.Errorf("no member answered in %d attempts: %w", attempts.count, err),
 				"are those agents running, and reachable by UDP and TCP? without --retry-max the agent keeps trying")
 		}
@@ -200,7 +200,7 @@ func (a *agent) retryJoin() error {
 // of these members may be outdated, so that only a new lookup finds them.
 func (a *agent) rejoinLoop(places []string) {
 	series := joiner{agent: a, targets: places}
-	for len(places) > 0 && retry.Sleep(a.ctx, withJitter(a.plan.RetryInterval)) {
+	for len(places) > 0 && retry.Sleep(a.ctx, withJitter(a.settings.RetryInterval)) {
 		live, missing := a.countMembers()
 		// Each live member tries with probability 1/(live+1), so that the cluster makes about one attempt per
 		// interval.
@@ -231,7 +231,7 @@ func (a *agent) countMembers() (live, missing int) {
 // askProvider asks the runner to run a discovery provider and returns the addresses. It returns
 // discover.ErrNoPrograms if the provider is not in the settings.
 func (a *agent) askProvider(ctx context.Context, place string) ([]string, error) {
-	number := slices.Index(a.plan.Providers, place)
+	number := slices.Index(a.settings.Providers(), place)
 	if number < 0 {
 		return nil, discover.ErrNoPrograms
 	}
@@ -242,7 +242,7 @@ func (a *agent) askProvider(ctx context.Context, place string) ([]string, error)
 // arguments are omitted because they may contain secrets.
 func (a *agent) providerStatus() map[string]string {
 	all := make(map[string]string)
-	for number, place := range a.plan.Providers {
+	for number, place := range a.settings.Providers() {
 		path, _, _ := discover.Provider(place)
 		m := a.runner.providerResult(number)
 		text := fmt.Sprintf("%d runs, %d failures, %d addresses", m.Runs, m.Failures, len(m.Addresses))

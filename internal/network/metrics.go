@@ -16,14 +16,16 @@ import (
 // listenMetrics opens the metrics listener if metrics-addr is set. While the port is in use, the agent runs
 // without metrics and reports a problem. Missing metrics should not keep a node out of the cluster.
 func (a *agent) listenMetrics(options startOptions) error {
-	if a.plan.MetricsNetwork == "" {
+	if a.settings.Metrics.Network == "" {
 		return nil
 	}
-	open := func() (net.Listener, error) { return metrics.Listen(a.plan.MetricsNetwork, a.plan.MetricsAddr) }
-	listener, err := a.listenOrWait(options, metricsAddr, a.plan.MetricsAddr, func() (net.Listener, error) {
+	open := func() (net.Listener, error) {
+		return metrics.Listen(a.settings.Metrics.Network, a.settings.Metrics.Addr)
+	}
+	listener, err := a.listenOrWait(options, metricsAddr, a.settings.Metrics.Addr, func() (net.Listener, error) {
 		listener, err := open()
 		if isPortInUse(err) {
-			return a.listenLater(metricsAddr, a.plan.MetricsAddr, open, err), nil
+			return a.listenLater(metricsAddr, a.settings.Metrics.Addr, open, err), nil
 		}
 		return listener, err
 	})
@@ -50,10 +52,10 @@ func metricsError(err error) error {
 // socketFolder returns the folder of the metrics socket, or "" if metrics do not use a Unix socket. The agent
 // needs access to that folder to remove the socket at exit.
 func (a *agent) socketFolder() string {
-	if a.plan.MetricsNetwork != "unix" {
+	if a.settings.Metrics.Network != "unix" {
 		return ""
 	}
-	return filepath.Dir(a.plan.MetricsAddr)
+	return filepath.Dir(a.settings.Metrics.Addr)
 }
 
 // serveMetrics serves the metrics without authentication, if their listener is open.
@@ -83,7 +85,7 @@ func (a *agent) unhealthyReason() string {
 func (a *agent) collectMetrics() []metrics.Metric {
 	f := a.node.Figures()
 	var asked, unanswered uint64
-	for number := range a.plan.Providers {
+	for number := range a.settings.Providers() {
 		m := a.runner.providerResult(number)
 		asked, unanswered = asked+m.Runs, unanswered+m.Failures
 	}

@@ -18,7 +18,6 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -32,7 +31,7 @@ func TestMetricsContainNoNames(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "s")
-	settings := loopback().Merge(settings.Settings{MetricsAddr: "unix:" + path})
+	settings := loopback("metrics-addr=unix:" + path)
 	settings.Tags = map[string]string{"role": "secret-role"}
 	a, err := Start(at, settings, io.Discard)
 	if err != nil {
@@ -92,7 +91,7 @@ func TestAgentRunsWhileMetricsPortIsInUse(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	address := other.Addr().String()
-	a, err := Start(newHome(t), loopback().Merge(settings.Settings{MetricsAddr: address}), io.Discard)
+	a, err := Start(newHome(t), loopback("metrics-addr="+address), io.Discard)
 	check(t, err)
 	defer a.Close()
 	isListed := func() bool {

@@ -17,10 +17,6 @@ func (a *agent) reconfigure(c *link.Reconfigure) (changed []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	plan, err := settings.Plan()
-	if err != nil {
-		return nil, err
-	}
 	files := home.Files{Bundle: c.Bundle, Certificate: c.Certificate, Credential: c.Credential}
 	identity, err := a.identity.Reread(files, time.Now())
 	if err != nil {
@@ -45,7 +41,7 @@ func (a *agent) reconfigure(c *link.Reconfigure) (changed []string, err error) {
 		return nil, err
 	}
 	a.logger.Info("identity reloaded", "until", identity.Credential.NotAfter)
-	changed, err = a.applySettings(settings, plan)
+	changed, err = a.applySettings(settings)
 	if renewErr := a.node.Renew(identity.Raw); renewErr != nil {
 		a.logger.Error("cannot announce the new certificate to the cluster: reload again", "error", renewErr)
 		err = errors.Join(err, renewErr)
@@ -65,9 +61,9 @@ func (a *agent) applyReloadedIdentity(identity *home.VerifiedIdentity) error {
 
 // applySettings applies the log level and the tags, which can change without a restart. It returns the names
 // of the changed settings.
-func (a *agent) applySettings(settings settings.Settings, plan settings.Plan) (changed []string, err error) {
-	if plan.Level != a.level.Level() {
-		a.level.Set(plan.Level)
+func (a *agent) applySettings(settings settings.Settings) (changed []string, err error) {
+	if settings.LogLevel != a.level.Level() {
+		a.level.Set(settings.LogLevel)
 		changed = append(changed, "log-level")
 	}
 	retagged, err := a.tags.reloadTags(a.node, settings.Tags)

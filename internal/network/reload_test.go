@@ -3,6 +3,7 @@ package network
 import (
 	"bytes"
 	"errors"
+	"log/slog"
 	"strings"
 	"syscall"
 	"testing"
@@ -23,7 +24,7 @@ func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	files, err := at.ReadFiles(at.DefaultStateDir())
 	check(t, err)
 	settings := loopback()
-	settings.Tags, settings.LogLevel = map[string]string{"role": "web"}, "debug"
+	settings.Tags, settings.LogLevel = map[string]string{"role": "web"}, slog.LevelDebug
 	text, err := settings.ForNetwork()
 	check(t, err)
 	half := &link.Reconfigure{Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}

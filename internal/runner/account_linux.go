@@ -31,7 +31,7 @@ const (
 )
 
 // chooseAccount selects the user of the network process. An agent that is not root cannot change its user.
-func chooseAccount(at home.Home, chosen settings.Settings, plan settings.Plan) (Account, error) {
+func chooseAccount(at home.Home, chosen settings.Settings) (Account, error) {
 	name := chosen.AgentUser
 	if euid := os.Geteuid(); euid != 0 {
 		if name != "" {
@@ -59,7 +59,7 @@ func chooseAccount(at home.Home, chosen settings.Settings, plan settings.Plan) (
 	if who.uid == 0 || who.gid == 0 {
 		return Account{}, fmt.Errorf("agent-user %q is root or in root's group: the network process must be unprivileged", name)
 	}
-	return who, who.checkDistinctFromHandlers(chosen, plan)
+	return who, who.checkDistinctFromHandlers(chosen)
 }
 
 // dynamicAccount returns a uid that belongs to no user or group. The uid is derived from the path of the
@@ -110,16 +110,16 @@ const nobodyUID = 65534
 
 // checkDistinctFromHandlers returns an error if a handler or a provider would run as the user of the network
 // process. Package handler reports all other problems with a handler's user.
-func (who Account) checkDistinctFromHandlers(chosen settings.Settings, plan settings.Plan) error {
+func (who Account) checkDistinctFromHandlers(chosen settings.Settings) error {
 	if !who.isOtherUser {
 		return nil
 	}
-	usual := cmp.Or(chosen.HandlerUser, settings.DefaultHandlerUser)
+	usual := cmp.Or(chosen.HandlerDefaults.User, settings.DefaultHandlerUser)
 	var names []string
-	if len(plan.Providers) > 0 {
+	if len(chosen.Providers()) > 0 {
 		names = append(names, usual)
 	}
-	for _, spec := range plan.Handlers {
+	for _, spec := range chosen.Handlers {
 		names = append(names, cmp.Or(spec.Settings.User, usual))
 	}
 	for _, name := range names {

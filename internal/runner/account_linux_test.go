@@ -5,44 +5,43 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/settings"
 )
 
 func TestUserOfTheNetworkProcess(t *testing.T) {
 	at := home.Home(t.TempDir())
-	runs := settings.Plan{Handlers: make([]handler.Spec, 1)}
-	who, err := chooseAccount(at, settings.Default(), runs)
+	const runs = "event-handler=/bin/true"
+	who, err := chooseAccount(at, loopbackSettings(runs))
 	check(t, err)
 	if os.Geteuid() != 0 {
 		if who.isOtherUser || who.uid != os.Geteuid() {
 			t.Errorf("got %+v, want ourselves", who)
 		}
-		if _, err := chooseAccount(at, settings.Settings{AgentUser: "root"}, settings.Plan{}); err == nil {
+		if _, err := chooseAccount(at, loopbackSettings("agent-user=root")); err == nil {
 			t.Error("an ordinary user becomes root")
 		}
 		return
 	}
-	again, err := chooseAccount(at, settings.Default(), runs)
+	again, err := chooseAccount(at, loopbackSettings(runs))
 	check(t, err)
 	if !who.isOtherUser || who.uid == 0 || who != again {
 		t.Errorf("got %+v and %+v, want the same user twice, and not root", who, again)
 	}
-	for name, settings := range map[string]settings.Settings{
-		"root":                {AgentUser: "root"},
-		"0":                   {AgentUser: "0"},
-		"nobody":              {AgentUser: "nobody"}, // the default user of handlers
-		"no such":             {AgentUser: "no-such-user"},
-		"that of handlers":    {AgentUser: "daemon", HandlerUser: "daemon"},
-		"that, by its number": {AgentUser: "daemon", HandlerUser: "1"},
+	for name, flags := range map[string][]string{
+		"root":                {"agent-user=root"},
+		"0":                   {"agent-user=0"},
+		"nobody":              {"agent-user=nobody"}, // the default user of handlers
+		"no such":             {"agent-user=no-such-user"},
+		"that of handlers":    {"agent-user=daemon", "handler-user=daemon"},
+		"that, by its number": {"agent-user=daemon", "handler-user=1"},
 	} {
-		if who, err := chooseAccount(at, settings, runs); err == nil {
+		if who, err := chooseAccount(at, loopbackSettings(append(flags, runs)...)); err == nil {
 			t.Errorf("%s: got %+v, want an error", name, who)
 		}
 	}
-	runs.Handlers[0].Settings.User = "daemon"
-	if who, err := chooseAccount(at, settings.Settings{AgentUser: "daemon"}, runs); err == nil {
+	own := loopbackSettings(runs, "agent-user=daemon")
+	own.Handlers[0].Settings.User = "daemon"
+	if who, err := chooseAccount(at, own); err == nil {
 		t.Errorf("that of one handler: got %+v, want an error", who)
 	}
 }

@@ -13,8 +13,8 @@ type Account struct {
 	isOtherUser bool
 }
 
-func (Account) checkDistinctFromHandlers(settings.Settings, settings.Plan) error { return nil }
+func (Account) checkDistinctFromHandlers(settings.Settings) error { return nil }
 
-func chooseAccount(home.Home, settings.Settings, settings.Plan) (Account, error) {
+func chooseAccount(home.Home, settings.Settings) (Account, error) {
 	return Account{}, nil
 }

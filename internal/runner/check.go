@@ -14,16 +14,16 @@ import (
 
 // Check reports all problems that would prevent the runner from starting the network process, a handler or a
 // provider. It changes nothing.
-func Check(at home.Home, chosen settings.Settings, plan settings.Plan) error {
-	plan.Handlers = withFolderHandlers(at, chosen, plan)
-	_, err := chooseAccount(at, chosen, plan)
+func Check(at home.Home, chosen settings.Settings) error {
+	chosen = withFolderHandlers(at, chosen)
+	_, err := chooseAccount(at, chosen)
 	problems := []error{err, checkStateDir(at, chosen.StateDir)}
 	r := &Runner{home: at, stateDir: at.StateDir(chosen.StateDir), settings: chosen, logger: slog.New(slog.DiscardHandler)}
 	handlers, err := handler.New(handler.Config{
-		Specs: plan.Handlers, Settings: chosen.ForHandlers(plan.Timeout), Private: r.privatePaths(chosen),
+		Specs: chosen.Handlers, Settings: chosen.HandlerDefaults, Private: r.privatePaths(chosen),
 	})
 	problems = append(problems, handlerError(err))
-	_, askedErr := r.newProviders(plan.Providers, chosen, false)
+	_, askedErr := r.newProviders(chosen.Providers(), chosen, false)
 	problems = append(problems, handlerError(askedErr))
 	// Start the timeout only now, because the self-tests of many sandboxes can take longer than CloseTimeout.
 	ctx, cancel := context.WithTimeout(context.Background(), link.CloseTimeout)

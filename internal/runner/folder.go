@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/settings"
@@ -27,10 +26,10 @@ const (
 	maxFolderStableChecks = 10
 )
 
-// withFolderHandlers returns the handlers of the settings, followed by the handlers in the folder of the home.
-func withFolderHandlers(at home.Home, chosen settings.Settings, plan settings.Plan) []handler.Spec {
-	specs, _ := chosen.FolderHandlers(settings.ListFolder(at)) // updateFolder logs the warnings
-	return slices.Concat(plan.Handlers, specs)
+// withFolderHandlers returns the settings with the handlers in the folder of the home.
+func withFolderHandlers(at home.Home, chosen settings.Settings) settings.Settings {
+	chosen, _ = chosen.WithFolder(settings.ListFolder(at)) // updateFolder logs the warnings
+	return chosen
 }
 
 func (f *handlerFolder) noteChange() {
@@ -75,23 +74,17 @@ func (r *Runner) updateFolder(l *link.Link) error {
 // useFolder replaces the handlers of the folder with the programs in files.
 func (r *Runner) useFolder(l *link.Link, files []settings.FolderEntry) error {
 	r.folder.files = files
-	chosen := *r.currentSettings.Load()
-	plan, err := chosen.Plan()
-	if err != nil {
-		return err
-	}
-	specs, warnings := chosen.FolderHandlers(files)
+	chosen, warnings := r.currentSettings.Load().WithFolder(files)
 	for _, warning := range warnings {
 		r.logger.Warn("file in the folder of handlers ignored", "reason", warning)
 	}
-	plan.Handlers = append(plan.Handlers, specs...)
-	if err := r.host.CheckDescriptors(plan.RunsAtOnce()); err != nil {
+	if err := r.host.CheckDescriptors(chosen.RunsAtOnce()); err != nil {
 		return err
 	}
-	changes, err := r.handlers.Update(plan.Handlers, chosen.ForHandlers(plan.Timeout))
+	changes, err := r.handlers.Update(chosen.Handlers, chosen.HandlerDefaults)
 	if err != nil {
 		return err
 	}
 	ReloadResult{Handlers: changes}.logChanges(r.logger)
-	return sendEventFilter(l, plan.Handlers)
+	return sendEventFilter(l, chosen.Handlers)
 }

@@ -5,13 +5,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/settings"
-	"github.com/secgossip/secgossip/secgossip"
 )
 
 // TestMain lets the test binary act as the shim.
@@ -36,16 +36,21 @@ func newHomeCreatedAt(t *testing.T, then time.Time) home.Home {
 	return at
 }
 
-// newRunner returns a Runner whose settings are own merged over loopbackSettings.
-func newRunner(t *testing.T, at home.Home, own settings.Settings, log io.Writer) (*Runner, error) {
-	t.Helper()
-	own = loopbackSettings().Merge(own)
-	plan, err := own.Plan()
-	check(t, err)
-	return New(at, own, plan, Account{}, log)
+// newRunner returns a Runner with loopbackSettings.
+func newRunner(at home.Home, log io.Writer, flags ...string) (*Runner, error) {
+	return New(at, loopbackSettings(flags...), Account{}, log)
 }
 
-// loopbackSettings returns settings for an agent on free loopback ports.
-func loopbackSettings() settings.Settings {
-	return settings.Default().Merge(settings.Settings{Bind: "127.0.0.1:0", RPCAddr: "127.0.0.1:0", Profile: string(secgossip.ProfileLocal)})
+// loopbackSettings returns settings for an agent on free loopback ports. Each flag has the form KEY=TEXT and must be valid.
+func loopbackSettings(flags ...string) settings.Settings {
+	var values settings.Values
+	for _, flag := range append([]string{"bind=127.0.0.1:0", "rpc-addr=127.0.0.1:0", "profile=local"}, flags...) {
+		key, text, _ := strings.Cut(flag, "=")
+		values = values.Add(key, text)
+	}
+	chosen, err := values.Parse()
+	if err != nil {
+		panic(err)
+	}
+	return chosen
 }

@@ -50,7 +50,7 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 		prepare := func(chosen settings.Settings) (*handler.Provider, error) {
 			program, err := handler.NewProvider(handler.Config{
 				Settings: handler.Settings{
-					User: chosen.HandlerUser, Sandbox: handler.Sandbox(chosen.HandlerSandbox), Timeout: providerTimeout,
+					User: chosen.HandlerDefaults.User, Sandbox: chosen.HandlerDefaults.Sandbox, Timeout: providerTimeout,
 					Network: true, // a provider queries remote services
 				},
 				Private: r.privatePaths(chosen),
@@ -74,7 +74,7 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 			path: path, logger: r.logger, now: time.Now,
 			run: func(ctx context.Context, tags map[string]string) handler.Result {
 				now := *r.currentSettings.Load() // a reload may have changed the user
-				if program == nil || now.HandlerUser != used.HandlerUser || now.HandlerSandbox != used.HandlerSandbox {
+				if program == nil || now.HandlerDefaults.User != used.HandlerDefaults.User || now.HandlerDefaults.Sandbox != used.HandlerDefaults.Sandbox {
 					if program, err = prepare(now); err != nil {
 						return handler.Result{ExitCode: -1, Err: err}
 					}

@@ -122,7 +122,7 @@ func TestProviderRunsAsTheUserOfTheLatestSettings(t *testing.T) {
 	check(t, err)
 	for _, user := range []string{"nobody", "daemon", "nobody"} {
 		now := *h.runner.currentSettings.Load()
-		now.HandlerUser = user
+		now.HandlerDefaults.User = user
 		h.runner.currentSettings.Store(&now)
 		for _, one := range p {
 			if got := one.run(t.Context(), nil); got.Stdout.String() != user+"\n" {
@@ -152,24 +152,23 @@ func TestRunnerEndsTheProvidersThatRun(t *testing.T) {
 }
 
 func TestProvidersComeOnlyFromTheSettings(t *testing.T) {
-	own := loopbackSettings().Merge(settings.Settings{Join: []string{"exec:/b", "web-1"}, RetryJoin: []string{"exec:/a x", "exec:/b", "exec:/a"}})
-	plan, err := own.Plan()
-	if want := []string{"exec:/b", "exec:/a x", "exec:/a"}; err != nil || !slices.Equal(plan.Providers, want) || plan.RunsAtOnce() != 3 {
-		t.Errorf("got %q, %v, want %q", plan.Providers, err, want)
+	own := loopbackSettings("join=exec:/b", "join=web-1", "retry-join=exec:/a x", "retry-join=exec:/b", "retry-join=exec:/a", "handler-user=root")
+	if want := []string{"exec:/b", "exec:/a x", "exec:/a"}; !slices.Equal(own.Providers(), want) || own.RunsAtOnce() != 3 {
+		t.Errorf("got %q, want %q", own.Providers(), want)
 	}
-	for i := range link.MaxProviders {
-		own.RetryJoin = append(own.RetryJoin, fmt.Sprintf("exec:/%d", i))
+	values := settings.Values{}.Add("join", "exec:sh")
+	for i := range link.MaxProviders + 1 {
+		values = values.Add("retry-join", fmt.Sprintf("exec:/%d", i))
 	}
-	own.Join = append(own.Join, "exec:sh")
-	if err := own.Check(); err == nil || !strings.Contains(err.Error(), "at most 16") || !strings.Contains(err.Error(), "join: \"exec:sh\"") {
-		t.Errorf("got %v", err)
+	if _, err := values.Parse(); err == nil || !strings.Contains(err.Error(), "at most 16") || !strings.Contains(err.Error(), "join: \"exec:sh\"") {
+		t.Errorf("got %v, want errors for the number of providers and for the relative path", err)
 	}
 	// Join addresses from a client or an invitation never run a program.
-	if _, err := settings.ConfigFor(settings.Settings{RetryJoin: []string{"exec:/bin/sh"}}); !errors.Is(err, discover.ErrNoPrograms) {
+	if _, err := (settings.FirstConfig{RetryJoin: []string{"exec:/bin/sh"}}).Marshal(); !errors.Is(err, discover.ErrNoPrograms) {
 		t.Errorf("an invitation: got %v, want %v", err, discover.ErrNoPrograms)
 	}
 	who := Account{uid: 0, isOtherUser: true}
-	if err := who.checkDistinctFromHandlers(settings.Settings{HandlerUser: "root"}, plan); err == nil {
+	if err := who.checkDistinctFromHandlers(own); err == nil {
 		t.Error("a provider may be the user of the network process")
 	}
 }

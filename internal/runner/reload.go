@@ -5,15 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"reflect"
-	"slices"
 	"strings"
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/settings"
 )
 
 // ReloadResult lists the changes of a reload.
@@ -117,12 +114,8 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 			return unchanged("settings", err)
 		}
 	}
-	plan, err := settings.Plan()
-	if err != nil {
-		return unchanged("settings", err)
-	}
-	plan.Handlers = withFolderHandlers(r.home, settings, plan)
-	if err := errors.Join(r.host.CheckDescriptors(plan.RunsAtOnce()), r.account.checkDistinctFromHandlers(settings, plan)); err != nil {
+	settings = withFolderHandlers(r.home, settings)
+	if err := errors.Join(r.host.CheckDescriptors(settings.RunsAtOnce()), r.account.checkDistinctFromHandlers(settings)); err != nil {
 		return unchanged("settings", err)
 	}
 	files, err := r.home.ReadFiles(r.stateDir)
@@ -145,15 +138,15 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 		return unchanged("identity", err)
 	}
 	// This is the last step that can refuse the reload. Nothing has changed before it.
-	changes, err := r.handlers.Reload(plan.Handlers, settings.ForHandlers(plan.Timeout))
+	changes, err := r.handlers.Reload(settings.Handlers, settings.HandlerDefaults)
 	if err != nil {
 		return unchanged("settings", settings.AddFileAndLine(handlerError(err)))
 	}
-	out := ReloadResult{Handlers: changes, Restart: settingsNeedingRestart(r.settings, settings)}
-	r.level.Set(plan.Level)
+	out := ReloadResult{Handlers: changes, Restart: settings.KeysNeedingRestart(r.settings)}
+	r.level.Set(settings.LogLevel)
 	r.currentSettings.Store(&settings)
 	r.refusedSettings.Store(nil)
-	problems := []error{use(), sendEventFilter(l, plan.Handlers)}
+	problems := []error{use(), sendEventFilter(l, settings.Handlers)}
 	// If the reload makes this host a keeper, load the issuing key before the network process announces the role.
 	r.issuer.openIssuer()
 	request.IsDryRun = false
@@ -180,26 +173,4 @@ func (r ReloadResult) logChanges(logger *slog.Logger) {
 	if len(r.Restart) > 0 {
 		logger.Warn("changed settings need a restart", "settings", strings.Join(r.Restart, " "))
 	}
-}
-
-// reloadableFields are the fields of settings.Settings that a reload applies.
-var reloadableFields = []string{
-	"Tags", "LogLevel", "EventHandlers", "HandlerWritable", "HandlerNetwork", "HandlerUser", "HandlerGroups", "HandlerHome",
-	"HandlerTimeout", "HandlerSandbox", "Handlers", "Actions",
-	"LeaveOnTerminate", "SkipLeaveOnInterrupt",
-}
-
-// settingsNeedingRestart returns the keys of the changed settings that a reload cannot apply.
-func settingsNeedingRestart(before, now settings.Settings) (keys []string) {
-	x, y := reflect.ValueOf(before), reflect.ValueOf(now)
-	for i := range x.NumField() {
-		field := x.Type().Field(i)
-		if field.Tag.Get("yaml") == "-" || slices.Contains(reloadableFields, field.Name) || x.Field(i).Kind() == reflect.Slice && x.Field(i).Len()+y.Field(i).Len() == 0 {
-			continue
-		}
-		if !reflect.DeepEqual(x.Field(i).Interface(), y.Field(i).Interface()) {
-			keys = append(keys, field.Tag.Get("yaml"))
-		}
-	}
-	return keys
 }

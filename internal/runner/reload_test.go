@@ -24,7 +24,7 @@ func newReloadableNetwork(t *testing.T, program string) *fakeNetwork {
 	}
 	h := newFakeNetwork(t)
 	h.runner.rereadSettings = func() (settings.Settings, error) {
-		return loopbackSettings().Merge(settings.Settings{EventHandlers: []string{"member-failed=" + program}, RPCAddr: "127.0.0.1:1", LeaveOnTerminate: true}), nil
+		return loopbackSettings("event-handler=member-failed="+program, "rpc-addr=127.0.0.1:1", "leave-on-terminate=true"), nil
 	}
 	check(t, h.Send(new(link.ReadyNotice)))
 	return h
@@ -37,7 +37,7 @@ func TestReloadThatEitherProcessRefusesChangesNothing(t *testing.T) {
 	for program, refusal := range map[string]error{"/bin/true": errors.New("it is of another node"), "/no/such/program": nil} {
 		h := newReloadableNetwork(t, program)
 		h.reconfigure = func(_ context.Context, m *link.Reconfigure) (link.SettingKeys, error) {
-			if got, err := settings.FromRunner(m.Settings); err != nil || len(got.EventHandlers) > 0 || len(m.Certificate) == 0 || !m.IsDryRun {
+			if got, err := settings.FromRunner(m.Settings); err != nil || len(got.Handlers) > 0 || len(m.Certificate) == 0 || !m.IsDryRun {
 				t.Errorf("got %+v and %v, want a dry run with a certificate and without handlers", m, err)
 			}
 			return nil, refusal

@@ -68,19 +68,15 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	log = lines
 	manager := systemd.Connect()
 	defer func() { manager.Status(lastStatus(err)) }()
-	plan, err := settings.Plan()
+	settings = withFolderHandlers(at, settings)
+	if err := host.CheckDescriptors(settings.RunsAtOnce()); err != nil {
+		return fmt.Errorf("%w: %w", link.ErrSetup, err)
+	}
+	who, err := chooseAccount(at, settings)
 	if err != nil {
 		return fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
-	plan.Handlers = withFolderHandlers(at, settings, plan)
-	if err := host.CheckDescriptors(plan.RunsAtOnce()); err != nil {
-		return fmt.Errorf("%w: %w", link.ErrSetup, err)
-	}
-	who, err := chooseAccount(at, settings, plan)
-	if err != nil {
-		return fmt.Errorf("%w: %w", link.ErrSetup, err)
-	}
-	logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: plan.Level}))
+	logger := slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: settings.LogLevel}))
 	// The network process inherits the lock, so the lock lasts until both processes have ended.
 	lock, lockErr := awaitLock(at, link.InUseTimeout, logger, signals)
 	if lockErr != nil && !errors.Is(lockErr, fs.ErrNotExist) {
@@ -96,7 +92,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	gate := &logs.Gate{Output: log}
 	defer gate.Release("")
 	// If the home does not exist, New returns an error with a hint.
-	r, err := awaitClock(manager, logger, signals, func() (*Runner, error) { return New(at, settings, plan, who, gate) })
+	r, err := awaitClock(manager, logger, signals, func() (*Runner, error) { return New(at, settings, who, gate) })
 	if err != nil {
 		return ignoreCanceledStart(err)
 	}
@@ -123,7 +119,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	}
 	l := link.New(network.Pipe, link.Runner)
 	err = l.Send(&link.StartConfig{
-		Home: string(at), Settings: text, Handlers: link.Text(settings.HandlersText(plan)+r.degradedText(), link.MaxText/2),
+		Home: string(at), Settings: text, Handlers: link.Text(settings.HandlersText()+r.degradedText(), link.MaxText/2),
 		SwitchUser: who.isOtherUser, UID: who.uid, GID: who.gid, StateDir: string(r.stateDir), OwnMounts: network.OwnMounts, SendsNameServers: r.mustSendNameServers(),
 		Release: host.Release,
 	})
@@ -131,7 +127,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 		err = r.progress.restoreOutcomes(l)
 	}
 	if err == nil {
-		err = sendEventFilter(l, plan.Handlers)
+		err = sendEventFilter(l, settings.Handlers)
 	}
 	if err != nil {
 		err = fmt.Errorf("%w: the settings: %w", link.ErrSetup, err)

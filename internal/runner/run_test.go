@@ -12,7 +12,6 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/logs"
-	"github.com/secgossip/secgossip/internal/settings"
 )
 
 // syncLog is a log buffer that is safe for concurrent use.
@@ -50,7 +49,7 @@ func newRunnerWithEvent(t *testing.T, text string) (*Runner, *logs.Gate, *syncLo
 	check(t, os.Chmod(program, 0o755))
 	log := new(syncLog)
 	gate := &logs.Gate{Output: log}
-	r, err := newRunner(t, newHome(t), settings.Settings{EventHandlers: []string{"member-join=" + program}}, gate)
+	r, err := newRunner(newHome(t), gate, "event-handler=member-join="+program)
 	check(t, err)
 	t.Cleanup(func() { check(t, r.Close()) })
 	member := handler.Member{Name: "web-2"}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -16,7 +17,6 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -51,7 +51,7 @@ func operatorOf(t *testing.T, r *Runner) (*home.Client, []byte) {
 func newFakeNetworkAt(t *testing.T, at home.Home) *fakeNetwork {
 	t.Helper()
 	log := new(bytes.Buffer)
-	runner, err := newRunner(t, at, settings.Settings{}, log)
+	runner, err := newRunner(at, log)
 	check(t, err)
 	runner.host.CheckDescriptors = func(int) error { return nil }
 	h := &fakeNetwork{runner: runner, serveResult: make(chan error, 1), log: log}
@@ -174,7 +174,7 @@ func TestRunnerEndsAtAnInvalidMessage(t *testing.T) {
 func TestRunnerAcceptsOldEventsOnlyWithReplay(t *testing.T) {
 	c := newCluster(t, "demo")
 	for _, asked := range []bool{false, true} {
-		r, err := newRunner(t, newHome(t), settings.Settings{Replay: asked}, io.Discard)
+		r, err := newRunner(newHome(t), io.Discard, fmt.Sprint("replay=", asked))
 		check(t, err)
 		j := newEventVerifier(c.trust, "web-1", r.refusedBefore, begunToday)
 		check(t, r.journal.open(today))
@@ -189,7 +189,7 @@ func TestRunnerAcceptsOldEventsOnlyWithReplay(t *testing.T) {
 // canRun reports whether handlers can be confined on this host.
 func canRun(t *testing.T) bool {
 	t.Helper()
-	r, err := newRunner(t, newHome(t), settings.Settings{EventHandlers: []string{"member-failed=/bin/true"}}, io.Discard)
+	r, err := newRunner(newHome(t), io.Discard, "event-handler=member-failed=/bin/true")
 	if err == nil {
 		check(t, r.Close())
 	}

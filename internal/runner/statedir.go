@@ -30,7 +30,7 @@ func makeStateDir(at home.Home, settings settings.Settings, logger *slog.Logger)
 
 // privatePaths returns the files and folders that no handler or provider may read.
 func (r *Runner) privatePaths(settings settings.Settings) []string {
-	private := slices.Concat(r.home.PrivatePaths(), settings.Unlock().PrivatePaths())
+	private := slices.Concat(r.home.PrivatePaths(), settings.Unlock.PrivatePaths())
 	if r.stateDir != r.home.DefaultStateDir() {
 		private = append(private, r.stateDir.PrivatePaths()...)
 	}

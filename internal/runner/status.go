@@ -22,7 +22,7 @@ func (r *Runner) reportStatus(context.Context, *link.StatusRequest) (link.Report
 	report := link.Report{
 		Refused: r.refusedCount, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
 		Runs: totals.Runs, Failures: totals.Failures, Dropped: totals.Dropped,
-		Restart:         settingsNeedingRestart(r.settings, *r.currentSettings.Load()),
+		Restart:         r.currentSettings.Load().KeysNeedingRestart(r.settings),
 		SettingsProblem: r.settingsProblem(),
 		Values:          r.listValueProgress(),
 	}

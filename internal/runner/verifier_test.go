@@ -13,7 +13,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/outcome"
-	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -238,7 +237,7 @@ func TestEventRunsOnceAlsoWhenTooManyAreRemembered(t *testing.T) {
 	if !canRun(t) {
 		t.Skip("handlers cannot be confined here")
 	}
-	r, err := newRunner(t, newHome(t), settings.Settings{EventHandlers: []string{"user:deploy=true"}}, io.Discard)
+	r, err := newRunner(newHome(t), io.Discard, "event-handler=user:deploy=true")
 	check(t, err)
 	defer r.Close()
 	for i := range maxSeen {

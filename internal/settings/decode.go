@@ -2,12 +2,12 @@ package settings
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/pattern"
 	"github.com/secgossip/secgossip/internal/scalar"
 	"github.com/secgossip/secgossip/internal/serf/config"
@@ -18,9 +18,10 @@ import (
 // limit.
 const maxEntries = 50_000
 
-// decoder converts the YAML nodes of a settings file to Settings, and collects all mistakes. Its time and
+// decoder converts the YAML nodes of a settings file to Values, and collects all mistakes. Its time and
 // memory are linear in the size of the file.
 type decoder struct {
+	path        string // name of the file; empty if line numbers would not help the user
 	mistakes    []mistake
 	entries     int
 	size        int  // total size of the decoded strings in bytes
@@ -141,64 +142,43 @@ func (d *decoder) scalarText(node *yaml.Node) string {
 	return text
 }
 
-// decodeSettings decodes the top-level mapping of a file.
-func (d *decoder) decodeSettings(node *yaml.Node) (s Settings) {
-	d.decodeStruct(node, reflect.ValueOf(&s).Elem(), "settings, KEY: VALUE", func(key string) { s.Reset = append(s.Reset, key) })
-	return s
+// placeOf returns the prefix for errors about a node.
+func (d *decoder) placeOf(node *yaml.Node) string {
+	if d.path == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s: line %d: ", d.path, node.Line)
 }
 
-// decodeStruct decodes a mapping into a struct, using the yaml tags of the fields. wanted describes the
-// expected content for errors. decodeStruct calls reset for each key that is explicitly set to a zero value.
-func (d *decoder) decodeStruct(node *yaml.Node, into reflect.Value, wanted string, reset func(key string)) {
+// decodeMapping decodes a mapping whose keys are in a table of settings. wanted describes the expected content for errors.
+func (d *decoder) decodeMapping(node *yaml.Node, keys []key, wanted string) (values Values) {
 	if isNull(node) {
-		return
+		return nil
 	}
 	if node.Kind != yaml.MappingNode {
 		d.noteMistake(node, "want %s, found %s", wanted, nodeKindName(node))
-		return
+		return nil
 	}
-	keys := keysOf(into.Type())
-	places := make(Locations)
-	defer into.FieldByName("Places").Set(reflect.ValueOf(places))
+	names := namesOf(keys)
 	spelled := func(name string) string {
-		if folded := scalar.Fold(name); slices.Contains(keys, folded) {
+		if folded := scalar.Fold(name); slices.Contains(names, folded) {
 			return folded
 		}
 		return name
 	}
 	for _, p := range d.mappingPairs(node, spelled, 0) {
-		key := p.key.Value
-		i := slices.Index(keys, key)
-		switch {
-		case i < 0, key == "-":
-			d.noteMistake(p.key, "unknown key %q%s", key, unknownKeyHint(key, keys))
-		case isNull(p.value) && key == "on":
-			// A template with an unset variable must not make a handler run for all events.
-			addLocations(places, key, p)
-			into.Field(i).Set(reflect.ValueOf([]string{}))
-		case isNull(p.value): // a null value is treated like a missing key
-		default:
-			field := into.Field(i)
-			addLocations(places, key, p)
-			d.decodeValue(p.value, field, key)
-			if field.IsZero() && p.value.Kind == yaml.ScalarNode && reset != nil {
-				reset(key)
-			}
+		value := Value{key: p.key.Value, place: d.placeOf(p.key)}
+		switch i := slices.Index(names, value.key); {
+		case i < 0:
+			d.noteMistake(p.key, "unknown key %q%s", value.key, unknownKeyHint(value.key, names))
+		case !isNull(p.value):
+			value.items = d.decodeItems(p, keys[i].kind)
+			values = append(values, value)
+		case value.key == "on": // CheckFilters reports this; other null values are like missing keys
+			values = append(values, value)
 		}
 	}
-}
-
-// addLocations records the line numbers of a setting and of the items in its list.
-func addLocations(places Locations, key string, p pair) {
-	places[key] = fmt.Sprintf("line %d", p.key.Line)
-	if p.value.Kind != yaml.SequenceNode {
-		return
-	}
-	for _, item := range p.value.Content {
-		if item = resolveAlias(item); item.Kind == yaml.ScalarNode {
-			places[key+"="+item.Value] = fmt.Sprintf("line %d", item.Line)
-		}
-	}
+	return values
 }
 
 // unknownKeyHint returns a suggestion to append to the error about an unknown key, or "".
@@ -215,81 +195,54 @@ func unknownKeyHint(key string, keys []string) string {
 	return ""
 }
 
-// decodeValue decodes the value of key into a field, according to the field's type.
-func (d *decoder) decodeValue(node *yaml.Node, into reflect.Value, key string) {
-	isScalar := node.Kind == yaml.ScalarNode
-	switch list := into.Addr().Interface().(type) {
-	case *[]HandlerSettings:
-		d.decodeHandlers(node, list)
-		return
-	case *[]string:
-		*list = d.decodeList(node)
-		return
-	case *map[string]string:
-		*list = d.decodeTable(node, key)
-		return
+// decodeItems decodes the value of a setting according to its kind.
+func (d *decoder) decodeItems(p pair, kind Kind) Values {
+	switch {
+	case kind == handlerList:
+		return d.decodeHandlers(p.value)
+	case kind == List:
+		return d.decodeList(p.value)
+	case kind == Table:
+		return d.decodeTable(p.value, p.key.Value)
+	case p.value.Kind != yaml.ScalarNode:
+		d.noteMistake(p.value, "want a text, found %s", nodeKindName(p.value))
+		return nil
 	}
-	if !isScalar {
-		d.noteMistake(node, "want a text, found %s", nodeKindName(node))
-		return
-	}
-	text := d.scalarText(node)
-	var err error
-	switch into.Kind() {
-	case reflect.Bool:
-		if text != "" {
-			var yes bool
-			yes, err = scalar.ParseYes(text)
-			into.SetBool(yes)
-		}
-	case reflect.Int:
-		if text != "" {
-			var n int
-			n, err = scalar.ParseNumber(text)
-			into.SetInt(int64(n))
-		}
-	default:
-		into.SetString(text)
-	}
-	if err != nil {
-		d.noteMistake(node, "%s: %v", key, err)
-	}
+	return Values{{text: d.scalarText(p.value), place: d.placeOf(p.key)}}
 }
 
 // decodeHandlers decodes the list of handlers. It also accepts a single mapping as one handler.
-func (d *decoder) decodeHandlers(node *yaml.Node, into *[]HandlerSettings) {
+func (d *decoder) decodeHandlers(node *yaml.Node) (entries Values) {
 	items := node.Content
 	switch {
 	case node.Kind == yaml.MappingNode:
 		items = []*yaml.Node{node}
 	case node.Kind != yaml.SequenceNode:
 		d.noteMistake(node, "want a list, found %s", nodeKindName(node))
-		return
+		return nil
 	}
-	*into = []HandlerSettings{}
+	keys := handlerKeys(new(handler.Spec), nil)
 	for _, item := range items {
 		if item = resolveAlias(item); isNull(item) {
 			continue
 		}
 		if !d.countText(item, len(item.Value)) {
-			return
+			break
 		}
-		var one HandlerSettings
-		d.decodeStruct(item, reflect.ValueOf(&one).Elem(), "the settings of a handler, KEY: VALUE", nil)
-		*into = append(*into, one)
+		entries = append(entries, Value{place: d.placeOf(item), items: d.decodeMapping(item, keys, "the settings of a handler, KEY: VALUE")})
 	}
+	return entries
 }
 
 // decodeList decodes a list of strings. It also accepts a single string.
-func (d *decoder) decodeList(node *yaml.Node) []string {
+func (d *decoder) decodeList(node *yaml.Node) (list Values) {
 	if node.Kind == yaml.ScalarNode {
-		return []string{d.scalarText(node)}
+		return Values{{text: d.scalarText(node), place: d.placeOf(node)}}
 	}
 	if node.Kind != yaml.SequenceNode {
 		d.noteMistake(node, "want a list, found %s", nodeKindName(node))
 		return nil
 	}
-	list := []string{}
 	for _, item := range node.Content {
 		item = resolveAlias(item)
 		if !d.countText(item, len(item.Value)) {
@@ -298,7 +251,7 @@ func (d *decoder) decodeList(node *yaml.Node) []string {
 		switch {
 		case isNull(item):
 		case item.Kind == yaml.ScalarNode:
-			list = append(list, d.scalarText(item))
+			list = append(list, Value{text: d.scalarText(item), place: d.placeOf(item)})
 		case item.Kind == yaml.MappingNode && len(item.Content) == 2:
 			d.noteMistake(item, "want a text, found %s; put quotes around the text, because it contains a colon followed by a space", nodeKindName(item))
 		default:
@@ -310,8 +263,7 @@ func (d *decoder) decodeList(node *yaml.Node) []string {
 
 // decodeTable decodes a map of strings. For tags it also accepts a list of NAME=VALUE, as on the command
 // line.
-func (d *decoder) decodeTable(node *yaml.Node, key string) map[string]string {
-	table := make(map[string]string)
+func (d *decoder) decodeTable(node *yaml.Node, key string) (table Values) {
 	if node.Kind == yaml.MappingNode {
 		for _, p := range d.mappingPairs(node, scalar.Compose, 0) {
 			switch {
@@ -320,21 +272,20 @@ func (d *decoder) decodeTable(node *yaml.Node, key string) map[string]string {
 			case isNull(p.value) && valueLikeCommentPattern().MatchString(p.key.LineComment):
 				d.noteMistake(p.value, "%s: %q is a comment; put quotes around it if it is the value", p.key.Value, p.key.LineComment)
 			default:
-				table[p.key.Value] = scalar.Compose(d.scalarText(p.value))
+				table = append(table, Value{key: p.key.Value, text: scalar.Compose(d.scalarText(p.value)), place: d.placeOf(p.key)})
 			}
 		}
 		return table
 	}
-	for _, text := range d.decodeList(node) {
-		name, content, err := scalar.ParsePair(text)
-		if _, twice := table[name]; twice {
-			err = fmt.Errorf("%q is set twice", name)
+	isSet := make(map[string]bool)
+	for _, item := range d.decodeList(node) {
+		name, content, err := scalar.ParsePair(item.text)
+		if err != nil || isSet[name] || key != "tag" {
+			d.noteMistake(node, "want NAME: VALUE pairs, found %s%s", nodeKindName(node), colonHint(item.text))
+			break
 		}
-		if err != nil || key != "tag" {
-			d.noteMistake(node, "want NAME: VALUE pairs, found %s%s", nodeKindName(node), colonHint(text))
-			return table
-		}
-		table[name] = content
+		isSet[name] = true
+		table = append(table, Value{key: name, text: content, place: item.place})
 	}
 	return table
 }
@@ -363,12 +314,4 @@ func nodeKindName(node *yaml.Node) string {
 		return "a text"
 	}
 	return "one value (" + strings.TrimPrefix(node.ShortTag(), "!!") + ")"
-}
-
-// keysOf returns the yaml tags of a struct type, in field order.
-func keysOf(of reflect.Type) (keys []string) {
-	for i := range of.NumField() {
-		keys = append(keys, of.Field(i).Tag.Get("yaml"))
-	}
-	return keys
 }

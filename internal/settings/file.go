@@ -5,20 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/netip"
 	"os"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/discover"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/pattern"
 	"github.com/secgossip/secgossip/internal/serf/config"
 	"github.com/secgossip/secgossip/internal/textfile"
-	"github.com/secgossip/secgossip/secgossip"
 )
 
 // maxFile limits the size of one settings file in bytes.
@@ -63,12 +59,9 @@ func readText(file *os.File) ([]byte, error) {
 // onlyCommentsPattern matches a file with only comments and whitespace, which package yaml rejects.
 var onlyCommentsPattern = pattern.New(`^(\s*(#.*)?\n)*\s*(#.*)?$`)
 
-// Mistakes is the error for settings that could be parsed only in part. It includes the valid part, so that a
-// check can report all other problems in the same run.
-type Mistakes struct {
-	Rest Settings // the settings that were parsed successfully
-	text string
-}
+// Mistakes is the error for files that could be read only in part. Functions return it together with the valid part,
+// so that a check can report all other problems in the same run.
+type Mistakes struct{ text string }
 
 func (m *Mistakes) Error() string { return m.text }
 
@@ -80,27 +73,27 @@ func (m *Mistakes) Hint() string {
 	return ""
 }
 
-// parseSettings parses settings in YAML or JSON. It reports all unknown keys, duplicate keys and wrong types
-// with their line numbers. An empty file is valid.
-func parseSettings(content []byte) (Settings, error) {
+// decodeFile decodes settings in YAML or JSON. It reports all unknown keys, duplicate keys and wrong forms with their
+// line numbers. An empty file is valid. The values name path as their source, unless path is empty.
+func decodeFile(path string, content []byte) (Values, error) {
 	if onlyCommentsPattern().Match(content) {
-		return Settings{}, nil
+		return nil, nil
 	}
 	root, err := rootOf(content)
 	if err != nil {
-		return Settings{}, err
+		return nil, err
 	}
-	var d decoder
-	settings := d.decodeSettings(root)
+	d := decoder{path: path}
+	values := d.decodeMapping(root, new(Settings).keys(), "settings, KEY: VALUE")
 	if len(d.mistakes) == 0 {
-		return settings, nil
+		return values, nil
 	}
 	if root.Kind == yaml.ScalarNode { // the file contains no key at all
 		if slips := findCommonTypos(content, len(content)); len(slips) > 0 {
-			return Settings{}, errors.New(formatMistakes(slips))
+			return nil, errors.New(formatMistakes(slips))
 		}
 	}
-	return Settings{}, &Mistakes{settings, formatMistakes(append(findNoBreakSpaces(content), d.mistakes...))}
+	return values, &Mistakes{formatMistakes(append(findNoBreakSpaces(content), d.mistakes...))}
 }
 
 // codeFencePattern matches Markdown code fences, which users copy together with an example.
@@ -156,103 +149,4 @@ func formatMistakes(mistakes []mistake) string {
 		lines = append(lines, m.String())
 	}
 	return strings.Join(lines, "\n")
-}
-
-// ConfigFor returns the config.yaml for a new home. It validates and includes only advertise, retry-join,
-// rpc-addr, profile, event-handler, handler-writable and handler-network. It returns nil if all of these are empty.
-func ConfigFor(s Settings) ([]byte, error) {
-	advertise, retryJoin, rpcAddr := s.Advertise, s.RetryJoin, s.RPCAddr
-	if len(advertise) == 0 && len(retryJoin) == 0 && rpcAddr == "" && s.Profile == "" && len(s.EventHandlers)+len(s.HandlerWritable) == 0 && !s.HandlerNetwork {
-		return nil, nil
-	}
-	if s.Profile != "" {
-		if _, err := secgossip.ParseProfile(s.Profile); err != nil {
-			return nil, err
-		}
-	}
-	if rpcAddr != "" {
-		if _, _, err := parseListen(rpcAddr, defaultRPCPort); err != nil {
-			return nil, err
-		}
-	}
-	for _, a := range advertise {
-		if _, err := parseAdvertise(a); err != nil {
-			return nil, err
-		}
-	}
-	for _, text := range s.EventHandlers {
-		if _, err := handler.ParseSpec(text); err != nil {
-			return nil, err
-		}
-	}
-	for _, place := range retryJoin {
-		// Reject providers, because the issuer of an identity must not choose which programs another host
-		// runs.
-		if _, _, ok := discover.Provider(place); ok {
-			return nil, fmt.Errorf("%.64q: %w", place, discover.ErrNoPrograms)
-		}
-	}
-	return yaml.Dump(struct {
-		Advertise []string `yaml:"advertise,omitempty"`
-		RetryJoin []string `yaml:"retry-join,omitempty"`
-		RPCAddr   string   `yaml:"rpc-addr,omitempty"`
-		Profile   string   `yaml:"profile,omitempty"`
-		Handlers  []string `yaml:"event-handler,omitempty"`
-		Writable  []string `yaml:"handler-writable,omitempty"`
-		Network   bool     `yaml:"handler-network,omitempty"`
-	}{advertise, retryJoin, rpcAddr, s.Profile, s.EventHandlers, s.HandlerWritable, s.HandlerNetwork})
-}
-
-// ReadAdvertise returns the advertise setting of a home.
-func ReadAdvertise(at home.Home) ([]string, error) {
-	settings, err := readHomeSettings(at)
-	return settings.Advertise, err
-}
-
-// RPCAddrOf returns the address at which local clients reach the agent of a home. It returns "" if rpc-addr
-// is not set or the settings cannot be read.
-func RPCAddrOf(at home.Home) string {
-	settings, err := readHomeSettings(at)
-	if err != nil || settings.RPCAddr == "" {
-		return ""
-	}
-	addr, _, err := parseListen(settings.RPCAddr, defaultRPCPort)
-	if err != nil {
-		return ""
-	}
-	return localAddress(addr)
-}
-
-// localAddress returns the address at which local clients reach a listener on addr. For a wildcard it returns
-// 127.0.0.1, because a host that listens on [::] may have IPv6 disabled.
-func localAddress(addr netip.AddrPort) string {
-	if addr.Addr().IsUnspecified() {
-		addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), addr.Port())
-	}
-	return addr.String()
-}
-
-// UnlockOf returns the unlock settings of a home, which name the secret that decrypts the node's keys.
-func UnlockOf(at home.Home) (home.Unlock, error) {
-	settings, err := readHomeSettings(at)
-	return settings.Unlock(), err
-}
-
-// StateDirOf returns the state directory that the settings of a home select. It ignores mistakes in other
-// settings, because the agent may have started before the mistakes were made.
-func StateDirOf(at home.Home) (home.StateDir, error) {
-	order, err := KeeperOrderOf(at)
-	return order.StateDir, err
-}
-
-// KeeperOrderOf returns the settings of a home that a new keeper needs. It ignores mistakes like StateDirOf.
-func KeeperOrderOf(at home.Home) (home.KeeperOrder, error) {
-	settings, err := readHomeSettings(at)
-	if partly, ok := errors.AsType[*Mistakes](err); ok {
-		settings, err = partly.Rest, nil
-	}
-	if err != nil {
-		return home.KeeperOrder{}, err
-	}
-	return home.KeeperOrder{Unlock: settings.Unlock(), StateDir: at.StateDir(settings.StateDir), IsKeyringInMemory: settings.Keyring == KeyringMemory}, nil
 }

@@ -24,7 +24,7 @@ type FolderEntry struct {
 	Modified int64 // in Unix nanoseconds
 }
 
-// maxFolderEntries limits the files that ListFolder returns, because each handler has a pre-forked process.
+// maxFolderEntries limits the files that ListFolder returns, because each handler needs descriptors and a self-test.
 const maxFolderEntries = 256
 
 // programNamePattern matches the names of the programs that run. As in cron.daily, a name has no dot and no tilde. So
@@ -45,9 +45,11 @@ func ListFolder(at home.Home) (files []FolderEntry) {
 	return files
 }
 
-// FolderHandlers returns a handler for each program in files, except for programs that the settings name. It also
-// returns a warning for each file that looks like a handler and does not run.
-func (s Settings) FolderHandlers(files []FolderEntry) (specs []handler.Spec, warnings []string) {
+// WithFolder returns s with a handler for each program in files, except for programs that the settings name. These
+// handlers replace the handlers of an earlier call. WithFolder also returns a warning for each file that looks like a
+// handler and does not run.
+func (s Settings) WithFolder(files []FolderEntry) (_ Settings, warnings []string) {
+	var specs []handler.Spec
 	for _, file := range files {
 		name := filepath.Base(file.Path)
 		stem, isExecutable := strings.TrimSuffix(name, filepath.Ext(name)), file.Mode&0o111 != 0
@@ -55,7 +57,7 @@ func (s Settings) FolderHandlers(files []FolderEntry) (specs []handler.Spec, war
 		case s.namesProgram(name):
 		case programNamePattern().MatchString(name) && isExecutable:
 			specs = append(specs, handler.Spec{
-				Name: "handlers/" + name, Program: file.Path, Filters: filtersForName(name), Settings: handler.Settings{Network: s.HandlerNetwork},
+				Name: "handlers/" + name, Program: file.Path, Filters: filtersForName(name), Settings: s.handlerRights,
 			})
 		case programNamePattern().MatchString(name):
 			warnings = append(warnings, fmt.Sprintf("%q does not run, because it is not executable; fix: chmod +x %s", file.Path, shell.Quote(file.Path)))
@@ -63,7 +65,8 @@ func (s Settings) FolderHandlers(files []FolderEntry) (specs []handler.Spec, war
 			warnings = append(warnings, fmt.Sprintf("%q does not run, because its name has a dot; fix: rename it to %s", file.Path, stem))
 		}
 	}
-	return specs, warnings
+	s.Handlers, s.folderHandlers = slices.Concat(s.Handlers[:len(s.Handlers)-s.folderHandlers], specs), len(specs)
+	return s, warnings
 }
 
 // filtersForName returns the filters of the program with this name. A program for queries needs a prefix, because a
@@ -81,9 +84,9 @@ func filtersForName(name string) []handler.Filter {
 // namesProgram reports whether a handler, an action or a provider in the settings uses the program with this name in
 // the folder of handlers. Such a program runs only as the settings specify.
 func (s Settings) namesProgram(name string) bool {
-	lines := slices.Concat(s.EventHandlers, slices.Collect(maps.Values(s.Actions)), s.providerPrograms())
-	for _, own := range s.Handlers {
-		lines = append(lines, own.Run)
+	lines := slices.Collect(maps.Values(s.actions))
+	for _, item := range s.values.programs() {
+		lines = append(lines, item.text)
 	}
 	words := strings.FieldsFunc(strings.Join(lines, " "), func(r rune) bool { return strings.ContainsRune(" \t\n\"'`=:;&|<>()", r) })
 	return slices.ContainsFunc(words, func(word string) bool { return strings.HasSuffix(filepath.Clean("/"+word), "/handlers/"+name) })

@@ -26,14 +26,21 @@ func TestOnlyProgramsWithPlainNamesInTheFolderAreHandlers(t *testing.T) {
 	write("true\n", 0o755, "deploy~ deploy.bak .deploy.swp #deploy# deploy.dpkg-old deploy.rpmsave deploy.orig")
 	write("true\n", 0o644, "forgotten lib.sh")
 	write("", 0o755, "being-copied")
-	chosen := Settings{
-		EventHandlers: []string{"user:x=/etc/secgossip/handlers/named --now", "user:y=/etc/secgossip/handlers/deploy-2"},
-		Handlers:      []HandlerSettings{{Run: "handlers/named-too"}},
-		Actions:       map[string]string{"a": "sh '/etc/secgossip/handlers/action'"},
-	}
-	specs, warnings := chosen.FolderHandlers(ListFolder(at))
+	chosen := mustParse(t, `
+event-handler: ["user:x=/etc/secgossip/handlers/named --now", "user:y=/etc/secgossip/handlers/deploy-2"]
+handlers: [{run: handlers/named-too}]
+actions: {a: "sh '/etc/secgossip/handlers/action'"}
+handler-groups: yes
+handler-home: yes
+handler-network: yes
+`)
+	chosen, _ = chosen.WithFolder(ListFolder(at)) // the next call replaces these handlers
+	chosen, warnings := chosen.WithFolder(ListFolder(at))
 	var got []string
-	for _, spec := range specs {
+	for _, spec := range chosen.Handlers[3:] {
+		if own := spec.Settings; !own.Groups || !own.Home || !own.Network {
+			t.Errorf("%s: got %+v, want groups, home and network", spec.Name, own)
+		}
 		got = append(got, strings.Replace(spec.String(), at.Handlers()+string(filepath.Separator), "", 1))
 	}
 	if want := []string{"user:deploy,set:deploy=deploy", "member-failed=member-failed", "query:load=query-load"}; !slices.Equal(got, want) {

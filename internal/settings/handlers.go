@@ -6,192 +6,171 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
 
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/pattern"
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// HandlerSettings holds one entry of the handlers list in a settings file. Empty fields default to the global
-// handler settings.
-type HandlerSettings struct {
-	Name        string   `yaml:"name"`
-	On          []string `yaml:"on"`
-	Run         string   `yaml:"run"`
-	User        string   `yaml:"user"`
-	Groups      string   `yaml:"groups"`
-	Home        string   `yaml:"home"`
-	Writable    []string `yaml:"writable"`
-	Readable    []string `yaml:"readable"`
-	Network     string   `yaml:"network"`
-	Client      string   `yaml:"client"`
-	Actions     []string `yaml:"actions"`
-	Timeout     string   `yaml:"timeout"`
-	Concurrency string   `yaml:"concurrency"`
-	Queue       string   `yaml:"queue"`
-	Memory      string   `yaml:"memory"`
-	Processes   string   `yaml:"processes"`
-	OpenFiles   string   `yaml:"open-files"`
-	FileSize    string   `yaml:"file-size"`
-	ScratchSize string   `yaml:"scratch-size"`
-	Input       string   `yaml:"input"`
-	Idempotent  string   `yaml:"idempotent"`
-	Sandbox     string   `yaml:"sandbox"`
-
-	Places Locations `yaml:"-" json:"-"`
+// handlerKeys returns the table of the settings in one entry of handlers. actions receives the names of its actions.
+func handlerKeys(spec *handler.Spec, actions *[]string) []key {
+	own := &spec.Settings
+	return []key{
+		{name: "name", field: single(&spec.Name, parseHandlerName, "")},
+		{name: "on", field: list(&spec.Filters, scalar.SplitWords, parseFilter)},
+		{name: "run", field: single(&spec.Program, parseProgram, "")},
+		{name: "user", field: single(&own.User, keepText, "")},
+		{name: "groups", field: boolean(&own.Groups)},
+		{name: "home", field: boolean(&own.Home)},
+		{name: "writable", field: list(&own.Writable, scalar.SplitPaths, parsePath)},
+		{name: "readable", field: list(&own.Readable, scalar.SplitPaths, parsePath)},
+		{name: "network", field: boolean(&own.Network)},
+		{name: "client", field: single(&own.Client, parsePath, "")},
+		{name: "actions", field: list(actions, scalar.SplitWords, keepText)},
+		{name: "timeout", field: single(&own.Timeout, parseTimeout, "")},
+		{name: "concurrency", field: single(&own.Concurrency, parseCount, "")},
+		{name: "queue", field: single(&own.Queue, parseCount, "")},
+		{name: "memory", field: single(&own.Memory, scalar.ParseSize, "")},
+		{name: "processes", field: single(&own.Processes, parseCount, "")},
+		{name: "open-files", field: single(&own.OpenFiles, parseCount, "")},
+		{name: "file-size", field: single(&own.FileSize, scalar.ParseSize, "")},
+		{name: "scratch-size", field: single(&own.ScratchSize, scalar.ParseSize, "")},
+		{name: "input", field: single(&own.Input, parseWord[handler.Input], "")},
+		{name: "idempotent", field: boolean(&own.Idempotent)},
+		{name: "sandbox", field: single(&own.Sandbox, parseWord[handler.Sandbox], "")},
+	}
 }
+
+// parseHandlers appends the valid entries of handlers to s.Handlers.
+func (s *Settings) parseHandlers(entries Values, note noteFunc) {
+	if isTooLong(len(entries), entries, note) {
+		return
+	}
+	isTaken := make(map[string]bool)
+	for i, entry := range entries {
+		label, name, isValid := fmt.Sprintf("number %d", i+1), entry.items.Text("name"), true
+		if name != "" {
+			label = strconv.Quote(name)
+		}
+		noteWithLabel := func(place string, err error) {
+			if err != nil {
+				isValid = false
+				note(place, fmt.Errorf("%s: %w", label, err))
+			}
+		}
+		spec := s.parseHandler(entry.items, noteWithLabel)
+		if name != "" && isTaken[name] {
+			noteWithLabel(entry.items.placeOf("name"), errors.New("two handlers have that name"))
+		}
+		if isTaken[name] = true; isValid {
+			s.Handlers = append(s.Handlers, spec)
+		}
+	}
+}
+
+// parseHandler converts one entry of handlers, and records all its problems.
+func (s *Settings) parseHandler(v Values, note noteFunc) handler.Spec {
+	if len(v.itemsOf("on")) == 0 {
+		v = v.Add("on", "*")
+	}
+	spec := handler.Spec{Settings: s.handlerRights}
+	var actions []string
+	v.parseKeys(handlerKeys(&spec, &actions), note)
+	if spec.Program == "" {
+		note(v.placeOf("run"), errors.New("run: names no program"))
+	}
+	for _, name := range actions {
+		line, ok := s.actions[name]
+		if !ok {
+			note(v.placeOf("actions"), fmt.Errorf("actions: %q: there is no such action; name its command in `actions` of the file, at the same level as `handlers`", name))
+			continue
+		}
+		if spec.Settings.Actions == nil {
+			spec.Settings.Actions = make(map[string]string)
+		}
+		spec.Settings.Actions[name] = line
+	}
+	if err := spec.Settings.Check(); err != nil {
+		for problem := range strings.SplitSeq(err.Error(), "\n") {
+			key, _, _ := strings.Cut(problem, " ")
+			note(v.placeOf(key), errors.New(problem))
+		}
+	}
+	return spec
+}
+
+// parseEventHandler parses [FILTER=]PROGRAM.
+func (s *Settings) parseEventHandler(text string) (handler.Spec, error) {
+	spec, err := handler.ParseSpec(text)
+	if err == nil && secondHandlerPattern().MatchString(spec.Program) {
+		err = fmt.Errorf("%q: it looks like several handlers in one text; write a list, with each on a line of its own after a dash", text)
+	}
+	spec.Settings = s.handlerRights
+	return spec, err
+}
+
+// secondHandlerPattern matches a second handler specification after the program of the first.
+var secondHandlerPattern = pattern.New(`[,;]\s+(user|query|member-[a-z]+|epoch|\*)(:[^\s=]*)?\s*=\s*[/~]`)
 
 // maxHandlerName limits the length of a handler name in bytes, because tables show the name.
 const maxHandlerName = 64
 
-// toSpec validates the settings of a handler and converts them to a handler.Spec. actions contains the
-// actions that the handler may refer to. toSpec returns all problems, in which label identifies the handler.
-func (s HandlerSettings) toSpec(label string, actions map[string]string) (handler.Spec, []error) {
-	spec := handler.Spec{Name: s.Name, Program: s.Run}
-	own := handler.Settings{
-		User: s.User, Client: s.Client,
-		Writable: splitEntries(s.Writable, scalar.SplitPaths), Readable: splitEntries(s.Readable, scalar.SplitPaths),
-		Input: handler.Input(scalar.Fold(s.Input)), Sandbox: handler.Sandbox(scalar.Fold(s.Sandbox)),
+func parseHandlerName(name string) (string, error) {
+	if len(name) > maxHandlerName || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return "", fmt.Errorf("%q: want up to %d letters, digits and signs of ASCII without spaces", name, maxHandlerName)
 	}
-	var problems []error
-	note := func(key string, err error) {
-		if err != nil {
-			problems = append(problems, fmt.Errorf("%s%s: %s: %w", s.Places.errorPrefix(key, ""), label, key, err))
-		}
-	}
-	switch {
-	case s.Run == "":
-		note("run", errors.New("names no program"))
-	case strings.ContainsRune(s.Run, 0):
-		note("run", errors.New("a path cannot hold a zero byte"))
-	}
-	if len(s.Name) > maxHandlerName || strings.ContainsFunc(s.Name, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		note("name", fmt.Errorf("%q: want up to %d letters, digits and signs of ASCII without spaces", s.Name, maxHandlerName))
-	}
-	if len(s.On) == 0 {
-		s.On = []string{"*"}
-	}
-	for _, text := range splitEntries(s.On, scalar.SplitWords) {
-		kind, name, found := strings.Cut(text, ":")
-		if kind = scalar.Fold(kind); found {
-			kind += ":" + name
-		}
-		filter, err := handler.ParseFilter(kind)
-		note("on", err)
-		spec.Filters = append(spec.Filters, filter)
-	}
-	for _, name := range splitEntries(s.Actions, scalar.SplitWords) {
-		line, ok := actions[name]
-		if !ok {
-			note("actions", fmt.Errorf("%q: there is no such action; name its command in `actions` of the file, at the same level as `handlers`", name))
-			continue
-		}
-		if own.Actions == nil {
-			own.Actions = make(map[string]string)
-		}
-		own.Actions[name] = line
-	}
-	for _, path := range own.Writable {
-		note("writable", checkPath(path))
-	}
-	for _, path := range own.Readable {
-		note("readable", checkPath(path))
-	}
-	if own.Client != "" {
-		note("client", checkPath(own.Client))
-	}
-	var err error
-	own.Timeout, err = parseOptional(s.Timeout, parseTimeout)
-	note("timeout", err)
-	own.Network, err = parseOptional(s.Network, scalar.ParseYes)
-	note("network", err)
-	own.Groups, err = parseOptional(s.Groups, scalar.ParseYes)
-	note("groups", err)
-	own.Home, err = parseOptional(s.Home, scalar.ParseYes)
-	note("home", err)
-	own.Idempotent, err = parseOptional(s.Idempotent, scalar.ParseYes)
-	note("idempotent", err)
-	own.Concurrency, err = parseOptional(s.Concurrency, parseCount)
-	note("concurrency", err)
-	own.Queue, err = parseOptional(s.Queue, parseCount)
-	note("queue", err)
-	own.Processes, err = parseOptional(s.Processes, parseCount)
-	note("processes", err)
-	own.Memory, err = parseOptional(s.Memory, scalar.ParseSize)
-	note("memory", err)
-	own.FileSize, err = parseOptional(s.FileSize, scalar.ParseSize)
-	note("file-size", err)
-	own.OpenFiles, err = parseOptional(s.OpenFiles, parseCount)
-	note("open-files", err)
-	own.ScratchSize, err = parseOptional(s.ScratchSize, scalar.ParseSize)
-	note("scratch-size", err)
-	for _, problem := range splitErrors(own.Check()) {
-		key, _, _ := strings.Cut(problem.Error(), " ")
-		problems = append(problems, fmt.Errorf("%s%s: %w", s.Places.errorPrefix(key, ""), label, problem))
-	}
-	spec.Settings = own
-	return spec, problems
+	return name, nil
 }
+
+func parseProgram(text string) (string, error) {
+	if strings.ContainsRune(text, 0) {
+		return text, errors.New("a path cannot hold a zero byte")
+	}
+	return text, nil
+}
+
+// parseFilter parses KIND or KIND:NAME. Only the kind may have another spelling.
+func parseFilter(text string) (handler.Filter, error) {
+	kind, _, _ := strings.Cut(text, ":")
+	return handler.ParseFilter(scalar.Fold(kind) + text[len(kind):])
+}
+
+// parseWord normalizes the spelling of a word that handler.Settings.Check validates.
+func parseWord[T ~string](text string) (T, error) { return T(scalar.Fold(text)), nil }
 
 // CheckFilters reports each handler with an empty `on` or an empty event name. Such a handler runs for all events or
 // names, but the usual cause is a template with an unset variable. Earlier releases accepted these settings, so the agent
 // starts with a warning.
-func (s Settings) CheckFilters() error {
+func (v Values) CheckFilters() error {
 	var problems []error
-	for i, own := range s.Handlers {
-		place := fmt.Sprintf("%shandlers: number %d: on", own.Places.errorPrefix("on", ""), i+1)
-		if own.On != nil && len(own.On) == 0 {
-			problems = append(problems, fmt.Errorf(`%s: the list is empty; name the events, or write "*" for all`, place))
+	for i, entry := range v.itemsOf("handlers") {
+		place, filters := entry.items.placeOf("on"), entry.items.itemsOf("on")
+		label := fmt.Sprintf("%shandlers: number %d: on", place, i+1)
+		if place != "" && len(filters) == 0 {
+			problems = append(problems, fmt.Errorf(`%s: the list is empty; name the events, or write "*" for all`, label))
 		}
-		for _, text := range splitEntries(own.On, scalar.SplitWords) {
-			if kind, isCut := strings.CutSuffix(text, ":"); isCut && !strings.Contains(kind, ":") {
-				problems = append(problems, fmt.Errorf("%s: %q has no name after the colon; write %s for all names", place, text, kind))
+		for _, filter := range filters.split(scalar.SplitWords) {
+			if kind, isCut := strings.CutSuffix(filter.text, ":"); isCut && !strings.Contains(kind, ":") {
+				problems = append(problems, fmt.Errorf("%s: %q has no name after the colon; write %s for all names", label, filter.text, kind))
 			}
 		}
 	}
 	return errors.Join(problems...)
 }
 
-// parseOptional parses text with read. For an empty text it returns the zero value, which selects the
-// default.
-func parseOptional[T any](text string, read func(string) (T, error)) (got T, err error) {
-	if text == "" {
-		return got, nil
-	}
-	return read(text)
-}
-
-// parseCount parses a positive integer.
-func parseCount(s string) (int, error) {
-	n, err := scalar.ParseNumber(s)
-	if err == nil && n == 0 {
-		err = fmt.Errorf("%q: want a number from 1 up", s)
-	}
-	return n, err
-}
-
-// ForHandlers returns the default settings for all handlers.
-func (s Settings) ForHandlers(timeout time.Duration) handler.Settings {
-	return handler.Settings{
-		User:     s.HandlerUser,
-		Writable: s.HandlerWritable,
-		Timeout:  timeout,
-		Sandbox:  handler.Sandbox(s.HandlerSandbox),
-	}
-}
-
 // HandlersText describes the number of handlers, their user and their sandbox, for the banner.
-func (s Settings) HandlersText(plan Plan) string {
+func (s Settings) HandlersText() string {
 	user := "the agent's own user"
 	if os.Geteuid() == 0 {
-		user = fmt.Sprintf("user '%s'", cmp.Or(s.HandlerUser, DefaultHandlerUser))
-		if slices.ContainsFunc(plan.Handlers, func(s handler.Spec) bool { return s.Settings.User != "" }) {
+		user = fmt.Sprintf("user '%s'", cmp.Or(s.HandlerDefaults.User, DefaultHandlerUser))
+		if slices.ContainsFunc(s.Handlers, func(s handler.Spec) bool { return s.Settings.User != "" }) {
 			user += " or one of their own"
 		}
 	}
-	if len(plan.Handlers) == 0 {
+	if len(s.Handlers) == 0 {
 		return "none"
 	}
-	return fmt.Sprintf("%d, as %s, sandbox %s", len(plan.Handlers), user, s.HandlerSandbox)
+	return fmt.Sprintf("%d, as %s, sandbox %s", len(s.Handlers), user, s.HandlerDefaults.Sandbox)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func TestHandlerSettingsAreParsed(t *testing.T) {
-	settings, err := parseSettings([]byte(`
+	settings := mustParse(t, `
 event-handler: [user=/bin/true]
 handlers:
 - name: deploy
@@ -41,14 +41,7 @@ handlers:
 actions:
   reload: systemctl reload proxy
   stop: exit
-`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	plan, err := Default().Merge(settings).Plan()
-	if err != nil {
-		t.Fatal(err)
-	}
+`)
 	filter := func(text string) handler.Filter {
 		f, err := handler.ParseFilter(text)
 		if err != nil {
@@ -68,10 +61,10 @@ actions:
 		},
 		{Filters: []handler.Filter{filter("user")}, Program: "/bin/echo", Settings: handler.Settings{Writable: []string{"/srv"}, Actions: map[string]string{"stop": "exit"}}},
 	}
-	if diff := cmp.Diff(want, plan.Handlers); diff != "" {
+	if diff := cmp.Diff(want, settings.Handlers); diff != "" {
 		t.Errorf("handlers (-want +got):\n%s", diff)
 	}
-	if got := plan.RunsAtOnce(); got != 4 {
+	if got := settings.RunsAtOnce(); got != 4 {
 		t.Errorf("%d runs at once, want 4", got)
 	}
 }
@@ -87,7 +80,7 @@ func TestMistakesInAHandlerAreReportedWithTheirLines(t *testing.T) {
 		"on":           {"handlers:\n- run: a\n  on: {a: b}", "line 3: want a list, found keys with values"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if _, err := parseSettings([]byte(test.text)); err == nil || err.Error() != test.want {
+			if _, err := decodeFile("", []byte(test.text)); err == nil || err.Error() != test.want {
 				t.Errorf("got\n%v\nwant\n%s", err, test.want)
 			}
 		})
@@ -95,16 +88,14 @@ func TestMistakesInAHandlerAreReportedWithTheirLines(t *testing.T) {
 }
 
 func TestEveryProblemOfAHandlerIsReportedAtOnce(t *testing.T) {
-	settings := Default()
-	settings.Handlers = []HandlerSettings{
-		{
-			Name: "a b", On: []string{"deploy"}, Network: "maybe", Timeout: "5", Concurrency: "0", Queue: "2000000", Memory: "1", Processes: "-1",
-			Writable: []string{""}, Readable: []string{" "}, Actions: []string{"reload"}, OpenFiles: "0", FileSize: "1TiB", ScratchSize: "0", Input: "xml", Idempotent: "2", Sandbox: "off",
-		},
-		{Name: "twice", Run: "a"}, {Name: "twice", Run: "b\x00"},
-	}
-	settings.Actions = map[string]string{"a b": "exit", "none": ""}
-	err := settings.Check()
+	_, err := valuesOf(t, `
+handlers:
+- {name: a b, on: deploy, network: maybe, timeout: 5, concurrency: 0, queue: 2000000, memory: 1, processes: -1, writable: [""],
+   readable: [" "], actions: reload, open-files: 0, file-size: 1TiB, scratch-size: 0, input: xml, idempotent: 2, sandbox: off}
+- {name: twice, run: a}
+- {name: twice, run: "b\0"}
+actions: {a b: exit, none: ""}
+`).Parse()
 	if err == nil {
 		t.Fatal("got no error")
 	}
@@ -123,16 +114,9 @@ func TestEveryProblemOfAHandlerIsReportedAtOnce(t *testing.T) {
 }
 
 func TestNetworkOfAllHandlersIsOverruledByTheirOwnSettings(t *testing.T) {
-	settings, err := parseSettings([]byte("handler-network: yes\nevent-handler: [user=/bin/true]\nhandlers:\n- run: a\n- {run: b, network: no}\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	plan, err := Default().Merge(settings).Plan()
-	if err != nil {
-		t.Fatal(err)
-	}
+	settings := mustParse(t, "handler-network: yes\nevent-handler: [user=/bin/true]\nhandlers:\n- run: a\n- {run: b, network: no}\n")
 	var got []bool
-	for _, spec := range plan.Handlers {
+	for _, spec := range settings.Handlers {
 		got = append(got, spec.Settings.Network)
 	}
 	if diff := cmp.Diff([]bool{true, true, false}, got); diff != "" {
@@ -141,17 +125,10 @@ func TestNetworkOfAllHandlersIsOverruledByTheirOwnSettings(t *testing.T) {
 }
 
 func TestGroupsAndHomeOfAllHandlersAreOverruledByTheirOwnSettings(t *testing.T) {
-	settings, err := parseSettings([]byte("handler-groups: yes\nhandler-home: yes\nevent-handler: [user=/bin/true]\n" +
-		"handlers:\n- {run: a, home: no}\n- {run: b, groups: no}\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	plan, err := Default().Merge(settings).Plan()
-	if err != nil {
-		t.Fatal(err)
-	}
+	settings := mustParse(t, "handler-groups: yes\nhandler-home: yes\nevent-handler: [user=/bin/true]\n"+
+		"handlers:\n- {run: a, home: no}\n- {run: b, groups: no}\n")
 	var got [][2]bool
-	for _, spec := range plan.Handlers {
+	for _, spec := range settings.Handlers {
 		got = append(got, [2]bool{spec.Settings.Groups, spec.Settings.Home})
 	}
 	if diff := cmp.Diff([][2]bool{{true, true}, {true, false}, {false, true}}, got); diff != "" {

@@ -1,10 +1,12 @@
 package settings
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/scalar"
 )
 
 // AddFileAndLine adds file and line to the problems that other packages have found with the settings, such as a
@@ -17,7 +19,7 @@ func (s Settings) AddFileAndLine(err error) error {
 	lines := strings.Split(err.Error(), "\n")
 	for i, line := range lines {
 		key, _, _ := strings.Cut(line, ": ")
-		prefix := s.Places.errorPrefix(key, "")
+		prefix := s.values.placeOf(key)
 		if _, rest, isQuoted := strings.Cut(line, `"`); prefix == "" && isQuoted {
 			quoted, _ := strconv.QuotedPrefix(`"` + rest) // empty if the quote does not end
 			prefix = places[quoted]
@@ -38,29 +40,50 @@ func (s Settings) mapQuotedValues() map[string]string {
 		}
 		places[quoted] = prefix
 	}
-	addAll := func(at Locations, key string, values ...string) {
-		for _, value := range values {
-			add(value, at.errorPrefix(key, value))
+	addItems := func(v Values, keys ...string) {
+		for _, key := range keys {
+			for _, item := range v.itemsOf(key).split(scalar.SplitPaths) {
+				add(item.text, item.place)
+			}
 		}
 	}
-	addAll(s.Places, "handler-user", s.HandlerUser)
-	addAll(s.Places, "handler-writable", s.HandlerWritable...)
-	for _, text := range s.EventHandlers {
-		if spec, err := handler.ParseSpec(text); err == nil {
-			add(spec.String(), s.Places.errorPrefix("event-handler", text))
+	addItems(s.values, "handler-user", "handler-writable")
+	for _, item := range s.values.itemsOf("event-handler") {
+		if spec, err := handler.ParseSpec(item.text); err == nil {
+			add(spec.String(), item.place)
 		}
 	}
-	for _, own := range s.Handlers {
-		spec, _ := own.toSpec("", s.Actions) // Plan reports the problems
-		add(spec.String(), own.Places.errorPrefix("run", ""))
-		add(own.Name, own.Places.errorPrefix("run", ""))
-		addAll(own.Places, "user", own.User)
-		addAll(own.Places, "client", own.Client)
-		addAll(own.Places, "writable", own.Writable...)
-		addAll(own.Places, "readable", own.Readable...)
+	for _, entry := range s.values.itemsOf("handlers") {
+		spec := s.parseHandler(entry.items, ignoreProblem) // Parse reports the problems
+		add(spec.String(), entry.items.placeOf("run"))
+		add(spec.Name, entry.items.placeOf("run"))
+		addItems(entry.items, "user", "client", "writable", "readable")
 	}
 	delete(places, `""`)
 	return places
+}
+
+// FileOf returns the settings file that caused an error message. It looks for a file name, a program or a path in the
+// message. It returns "" if it finds no file, for example because a flag set the value.
+func (s Settings) FileOf(problem string) string {
+	if file, _, ok := strings.Cut(problem, ": line "); ok && !strings.ContainsRune(file, '\n') {
+		return file
+	}
+	for _, item := range slices.Concat(s.values.programs(), s.values.itemsOf("handler-writable"), s.values.itemsOf("advertise")) {
+		if text := strings.TrimSpace(item.text); text != "" && strings.Contains(problem, text) {
+			file, _, _ := strings.Cut(item.place, ": line ")
+			return file
+		}
+	}
+	return ""
+}
+
+// programs returns the items that can name a program, except for actions.
+func (v Values) programs() (items Values) {
+	for _, entry := range v.itemsOf("handlers") {
+		items = append(items, entry.items.itemsOf("run")...)
+	}
+	return slices.Concat(items, v.itemsOf("event-handler"), v.itemsOf("join"), v.itemsOf("retry-join"))
 }
 
 // locatedError is an error whose text includes file names and line numbers.

@@ -123,8 +123,9 @@ func containsSettings(path string) bool {
 	if err != nil {
 		return false // unreadable, too large or not text
 	}
+	names := namesOf(new(Settings).keys())
 	for line := range strings.Lines(string(content)) {
-		if part := settingLinePattern().FindStringSubmatch(line); part != nil && slices.Contains(topKeys, scalar.Fold(part[1])) {
+		if part := settingLinePattern().FindStringSubmatch(line); part != nil && slices.Contains(names, scalar.Fold(part[1])) {
 			return true
 		}
 	}

@@ -15,7 +15,7 @@ func TestSettingsFileOfAHomeIsFoundByAnySpelling(t *testing.T) {
 		at := home.Home(folder(t))
 		check(t, os.WriteFile(filepath.Join(string(at), name), []byte(`{"profile": "wan"}`), 0o600))
 		f := NewFiles(at, nil)
-		if s, err := f.Read(); err != nil || s.Profile != "wan" || f.CheckNames() != nil {
+		if s, err := f.Read(); err != nil || s.Text("profile") != "wan" || f.CheckNames() != nil {
 			t.Errorf("%s: got %+v, %v, %v", name, s, err, f.CheckNames())
 		}
 		check(t, os.Remove(filepath.Join(string(at), name)))
@@ -79,7 +79,7 @@ func TestProblemsNameFileAndLine(t *testing.T) {
 	}
 	s, err := NewFiles(at, nil).Read()
 	check(t, err)
-	err = Default().Merge(s).Merge(Settings{ReconnectTimeout: "2x", Join: []string{"f/g"}}).Check()
+	_, err = s.Add("reconnect-timeout", "2x").Add("join", "f/g").Parse()
 	if err == nil {
 		t.Fatal("got no error")
 	}
@@ -99,8 +99,8 @@ func TestCopyOfTheSettingsIsListedAndNeverRead(t *testing.T) {
 	check(t, os.WriteFile(copied, []byte("profile: lan\n"), 0o600))
 	check(t, os.WriteFile(filepath.Join(string(at), "config.yml"), []byte("profile: wan\n"), 0o600))
 	f := NewFiles(at, nil)
-	if s, err := f.Reread(); err != nil || s.Profile != "wan" {
-		t.Errorf("got profile %q and error %v, want wan", s.Profile, err)
+	if s, err := f.Reread(); err != nil || s.Text("profile") != "wan" {
+		t.Errorf("got profile %q and error %v, want wan", s.Text("profile"), err)
 	}
 	if got := f.ListCopies(); len(got) != 1 || got[0] != copied {
 		t.Errorf("got copies %q, want %s", got, copied)
@@ -109,7 +109,7 @@ func TestCopyOfTheSettingsIsListedAndNeverRead(t *testing.T) {
 
 func TestWatcherNamesFileAndLineOfAMistakeWithoutItsValue(t *testing.T) {
 	at := home.Home(folder(t))
-	w := NewFiles(at, nil).Watch(Default().Merge)
+	w := NewFiles(at, nil).Watch(nil)
 	for _, step := range []struct{ text, want string }{
 		{"profile: wan\n", ""},
 		{"profile: wan\nlog-level: secret\n", "line 2: log-level"},
@@ -134,7 +134,9 @@ func TestProblemsOfTheHostGetFileAndLine(t *testing.T) {
 	at := home.Home(folder(t))
 	const text = "bind: 192.0.2.1\nevent-handler:\n- /a\n- user:x=/b\nhandlers:\n- run: /c\n  writable: /w\n  user: twice\n- run: /d\n  user: twice\n"
 	check(t, os.WriteFile(at.Config(), []byte(text), 0o600))
-	s, err := NewFiles(at, nil).Read()
+	values, err := NewFiles(at, nil).Read()
+	check(t, err)
+	s, err := values.Parse()
 	check(t, err)
 	for problem, want := range map[string]string{
 		"bind: address is missing": "line 1: ", `handler "user:x=/b": missing`: "line 4: ", `handler "*=/c": missing`: "line 6: ",

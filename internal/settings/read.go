@@ -39,11 +39,11 @@ func NewFiles(at home.Home, paths []string) *Files {
 	return &Files{paths: paths}
 }
 
-// Read reads and merges the files at startup.
-func (f *Files) Read() (Settings, error) {
+// Read reads and merges the files at startup. If the error is a [Mistakes], the values hold the rest of the files.
+func (f *Files) Read() (Values, error) {
 	all, err := f.contents()
 	if err != nil {
-		return Settings{}, err
+		return nil, err
 	}
 	return f.merge(all)
 }
@@ -58,9 +58,9 @@ const (
 // Reread reads and merges the files for a reload. A partly written file may be valid YAML but lack some
 // handlers. Reread therefore returns an error if a file keeps changing, has become empty or is missing.
 // Removing a file from a folder is allowed.
-func (f *Files) Reread() (Settings, error) {
+func (f *Files) Reread() (Values, error) {
 	if err := f.CheckNames(); err != nil {
-		return Settings{}, err
+		return nil, err
 	}
 	before, err := f.contents()
 	for range maxStableChecks {
@@ -75,13 +75,13 @@ func (f *Files) Reread() (Settings, error) {
 	if err == nil {
 		err = fmt.Errorf("%s: it is being written; try again when that has ended", strings.Join(f.paths, ", "))
 	}
-	return Settings{}, err
+	return nil, err
 }
 
-func (f *Files) mergeUnchanged(all []file) (Settings, error) {
+func (f *Files) mergeUnchanged(all []file) (Values, error) {
 	for _, one := range all {
 		if f.hadSettings[one.key] && onlyCommentsPattern().Match(one.content) {
-			return Settings{}, fmt.Errorf("%s: it is empty or gone, and was not before; to take all handlers out, write `handlers: []`", one.path)
+			return nil, fmt.Errorf("%s: it is empty or gone, and was not before; to take all handlers out, write `handlers: []`", one.path)
 		}
 	}
 	return f.merge(all)
@@ -143,32 +143,27 @@ func filesIn(folder string) (files []string, err error) {
 }
 
 // merge parses and merges all files. It reports the mistakes of several files in one error.
-func (f *Files) merge(all []file) (Settings, error) {
-	var merged Settings
+func (f *Files) merge(all []file) (Values, error) {
+	var merged Values
 	said := make(map[string]bool)
 	var mistakes []string
 	for _, one := range all {
-		settings, err := parseSettings(one.content)
+		values, err := decodeFile(one.path, one.content)
 		if err != nil {
 			err = fmt.Errorf("%s: %w", one.path, err)
-			partly, ok := errors.AsType[*Mistakes](err)
-			if !ok {
-				return Settings{}, err
+			if _, isPartial := errors.AsType[*Mistakes](err); !isPartial {
+				return nil, err
 			}
-			settings = partly.Rest
 			if len(mistakes) < maxMistakes {
 				mistakes = append(mistakes, err.Error())
 			}
 		}
-		merged = merged.Merge(settings.withFileName(one.path))
+		merged = merged.Merge(values)
 		said[one.key] = !onlyCommentsPattern().Match(one.content)
 	}
 	if len(mistakes) > 0 {
-		return Settings{}, &Mistakes{merged, strings.Join(mistakes, "\n")}
+		return merged, &Mistakes{strings.Join(mistakes, "\n")}
 	}
 	f.hadSettings = said
 	return merged, nil
 }
-
-// readHomeSettings reads the default settings files of a home.
-func readHomeSettings(at home.Home) (Settings, error) { return NewFiles(at, nil).Read() }

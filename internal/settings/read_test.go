@@ -53,15 +53,15 @@ func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			write(whole)
 			f := NewFiles(home.Home(filepath.Dir(path)), nil)
-			if settings, err := f.Read(); err != nil || len(settings.Handlers) != 2 {
+			if settings, err := f.Read(); err != nil || len(settings.itemsOf("handlers")) != 2 {
 				t.Fatalf("got %+v, %v", settings, err)
 			}
 			synctest.Test(t, func(t *testing.T) {
 				test.change()
 				settings, err := f.Reread()
 				time.Sleep(time.Minute) // lets the writer finish
-				if refused := err != nil; refused != (test.want == 0) || !refused && len(settings.Handlers) != max(0, test.want) {
-					t.Errorf("got %d handlers and %v, want %d", len(settings.Handlers), err, test.want)
+				if refused := err != nil; refused != (test.want == 0) || !refused && len(settings.itemsOf("handlers")) != max(0, test.want) {
+					t.Errorf("got %d handlers and %v, want %d", len(settings.itemsOf("handlers")), err, test.want)
 				}
 			})
 		})
@@ -103,9 +103,10 @@ func TestFilesOfAFolderAreMergedAsInSerf(t *testing.T) {
 	write("config.d/30.yaml~", "profile: nonsense\n")
 	write("config.d/deeper/40.yaml", "profile: nonsense\n")
 	f := NewFiles(at, nil)
-	handlers := func(s Settings) string { return strings.Join(s.EventHandlers, "") }
+	handlers := func(s Values) string { return strings.Join(s.Texts("event-handler"), "") }
 	s, err := f.Read()
-	if err != nil || s.Profile != "wan" || s.Tags["role"]+s.Tags["zone"] != "webb" || handlers(s) != "abc" {
+	all, _ := s.Parse()
+	if err != nil || all.Profile != "wan" || all.Tags["role"]+all.Tags["zone"] != "webb" || handlers(s) != "abc" {
 		t.Errorf("got %+v, %v", s, err)
 	}
 	check(t, os.Remove(filepath.Join(at.ConfigDir(), "20-later.yaml")))
@@ -118,9 +119,9 @@ func TestFilesOfAFolderAreMergedAsInSerf(t *testing.T) {
 	}
 	write("config.yaml", "prfile: lan\n")
 	write("config.d/10-early.json", `{"node_name": "x", "rpc-addr": "127.0.0.1:7"}`)
-	_, err = f.Read()
-	partly, ok := errors.AsType[*Mistakes](err)
-	if !ok || partly.Rest.RPCAddr != "127.0.0.1:7" || !strings.Contains(err.Error(), `"prfile"`) || !strings.Contains(err.Error(), `"node_name"`) {
+	s, err = f.Read()
+	_, ok := errors.AsType[*Mistakes](err)
+	if !ok || s.Text("rpc-addr") != "127.0.0.1:7" || !strings.Contains(err.Error(), `"prfile"`) || !strings.Contains(err.Error(), `"node_name"`) {
 		t.Errorf("got %v, want the mistakes of both files, and the rest", err)
 	}
 }

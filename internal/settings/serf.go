@@ -10,9 +10,9 @@ import (
 
 // SerfTranslation holds the settings that FromSerf has translated from a Serf configuration.
 type SerfTranslation struct {
-	Settings Settings
-	Text     []byte // Settings as YAML
-	Remarks  []config.Remark
+	Values  Values
+	Text    []byte // Values as YAML
+	Remarks []config.Remark
 }
 
 // FromSerf translates the configuration of a Serf agent to secgossip settings.
@@ -25,7 +25,6 @@ func FromSerf(theirs config.Config, host config.Host) (SerfTranslation, error) {
 	if err != nil {
 		return SerfTranslation{}, fmt.Errorf("internal error: %w", err)
 	}
-	settings, err := parseSettings(text)
-	settings.Places = nil // line numbers in the generated text would not help the user
-	return SerfTranslation{Settings: settings, Text: text, Remarks: remarks}, err
+	values, err := decodeFile("", text) // line numbers in the generated text would not help the user
+	return SerfTranslation{Values: values, Text: text, Remarks: remarks}, err
 }

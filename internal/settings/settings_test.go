@@ -1,20 +1,24 @@
 package settings
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf16"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
-	"go.yaml.in/yaml/v4"
 
+	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/keyring"
 )
@@ -29,58 +33,78 @@ func folder(t *testing.T) string {
 	return dir
 }
 
-func TestSettingsOnTopReplaceValuesAndAddToLists(t *testing.T) {
-	base := Default()
-	base.Join = []string{"a"}
-	base.EventHandlers = []string{"one"}
-	base.Tags = map[string]string{"role": "web", "zone": "1"}
-	over := Settings{
-		Bind: "127.0.0.1", Profile: "wan", HandlerUser: "deploy",
-		Advertise: []string{"192.0.2.1"}, Join: []string{"b"}, RetryJoin: []string{"c"},
-		EventHandlers: []string{"two"}, HandlerWritable: []string{"w"},
-		Tags: map[string]string{"zone": "2", "rack": "3"},
+// valuesOf decodes the content of a file that has no mistakes.
+func valuesOf(t *testing.T, text string) Values {
+	t.Helper()
+	values, err := decodeFile("", []byte(text))
+	if err != nil {
+		t.Fatalf("%q: got %v, want no mistake", text, err)
 	}
-	want := Settings{
-		Bind: "127.0.0.1", RPCAddr: "127.0.0.1:7373", Profile: "wan", LogLevel: "info", LogFormat: "text",
-		HandlerUser: "deploy", RotateEvery: "1h", HandlerTimeout: "30s", HandlerSandbox: "strict", Keyring: "disk",
-		RetryInterval: "15s", ReconnectTimeout: "720h", TombstoneTimeout: "24h",
-		Advertise: []string{"192.0.2.1"}, Join: []string{"a", "b"}, RetryJoin: []string{"c"},
-		EventHandlers: []string{"one", "two"}, HandlerWritable: []string{"w"},
-		Tags: map[string]string{"role": "web", "zone": "2", "rack": "3"},
+	return values
+}
+
+// mustParse merges the contents of files, which must be valid.
+func mustParse(t *testing.T, texts ...string) Settings {
+	t.Helper()
+	var values Values
+	for _, text := range texts {
+		values = values.Merge(valuesOf(t, text))
 	}
-	if diff := cmp.Diff(want, base.Merge(over)); diff != "" {
-		t.Errorf("merged (-want +got):\n%s", diff)
+	s, err := values.Parse()
+	if err != nil {
+		t.Fatalf("%q: got %v, want valid settings", texts, err)
 	}
-	if base.Tags["zone"] != "1" || !slices.Equal(base.Join, []string{"a"}) {
-		t.Errorf("the settings below were changed: %v, %v", base.Tags, base.Join)
+	return s
+}
+
+// diffSettings compares all fields except the source values.
+func diffSettings(want, got Settings) string {
+	want.values, got.values = nil, nil
+	return cmp.Diff(want, got, cmp.AllowUnexported(Settings{}), cmpopts.EquateEmpty(), cmpopts.EquateComparable(netip.AddrPort{}))
+}
+
+// checkSameMeaning fails if the values have other settings or problems than the file plain.
+func checkSameMeaning(t *testing.T, values Values, plain string) {
+	t.Helper()
+	got, gotErr := values.Parse()
+	want, wantErr := valuesOf(t, plain).Parse()
+	if diff := diffSettings(want, got); diff != "" || fmt.Sprint(gotErr) != fmt.Sprint(wantErr) {
+		t.Errorf("%q: got error %v, want %v; settings (-want +got):\n%s", plain, gotErr, wantErr, diff)
 	}
 }
 
-func TestMergingEmptySettingsChangesNothing(t *testing.T) {
-	base := Default()
-	base.Join, base.Tags = []string{"a"}, map[string]string{"role": "web"}
-	if diff := cmp.Diff(base, base.Merge(Settings{}), cmpopts.EquateEmpty()); diff != "" {
-		t.Errorf("merged (-want +got):\n%s", diff)
-	}
+func TestSettingsOnTopReplaceValuesAndAddToLists(t *testing.T) {
+	const base = "bind: invalid\njoin: [a]\nevent-handler: [one]\ntag: {role: web, zone: 1}\nlog-level: debug"
+	over := Values{}.Add("bind", "127.0.0.1").Add("join", "b").Add("event-handler", "two").AddTags(map[string]string{"zone": "2", "rack": "3"})
+	checkSameMeaning(t, valuesOf(t, base).Merge(over),
+		"bind: 127.0.0.1\njoin: [a, b]\nevent-handler: [one, two]\ntag: {role: web, zone: 2, rack: 3}\nlog-level: debug")
 }
 
 // A flag for one unlock method replaces a setting for the other, because both together are invalid.
 func TestOneWayToUnlockReplacesTheOther(t *testing.T) {
-	base := Settings{UnlockPassphraseFile: "a"}
-	if got, want := base.Merge(Settings{UnlockIdentityFile: "b"}).Unlock(), (home.Unlock{IdentityFile: "b"}); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
-	if got, want := base.Merge(Settings{}).Unlock(), (home.Unlock{PassphraseFile: "a"}); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
+	for over, want := range map[string]home.Unlock{"unlock-identity-file: b": {IdentityFile: "b"}, "": {PassphraseFile: "a"}} {
+		if got := mustParse(t, "unlock-passphrase-file: a", over).Unlock; got != want {
+			t.Errorf("%q: got %+v, want %+v", over, got, want)
+		}
 	}
 }
 
 func TestDefaultsAreValid(t *testing.T) {
-	if err := Default().Check(); err != nil {
-		t.Errorf("got %v, want no problem", err)
+	want := Settings{
+		Bind: BindAddr{netip.MustParseAddrPort("[::]:7946"), true}, RPC: netip.MustParseAddrPort("127.0.0.1:7373"), LogFormat: "text",
+		HandlerDefaults: handler.Settings{Timeout: 30 * time.Second, Sandbox: handler.Strict}, RotateEvery: time.Hour, Keyring: "disk",
+		RetryInterval: 15 * time.Second, ReconnectTimeout: 720 * time.Hour, TombstoneTimeout: 24 * time.Hour,
 	}
-	if err := Default().Merge(Settings{}).Check(); err != nil {
-		t.Errorf("got %v, want no problem", err)
+	if diff := diffSettings(want, mustParse(t)); diff != "" {
+		t.Errorf("defaults (-want +got):\n%s", diff)
+	}
+}
+
+func TestOnlyChangedSettingsNeedARestart(t *testing.T) {
+	before := mustParse(t, "rotate-every: 1h\njoin: [a]\nlog-level: warn")
+	now := mustParse(t, "rotate-every: 60m\njoin: [a, b]\nbind: 127.0.0.1\ntag: {a: b}\nhandlers: [{run: a}]")
+	if got, want := now.KeysNeedingRestart(before), []string{"bind", "join"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -102,8 +126,6 @@ func TestMistakesInAFileAreAllReportedWithTheirLines(t *testing.T) {
 		{"list for a text", "bind: [a]", []string{"line 1: want a text, found a list"}},
 		{"map for a text", "bind: {a: b}", []string{"line 1: want a text, found keys with values"}},
 		{"braces for a list", "join: {192.0.2.1, 192.0.2.2}", []string{"line 1: want a list, found keys with values"}},
-		{"word for yes", "rejoin: maybe", []string{`line 1: rejoin: "maybe": use yes or no`}},
-		{"word for a number", "retry-max: ten", []string{`line 1: retry-max: "ten": want a whole number, such as 10`}},
 		{"colon in a list", "event-handler:\n- user: deploy=/x", []string{"line 2: want a text, found keys with values; put quotes around the text, because it contains a colon followed by a space"}},
 		{"no blank behind a tag", "tag: {role:web, zone: a}", []string{"line 1: a space is missing after the colon: write `role: web`"}},
 		{"no blank behind tags", "tag:\n  role:web", []string{"line 2: want NAME: VALUE pairs, found a text; write `role: web`"}},
@@ -123,7 +145,7 @@ func TestMistakesInAFileAreAllReportedWithTheirLines(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			_, err := parseSettings([]byte(test.text))
+			_, err := decodeFile("", []byte(test.text))
 			if err == nil {
 				t.Fatal("got no error")
 			}
@@ -142,7 +164,7 @@ func TestTextThatIsNoYAMLIsRefused(t *testing.T) {
 			"d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c]\ne: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d]\nf: &f [*e,*e,*e,*e,*e,*e,*e,*e,*e]\n" +
 			"g: &g [*f,*f,*f,*f,*f,*f,*f,*f,*f]\nh: [*g,*g,*g,*g,*g,*g,*g,*g,*g]\n",
 	} {
-		if got, err := parseSettings([]byte(text)); err == nil {
+		if got, err := decodeFile("", []byte(text)); err == nil {
 			t.Errorf("%.40q: got %+v, want an error", text, got)
 		}
 	}
@@ -150,24 +172,30 @@ func TestTextThatIsNoYAMLIsRefused(t *testing.T) {
 
 func TestAnEmptyFileIsNoSetting(t *testing.T) {
 	for _, text := range []string{"", " \n\n", "# a remark\n", "---\n", "{}", "null", "bind:\njoin: []\ntag: {}\n"} {
-		got, err := parseSettings([]byte(text))
-		if diff := cmp.Diff(Settings{}, got, cmpopts.EquateEmpty()); err != nil || diff != "" {
-			t.Errorf("%q: %v (-want +got):\n%s", text, err, diff)
-		}
+		checkSameMeaning(t, valuesOf(t, text), "")
 	}
 }
 
 func TestEverySettingCanBeSetInAFile(t *testing.T) {
+	at := netip.MustParseAddrPort
 	want := Settings{
-		Bind: "127.0.0.1:1", Advertise: []string{"192.0.2.1", "2001:db8::1"}, RPCAddr: "127.0.0.1:2",
-		Join: []string{"a"}, RetryJoin: []string{"b", "c"}, Tags: map[string]string{"role": "web", "n": "1"},
-		Profile: "wan", LogLevel: "debug", LogFormat: "json", EventHandlers: []string{"user:deploy=/bin/true"},
-		HandlerWritable: []string{"/tmp"}, HandlerUser: "65534", RotateEvery: "15m", HandlerTimeout: "1m",
-		HandlerSandbox: "reduced", UnlockIdentityFile: "/etc/unlock", Keyring: "memory",
-		RetryInterval: "5s", RetryMax: 3, LeaveOnTerminate: true, SkipLeaveOnInterrupt: true,
-		Rejoin: true, Replay: true, SignedOnly: true, ReconnectTimeout: "48h", TombstoneTimeout: "12h",
+		Bind: BindAddr{Addr: at("127.0.0.1:1")}, Advertise: []netip.AddrPort{at("192.0.2.1:0"), at("[2001:db8::1]:0")}, RPC: at("127.0.0.1:2"),
+		Metrics: MetricsAddr{"unix", "/run/metrics"}, Join: []string{"a"}, RetryJoin: []string{"b", "c"}, Discover: "web", MDNSIface: "eth0",
+		Tags: map[string]string{"role": "web", "n": "1"}, Profile: "wan", LogLevel: slog.LevelDebug, LogFormat: "json",
+		Handlers:        []handler.Spec{{Filters: []handler.Filter{{Kind: handler.KindUser, Name: "deploy"}}, Program: "/bin/true"}},
+		HandlerDefaults: handler.Settings{Writable: []string{"/tmp"}, User: "65534", Timeout: time.Minute, Sandbox: handler.Reduced},
+		AgentUser:       "gossip", LocalGroup: "ops", RotateEvery: 15 * time.Minute, StateDir: "/var/state",
+		Unlock: home.Unlock{IdentityFile: "/etc/unlock"}, Keyring: "memory",
+		RetryInterval: 5 * time.Second, RetryMax: 3, LeaveOnTerminate: true, SkipLeaveOnInterrupt: true,
+		Rejoin: true, Replay: true, SignedOnly: true, ReconnectTimeout: 48 * time.Hour, TombstoneTimeout: 12 * time.Hour,
 	}
-	got, err := parseSettings([]byte(`
+	got := mustParse(t, `
+metrics-addr: unix:/run/metrics
+discover: web
+mdns-iface: eth0
+agent-user: gossip
+local-group: ops
+state-dir: /var/state
 bind: 127.0.0.1:1
 advertise: [192.0.2.1, "2001:db8::1"]
 rpc-addr: 127.0.0.1:2
@@ -195,23 +223,26 @@ replay: true
 signed-reports-only: true
 reconnect-timeout: 48h
 tombstone-timeout: 12h
-`))
-	if diff := cmp.Diff(Settings{}.Merge(want), got); err != nil || diff != "" {
-		t.Errorf("%v (-want +got):\n%s", err, diff)
+`)
+	if diff := diffSettings(want, got); diff != "" {
+		t.Errorf("settings (-want +got):\n%s", diff)
 	}
-	if err := got.Check(); err != nil {
-		t.Errorf("got %v, want no problem", err)
+	text, err := got.ForNetwork()
+	check(t, err)
+	got, err = FromRunner(text)
+	want.Handlers, want.HandlerDefaults = nil, handler.Settings{}
+	if diff := diffSettings(want, got); err != nil || diff != "" {
+		t.Errorf("settings of the network process: %v (-want +got):\n%s", err, diff)
 	}
 }
 
 func TestEveryProblemOfTheSettingsIsReportedAtOnce(t *testing.T) {
-	err := Settings{
-		Bind: "host", Advertise: []string{"0.0.0.0", "192.0.2.1", "224.0.0.1:1", "::"}, RPCAddr: "127.0.0.1:65536",
-		Tags: map[string]string{"": "x", "bell": "\a"}, Profile: "fast", LogLevel: "loud",
-		LogFormat: "xml", EventHandlers: []string{"", "nothing=x", "user=/bin/true"}, RotateEvery: "off", HandlerTimeout: "999ms",
-		HandlerSandbox: "off", UnlockPassphraseFile: "-", UnlockIdentityFile: "b", Keyring: "none",
-		RetryInterval: "0s", RetryMax: -1, ReconnectTimeout: "soon", TombstoneTimeout: "1s",
-	}.Check()
+	_, err := valuesOf(t, `{
+		bind: host, advertise: [0.0.0.0, 192.0.2.1, "224.0.0.1:1", "::"], rpc-addr: "127.0.0.1:65536",
+		tag: {"": x, bell: "\a"}, profile: fast, log-level: loud, log-format: xml, rejoin: maybe,
+		event-handler: ["", nothing=x, user=/bin/true], rotate-every: off, handler-timeout: 999ms,
+		handler-sandbox: off, unlock-passphrase-file: "-", unlock-identity-file: b, keyring: none,
+		retry-interval: 0s, retry-max: -1, reconnect-timeout: soon, tombstone-timeout: 1s}`).Parse()
 	if err == nil {
 		t.Fatal("got no error")
 	}
@@ -221,7 +252,7 @@ func TestEveryProblemOfTheSettingsIsReportedAtOnce(t *testing.T) {
 		`tag name ""`, `tag "bell": not printable`, `profile "fast"`, `log-level: "loud"`,
 		`event-handler: handler ""`, `event-handler: handler "nothing=x"`,
 		`rotate-every: "off": want a time`, `handler-timeout: "999ms": from 1s to 1h`, `handler-sandbox: "off"`,
-		`log-format: "xml": want text or json`, `keyring: "none": use disk or memory`, `retry-interval: "0s": from 1s`, `retry-max: -1`,
+		`log-format: "xml": use text or json`, `keyring: "none": use disk or memory`, `retry-interval: "0s": from 1s`, `retry-max: "-1"`, `rejoin: "maybe": use yes or no`,
 		`reconnect-timeout: "soon": want a time`, `tombstone-timeout: "1s": from 1m to 30 days`,
 		`unlock-passphrase-file and unlock-identity-file: name one`, `unlock-passphrase-file: an agent reads a file`,
 	} {
@@ -229,8 +260,8 @@ func TestEveryProblemOfTheSettingsIsReportedAtOnce(t *testing.T) {
 			t.Errorf("got\n%v\nwant it to hold %s", err, want)
 		}
 	}
-	if lines := strings.Split(err.Error(), "\n"); len(lines) != 22 {
-		t.Errorf("got %d problems, want 22:\n%v", len(lines), err)
+	if lines := strings.Split(err.Error(), "\n"); len(lines) != 23 {
+		t.Errorf("got %d problems, want 23:\n%v", len(lines), err)
 	}
 }
 
@@ -257,17 +288,13 @@ func TestPortWithoutHostListensOnAllAddresses(t *testing.T) {
 		":1": "[::]:1", "[::]:1": "[::]:1", "::": "[::]:7946", "0.0.0.0": "0.0.0.0:7946",
 		":": "", "": "", ":65536": "", ":x": "", "::1:": "",
 	} {
-		got, unnamed, err := parseListen(text, 7946)
+		got, err := parseListen(text, 7946)
 		switch {
 		case want == "" && err == nil:
-			t.Errorf("%q: got %s, want an error", text, got)
-		case want != "" && (err != nil || got.String() != want || unnamed != (text == ":1")):
-			t.Errorf("%q: got %s, %t, %v, want %s", text, got, unnamed, err, want)
+			t.Errorf("%q: got %v, want an error", text, got)
+		case want != "" && (err != nil || got.Addr.String() != want || got.IPv4First != (text == ":1")):
+			t.Errorf("%q: got %v, %v, want %s", text, got, err, want)
 		}
-	}
-	plan, err := Default().Plan()
-	if err != nil || plan.Bind.String() != "[::]:7946" || !plan.IPv4First {
-		t.Errorf("by default an agent listens at %s, IPv4 first: %t, %v", plan.Bind, plan.IPv4First, err)
 	}
 }
 
@@ -283,13 +310,13 @@ func TestTimeouts(t *testing.T) {
 }
 
 // init and `pki issue` write these settings, and issuing the next home reads them.
-func TestAdvertisedIsWhatConfigForWrote(t *testing.T) {
+func TestFirstConfigCanBeReadAgain(t *testing.T) {
 	for name, want := range map[string][]string{
 		"nothing": nil, "one": {"203.0.113.7"}, "several": {"203.0.113.7:7000", "2001:db8::7", "[2001:db8::7]:7000"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			at := home.Home(folder(t))
-			content, err := ConfigFor(Settings{Advertise: want, RetryJoin: []string{"192.0.2.1"}})
+			content, err := FirstConfig{Advertise: want, RetryJoin: []string{"192.0.2.1"}}.Marshal()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -300,15 +327,15 @@ func TestAdvertisedIsWhatConfigForWrote(t *testing.T) {
 				t.Errorf("got %q, %v, want %q", got, err, want)
 			}
 			settings, err := NewFiles(at, nil).Read()
-			if err != nil || !slices.Equal(settings.RetryJoin, []string{"192.0.2.1"}) {
-				t.Errorf("got %q, %v, want one address to join", settings.RetryJoin, err)
+			if err != nil || !slices.Equal(settings.Texts("retry-join"), []string{"192.0.2.1"}) {
+				t.Errorf("got %q, %v, want one address to join", settings.Texts("retry-join"), err)
 			}
 		})
 	}
 }
 
-func TestConfigForEmptySettingsIsEmpty(t *testing.T) {
-	if got, err := ConfigFor(Settings{}); err != nil || got != nil {
+func TestEmptyFirstConfigNeedsNoFile(t *testing.T) {
+	if got, err := (FirstConfig{}).Marshal(); err != nil || got != nil {
 		t.Errorf("got %q, %v, want nothing", got, err)
 	}
 	if got, err := ReadAdvertise(home.Home(folder(t))); err != nil || got != nil {
@@ -318,7 +345,7 @@ func TestConfigForEmptySettingsIsEmpty(t *testing.T) {
 
 func TestNoSettingsAreWrittenThatWouldBeRefused(t *testing.T) {
 	for _, bad := range []string{"", "host", "0.0.0.0", "::", "203.0.113.7:x", "\n"} {
-		if got, err := ConfigFor(Settings{Advertise: []string{bad}}); err == nil {
+		if got, err := (FirstConfig{Advertise: []string{bad}}).Marshal(); err == nil {
 			t.Errorf("%q: got %q, want an error", bad, got)
 		}
 	}
@@ -345,8 +372,6 @@ func TestASettingsFileThatOthersCouldWriteIsRefused(t *testing.T) {
 func TestSettingsReadHoweverTheyWereSaved(t *testing.T) {
 	path := filepath.Join(folder(t), "config.yaml")
 	for _, text := range []string{"# größe\nprofile: lan\njoin:\n- web-1\n", "# größe\n"} {
-		want, err := parseSettings([]byte(text))
-		check(t, err)
 		var wide strings.Builder
 		for _, c := range utf16.Encode([]rune("\uFEFF" + text)) {
 			wide.Write([]byte{byte(c), byte(c >> 8)})
@@ -357,9 +382,10 @@ func TestSettingsReadHoweverTheyWereSaved(t *testing.T) {
 		} {
 			check(t, os.WriteFile(path, []byte(saved), 0o600))
 			got, err := readAt(path)
-			if diff := cmp.Diff(Settings{}.Merge(want), got); err != nil || diff != "" {
-				t.Errorf("%s: %v (-want +got):\n%s", how, err, diff)
+			if err != nil {
+				t.Errorf("%s: got %v, want no error", how, err)
 			}
+			checkSameMeaning(t, got, text)
 		}
 	}
 	check(t, os.WriteFile(path, []byte("profile: lan\n# gr\xf6\xdfe\n"), 0o600))
@@ -381,8 +407,7 @@ func TestAnEndlessSettingsFileIsNotRead(t *testing.T) {
 	}
 }
 
-// Accepted settings survive a round trip through YAML. Rejected input returns no settings and a non-empty
-// error.
+// Valid settings reach the network process unchanged, and no file causes a panic or an empty error.
 func FuzzSettingsWrittenOutAreReadAgain(f *testing.F) {
 	for _, seed := range []string{
 		"", "bind: 127.0.0.1\n", "tag: {a: b}\njoin: [a, b]\n", "bind: [1]\nfoo: 1\nbind: x\n", "- a", "a: &a [*a]", "---\n---\n",
@@ -391,26 +416,21 @@ func FuzzSettingsWrittenOutAreReadAgain(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, content []byte) {
-		settings, err := parseSettings(content)
-		if err != nil {
-			if !cmp.Equal(settings, Settings{}) || err.Error() == "" {
-				t.Errorf("refused with %q, and yet %+v", err, settings)
+		values, badFile := decodeFile("config.yaml", content)
+		want, badValues := values.Parse()
+		if err := errors.Join(badFile, badValues); err != nil {
+			if err.Error() == "" {
+				t.Error("got an empty error, want a description")
 			}
 			return
 		}
-		written, err := yaml.Dump(settings)
-		if err != nil {
-			t.Fatalf("writing %+v: %v", settings, err)
+		text, err := want.ForNetwork()
+		check(t, err)
+		got, err := FromRunner(text)
+		check(t, err)
+		if keys := got.KeysNeedingRestart(want); len(keys) > 0 && !bytes.Contains(text, []byte(`\ufffd`)) { // JSON replaces invalid UTF-8
+			t.Errorf("got other values for %q, want the same", keys)
 		}
-		again, err := parseSettings(written)
-		settings.Reset, again.Reset = nil, nil // Dump also writes zero values, which adds keys to Reset
-		if err != nil {
-			t.Fatalf("reading %q: %v", written, err)
-		}
-		if diff := cmp.Diff(settings, again, cmpopts.EquateEmpty()); diff != "" {
-			t.Errorf("read again (-first +second):\n%s", diff)
-		}
-		_ = again.Check() // must not panic
 	})
 }
 
@@ -429,4 +449,4 @@ func TestLevelsAreThoseOfSerfToo(t *testing.T) {
 	}
 }
 
-func readAt(path string) (Settings, error) { return NewFiles("", []string{path}).Read() }
+func readAt(path string) (Values, error) { return NewFiles("", []string{path}).Read() }

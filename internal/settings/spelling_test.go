@@ -8,69 +8,69 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/secgossip/secgossip/handler"
 )
 
 // Each input has only one possible meaning, so it is accepted.
 func TestSettingsAreTakenAsPeopleTypeThem(t *testing.T) {
-	for name, test := range map[string]struct {
-		text string
-		want Settings
-	}{
-		"one address for a list":      {"retry-join: web-2.example.org", Settings{RetryJoin: []string{"web-2.example.org"}}},
-		"addresses with commas":       {"advertise: 203.0.113.7, 2001:db8::7", Settings{Advertise: []string{"203.0.113.7", "2001:db8::7"}}},
-		"addresses in one item":       {"join: ['a, b', c]", Settings{Join: []string{"a", "b", "c"}}},
-		"program behind an address":   {"join: 'a, exec:/bin/find x, y'", Settings{Join: []string{"a", "exec:/bin/find x, y"}}},
-		"paths with commas":           {"handler-writable: /srv, /var/my files", Settings{HandlerWritable: []string{"/srv", "/var/my files"}}},
-		"other spelling of a key":     {"Log-Level: debug\nHANDLER_USER: app", Settings{LogLevel: "debug", HandlerUser: "app"}},
-		"other spelling of a choice":  {"profile: LAN\nlog-format: JSON\nkeyring: Memory\nhandler-sandbox: Reduced\nlog-level: Warning", Settings{Profile: "lan", LogFormat: "json", Keyring: "memory", HandlerSandbox: "reduced", LogLevel: "warning"}},
-		"yes and no":                  {"rejoin: \"true\"\nreplay: 1\nleave-on-terminate: tRUE\nsigned-reports-only: off", Settings{Rejoin: true, Replay: true, LeaveOnTerminate: true}},
-		"number in quotes":            {"retry-max: '5'", Settings{RetryMax: 5}},
-		"leading zero":                {"retry-max: 010", Settings{RetryMax: 10}},
-		"block of lines":              {"log-level: |\n  debug\n", Settings{LogLevel: "debug"}},
-		"quotes of a word processor":  {"tag: {role: “web”, “zone”: ‘eu-1’}\nprofile: „lan“", Settings{Tags: map[string]string{"role": "web", "zone": "eu-1"}, Profile: "lan"}},
-		"JSON from a word processor":  {"{“tag”: {“role”: “web”}}", Settings{Tags: map[string]string{"role": "web"}}},
-		"no-break space at the end":   {"tag:\n  role: web\u00a0\n  zone: \"a\u00a0\"", Settings{Tags: map[string]string{"role": "web", "zone": "a"}}},
-		"one of the two forms of é":   {"tag: {cafe\u0301: \"e\u0301\"}", Settings{Tags: map[string]string{"café": "é"}}},
-		"tags as flags have them":     {"tag: [role=web, zone = a]", Settings{Tags: map[string]string{"role": "web", "zone": "a"}}},
-		"emoji as Python writes it":   {`{"tag": {"team": "\ud83d\ude80 launch", "n": 1.0, "none": null, "yes": true}}`, Settings{Tags: map[string]string{"team": "🚀 launch", "n": "1.0", "none": "", "yes": "true"}}},
-		"one handler without a list":  {"handlers:\n  run: /x\n  on: user", Settings{Handlers: []HandlerSettings{{Run: "/x", On: []string{"user"}}}}},
-		"handler with what << names":  {"handlers:\n- &a {run: /x, user: app}\n- {<<: *a, run: /y}", Settings{Handlers: []HandlerSettings{{Run: "/x", User: "app"}, {Run: "/y", User: "app"}}}},
-		"path on a line of its own":   {"handlers:\n- run: |\n    /x\n", Settings{Handlers: []HandlerSettings{{Run: "/x"}}}},
-		"fence of Markdown":           {"```yaml\nbind: ::1\n```\n", Settings{Bind: "::1"}},
-		"blanks that nobody can see":  {"bind: \"\u200b127.0.0.1\u00a0\"", Settings{Bind: "127.0.0.1"}},
-		"text in quotes is as it was": {"tag: {a: ' b ', c: \"“d”\"}", Settings{Tags: map[string]string{"a": " b ", "c": "“d”"}}},
+	for name, test := range map[string]struct{ text, plain string }{
+		"one address for a list":     {"retry-join: web-2.example.org", "retry-join: [web-2.example.org]"},
+		"addresses with commas":      {"advertise: 203.0.113.7, 2001:db8::7", `advertise: [203.0.113.7, "2001:db8::7"]`},
+		"addresses in one item":      {"join: ['a, b', c]", "join: [a, b, c]"},
+		"program after an address":   {"join: 'a, exec:/bin/find x, y'", "join: [a, 'exec:/bin/find x, y']"},
+		"paths with commas":          {"handler-writable: /srv, /var/my files", "handler-writable: [/srv, /var/my files]"},
+		"other spelling of a key":    {"Log-Level: debug\nHANDLER_USER: app", "log-level: debug\nhandler-user: app"},
+		"other spelling of a choice": {"{profile: LAN, log-format: JSON, keyring: Memory, handler-sandbox: Reduced, log-level: Warning}", "{profile: lan, log-format: json, keyring: memory, handler-sandbox: reduced, log-level: warn}"},
+		"yes and no":                 {"rejoin: \"true\"\nreplay: 1\nleave-on-terminate: tRUE\nsigned-reports-only: off", "{rejoin: yes, replay: yes, leave-on-terminate: yes}"},
+		"number in quotes":           {"retry-max: '5'", "retry-max: 5"},
+		"leading zero":               {"retry-max: 010", "retry-max: 10"},
+		"block of lines":             {"log-level: |\n  debug\n", "log-level: debug"},
+		"quotes of a word processor": {"tag: {role: “web”, “zone”: ‘eu-1’}\nprofile: „lan“", "tag: {role: web, zone: eu-1}\nprofile: lan"},
+		"JSON from a word processor": {"{“tag”: {“role”: “web”}}", "tag: {role: web}"},
+		"no-break space at the end":  {"tag:\n  role: web\u00a0\n  zone: \"a\u00a0\"", "tag: {role: web, zone: a}"},
+		"one of the two forms of é":  {"tag: {cafe\u0301: \"e\u0301\"}", "tag: {café: é}"},
+		"tags as flags have them":    {"tag: [role=web, zone = a]", "tag: {role: web, zone: a}"},
+		"emoji as Python writes it":  {`{"tag": {"team": "\ud83d\ude80 launch", "n": 1.0, "none": null, "yes": true}}`, `tag: {team: 🚀 launch, n: "1.0", none: "", "yes": "true"}`},
+		"one handler without a list": {"handlers:\n  run: /x\n  on: user", "handlers: [{run: /x, on: [user]}]"},
+		"handler with a merge key":   {"handlers:\n- &a {run: /x, user: app}\n- {<<: *a, run: /y}", "handlers: [{run: /x, user: app}, {run: /y, user: app}]"},
+		"path on a line of its own":  {"handlers:\n- run: |\n    /x\n", "handlers: [{run: /x}]"},
+		"fence of Markdown":          {"```yaml\nbind: ::1\n```\n", "bind: '::1'"},
+		"invisible spaces":           {"bind: \"\u200b127.0.0.1\u00a0\"", "bind: 127.0.0.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := parseSettings([]byte(test.text))
-			if diff := cmp.Diff(test.want, Settings{}.Merge(got), cmpopts.EquateEmpty()); err != nil || diff != "" {
-				t.Errorf("%v (-want +got):\n%s", err, diff)
-			}
+			mustParse(t, test.plain)
+			checkSameMeaning(t, valuesOf(t, test.text), test.plain)
 		})
 	}
 }
 
-func TestSettingsOfEarlierReleasesMeanTheSame(t *testing.T) {
-	for text, want := range map[string]Settings{
-		"retry-max: 0x10": {RetryMax: 16}, "retry-max: 0o17": {RetryMax: 15}, "retry-max: 1_000": {RetryMax: 1000},
-		"retry-max: 5.0": {RetryMax: 5}, "retry-max: 1e3": {RetryMax: 1000}, "retry-max: +5": {RetryMax: 5},
-		"rejoin: yes": {Rejoin: true}, "rejoin: on": {Rejoin: true}, "rejoin: y": {Rejoin: true}, "rejoin: n": {}, "rejoin: ~": {},
-		"tag: {a: yes, b: 010, c: 1.10, d: 2024-01-01, e: ~, f: , g: 0x1F, h: !!str 5, i: !!binary aGk=}": {Tags: map[string]string{
-			"a": "yes", "b": "010", "c": "1.10", "d": "2024-01-01", "e": "", "f": "", "g": "0x1F", "h": "5", "i": "hi"}},
-		"tag: {a}": {Tags: map[string]string{"a": ""}}, "tag: {1: x, true: y}": {Tags: map[string]string{"1": "x", "true": "y"}},
-		"tag: &t {a: b}\nactions: {<<: *t, c: d}": {Tags: map[string]string{"a": "b"}, Actions: map[string]string{"a": "b", "c": "d"}},
-		"join: [~, a]": {Join: []string{"a"}}, "join: [1, true, 1.50]": {Join: []string{"1", "true", "1.50"}},
-		"join: !!seq [a]": {Join: []string{"a"}}, "--- {bind: a}": {Bind: "a"}, "bind: a\n...": {Bind: "a"}, "%YAML 1.1\n---\nrejoin: yes": {Rejoin: true},
-		"{\"bind\": \"a\\/b\",}": {Bind: "a/b"}, "handlers: [~]": {}, "event-handler:\n- >\n  user:deploy=/x\n  a b": {EventHandlers: []string{"user:deploy=/x a b"}},
-		"handlers: [{run: 5, timeout: 5, on: ~, network: yes, writable: [~]}]": {Handlers: []HandlerSettings{{Run: "5", Timeout: "5", Network: "yes"}}},
-		"handler-user: 65534": {HandlerUser: "65534"}, "event-handler: ['*=a=b, c']": {EventHandlers: []string{"*=a=b, c"}},
+func TestTagsKeepTheirText(t *testing.T) {
+	for text, want := range map[string]map[string]string{
+		"tag: {a: ' b ', c: \"“d”\"}": {"a": " b ", "c": "“d”"},
+		"tag: {a: yes, b: 010, c: 1.10, d: 2024-01-01, e: ~, f: , g: 0x1F, h: !!str 5, i: !!binary aGk=}": {
+			"a": "yes", "b": "010", "c": "1.10", "d": "2024-01-01", "e": "", "f": "", "g": "0x1F", "h": "5", "i": "hi"},
+		"tag: {a}": {"a": ""}, "tag: {1: x, true: y}": {"1": "x", "true": "y"},
 	} {
-		got, err := parseSettings([]byte(text))
-		if diff := cmp.Diff(want, Settings{}.Merge(got), cmpopts.EquateEmpty()); err != nil || diff != "" {
-			t.Errorf("%s: %v (-want +got):\n%s", text, err, diff)
+		if diff := cmp.Diff(want, mustParse(t, text).Tags); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", text, diff)
 		}
+	}
+}
+
+func TestSettingsOfEarlierReleasesMeanTheSame(t *testing.T) {
+	for text, plain := range map[string]string{
+		"retry-max: 0x10": "retry-max: 16", "retry-max: 0o17": "retry-max: 15", "retry-max: 1_000": "retry-max: 1000",
+		"retry-max: 5.0": "retry-max: 5", "retry-max: 1e3": "retry-max: 1000", "retry-max: +5": "retry-max: 5",
+		"rejoin: yes": "rejoin: true", "rejoin: on": "rejoin: true", "rejoin: y": "rejoin: true", "rejoin: n": "", "rejoin: ~": "",
+		"tag: &t {a: b}\nactions: {<<: *t, c: d}": "tag: {a: b}\nactions: {a: b, c: d}",
+		"join: [~, a]": "join: [a]", "join: [1, true, 1.50]": `join: ["1", "true", "1.50"]`, "join: !!seq [a]": "join: [a]",
+		"--- {bind: a}": "bind: a", "bind: a\n...": "bind: a", "%YAML 1.1\n---\nrejoin: yes": "rejoin: true",
+		"{\"bind\": \"a\\/b\",}": "bind: a/b", "handlers: [~]": "", "handler-user: 65534": `handler-user: "65534"`,
+		"event-handler:\n- >\n  user:deploy=/x\n  a b": "event-handler: ['user:deploy=/x a b']", "event-handler: ['*=a=b, c']": "event-handler: '*=a=b, c'",
+		"handlers: [{run: 5, timeout: 5s, on: ~, network: yes, writable: [~]}]": `handlers: [{run: "5", timeout: 5s, network: yes}]`,
+	} {
+		checkSameMeaning(t, valuesOf(t, text), plain)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestSyntaxMistakesAreReportedWhereTheyAre(t *testing.T) {
 		"retry-join=exec:/find --pass word\n":              "line 1: write `retry-join: exec:/find ...`, with a colon and a space after the key",
 		`{"tag": {"a": "\ud83d"}}`:                         "line 1: found invalid Unicode character escape code",
 	} {
-		if _, err := parseSettings([]byte(text)); err == nil || err.Error() != want {
+		if _, err := decodeFile("", []byte(text)); err == nil || err.Error() != want {
 			t.Errorf("%q: got\n%v\nwant\n%s", text, err, want)
 		}
 	}
@@ -113,7 +113,7 @@ func TestRepeatedLinesTakeLittleMemory(t *testing.T) {
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
 			begin := time.Now()
-			_, err := parseSettings([]byte(text))
+			_, err := decodeFile("", []byte(text))
 			took := time.Since(begin)
 			runtime.ReadMemStats(&after)
 			if err == nil {
@@ -131,16 +131,9 @@ func TestRepeatedLinesTakeLittleMemory(t *testing.T) {
 
 // A later file or a flag can reset a value that an earlier file has set.
 func TestLaterSettingsSwitchEarlierOnesOff(t *testing.T) {
-	below, err := parseSettings([]byte("rejoin: yes\nretry-max: 5\nmetrics-addr: 127.0.0.1:9100\nlog-level: debug\nreplay: yes"))
-	check(t, err)
-	above, err := parseSettings([]byte("rejoin: no\nretry-max: 0\nmetrics-addr: ''\nlog-level: ''\nprofile:"))
-	check(t, err)
-	got := Default().Merge(below).Merge(above)
-	want := Default()
-	want.Replay = true
-	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
-		t.Errorf("merged (-want +got):\n%s", diff)
-	}
+	below := valuesOf(t, "rejoin: yes\nretry-max: 5\nmetrics-addr: 127.0.0.1:9100\nlog-level: debug\nreplay: yes")
+	above := valuesOf(t, "rejoin: no\nretry-max: 0\nmetrics-addr: ''\nlog-level: ''\nreplay:")
+	checkSameMeaning(t, below.Merge(above), "replay: yes")
 }
 
 func TestTextsThatWouldBeMisreadAreRefused(t *testing.T) {
@@ -150,21 +143,17 @@ func TestTextsThatWouldBeMisreadAreRefused(t *testing.T) {
 		"handlers: [{run: /x, readable: [~a/x]}]":             "write an absolute path",
 		"handlers: [{run: /x, client: ~/x}]":                  "write an absolute path",
 	} {
-		settings, err := parseSettings([]byte(text))
-		check(t, err)
-		if err := Default().Merge(settings).Check(); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := valuesOf(t, text).Parse(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
 	}
 	for _, text := range []string{"event-handler: 'user:a=mount -o rw,user=b /x'", "event-handler: 'user:a=echo a, b=c'"} {
-		settings, err := parseSettings([]byte(text))
-		check(t, err)
-		check(t, Default().Merge(settings).Check())
+		mustParse(t, text)
 	}
 }
 
 func TestSettingsOfAHandlerAreTakenAsPeopleTypeThem(t *testing.T) {
-	settings, err := parseSettings([]byte(`
+	settings := mustParse(t, `
 handlers:
 - run: /x
   on: User:a, user:b, Member_Join
@@ -179,18 +168,15 @@ handlers:
   writable: /srv, /opt
   actions: reload, stop
 actions: {reload: exit, stop: exit}
-`))
-	check(t, err)
-	plan, err := Default().Merge(settings).Plan()
-	check(t, err)
+`)
 	want := handler.Settings{
 		Network: true, Idempotent: true, Memory: 256 << 20, FileSize: 1 << 20, Timeout: 5 * time.Minute, Processes: 10, Input: handler.InputJSON,
 		Sandbox: handler.Reduced, Writable: []string{"/srv", "/opt"}, Actions: map[string]string{"reload": "exit", "stop": "exit"},
 	}
-	if diff := cmp.Diff(want, plan.Handlers[0].Settings); diff != "" {
+	if diff := cmp.Diff(want, settings.Handlers[0].Settings); diff != "" {
 		t.Errorf("settings (-want +got):\n%s", diff)
 	}
-	if got := fmt.Sprint(plan.Handlers[0].Filters); got != "[user:a user:b member-join]" {
+	if got := fmt.Sprint(settings.Handlers[0].Filters); got != "[user:a user:b member-join]" {
 		t.Errorf("filters: got %s", got)
 	}
 }

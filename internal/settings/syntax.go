@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/pattern"
 	"github.com/secgossip/secgossip/internal/scalar"
 )
@@ -44,12 +44,6 @@ func explainSyntaxError(content []byte, err error) []mistake {
 	return append(findNoBreakSpaces(content), found)
 }
 
-// The valid keys at the top level of a file and in a handler.
-var (
-	topKeys     = keysOf(reflect.TypeFor[Settings]())
-	handlerKeys = keysOf(reflect.TypeFor[HandlerSettings]())
-)
-
 // settingLinePattern matches a line of the form "key: value" or "key=value". It captures the key, the
 // separator, the following spaces and the value.
 var settingLinePattern = pattern.New(`^\s*["']?([A-Za-z][A-Za-z_-]*)["']?\s*([:=])(\s*)(.*?)\s*$`)
@@ -57,6 +51,7 @@ var settingLinePattern = pattern.New(`^\s*["']?([A-Za-z][A-Za-z_-]*)["']?\s*([:=
 // findCommonTypos searches the lines up to lastLine for // comments, and for known keys that are not followed
 // by a colon and a space.
 func findCommonTypos(content []byte, lastLine int) (slips []mistake) {
+	names := namesOf(append(new(Settings).keys(), handlerKeys(new(handler.Spec), nil)...))
 	number := 0
 	for line := range strings.Lines(string(content)) {
 		if number++; number > lastLine || len(slips) > maxMistakes {
@@ -66,7 +61,7 @@ func findCommonTypos(content []byte, lastLine int) (slips []mistake) {
 			slips = append(slips, mistake{number, "a comment begins with #, not with //"})
 		}
 		part := settingLinePattern().FindStringSubmatch(line)
-		if part == nil || !slices.Contains(topKeys, scalar.Fold(part[1])) && !slices.Contains(handlerKeys, scalar.Fold(part[1])) {
+		if part == nil || !slices.Contains(names, scalar.Fold(part[1])) {
 			continue
 		}
 		if part[2] == "=" || part[3] == "" && part[4] != "" {

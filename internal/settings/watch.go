@@ -10,15 +10,15 @@ import (
 // Watcher finds mistakes in the settings files of a running agent, so that they are known before the next
 // restart. It is not safe for concurrent use.
 type Watcher struct {
-	files            Files
-	completeSettings func(inFiles Settings) Settings
-	checkedFiles     []file // content at the last check
-	result           error  // result of the last check
+	files        Files
+	flags        Values
+	checkedFiles []file // content at the last check
+	result       error  // result of the last check
 }
 
-// Watch returns a Watcher for the same files. complete adds the defaults and the flags to their settings.
-func (f *Files) Watch(complete func(inFiles Settings) Settings) *Watcher {
-	return &Watcher{files: Files{paths: f.paths, home: f.home}, completeSettings: complete}
+// Watch returns a Watcher for the same files. flags override their settings.
+func (f *Files) Watch(flags Values) *Watcher {
+	return &Watcher{files: Files{paths: f.paths, home: f.home}, flags: flags}
 }
 
 // Check returns the mistakes for which an agent would refuse to start. It parses the files only if their
@@ -29,9 +29,9 @@ func (w *Watcher) Check() error {
 		return err
 	}
 	if !slices.EqualFunc(all, w.checkedFiles, file.equal) {
-		var inFiles Settings
+		var inFiles Values
 		if inFiles, w.result = w.files.merge(all); w.result == nil {
-			w.result = w.completeSettings(inFiles).Check()
+			_, w.result = inFiles.Merge(w.flags).Parse()
 		}
 		w.checkedFiles = all
 	}

@@ -1,0 +1,107 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/discover"
+	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// FirstConfig holds the settings that init, enroll and pki issue write into a new home.
+type FirstConfig struct {
+	Advertise       []string `yaml:"advertise,omitempty"`
+	RetryJoin       []string `yaml:"retry-join,omitempty"`
+	RPCAddr         string   `yaml:"rpc-addr,omitempty"`
+	Profile         string   `yaml:"profile,omitempty"`
+	EventHandlers   []string `yaml:"event-handler,omitempty"`
+	HandlerWritable []string `yaml:"handler-writable,omitempty"`
+	HandlerNetwork  bool     `yaml:"handler-network,omitempty"`
+}
+
+// Marshal validates the settings and returns them as the content of config.yaml. It returns nil if no setting is set.
+func (c FirstConfig) Marshal() ([]byte, error) {
+	var problems []error
+	note := func(_ any, err error) { problems = append(problems, err) }
+	if c.Profile != "" {
+		note(secgossip.ParseProfile(c.Profile))
+	}
+	if c.RPCAddr != "" {
+		note(parseRPCAddr(c.RPCAddr))
+	}
+	for _, text := range c.Advertise {
+		note(parseAdvertise(text))
+	}
+	for _, text := range c.EventHandlers {
+		note(handler.ParseSpec(text))
+	}
+	for _, target := range c.RetryJoin {
+		// Reject providers, because the issuer of an identity must not choose which programs another host runs.
+		if _, _, ok := discover.Provider(target); ok {
+			return nil, fmt.Errorf("%.64q: %w", target, discover.ErrNoPrograms)
+		}
+	}
+	text, err := yaml.Dump(c)
+	if err = errors.Join(append(problems, err)...); err != nil || string(text) == "{}\n" {
+		return nil, err
+	}
+	return text, nil
+}
+
+// ReadAdvertise returns the advertise setting of a home, as the user wrote it.
+func ReadAdvertise(at home.Home) (addresses []string, err error) {
+	values, err := NewFiles(at, nil).Read()
+	for _, item := range values.itemsOf("advertise").split(scalar.SplitWords) {
+		addresses = append(addresses, item.text)
+	}
+	return addresses, err
+}
+
+// readHome returns the valid settings of a home. It ignores mistakes in single settings, because the agent may have
+// started before the mistakes were made.
+func readHome(at home.Home) (Settings, error) {
+	values, err := NewFiles(at, nil).Read()
+	if _, isPartial := errors.AsType[*Mistakes](err); isPartial {
+		err = nil
+	}
+	s := Settings{values: values}
+	values.parseKeys(s.keys(), ignoreProblem)
+	return s, err
+}
+
+// RPCAddrOf returns the address at which local clients reach the agent of a home. It returns "" if rpc-addr is not set
+// or cannot be read.
+func RPCAddrOf(at home.Home) string {
+	if s, _ := readHome(at); s.values.Text("rpc-addr") != "" && s.RPC.IsValid() {
+		return s.RPCFromHere()
+	}
+	return ""
+}
+
+// StateDirOf returns the state directory that the settings of a home select.
+func StateDirOf(at home.Home) (home.StateDir, error) {
+	order, err := KeeperOrderOf(at)
+	return order.StateDir, err
+}
+
+// KeeperOrderOf returns the settings of a home that locate and decrypt its keys.
+func KeeperOrderOf(at home.Home) (home.KeeperOrder, error) {
+	s, err := readHome(at)
+	if err != nil {
+		return home.KeeperOrder{}, err
+	}
+	return home.KeeperOrder{Unlock: s.Unlock, StateDir: at.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory}, nil
+}
+
+// UnlockOf returns the unlock settings of a home. It fails for any mistake in the files, because a misspelled key may
+// hide the secret that the user has chosen.
+func UnlockOf(at home.Home) (home.Unlock, error) {
+	values, err := NewFiles(at, nil).Read()
+	s, _ := values.Parse() // the caller validates the unlock settings
+	return s.Unlock, err
+}
