@@ -37,6 +37,7 @@ import (
 	"github.com/secgossip/secgossip/home"
 	files "github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // DefaultAddr is the default RPC address of an agent.
@@ -98,7 +99,7 @@ func Open(dir, addr string) (*Client, error) {
 // CheckAddr returns an error unless addr has the form "HOST:PORT" or "NODE@HOST:PORT".
 func CheckAddr(addr string) error {
 	_, err := files.ParseAgent(addr)
-	return files.RemoveHostLabels(err)
+	return shell.RemoveHostLabels(err)
 }
 
 // New is like Open, but takes an identity that is already loaded. Close destroys the key of that identity.

@@ -115,7 +115,8 @@ func TestExitCodesAreThoseOfTheCommand(t *testing.T) {
 // Every flag that the pages and the help texts name must exist. The agent's settings are flags too, except the
 // settings that only a file can contain.
 func TestFlagsAreThoseOfTheCommand(t *testing.T) {
-	flags := append(flagsOf(t, "../cmd/secgossip"), "help", "handlers", "actions")
+	flags := append(flagsOf(t, "../cmd/secgossip"), "help")
+	flags = append(flags, settingKeys(t)...)
 	ofOthers := regexp.MustCompile(`systemd-creds .*`)
 	named := append(allMatches("--([a-z][a-z-]*)", read(t, "commands.md")+ofOthers.ReplaceAllString(readHelp(t, "*"), "")), firstColumn(t, "configuration.md", "## Settings")...)
 	if len(named) < 60 {
@@ -244,9 +245,15 @@ func TestCommandsAreThoseOfTheProgram(t *testing.T) {
 	compare(t, "commands", append(got, "secgossip"), usesOf(t, "../cmd/secgossip"))
 }
 
+// settingKeys returns the keys in the table of the agent's settings.
+func settingKeys(t *testing.T) []string {
+	t.Helper()
+	return allMatches(`(?m)^\t\t\{"([a-z][a-z-]*)", `, read(t, "../internal/settings/settings.go"))
+}
+
 func TestSettingsAreThoseOfTheAgent(t *testing.T) {
 	source := read(t, "../internal/settings/settings.go")
-	compare(t, "settings", firstColumn(t, "configuration.md", "## Settings"), allMatches(`(?m)^\t\t\{"([a-z][a-z-]*)", `, source))
+	compare(t, "settings", firstColumn(t, "configuration.md", "## Settings"), settingKeys(t))
 	for _, row := range rows(t, "configuration.md", "## Settings") {
 		value := row[1]
 		if regexp.MustCompile(`\d`).MatchString(value) && value != "0" && !strings.Contains(source, strconv.Quote(value)) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -29,7 +30,7 @@ type Enrollment struct {
 func Enroll(ctx context.Context, dir, invitation, node string) (Enrollment, error) {
 	got, err := enrollHome(ctx, home.Home(dir), invitation, node)
 	if err != nil {
-		return Enrollment{}, home.RemoveHostLabels(err)
+		return Enrollment{}, shell.RemoveHostLabels(err)
 	}
 	if got.Identity.Kind == pki.KindClient {
 		return Enrollment{Name: string(got.Identity.Name), IsClient: true}, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
@@ -34,10 +35,10 @@ func (h Home) Lock() (io.Closer, error) {
 		_, err = home.Home(h).ReadFiles(home.Home(h).DefaultStateDir()) // returns an error with a hint
 	}
 	if err != nil {
-		return nil, home.RemoveHostLabels(err) // a nil *os.File would be a non-nil io.Closer
+		return nil, shell.RemoveHostLabels(err) // a nil *os.File would be a non-nil io.Closer
 	}
 	if err := home.Home(h).Recover(home.Home(h).DefaultStateDir()); err != nil {
-		return nil, errors.Join(home.RemoveHostLabels(err), lock.Close())
+		return nil, errors.Join(shell.RemoveHostLabels(err), lock.Close())
 	}
 	return lock, nil
 }
@@ -61,7 +62,7 @@ type Node struct {
 func (h Home) LoadNode(unlock Unlock) (*Node, error) {
 	n, err := home.Home(h).LoadNode(home.Unlock(unlock), time.Now())
 	if err != nil {
-		return nil, home.RemoveHostLabels(err)
+		return nil, shell.RemoveHostLabels(err)
 	}
 	return &Node{Identity: n.Identity, Trust: n.Trust, Keyring: n.Keyring, folder: home.Home(h), loadedNode: n}, nil
 }
@@ -94,7 +95,7 @@ type Client = home.Client
 // client.Open, which loads the client itself.
 func (h Home) LoadClient() (*Client, error) {
 	client, err := home.Home(h).LoadClient(time.Now())
-	return client, home.RemoveHostLabels(err)
+	return client, shell.RemoveHostLabels(err)
 }
 
 // Problem is an error that the operator can fix. Use errors.As with a *Problem to get it from the errors of this package

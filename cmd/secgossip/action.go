@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/action"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/shell"
 )
 
 func newActionCmd(e *env) *cobra.Command {
@@ -55,7 +55,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	case err != nil:
 		return err
 	case outcome.Forbidden:
-		problem, fix, _ := strings.Cut(outcome.Problem, "; fix: ")
+		problem, fix, _ := shell.CutFix(outcome.Problem)
 		return &home.Problem{Err: fmt.Errorf("%w: action %q: %s", errForbidden, name, problem), Next: fix}
 	case outcome.Problem != "":
 		return fmt.Errorf("action %q: %s", name, outcome.Problem)
@@ -65,7 +65,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 		ExitCode int    `json:"exit_code"`
 	}{name, outcome.ExitCode}, func(io.Writer) {})
 	if err == nil && outcome.ExitCode != 0 {
-		return &actionError{name, outcome.ExitCode}
+		return &home.Problem{Err: &actionError{name, outcome.ExitCode}, Next: "see the agent's log for the command's output"}
 	}
 	return err
 }
@@ -79,5 +79,3 @@ type actionError struct {
 func (e *actionError) Error() string {
 	return fmt.Sprintf("action %q: exit code %d", e.name, e.code)
 }
-
-func (e *actionError) Hint() string { return "see the agent's log for the command's output" }

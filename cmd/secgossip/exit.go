@@ -11,7 +11,6 @@ import (
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -115,8 +114,8 @@ func errorText(err error) string {
 // hintsOf returns the distinct hints of err and of all errors that it wraps, in the format of package shell.
 func hintsOf(err error) (hints []string) {
 	switch e := err.(type) {
-	case interface{ Hint() string }:
-		if hint := shell.StepOf(err); hint != "" {
+	case interface{ Step() string }:
+		if hint := e.Step(); hint != "" {
 			return []string{hint}
 		}
 	case interface{ Unwrap() error }:

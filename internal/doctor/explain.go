@@ -260,7 +260,7 @@ func SandboxNotes(layers map[string]string) (notes []Finding) {
 			continue
 		}
 		said[layer] = true
-		cause, next, found := strings.Cut(strings.TrimSuffix(detail, ")"), "; fix: ")
+		cause, next, found := shell.CutFix(strings.TrimSuffix(detail, ")"))
 		if !found {
 			next = "`secgossip handlers` lists the other layers, which remain in effect"
 		}

@@ -16,7 +16,6 @@
 package home
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -161,41 +160,7 @@ func homeFileExists(path string) bool {
 }
 
 // Problem is an error with a hint that describes the operator's next step.
-type Problem struct {
-	Err  error
-	Next string // the hint; a command in it may begin with a host label such as "keeper: "
-
-	labeledNext string // Next as it was before RemoveHostLabels
-}
-
-func (p *Problem) Error() string { return p.Err.Error() }
-func (p *Problem) Unwrap() error { return p.Err }
-
-// Hint returns the next step as plain text, without host labels.
-func (p *Problem) Hint() string {
-	text, _ := shell.ReadStep(p.Next)
-	return text
-}
-
-// Step returns the next step with the labels that name the host for each command.
-func (p *Problem) Step() string { return cmp.Or(p.labeledNext, p.Next) }
-
-// RemoveHostLabels removes the host labels from the field Next of each Problem in err, and returns err. Public packages
-// call it, because no shell can run a command with a label. Step still returns the labels.
-func RemoveHostLabels(err error) error {
-	switch e := err.(type) {
-	case *Problem:
-		e.labeledNext, e.Next = e.Step(), e.Hint()
-		RemoveHostLabels(e.Err)
-	case interface{ Unwrap() error }:
-		RemoveHostLabels(e.Unwrap())
-	case interface{ Unwrap() []error }:
-		for _, one := range e.Unwrap() {
-			RemoveHostLabels(one)
-		}
-	}
-	return err
-}
+type Problem = shell.Problem
 
 // ErrMissing is returned if a home lacks a required file.
 var ErrMissing = errors.New("not set up")

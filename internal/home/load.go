@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/internal/textfile"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -356,7 +357,7 @@ func (h Home) readText(name string) (string, error) {
 // because the public package home exports Client.
 func SigningToken(c *Client, now time.Time) ([]byte, error) {
 	if c == nil {
-		return nil, RemoveHostLabels(&Problem{Err: fmt.Errorf("%w: only a client can sign this", ErrMissing), Next: enrollClientHint})
+		return nil, shell.RemoveHostLabels(&Problem{Err: fmt.Errorf("%w: only a client can sign this", ErrMissing), Next: enrollClientHint})
 	}
 	if err := c.CheckToken(now); err != nil {
 		return nil, err
@@ -387,7 +388,7 @@ func inspectToken(text string) (*rpcauth.Token, error) {
 
 // CheckToken checks that the token matches the client's name and key, and is valid at now. It does not verify
 // the signature. It explains failures for which an agent would only answer "unauthenticated".
-func (c *Client) CheckToken(now time.Time) error { return RemoveHostLabels(c.checkToken(now)) }
+func (c *Client) CheckToken(now time.Time) error { return shell.RemoveHostLabels(c.checkToken(now)) }
 
 func (c *Client) checkToken(now time.Time) error {
 	token, err := inspectToken(c.Token)

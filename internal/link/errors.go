@@ -42,9 +42,6 @@ func NewError(err error) *Error {
 
 func (e *Error) Error() string { return e.Text }
 
-// Hint returns the next step as plain text.
-func (e *Error) Hint() string { text, _ := shell.ReadStep(e.Next); return text }
-
 // Step returns the next step with the labels that name the host for each command.
 func (e *Error) Step() string { return e.Next }
 

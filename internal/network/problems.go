@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -126,7 +127,7 @@ func handlerProblems(h link.Handler, now time.Time) (all []secgossip.Problem) {
 	shown := h.Shown
 	name := fmt.Sprintf("handler %d (%s)", shown.GetNumber(), shown.GetName())
 	if degraded := shown.GetDegraded(); degraded != "" {
-		what, next, found := strings.Cut(degraded, "; fix: ")
+		what, next, found := shell.CutFix(degraded)
 		switch {
 		case found:
 		case strings.HasSuffix(what, "no such file or directory"):

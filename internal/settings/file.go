@@ -13,7 +13,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/pattern"
-	"github.com/secgossip/secgossip/internal/serf/config"
 	"github.com/secgossip/secgossip/internal/textfile"
 )
 
@@ -64,14 +63,6 @@ var onlyCommentsPattern = pattern.New(`^(\s*(#.*)?\n)*\s*(#.*)?$`)
 type Mistakes struct{ text string }
 
 func (m *Mistakes) Error() string { return m.text }
-
-// Hint suggests `secgossip import-serf` if the file contains keys of Serf.
-func (m *Mistakes) Hint() string {
-	if strings.Contains(m.text, config.HintPrefix) {
-		return "`secgossip import-serf FILE` translates settings of Serf"
-	}
-	return ""
-}
 
 // decodeFile decodes settings in YAML or JSON. It reports all unknown keys, duplicate keys and wrong forms with their
 // line numbers. An empty file is valid. The values name path as their source, unless path is empty.

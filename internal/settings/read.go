@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/serf/config"
+	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // Files reads and merges the settings files of an agent, at startup and at every reload.
@@ -162,7 +164,11 @@ func (f *Files) merge(all []file) (Values, error) {
 		said[one.key] = !onlyCommentsPattern().Match(one.content)
 	}
 	if len(mistakes) > 0 {
-		return merged, &Mistakes{strings.Join(mistakes, "\n")}
+		problem := &shell.Problem{Err: &Mistakes{strings.Join(mistakes, "\n")}}
+		if strings.Contains(problem.Error(), config.HintPrefix) {
+			problem.Next = "`secgossip import-serf FILE` translates settings of Serf"
+		}
+		return merged, problem
 	}
 	f.hadSettings = said
 	return merged, nil

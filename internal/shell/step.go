@@ -1,7 +1,6 @@
 package shell
 
 import (
-	"errors"
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/pattern"
@@ -69,16 +68,4 @@ func AddFlags(written string, flagsOf func(command string) string) string {
 			return "secgossip " + flagsOf(command) + command
 		})
 	})
-}
-
-// StepOf returns the step of an error with its host prefixes, or "" if the error has no hint.
-func StepOf(err error) string {
-	var with interface{ Hint() string }
-	if !errors.As(err, &with) {
-		return ""
-	}
-	if written, ok := with.(interface{ Step() string }); ok {
-		return written.Step()
-	}
-	return with.Hint()
 }

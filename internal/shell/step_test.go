@@ -22,17 +22,9 @@ func TestStepsAreReadAndWrittenBack(t *testing.T) {
 	}
 }
 
-type hintError struct{ error }
-
-func (hintError) Hint() string { return "plain" }
-
-type stepError struct{ hintError }
-
-func (stepError) Step() string { return "written" }
-
 func TestStepOfAnErrorIsTheOutermost(t *testing.T) {
-	inner := stepError{hintError{errors.New("x")}}
-	for want, err := range map[string]error{"written": fmt.Errorf("y: %w", inner), "plain": hintError{inner}, "": errors.New("z")} {
+	inner := &Problem{Err: errors.New("x"), Next: "inner"}
+	for want, err := range map[string]error{"inner": fmt.Errorf("y: %w", inner), "outer": &Problem{Err: inner, Next: "outer"}, "": errors.New("z")} {
 		if got := StepOf(err); got != want {
 			t.Errorf("%v: got %q, want %q", err, got, want)
 		}
