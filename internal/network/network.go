@@ -8,15 +8,11 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/settings"
 )
-
-// orderTimeout limits the wait for the runner's first message, the link.StartConfig with the settings.
-const orderTimeout = 30 * time.Second
 
 // process holds the state of the network process that the runner's commands need.
 type process struct {
@@ -34,14 +30,10 @@ type process struct {
 
 // Run is the main function of the network process. It runs an agent with the settings from the runner until
 // the runner stops it, a client asks it to leave, or joining fails. Then it sends the result to the runner.
-// Run calls lost if the link to the runner breaks or no link.StartConfig arrives.
+// Run calls lost if the link to the runner breaks.
 func Run(l *link.Link, log io.Writer, lost func()) {
 	p := serveRunner(l, lost)
-	var order *link.StartConfig
-	select {
-	case order = <-p.orders:
-	case <-time.After(orderTimeout):
-	}
+	order := <-p.orders // the runner may wait for the clock without a time limit
 	if order == nil {
 		lost()
 		return

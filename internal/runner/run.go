@@ -83,11 +83,19 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 		return ignoreCanceledStart(lockErr)
 	}
 	defer lock.Close()
+	network := &networkProcess{host: host, home: at, homeLock: lock, log: log}
+	defer func() {
+		if stuck := network.stopProcess(); stuck != nil {
+			err = errors.Join(err, stuck)
+		}
+	}()
 	if lockErr == nil {
 		dir := at.StateDir(settings.StateDir)
 		if err := at.Recover(dir); err != nil {
 			return dir.Explain(fmt.Errorf("completing the changes of an interrupted command: %w", err))
 		}
+		// The network process initializes while New runs. If the state directory is missing or in use, it starts later.
+		_ = network.startProcess(at.StateDir(settings.StateDir), home.Home.Lock)
 	}
 	gate := &logs.Gate{Output: log}
 	defer gate.Release("")
@@ -104,20 +112,11 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	if err != nil {
 		return errors.Join(err, r.Close())
 	}
-	stateLock := lock
-	if r.stateDir != at.DefaultStateDir() {
-		if stateLock, err = awaitLock(home.Home(r.stateDir), link.InUseTimeout, logger, signals); err != nil {
-			return errors.Join(err, r.Close())
-		}
-		defer stateLock.Close()
-	}
-	// The runner removes the socket, because the network process may have lost write access to the folder.
-	defer func() { _ = os.Remove(r.stateDir.Socket()) }()
-	network, err := host.Spawn(lock, stateLock, log)
+	err = network.startProcess(r.stateDir, func(dir home.Home) (*os.File, error) { return awaitLock(dir, link.InUseTimeout, logger, signals) })
 	if err != nil {
-		return errors.Join(fmt.Errorf("starting the network process: %w", err), r.Close())
+		return errors.Join(err, r.Close())
 	}
-	l := link.New(network.Pipe, link.Runner)
+	l := network.link
 	err = l.Send(&link.StartConfig{
 		Home: string(at), Settings: text, Handlers: link.Text(settings.HandlersText()+r.degradedText(), link.MaxText/2),
 		SwitchUser: who.isOtherUser, UID: who.uid, GID: who.gid, StateDir: string(r.stateDir), OwnMounts: network.OwnMounts, SendsNameServers: r.mustSendNameServers(),
@@ -134,7 +133,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	} else {
 		err = r.superviseNetwork(l, gate, signals)
 	}
-	return errors.Join(err, r.endProcesses(l, network))
+	return errors.Join(err, r.Close())
 }
 
 // encodeNetworkSettings encodes the settings for the network process. It resolves the local group to a gid,
@@ -268,22 +267,4 @@ func (r *Runner) drain(log io.Writer, signals <-chan os.Signal) {
 			cancel()
 		}
 	}
-}
-
-// endProcesses stops the remaining handlers and the network process. It kills the network process if that
-// does not exit in time.
-func (r *Runner) endProcesses(l *link.Link, network *Network) error {
-	problems := []error{r.Close()}
-	_ = l.Close() // an error means that the other end is already closed
-	select {
-	case <-network.Exited:
-	case <-time.After(link.CloseTimeout):
-		network.Kill()
-		select {
-		case <-network.Exited:
-		case <-time.After(link.CloseTimeout):
-			problems = append(problems, errors.New("the network process could not be killed"))
-		}
-	}
-	return errors.Join(problems...)
 }

@@ -1,6 +1,8 @@
 package runner
 
 import (
+	"errors"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -130,5 +132,32 @@ func TestAReloadCutsNoHandlerShort(t *testing.T) {
 	r.drain(gate, signals)
 	if got := r.handlers.Stats()[0]; got.Runs != 1 || got.Failures != 0 {
 		t.Errorf("%d runs are over, %d of them failed; want one that did its work", got.Runs, got.Failures)
+	}
+}
+
+// The network process starts before the runner has verified the home. It must not receive settings for a damaged home.
+func TestNetworkProcessOfARefusedStartEndsWithoutSettings(t *testing.T) {
+	at := newHome(t)
+	check(t, os.WriteFile(filepath.Join(string(at), "bundle.pem"), []byte("damaged"), 0o600))
+	served := make(chan error, 1)
+	host := Host{CheckDescriptors: func(int) error { return nil }, Spawn: func(_, _ *os.File, _ io.Writer) (*Network, error) {
+		ours, theirs := net.Pipe()
+		exited := make(chan error)
+		go func() {
+			defer close(exited)
+			l := link.New(theirs, link.Network)
+			defer l.Close()
+			served <- l.Serve()
+		}()
+		return &Network{Pipe: ours, Exited: exited, Kill: func() { t.Error("the process is killed, want it to end with the link") }}, nil
+	}}
+	if err := Run(host, at, loopbackSettings(), nil, io.Discard, nil); !errors.Is(err, link.ErrSetup) {
+		t.Errorf("got %v, want %v", err, link.ErrSetup)
+	}
+	if len(served) == 0 {
+		t.Fatal("no process has ended before Run, want one that started early")
+	}
+	if err := <-served; err != io.EOF {
+		t.Errorf("the process got %v, want the end of the link without a message", err)
 	}
 }
