@@ -30,6 +30,7 @@ type store struct {
 	byAge           list.List                // *storedEvent values, oldest first
 	bytes           int                      // total size of the stored events
 	shares          map[[8]byte]*share       // stored events by origin node
+	displacedEvents []Event                  // waiting events of dropped runs, which are ready for delivery
 	hasSavedSummary bool                     // restoreSummary has loaded the summary of the previous run
 	hasPendingWork  bool                     // an event may be missing or waiting, so tick must run
 	lastEventAt     time.Time                // when the last event was added
@@ -383,7 +384,8 @@ func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
 			count = i + 1
 		}
 	}
-	var ready []Event
+	ready := s.displacedEvents
+	s.displacedEvents = nil
 	var lacking []waitingEvent
 	for _, w := range o.waitingEvents[:count] {
 		if w.event.needsPayload {
@@ -398,19 +400,24 @@ func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
 }
 
 // completePayload records that the payload of an event has arrived, and returns the events that are now
-// ready. waited is false if the event was not waiting in the store.
-func (s *store) completePayload(key persist.Key, now time.Time) (ready []Event, waited bool) {
+// ready.
+func (s *store) completePayload(event Event, now time.Time) (ready []Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	key, wasWaiting := event.Key(), false
 	for _, o := range s.origins { // several origins may have signed the event
 		for i := range o.waitingEvents {
 			if w := &o.waitingEvents[i]; w.event.needsPayload && w.event.Key() == key {
-				w.event.needsPayload, waited = false, true
+				w.event.needsPayload, wasWaiting = false, true
 			}
 		}
 		ready = append(ready, s.takeReadyLocked(o, now)...)
 	}
-	return ready, waited
+	if !wasWaiting { // the event was late, or its run was dropped
+		event.needsPayload = false
+		ready = append(ready, event)
+	}
+	return ready
 }
 
 func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key, raw []byte, expires time.Time) {
@@ -467,13 +474,18 @@ func (s *store) releaseLocked(h *storedEvent) {
 	}
 }
 
+// dropLocked forgets a run. Its waiting events become ready, because the store no longer tracks their gaps.
 func (s *store) dropLocked(origin wire.Origin) {
 	o := s.origins[origin]
 	for _, h := range o.bySequence {
 		s.releaseLocked(h)
 	}
-	// Waiting events of this origin are never delivered. Only a node that invents runs has so many at the
-	// same time.
+	for _, w := range o.waitingEvents {
+		if !w.event.needsPayload { // otherwise completePayload returns the event
+			s.displacedEvents, s.hasPendingWork = append(s.displacedEvents, w.event), true
+			s.counts.unorderedEvents.Add(1)
+		}
+	}
 	delete(s.origins, origin)
 }
 

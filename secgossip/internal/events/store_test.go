@@ -314,3 +314,27 @@ func TestOriginThatLeavesGapsIsRememberedWithinBounds(t *testing.T) {
 		t.Errorf("%d gaps are remembered and %d events given up, want %d at most and the rest", len(o.laterSequences), o.lostCount, maxGaps)
 	}
 }
+
+// A node that restarts often has more runs than the store tracks.
+func TestWaitingEventsOfADroppedRunAreDelivered(t *testing.T) {
+	s, now := newStore(new(counts)), time.Unix(1_800_000_000, 0)
+	got := put(s, 1, 1, 2, now) // waits for event 1
+	for run := range uint32(maxRuns) {
+		got = append(got, put(s, 1, run+2, 1, now.Add(time.Duration(run+1)))...)
+	}
+	if want := []string{"1/1/2", "1/9/1"}; !slices.Equal(got[maxRuns-1:], want) {
+		t.Errorf("delivered %q, want %q at the end", got, want)
+	}
+	if got := s.counts.unorderedEvents.Load(); got != 1 {
+		t.Errorf("%d events count as unordered, want 1", got)
+	}
+}
+
+func TestPayloadOfAnUntrackedEventLosesNoWaitingEvent(t *testing.T) {
+	s, now := newStore(new(counts)), time.Unix(1_800_000_000, 0)
+	put(s, 1, 1, 2, now) // waits for event 1
+	ready := s.completePayload(Event{Name: "large", needsPayload: true}, now.Add(OrderWait))
+	if got, want := eventNames(ready), []string{"1/1/2", "large"}; !slices.Equal(got, want) || ready[1].needsPayload {
+		t.Errorf("delivered %q, want %q with the payload", got, want)
+	}
+}
