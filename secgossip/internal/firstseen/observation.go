@@ -37,6 +37,9 @@ func (s *Store) ApplyTrustLists() {
 		s.isChanged = s.isChanged || record.EndedBy != before
 	}
 	for _, one := range s.identities {
+		if mark == (pki.ListMark{}) && one.EndedBy == mark {
+			continue // no list exists, so the result does not depend on the credential
+		}
 		if node, err := s.trust.ReadVerified(one.Credential); err == nil {
 			note(&one.observation, s.trust.CheckListed(node) == nil)
 		} else {
