@@ -1,7 +1,6 @@
 package events
 
 import (
-	"bytes"
 	"errors"
 	"log/slog"
 	"time"
@@ -64,7 +63,7 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 	now := b.config.Now()
 	if err := b.log.replay(func(e loggedEvent) error {
 		marked, err := wire.ParseOriginEvent(e.raw)
-		if err != nil || bytes.Compare(marked.Node[:], request.Summary.From[:]) < 0 || bytes.Compare(marked.Node[:], request.Summary.To[:]) > 0 {
+		if err != nil || !isInRange(marked.Origin, request.Summary) {
 			return nil
 		}
 		entry, known := theirs[marked.Origin]

@@ -54,7 +54,8 @@ func (e *loggedEvent) loggedSize() int64 { return int64(logEntryHeaderSize + 25 
 // logChunk is the number of bytes that read takes from a file at a time. It must exceed the largest entry.
 const logChunk = 64 << 10
 
-// read calls take for each entry of a file, up to the first incomplete entry. take must not keep the raw bytes of the event.
+// read calls take for each entry of a file, from the end of the obsolete part up to the first incomplete entry. take
+// must not keep the raw bytes of the event.
 func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 	file, err := os.Open(f.path)
 	if err != nil {
@@ -66,8 +67,7 @@ func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 		return fmt.Errorf("event log: %w", err)
 	}
 	f.size = info.Size()
-	chunk := make([]byte, logChunk)
-	head := chunk[:len(logMagic)+len(l.cluster)]
+	head := make([]byte, len(logMagic)+len(l.cluster))
 	switch _, err := file.ReadAt(head, 0); {
 	case err == io.EOF: // the file was just created
 		return nil
@@ -78,7 +78,8 @@ func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 	case pki.ClusterID(head[len(logMagic):]) != l.cluster:
 		return fmt.Errorf("%s: %w: of another cluster; move the file away, or use the home that it belongs to", f.path, pki.ErrForeign)
 	}
-	for offset := int64(len(head)); ; {
+	chunk := make([]byte, min(logChunk, max(0, f.size-f.obsoletePart.Size)))
+	for offset := max(int64(len(head)), f.obsoletePart.Size); ; {
 		n, err := file.ReadAt(chunk, offset)
 		if err != nil && err != io.EOF {
 			return fmt.Errorf("event log: %w", err)

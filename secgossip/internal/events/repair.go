@@ -76,6 +76,9 @@ func (b *Bus) repairLoop() {
 			over := b.journal.SteadyTime(b.config.Now())
 			b.store.expire(b.origins.isRunning, over)
 			b.log.expire(over)
+			if b.store.isSummaryComplete() && b.log.markObsolete(over) {
+				b.SaveSoon()
+			}
 			b.payloads.expire(over)
 			if now := time.Now(); now.Sub(tidied) >= shrinkInterval {
 				tidied = now
@@ -122,7 +125,7 @@ func (b *Bus) askForMissingEvents() {
 }
 
 func (b *Bus) answerSummary(t summaryPacket) {
-	items, lacking := b.store.eventsLackedBy(t.summary, maxRepairBytes, minRepairAge, b.config.Now())
+	items, lacking := b.eventsLackedBy(t.summary, maxRepairBytes, minRepairAge)
 	if len(items) > 0 {
 		b.config.Relay.ReportLoss()
 	}

@@ -19,7 +19,7 @@ const (
 	verifyRetryMax = 30 * time.Second
 )
 
-// loadEvents reads the event log. It caches the events for repair, and queues the unacknowledged events for
+// loadEvents reads the event log. It records the sequence numbers, and queues the unacknowledged events for
 // delivery.
 func (b *Bus) loadEvents() error {
 	var content logContent
@@ -27,9 +27,9 @@ func (b *Bus) loadEvents() error {
 	now := b.config.Now()
 	b.log, content, err = openLog(b.config.State.Path, b.config.State.Cluster, now, func(e loggedEvent) {
 		if marked, err := wire.ParseOriginEvent(e.raw); err == nil {
-			b.store.restoreEvent(marked, e.key, e.raw, e.expires, now)
+			b.store.restoreEvent(marked.OriginSequence, e.expires, now)
 		}
-	})
+	}, b.loadLogIndex()...)
 	if b.log == nil {
 		return err
 	}

@@ -30,6 +30,7 @@ type store struct {
 	byAge           list.List                // *storedEvent values, oldest first
 	bytes           int                      // total size of the stored events
 	shares          map[[8]byte]*share       // stored events by origin node
+	lastUncached    map[wire.Origin]uint32   // highest sequence number of the valid events that are only in the log
 	displacedEvents []Event                  // waiting events of dropped runs, which are ready for delivery
 	hasSavedSummary bool                     // restoreSummary has loaded the summary of the previous run
 	hasPendingWork  bool                     // an event may be missing or waiting, so tick must run
@@ -130,7 +131,7 @@ const (
 )
 
 func newStore(c *counts) *store {
-	return &store{counts: c, maxCount: maxStoredEvents, origins: make(map[wire.Origin]*originEvents), keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*share), activity: make(chan struct{}, 1)}
+	return &store{counts: c, maxCount: maxStoredEvents, origins: make(map[wire.Origin]*originEvents), keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*share), lastUncached: make(map[wire.Origin]uint32), activity: make(chan struct{}, 1)}
 }
 
 // isQuiet reports whether no event has arrived for quietAfter.
@@ -259,10 +260,10 @@ func (s *store) addOwn(m wire.OriginSequence, key persist.Key, raw []byte, expir
 	}
 }
 
-// restoreEvent records a logged event of an earlier run, and caches it for repair unless it has expired.
+// restoreEvent records the sequence number of a logged event of an earlier run.
 // Repair requests the events that are missing before it, but delivery does not wait for them. They count as
 // missed only if restoreSummary was called before.
-func (s *store) restoreEvent(m wire.OriginEvent, key persist.Key, raw []byte, expires, now time.Time) {
+func (s *store) restoreEvent(m wire.OriginSequence, expires, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.restoreOriginLocked(m.Origin, m.Sequence, expires)
@@ -271,8 +272,8 @@ func (s *store) restoreEvent(m wire.OriginEvent, key persist.Key, raw []byte, ex
 	}
 	s.addSequenceLocked(o, m.Sequence)
 	s.hasPendingWork = s.hasPendingWork || o.hasGap()
-	if _, known := s.keys[key]; !known && now.Before(expires) {
-		s.storeLocked(o, m, key, raw, expires)
+	if now.Before(expires) {
+		s.lastUncached[m.Origin] = max(s.lastUncached[m.Origin], m.Sequence)
 	}
 }
 
@@ -594,6 +595,11 @@ func (s *store) lacksSequence(m wire.OriginSequence) (lacking, known bool) {
 	return o == nil || m.Sequence >= o.missedFrom && !o.hasSequence(m.Sequence), o != nil
 }
 
+// isInRange reports whether an origin is in the range of hints that a summary covers.
+func isInRange(origin wire.Origin, t wire.Summary) bool {
+	return bytes.Compare(origin.Node[:], t.From[:]) >= 0 && bytes.Compare(origin.Node[:], t.To[:]) <= 0
+}
+
 // historySummary returns the summary for a history request, for the origin hints from first to last. It hides
 // the gaps that do not count as missed events.
 func (s *store) historySummary(first, last [8]byte) wire.Summary {
@@ -601,7 +607,7 @@ func (s *store) historySummary(first, last [8]byte) wire.Summary {
 	defer s.mu.Unlock()
 	t := wire.Summary{From: first, To: last}
 	for _, origin := range slices.SortedFunc(maps.Keys(s.origins), wire.CompareOrigins) {
-		if bytes.Compare(origin.Node[:], first[:]) < 0 || bytes.Compare(origin.Node[:], last[:]) > 0 {
+		if !isInRange(origin, t) {
 			continue
 		}
 		if len(t.Entries) == wire.MaxFullSummaryEntries {
@@ -717,7 +723,7 @@ func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now 
 		theirs[e.Origin] = e
 	}
 	for origin, o := range s.origins {
-		if bytes.Compare(origin.Node[:], t.From[:]) < 0 || bytes.Compare(origin.Node[:], t.To[:]) > 0 || len(o.bySequence) == 0 {
+		if !isInRange(origin, t) || len(o.bySequence) == 0 {
 			continue
 		}
 		e, known := theirs[origin]

@@ -31,7 +31,7 @@ func (b *Bus) Summary() wire.Summary { return b.store.fullSummary() }
 // EventsMissingFrom returns the cached events that a member's summary does not list, up to the given limit in
 // bytes.
 func (b *Bus) EventsMissingFrom(theirs wire.Summary, most int) [][]byte {
-	items, _ := b.store.eventsLackedBy(theirs, most, 0, b.config.Now())
+	items, _ := b.eventsLackedBy(theirs, most, 0)
 	for i, item := range items { // count the length prefixes too
 		if most -= wire.LengthSize + len(item); most < 0 || i >= wire.MaxRepairItems {
 			return items[:i]

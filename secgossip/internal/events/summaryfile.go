@@ -86,6 +86,7 @@ func (b *Bus) saveLoop() {
 }
 
 func (b *Bus) saveSummary() error {
+	index := b.log.listObsoleteParts() // first, so that the summary lists the events of these parts
 	k := savedSummary{At: b.config.Now(), Missed: b.Missed()}
 	if b.needsCatchUp.Load() { // keep the old time until catchUp has finished
 		k.At = b.missedSince
@@ -99,5 +100,9 @@ func (b *Bus) saveSummary() error {
 	if err != nil {
 		return err
 	}
-	return b.config.State.Write(SummaryFile, content)
+	if err := b.config.State.Write(SummaryFile, content); err != nil {
+		return err
+	}
+	b.saveLogIndex(index)
+	return nil
 }
