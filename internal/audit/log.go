@@ -108,7 +108,7 @@ func (l *Log) open() error {
 		return nil
 	}
 	path := filepath.Join(l.config.Dir, names[len(names)-1])
-	if !isOwnFile(path, l.config) {
+	if !isOwnFile(end.firstRecord, l.config) {
 		// The node has a new key, which cannot verify the checkpoints of the old chain.
 		err := archiveFiles(l.config.Dir, names)
 		l.isOpen = err == nil

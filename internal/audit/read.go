@@ -1,10 +1,12 @@
 package audit
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/ed25519"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -82,30 +84,33 @@ func isSigned(raw []byte, head Head, key ed25519.PublicKey, cluster [32]byte) bo
 	return err == nil && signed.Verify(key, cose.Context(label, cluster)) == nil && bytes.Equal(signed.Payload, checkpoint(head))
 }
 
-// isOwnFile reports whether the node's current key signed the first checkpoint of a file. It also returns
-// true if the file has no readable checkpoint.
-func isOwnFile(path string, config Config) bool {
-	content, err := os.ReadFile(path)
-	line, _, _ := bytes.Cut(content, []byte("\n"))
-	r, _, _, parsed := parseRecord(append(line, '\n'))
+// isOwnFile reports whether the node's current key signed the checkpoint in the first record of a file. It also
+// returns true if the file has no readable checkpoint.
+func isOwnFile(r Record, config Config) bool {
 	key, ok := config.SigningKey.Public().(ed25519.PublicKey)
-	return err != nil || parsed != nil || r.PreviousHash == nil || ok && isSigned(r.Checkpoint, Head{r.Number - 1, *r.PreviousHash}, key, config.Cluster)
+	return r.PreviousHash == nil || ok && isSigned(r.Checkpoint, Head{r.Number - 1, *r.PreviousHash}, key, config.Cluster)
 }
 
 // fileEnd describes the end of a log file.
 type fileEnd struct {
-	head      Head  // last complete record
-	size      int64 // bytes up to the end of the last complete record
-	isDamaged bool  // a complete line is malformed or has a wrong hash
+	firstRecord Record // zero if the first line is malformed
+	head        Head   // last complete record
+	size        int64  // bytes up to the end of the last complete record
+	isDamaged   bool   // a complete line is malformed or has a wrong hash
 }
 
 // scanFileEnd finds the end of the last complete record in a file, where writing can continue.
 func scanFileEnd(path string) (end fileEnd, err error) {
-	content, err := os.ReadFile(path)
-	for line := range bytes.Lines(content) {
-		if !bytes.HasSuffix(line, []byte("\n")) {
-			break // truncated by a crash
-		}
+	file, err := os.Open(path)
+	if err != nil {
+		return end, err
+	}
+	defer file.Close()
+	lines := bufio.NewScanner(file)
+	lines.Buffer(make([]byte, 32<<10), math.MaxInt)
+	lines.Split(scanCompleteLine)
+	for lines.Scan() {
+		line := lines.Bytes()
 		// A record whose hash continues the chain has the next number. Parse only the first record and damaged
 		// records, because parsing all records would delay the agent's startup.
 		body, hash, err := splitRecord(line)
@@ -115,13 +120,24 @@ func scanFileEnd(path string) (end fileEnd, err error) {
 			if end.size == 0 && r.PreviousHash != nil {
 				end.head.Hash = *r.PreviousHash
 			}
+			if end.size == 0 && err == nil {
+				end.firstRecord = r
+			}
 			end.isDamaged = end.isDamaged || err != nil || end.head.Hash.hashAfter(body) != hash
 			next = max(r.Number, next)
 		}
 		end.size += int64(len(line))
 		end.head = Head{next, hash}
 	}
-	return end, err
+	return end, lines.Err()
+}
+
+// scanCompleteLine is a bufio.SplitFunc that keeps the newline. It omits a last line that a crash has truncated.
+func scanCompleteLine(data []byte, _ bool) (advance int, line []byte, err error) {
+	if size := bytes.IndexByte(data, '\n') + 1; size > 0 {
+		return size, data[:size], nil
+	}
+	return 0, nil, nil
 }
 
 // fileName returns the name of the file that begins with this record number. The names sort in the order of

@@ -50,7 +50,7 @@ func (h Hash) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, h[:])
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (h *Hash) UnmarshalText(text []byte) error {
-	raw, err := hex.DecodeString(string(text))
+	raw, err := hex.AppendDecode(make([]byte, 0, len(h)), text)
 	if err != nil || len(raw) != len(h) {
 		return fmt.Errorf("hash %.80q: want %d hexadecimal digits", text, 2*len(h))
 	}
@@ -59,7 +59,10 @@ func (h *Hash) UnmarshalText(text []byte) error {
 }
 
 // hashAfter returns the hash of a record whose predecessor has the hash h.
-func (h Hash) hashAfter(body []byte) Hash { return sha256.Sum256(append(h[:], body...)) }
+func (h Hash) hashAfter(body []byte) Hash {
+	var buffer [1024]byte // avoids an allocation for most records
+	return sha256.Sum256(append(append(buffer[:0], h[:]...), body...))
+}
 
 // appendRecord appends the line for the record that follows head, and returns the new head. A line is the
 // hash, a space and the record as JSON.
