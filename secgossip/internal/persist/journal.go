@@ -36,20 +36,27 @@ type Journal struct {
 	path    string // if empty, the journal is in memory only
 	cluster pki.ClusterID
 
-	mu             sync.Mutex
-	acceptedEvents map[Key]int64 // expiry of each accepted event, in Unix milliseconds
-	expiredEvents  map[Key]int64 // events that seemed expired at startup; kept for an hour in case the clock was ahead
-	clock          steadyClock   // decides when events expire, despite jumps of the host's clock
-	lastScan       time.Time     // when expired events were last dropped from seen
-	file           *os.File      // nil if the journal is in memory only
-	size           int64         // total size of the complete entries in file, in bytes
-	compactAt      int64         // file size that triggers a rewrite
-	completeSince  time.Time     // events accepted before this time may be missing; zero if complete
-	loadedSince    time.Time     // value of since at startup
-	isNew          bool          // the journal was new or damaged at startup
+	mu              sync.Mutex
+	acceptedEvents  map[Key]int64 // expiry of each accepted event, in Unix milliseconds
+	expiredEvents   map[Key]int64 // events that seemed expired at startup; kept for an hour in case the clock was ahead
+	unindexedEvents []storedEntry // further expired events, which expiredLocked moves to expiredEvents
+	clock           steadyClock   // decides when events expire, despite jumps of the host's clock
+	lastScan        time.Time     // when expired events were last dropped from seen
+	file            *os.File      // nil if the journal is in memory only
+	size            int64         // total size of the complete entries in file, in bytes
+	compactAt       int64         // file size that triggers a rewrite
+	completeSince   time.Time     // events accepted before this time may be missing; zero if complete
+	loadedSince     time.Time     // value of since at startup
+	isNew           bool          // the journal was new or damaged at startup
 
 	damageErr error       // damage that OpenJournal found, or nil
 	onWrite   func(error) // called with the result of each write
+}
+
+// storedEntry holds the key of an event and its expiry in Unix milliseconds.
+type storedEntry struct {
+	key     Key
+	expires int64
 }
 
 // Key identifies an event uniquely across all clients.
@@ -95,7 +102,7 @@ var errJournalFull = fmt.Errorf("%w: event journal is full", ErrBusy)
 // empty, the journal is in memory only. If the file belongs to another cluster, OpenJournal returns
 // pki.ErrForeign and leaves the file unchanged.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
-	j := &Journal{path: path, cluster: cluster, acceptedEvents: make(map[Key]int64), expiredEvents: make(map[Key]int64), clock: newSteady(now), onWrite: func(error) {}}
+	j := &Journal{path: path, cluster: cluster, acceptedEvents: make(map[Key]int64), clock: newSteady(now), onWrite: func(error) {}}
 	if path == "" {
 		j.beginLocked(now)
 		return j, nil
@@ -253,8 +260,22 @@ func (j *Journal) Has(key Key) bool {
 
 func (j *Journal) hasLocked(key Key) bool {
 	_, known := j.acceptedEvents[key]
-	_, expired := j.expiredEvents[key]
+	_, expired := j.expiredLocked()[key]
 	return known || expired
+}
+
+// expiredLocked returns the events that seemed expired at startup. It fills the map at the first use, because that
+// takes longer than reading the file.
+func (j *Journal) expiredLocked() map[Key]int64 {
+	if len(j.unindexedEvents) > 0 && j.expiredEvents == nil {
+		j.expiredEvents = make(map[Key]int64, len(j.unindexedEvents))
+	}
+	for _, e := range j.unindexedEvents {
+		j.expiredEvents[e.key] = e.expires
+	}
+	j.unindexedEvents = nil
+	trim(j.expiredEvents, maxJournal)
+	return j.expiredEvents
 }
 
 // Len returns the number of events in the journal.
@@ -297,7 +318,7 @@ func (j *Journal) Expire(now time.Time) {
 	defer j.mu.Unlock()
 	j.followClockLocked(now)
 	if j.clock.elapsed() >= maxEventLife {
-		j.expiredEvents = nil
+		j.expiredEvents, j.unindexedEvents = nil, nil
 	}
 	if since := now.Sub(j.lastScan); len(j.acceptedEvents) == 0 || since >= 0 && since < expireEvery {
 		return

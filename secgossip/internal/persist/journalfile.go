@@ -9,6 +9,7 @@ import (
 	"hash/crc32"
 	"io"
 	"maps"
+	"math"
 	"os"
 	"slices"
 	"time"
@@ -19,7 +20,7 @@ import (
 
 // This file reads, rewrites and appends to the journal file.
 
-// loadEntries reads the file into seen and expired, and returns the number of damaged entries. The file is reusable
+// loadEntries reads the file into memory, and returns the number of damaged entries. The file is reusable
 // if it is intact, its since entry needs no correction, and at least half of its entries are still needed.
 func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err error) {
 	file, err := os.Open(j.path)
@@ -31,28 +32,27 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 		return 0, false, err
 	}
 	defer file.Close()
-	j.reserveMaps(file, now)
-	in := bufio.NewReaderSize(file, 64<<10)
-	var entry [EntrySize]byte
-	owned, isSinceCurrent := false, true
+	in := bufio.NewReaderSize(io.NewSectionReader(file, 0, math.MaxInt64), 64<<10)
+	j.reserveMemory(in, now)
+	in.Reset(file)
+	owned, isSinceCurrent, oldest := false, true, now.Add(-maxAhead)
 	for total := 0; ; total++ {
-		_, err := io.ReadFull(in, entry[:])
-		if err == io.EOF || err == io.ErrUnexpectedEOF {
+		entry, err := readEntry(in)
+		if err == io.EOF {
 			if !owned {
 				j.beginLocked(now)
 				damaged++
 			}
 			trim(j.acceptedEvents, maxJournal)
-			trim(j.expiredEvents, maxJournal)
-			isMostlyLive := total-2 <= 2*(len(j.acceptedEvents)+len(j.expiredEvents)) && total <= maxJournal // two entries are no events
-			return damaged, damaged == 0 && err == io.EOF && isSinceCurrent && isMostlyLive, nil
+			isMostlyLive := total-2 <= 2*(len(j.acceptedEvents)+len(j.unindexedEvents)) && total <= maxJournal // two entries are no events
+			return damaged, damaged == 0 && len(entry) == 0 && isSinceCurrent && isMostlyLive, nil
 		}
 		if err != nil {
 			return 0, false, err
 		}
-		key, expires, ok := parseEntry(entry[:])
+		key, expires, ok := parseEntry(entry)
 		switch {
-		case entry == [EntrySize]byte{}:
+		case !ok && [EntrySize]byte(entry) == [EntrySize]byte{}:
 			// After a power cut, some file systems leave zeros in place of the unsynced entries of
 			// AcceptLogged.
 		case !ok:
@@ -76,25 +76,23 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 			}
 		case expires.After(now):
 			j.acceptedEvents[key] = expires.UnixMilli()
-		case expires.After(now.Add(-maxAhead)):
-			j.expiredEvents[key] = expires.UnixMilli()
+		case expires.After(oldest):
+			j.unindexedEvents = append(j.unindexedEvents, storedEntry{key, expires.UnixMilli()})
 		}
-		for _, all := range []map[Key]int64{j.acceptedEvents, j.expiredEvents} {
-			if len(all) >= 2*maxJournal { // limits memory; a valid file is never this large
-				trim(all, maxJournal)
-			}
+		if total > 0 && total%maxJournal == 0 { // limits memory
+			trim(j.acceptedEvents, maxJournal)
+			j.expiredLocked()
 		}
 	}
 }
 
-// reserveMaps creates the maps of the journal with room for the entries of a file. Growing the maps would take longer
-// than reading the file twice.
-func (j *Journal) reserveMaps(file io.ReaderAt, now time.Time) {
+// reserveMemory makes room for the entries of a file. Growing the map would take longer than reading the file twice.
+func (j *Journal) reserveMemory(in *bufio.Reader, now time.Time) {
 	var valid, expired int
 	nowMilli, oldest := now.UnixMilli(), now.Add(-maxAhead).UnixMilli()
-	in := bufio.NewReaderSize(io.NewSectionReader(file, 0, maxJournal*EntrySize), 64<<10)
-	for entry := make([]byte, EntrySize); ; {
-		if _, err := io.ReadFull(in, entry); err != nil {
+	for range maxJournal {
+		entry, err := readEntry(in)
+		if err != nil {
 			break // loadEntries reports errors
 		}
 		if expires := int64(binary.BigEndian.Uint64(entry[len(Key{}):])); expires > nowMilli {
@@ -103,7 +101,15 @@ func (j *Journal) reserveMaps(file io.ReaderAt, now time.Time) {
 			expired++
 		}
 	}
-	j.acceptedEvents, j.expiredEvents = make(map[Key]int64, valid), make(map[Key]int64, expired)
+	j.acceptedEvents, j.unindexedEvents = make(map[Key]int64, valid), make([]storedEntry, 0, expired)
+}
+
+// readEntry returns the next entry, which is valid until the next read. At the end of the file, it returns io.EOF and
+// the partial entry, if any.
+func readEntry(in *bufio.Reader) ([]byte, error) {
+	entry, err := in.Peek(EntrySize)
+	_, _ = in.Discard(len(entry)) // cannot fail after Peek
+	return entry, err
 }
 
 // trim reduces all to the most entries that expire last. The dropped entries are those that can be replayed
@@ -124,12 +130,12 @@ func trim(all map[Key]int64, most int) {
 // It returns an error if the rename might be lost in a power cut, because appended entries would be lost with
 // it. The journal then accepts no event until a rewrite succeeds.
 func (j *Journal) rewriteLocked() error {
-	content := make([]byte, 0, (len(j.acceptedEvents)+len(j.expiredEvents)+3)*EntrySize)
+	content := make([]byte, 0, (len(j.acceptedEvents)+len(j.expiredLocked())+3)*EntrySize)
 	content = appendEntry(content, j.ownerKey(), neverExpires)
 	if !j.completeSince.IsZero() {
 		content = appendEntry(content, sinceKey, j.completeSince)
 	}
-	for _, all := range []map[Key]int64{j.expiredEvents, j.acceptedEvents} {
+	for _, all := range []map[Key]int64{j.expiredLocked(), j.acceptedEvents} {
 		for key, expires := range all {
 			content = appendEntry(content, key, time.UnixMilli(expires))
 		}
