@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -120,11 +121,11 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 	signals, last := make(chan os.Signal, 4), make(chan os.Signal, 4)
 	signal.Notify(last, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(last)
-	left := true // as in Serf, stopping without leaving is a failure
+	var hasSkippedLeave atomic.Bool // as in Serf, stopping without leaving is a failure
 	go func() {
 		for s := range last {
 			if s == syscall.SIGTERM && !all.LeaveOnTerminate || s == syscall.SIGINT && all.SkipLeaveOnInterrupt {
-				left = false
+				hasSkippedLeave.Store(true)
 			}
 			signals <- s
 		}
@@ -138,7 +139,7 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 			e.warn("hint: " + safeLines(hint))
 		}
 	}
-	if err != nil || !left {
+	if err != nil || hasSkippedLeave.Load() {
 		return exitFailed
 	}
 	return exitDone
