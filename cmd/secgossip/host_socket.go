@@ -24,11 +24,14 @@ func (e *env) ownSocket() string {
 	if err != nil || at.HasClientAlone() || cmp.Or(at.ClientRPCAddr(), defaultRPC) != defaultRPC {
 		return ""
 	}
-	socket := e.hostSocket()
-	if client.CheckSocket(socket) != nil {
-		return ""
+	// Only the agent of this home listens in the home. If it answers there, the settings need not be read.
+	if socket := at.DefaultStateDir().Socket(); client.CheckSocket(socket) == nil {
+		return socket
 	}
-	return socket
+	if socket := e.hostSocket(); client.CheckSocket(socket) == nil {
+		return socket
+	}
+	return ""
 }
 
 // useHostSocket sends the calls of hostCalls through the local agent's socket, unless the client is an admin.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"encoding/json"
 	"io"
 	"os"
@@ -47,11 +48,13 @@ func (e *env) printResult(v any, text func(w io.Writer)) error {
 
 // writeTable writes rows in aligned columns.
 func writeTable(w io.Writer, rows [][]string) {
-	t := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
+	buffered := bufio.NewWriter(w) // tabwriter writes each cell and each gap separately
+	t := tabwriter.NewWriter(buffered, 0, 4, 2, ' ', 0)
 	for _, row := range rows {
 		io.WriteString(t, strings.Join(row, "\t")+"\n")
 	}
 	t.Flush()
+	buffered.Flush()
 }
 
 // safeText makes untrusted text safe to print on a terminal. If s contains an unprintable character, the
