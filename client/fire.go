@@ -47,6 +47,10 @@ func (c *Client) Fire(ctx context.Context, req rpcauth.EventRequest) (Event, err
 	return event, c.orClosed(err)
 }
 
+// ExpectOnlyEvents makes the next call of Fire faster if the program makes no other calls and the agent is on this
+// host. Call it directly before Fire. Other calls still work, but need a second connection.
+func (c *Client) ExpectOnlyEvents() { c.connection.BeginSeries() }
+
 func (c *Client) fire(ctx context.Context, req rpcauth.EventRequest) (Event, error) {
 	together, err := c.clock.fetchTime(ctx, c)
 	if err != nil {

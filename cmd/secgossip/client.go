@@ -27,6 +27,7 @@ type session struct {
 	addr     string       // agent address, formatted for error messages
 	timeout  time.Duration
 
+	isNearby     bool           // the agent's address is on this host
 	isLocalAgent bool           // the agent belongs to this home and runs on this host
 	host         *client.Client // additional connection through the host socket, or nil
 }
@@ -60,8 +61,9 @@ func (e *env) connect() (*session, error) {
 	agent.Busy = func(reason string, pause time.Duration) {
 		e.warn(fmt.Sprintf("the agent is busy (%s); the same event is fired again in %v", safeText(reason), pause))
 	}
-	isOwn := e.rpcAddr == "" && !at.HasClientAlone() && isLocalAddress(addr)
-	return &session{Client: agent, operator: operator, addr: shown, timeout: e.timeout, isLocalAgent: isOwn}, nil
+	isNearby := isLocalAddress(addr)
+	isOwn := isNearby && e.rpcAddr == "" && !at.HasClientAlone()
+	return &session{Client: agent, operator: operator, addr: shown, timeout: e.timeout, isNearby: isNearby, isLocalAgent: isOwn}, nil
 }
 
 // connectWithSocket is like connect. Use it for calls that the agent also allows on its local Unix socket.

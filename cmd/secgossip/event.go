@@ -119,6 +119,9 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		return err
 	}
 	defer s.Close()
+	if s.isNearby && wait.limit == 0 && len(req.Nodes)+len(req.Tags) == 0 {
+		s.ExpectOnlyEvents()
+	}
 	event, err := s.Fire(ctx, req)
 	if errors.Is(err, client.ErrEvent) {
 		return fmt.Errorf("%w: %w", errUsage, err)

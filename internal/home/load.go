@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode"
@@ -262,6 +263,29 @@ type Client struct {
 // LoadClient loads and checks this home's client. It checks only the syntax of the token, because the agent
 // verifies tokens. CheckToken does further local checks.
 func (h Home) LoadClient(now time.Time) (*Client, error) {
+	// For the first private key of a process, crypto/ed25519 computes a table. That takes as long as all other files.
+	var key *keyring.SigningKey
+	var keyErr error
+	var reading sync.WaitGroup
+	reading.Go(func() { key, keyErr = keyring.ReadClientKeyFile(h.filePath(fileClientKey)) })
+	c, err := h.loadClientWithoutKey(now)
+	reading.Wait()
+	switch {
+	case err != nil:
+	case keyErr != nil:
+		err = h.explainFileError(fileClientKey, keyErr)
+	case !key.Public().(ed25519.PublicKey).Equal(c.Certificate.Leaf.PublicKey):
+		err = h.keyMismatchError(fileClientKey)
+	default:
+		c.Key, c.Certificate.PrivateKey = key, key
+		return c, nil
+	}
+	key.Destroy()
+	return nil, err
+}
+
+// loadClientWithoutKey loads and checks all files of this home's client except the private key.
+func (h Home) loadClientWithoutKey(now time.Time) (*Client, error) {
 	trust, err := h.loadTrust()
 	if err != nil {
 		return nil, err
@@ -270,11 +294,7 @@ func (h Home) LoadClient(now time.Time) (*Client, error) {
 	if err != nil {
 		return nil, h.explainFileError(fileClientCert, err)
 	}
-	key, err := keyring.ReadClientKeyFile(h.filePath(fileClientKey))
-	if err != nil {
-		return nil, h.explainFileError(fileClientKey, err)
-	}
-	own, err := lockedCertificate(chain, key)
+	own, err := lockedCertificate(chain, nil)
 	if err != nil {
 		return nil, h.damagedFileError(fileClientCert, err)
 	}
@@ -286,9 +306,6 @@ func (h Home) LoadClient(now time.Time) (*Client, error) {
 	if err != nil {
 		return nil, h.explainIdentityError(fileClientCert, err)
 	}
-	if !identity.Key.Equal(key.Public()) {
-		return nil, h.keyMismatchError(fileClientKey)
-	}
 	token, err := h.readToken()
 	if err != nil {
 		return nil, err
@@ -298,7 +315,7 @@ func (h Home) LoadClient(now time.Time) (*Client, error) {
 		return nil, h.explainFileError(fileClientRPC, err)
 	}
 	return &Client{
-		home: h, Name: identity.Name, Trust: trust, Certificate: own, Key: key,
+		home: h, Name: identity.Name, Trust: trust, Certificate: own,
 		Token: token, RPCAddr: rpcAddr, revocations: secgossip.OpenRevocationList(h.filePath(dirClientState), trust),
 	}, nil
 }

@@ -140,6 +140,16 @@ func (c *Client) Reconnect() {
 	c.transport.Store(&next)
 }
 
+// BeginSeries makes an event that is fired within a second use the HTTP/1.1 connection, like a later event of a series.
+// A client that makes no other call then opens no HTTP/2 connection.
+func (c *Client) BeginSeries() {
+	if series, ok := (*c.transport.Load()).(*seriesTransport); ok {
+		series.mu.Lock()
+		defer series.mu.Unlock()
+		series.lastPrepare = time.Now()
+	}
+}
+
 // Close closes all connections and aborts the calls in progress.
 func (c *Client) Close() {
 	(*c.transport.Load()).CloseIdleConnections() // closes idle connections gracefully
