@@ -1,14 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -138,6 +135,16 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 		"home": string(at), "cluster": restored.Cluster, "node": restored.Node, "made": restored.Made, "root": restored.Root,
 		"renewed": append([]string{}, restored.Renewed...),
 	}
+	var own restoredSettings
+	var missing *missingSettings
+	if restored.Node != "" {
+		own = readRestoredSettings(at)
+		if missing = e.findMissingSettings(ctx, string(restored.Node), own); missing != nil {
+			view["missing"] = missing
+		}
+	}
+	// Later commands must call the restored host, not the host that --rpc-addr has named for the comparison.
+	e.rpcAddr = ""
 	return e.printResult(view, e.withHints(func(w io.Writer) {
 		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n", at, formatDate(restored.Made), restored.Cluster)
 		if len(restored.Renewed) > 0 {
@@ -154,36 +161,13 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 				safeText(strings.Join(advertised, ", ")), filepath.Join(string(at), "config.yaml"))
 		}
 		if restored.Node != "" {
-			writeRestoredSettings(w, at)
+			own.writeSettings(w)
+			missing.writeComparison(w)
 			fmt.Fprint(w, "Evictions and bans since then are not in the backup: it learns them from the first member that it meets. If no other host is left,\n"+
 				"repeat them once its agent runs: `secgossip evict NAME`, also for clients.\n")
 			fmt.Fprint(w, new(agentSetup).startText(at))
 		}
 	}))
-}
-
-// writeRestoredSettings lists the settings that administrators usually add after the first backup. The command cannot
-// compare them with other hosts, because no agent runs yet.
-func writeRestoredSettings(w io.Writer, at home.Home) {
-	inFiles, err := settings.NewFiles(at, nil).Read()
-	if err != nil {
-		fmt.Fprintf(w, "Its settings cannot be read: %s\n", safeText(err.Error()))
-		return
-	}
-	all, _ := inFiles.Parse() // the agent reports invalid settings
-	all, _ = all.WithFolder(settings.ListFolder(at))
-	var handlers []string
-	for _, spec := range all.Handlers {
-		handlers = append(handlers, cmp.Or(spec.Name, spec.String()))
-	}
-	var tags []string
-	for _, name := range slices.Sorted(maps.Keys(all.Tags)) {
-		tags = append(tags, name+"="+all.Tags[name])
-	}
-	list := func(items ...string) string { return cmp.Or(safeText(strings.Join(items, ", ")), "none") }
-	fmt.Fprintf(w, "Its settings have:\n  handlers: %s\n  tags: %s\n  rpc-addr: %s\n  metrics-addr: %s\n",
-		list(handlers...), list(tags...), list(all.RPC.String()), list(inFiles.Text("metrics-addr")))
-	fmt.Fprint(w, "Later settings, and programs and folders outside the home, are missing. Compare with config.yaml, config.d and handlers of another host.\n")
 }
 
 func (e *env) restoreRoot(ctx context.Context, at home.Home, order home.RestoreOrder) error {
