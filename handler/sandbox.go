@@ -101,11 +101,11 @@ func (s Spec) checkClient(private []string) error {
 		return nil
 	}
 	if slices.ContainsFunc(private, func(path string) bool { return sandbox.IsWithin(client, path) || sandbox.IsWithin(path, client) }) {
-		return fmt.Errorf("handler %q: client %q is the agent's own; fix: secgossip pki issue client NAME --out DIR, with a DIR that belongs to the handler's user",
+		return fmt.Errorf("handler %q: client %q is the agent's own; fix: secgossip pki issue client NAME --grant GRANT --out DIR, with a DIR that belongs to the handler's user",
 			s.title(), client)
 	}
 	if _, err := os.Stat(filepath.Join(client, "client")); err != nil {
-		return fmt.Errorf("handler %q: client: %w; fix: secgossip pki issue client NAME --out %s", s.title(), err, shell.Quote(client))
+		return fmt.Errorf("handler %q: client: %w; fix: secgossip pki issue client NAME --grant GRANT --out %s", s.title(), err, shell.Quote(client))
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 		if node == "" {
 			return &home.Problem{
 				Err:  fmt.Errorf("%w: %s has no node yet to which the settings could apply", errUsage, at),
-				Next: "first run `secgossip init` or `secgossip enroll`, or write to a file with --out",
+				Next: "first run `secgossip init --cluster NAME --node NAME` or `secgossip enroll`, or write to a file with --out",
 			}
 		}
 		if err := os.MkdirAll(at.ConfigDir(), 0o755); err != nil {

@@ -282,7 +282,7 @@ func explainInvite(err error) error {
 		}
 		return &home.Problem{Err: err, Next: "that agent is older than this command, and invites hosts one by one: upgrade it, or leave out --hosts"}
 	case connect.CodeUnimplemented:
-		return &home.Problem{Err: err, Next: "that agent is older than this command: upgrade it, or use `secgossip pki issue node`"}
+		return &home.Problem{Err: err, Next: "that agent is older than this command: upgrade it, or use `secgossip pki issue node NAME --out DIR`"}
 	}
 	return err
 }

@@ -254,7 +254,7 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 	if older := membersOlderThan(succession.MinVersion, listed); len(older) > 0 {
 		return nil, &home.Problem{
 			Err:  fmt.Errorf("some hosts have an older version, which cannot follow another root: %s", strings.Join(older, ", ")),
-			Next: "upgrade secgossip there; or, if they are gone for good, `secgossip evict` them. Nothing was changed",
+			Next: "upgrade secgossip there; or, if they are gone for good, run `secgossip evict NAME` for each. Nothing was changed",
 		}
 	}
 	mayBeProgram, isReached := make(map[string]bool), make(map[string]bool)

@@ -164,7 +164,7 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 	return &home.Problem{Err: fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.Older, ", "))), Next: upgradeForValues}
 }
 
-const upgradeForValues = "upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with `secgossip event --node NAME`"
+const upgradeForValues = "upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with `secgossip event --node NODE NAME VALUE`"
 
 // summary returns the line that set and unset print.
 func (v *valueView) summary() string {

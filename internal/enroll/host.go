@@ -348,7 +348,7 @@ func refusalError(a *Answer, isShared bool) error {
 	case Used:
 		return &shell.Problem{
 			Err:  fmt.Errorf("%w: the invitation was used already: %q", ErrRefused, a.Detail),
-			Next: "if that was not you, another person has read the line: on the keeper, `keeper: secgossip evict` that name. Then make another invitation",
+			Next: "if that was not you, another person has read the line: on the keeper, run `keeper: secgossip evict NAME` with that name. Then make another invitation",
 		}
 	case Ended:
 		if a.Detail != "" {

@@ -37,7 +37,7 @@ func (h Home) NarrowToken(path string, order NarrowOrder, ask Passphrase, now ti
 	case !rpcauth.Narrower(order.Grants, former.Grants):
 		return nil, &Problem{
 			Err:  fmt.Errorf("token %s of client %q allows %q, and not all of %q", order.ID, former.Subject, former.Grants, order.Grants),
-			Next: "for more rights, issue the client again: `secgossip pki issue client`",
+			Next: "for more rights, issue the client again: `secgossip pki issue client NAME --grant GRANT --out DIR`",
 		}
 	case slices.Equal(order.Grants, former.Grants):
 		return nil, errors.New("these are the grants that the token has: nothing was changed")

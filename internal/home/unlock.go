@@ -133,7 +133,7 @@ func (h Home) unlockMachine() (unlocker, error) {
 const (
 	otherUnlockHint = "if its files are sealed with something else, name that by --" + unlockPassphrase + " or --" + unlockIdentity
 	resealHint      = "name the secret that the node's files were sealed with by --" + unlockPassphrase + " or --" + unlockIdentity +
-		"; `secgossip keys reseal` seals them with something else"
+		"; `secgossip keys reseal --to-passphrase-file FILE` seals them with another passphrase"
 )
 
 // unlockFileError adds a hint to an error from reading the unlock secret. chosen names the setting that

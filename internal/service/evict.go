@@ -95,7 +95,7 @@ func (s *service) knownNames(what *revocation) (names []string) {
 // anyKind means that a name may refer to a node, a client or both.
 const anyKind pki.Kind = 0
 
-var errRevokeSelf = connect.NewError(connect.CodeOutOfRange, "a client cannot revoke itself; another client with this grant can, and `secgossip pki issue client` on a keeper makes one")
+var errRevokeSelf = connect.NewError(connect.CodeOutOfRange, "a client cannot revoke itself; another client with this grant can, and `secgossip pki issue client NAME --grant GRANT --out DIR` on a keeper makes one")
 
 // revocation resolves the name in a revocation request to the node and client that have it, and to the
 // identities that the client invited.

@@ -114,7 +114,7 @@ func TestMistakesInAFileAreAllReportedWithTheirLines(t *testing.T) {
 		want       []string
 	}{
 		{"unknown key", "encrypt: true", []string{`line 1: unknown key "encrypt"`}},
-		{"a key of Serf", "node_name: a", []string{`line 1: unknown key "node_name" of Serf: the name is in the node's certificate: give it to ` + "`secgossip init --node`, or to `secgossip invite` on a keeper"}},
+		{"a key of Serf", "node_name: a", []string{`line 1: unknown key "node_name" of Serf: the name is in the node's certificate: give it to ` + "`secgossip init --cluster CLUSTER --node NAME`, or to `secgossip invite NAME` on a keeper"}},
 		{"almost a key", "retry-jion: [a]\ntags: {a: b}", []string{`line 1: unknown key "retry-jion"; do you mean retry-join?`, `line 2: unknown key "tags" of Serf, which is tag here`}},
 		{"unknown keys, in the order of the file", "z: 1\n" + strings.Repeat("\n", 8) + "y: 1\nx: 1\n",
 			[]string{`line 1: unknown key "z"`, `line 10: unknown key "y"`, `line 11: unknown key "x"`}},

@@ -57,7 +57,7 @@ var options = []option{
 	{key: "mdns.disable_ipv6", flag: "mdns-disable-ipv6", kind: yesNo, hint: familyHint},
 	{key: "mdns.interface", flag: "mdns-iface", kind: text, setting: "mdns-iface"},
 	{key: "msgpackusenewtimeformat", kind: yesNo, hint: "not needed: no message holds such a time"},
-	{key: "node_name", flag: "node", kind: text, hint: "the name is in the node's certificate: give it to `secgossip init --node`, or to `secgossip invite` on a keeper"},
+	{key: "node_name", flag: "node", kind: text, hint: "the name is in the node's certificate: give it to `secgossip init --cluster CLUSTER --node NAME`, or to `secgossip invite NAME` on a keeper"},
 	{key: "profile", flag: "profile", kind: text, setting: "profile"},
 	{key: "protocol", flag: "protocol", kind: number, hint: "not needed: agents of different versions understand each other"},
 	{key: "query_response_size_limit", kind: number, hint: limitsHint},

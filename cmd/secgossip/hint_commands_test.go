@@ -1,0 +1,121 @@
+package main
+
+import (
+	"errors"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+var (
+	// printedCommand matches a command in backquotes, after a label, or on a line of its own. The second group is the
+	// text after a command in backquotes.
+	printedCommand = regexp.MustCompile("(?m)(?:`(?:[a-z]+: |sudo [^`]*?|[^`]*?&& )?secgossip ([^`]+)`( [a-z]+)?|(?:(?:fix|steps?|more): |^ +)secgossip ([^,;`\n]+))")
+	// mentionVerbs follow a command that the text only mentions, as in "the line that `secgossip invite` has printed".
+	mentionVerbs = []string{" has", " was", " wrote", " makes"}
+	// commandEnd matches the text after a command: a shell operator, a remark, or the description in a help text.
+	commandEnd = regexp.MustCompile(` (\||&&|<|>|#| ).*|\)$`)
+	// situationError matches the usage errors that the situation of the test causes, and not the command line.
+	situationError = regexp.MustCompile(`FILE/home|no terminal|only a handler`)
+	formatVerb     = regexp.MustCompile(`%(\[\d\])?[a-z]`)
+)
+
+// sampleValues replaces the placeholders that need a certain format.
+var sampleValues = strings.NewReplacer(
+	"GRANT", "monitor", "evict ID", "evict invitation.0123456789abcdef", "TIME", "24h", "CLUSTER", "demo", "NAME", "web-1", "NODE", "web-1", "--event %s", "--event "+sampleEventID,
+	"outcome %s", "outcome "+sampleEventID, "--wait %s", "--wait "+sampleEventID, "%s %s --root-file", "ban %s --root-file",
+	"%s %[1]s --client", "evict %s --client", "ban %s %s", "ban node %s", "%s%s", "%s", "agent%s", "agent", "'", "",
+)
+
+const sampleEventID = "6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7"
+
+// Each command runs with a home that cannot exist, so it ends after the checks of its command line.
+func TestCommandsInHintsHaveNoUsageError(t *testing.T) {
+	commands := findPrintedCommands(t, "../..")
+	if len(commands) < 50 {
+		t.Fatalf("got %d commands in the source, want at least 50", len(commands))
+	}
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("FILE", []byte("{}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for line, place := range commands {
+		args := strings.Fields(formatVerb.ReplaceAllString(sampleValues.Replace(line), "web-1"))
+		if args[0] == "--home" {
+			args = args[2:]
+		}
+		e := &env{stdin: strings.NewReader(""), stdout: io.Discard, stderr: io.Discard}
+		root := newRootCmd(e)
+		root.SetOut(io.Discard)
+		root.SetArgs(append([]string{"--home", "FILE/home"}, args...))
+		err := root.ExecuteContext(t.Context())
+		if errors.Is(err, errUsage) && !situationError.MatchString(err.Error()) {
+			t.Errorf("%s: `secgossip %s` fails with %q, want no usage error", place, line, err)
+		}
+	}
+}
+
+// findPrintedCommands maps each secgossip command in the strings of the product to one place where it occurs.
+func findPrintedCommands(t *testing.T, module string) map[string]token.Position {
+	commands, files := make(map[string]token.Position), token.NewFileSet()
+	err := filepath.WalkDir(module, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && slices.Contains([]string{".git", "api", "bench", "compat", "test", "testdata", "tools"}, entry.Name()) {
+			return fs.SkipDir
+		}
+		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		ast.Inspect(file, func(node ast.Node) bool {
+			if field, ok := node.(*ast.KeyValueExpr); ok && isHelpField(field.Key) {
+				return false
+			}
+			text, isText := textOfExpression(node)
+			for _, found := range printedCommand.FindAllStringSubmatch(text, -1) {
+				if !slices.Contains(mentionVerbs, found[2]) {
+					commands[commandEnd.ReplaceAllString(found[1]+found[3], "")] = files.Position(node.Pos())
+				}
+			}
+			return !isText
+		})
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return commands
+}
+
+// isHelpField reports whether key is a field with a help text. Another test checks the examples of the help.
+func isHelpField(key ast.Expr) bool {
+	name, ok := key.(*ast.Ident)
+	return ok && (name.Name == "Long" || name.Name == "Example")
+}
+
+// textOfExpression returns the text of a string literal, or of a sum of string literals.
+func textOfExpression(node ast.Node) (text string, isText bool) {
+	switch node := node.(type) {
+	case *ast.BasicLit:
+		text, err := strconv.Unquote(node.Value)
+		return text, err == nil
+	case *ast.BinaryExpr:
+		left, isLeftText := textOfExpression(node.X)
+		right, isRightText := textOfExpression(node.Y)
+		if isLeftText && isRightText {
+			return left + right, true
+		}
+	}
+	return "", false
+}
