@@ -30,7 +30,7 @@ type eventVerifier struct {
 // For a query it is the query id.
 type eventKey [16]byte
 
-// maxSeen is the maximum number of entries in seen, which then needs 26 MiB. It equals the capacity of a
+// maxSeen is the maximum number of entries in acceptedEvents, which then needs 26 MiB. It equals the capacity of a
 // node's event journal. Above this limit, only the run journal prevents duplicate runs.
 const maxSeen = 524_288
 
@@ -52,7 +52,7 @@ func newEventVerifier(trust *pki.Trust, node pki.Name, since, now func() time.Ti
 // verifyEvent verifies the event in raw for a node with these tags, and records the event as seen. If the
 // event contains only the digest of its payload, payload must match the digest.
 //
-// Threat L12: the network process owns the event journal and could deliver an event twice. The seen map
+// Threat L12: the network process owns the event journal and could deliver an event twice. The map acceptedEvents
 // rejects duplicates within this process, and the run journal rejects duplicates across restarts. An event is
 // rejected if it predates the run journal by more than the clock tolerance.
 func (j *eventVerifier) verifyEvent(raw, payload []byte, tags map[string]string) (*rpcauth.Event, error) {
