@@ -1,7 +1,6 @@
 package sandbox
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -55,8 +54,7 @@ func runInit(spec *spec, control *os.File) error {
 			how.Remains.Processes = processNames(func(pid, _ int) bool { return pid != os.Getpid() })
 		}
 		how.Remains.Files, how.Full = filesIn("."), isFull(".")
-		text, _ := json.Marshal(how) // exitReport always encodes
-		_, _ = control.WriteString(endedMark + string(text))
+		_, _ = control.WriteString(endedMark + string(encodeValue(how)))
 		syscall.Exit(0)
 	}
 }

@@ -17,8 +17,7 @@ const (
 	lingerTime = 100 * time.Millisecond
 	// maxRemains is the maximum number of reported process names, and of reported file names.
 	maxRemains = 5
-	// maxRemainName is the maximum length of a reported name, in bytes. JSON may expand a byte to six bytes,
-	// and the whole report must fit into maxStatus.
+	// maxRemainName is the maximum length of a reported name, in bytes. The whole report must fit into maxStatus.
 	maxRemainName = 48
 )
 
@@ -86,11 +85,11 @@ func isFull(path string) bool {
 	return unix.Statfs(path, &fs) == nil && (fs.Bavail == 0 || fs.Ffree == 0)
 }
 
-// truncateName cuts name to maxRemainName bytes, at a character boundary.
+// truncateName cuts name to maxRemainName bytes, at a character boundary. It replaces invalid UTF-8.
 func truncateName(name string) string {
 	end := min(len(name), maxRemainName)
 	for end > 0 && end < len(name) && !utf8.RuneStart(name[end]) {
 		end--
 	}
-	return name[:end]
+	return strings.ToValidUTF8(name[:end], "\uFFFD")
 }

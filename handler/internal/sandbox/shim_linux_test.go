@@ -125,16 +125,15 @@ func TestStatusShowsWhetherTheProgramStarted(t *testing.T) {
 		"read":              {false, "read"},
 		"ready\nended x":    {true, "ended x"},
 		"ended {}":          {false, "ended {}"},
-		"ready\nended null": {true, "ended null"},
+		"ready\nended ":     {true, "ended "},
 
-		`ready
-ended {"Status":256}`: {true, ""},
+		"ready\nended \x80\x02\x00\x00\x00": {true, ""}, // the status 256
 	} {
 		ready, end, problem := parseStatus(status)
 		if end != nil && end.Status.ExitStatus() != 1 {
 			t.Errorf("%q: exit status %d, want 1", status, end.Status.ExitStatus())
 		}
-		if ready != want.ready || problem != want.problem || (end != nil) != strings.Contains(status, "256") {
+		if ready != want.ready || problem != want.problem || (end != nil) != strings.Contains(status, "\x80\x02") {
 			t.Errorf("%q: %v, %v, %q, want %v, %q", status, ready, end, problem, want.ready, want.problem)
 		}
 	}

@@ -1,7 +1,6 @@
 package sandbox
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -17,7 +16,7 @@ const shimName = "secgossip-handler-shim"
 
 // The shim inherits these descriptors in addition to 0 to 2. The program inherits none of them.
 const (
-	specFD     = 3 // the spec as JSON
+	specFD     = 3 // the encoded spec
 	controlFD  = 4 // control socket
 	programFD  = 5 // the file that the shim executes, which Landlock must allow at any path
 	replacedFD = 6 // in a self-test, the program or interpreter of a normal run
@@ -121,16 +120,12 @@ func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
 // writeSpec writes a spec to a memory file for the shim. Unlike a pipe, a file accepts any amount of data without a
 // reader.
 func writeSpec(s *spec) (*os.File, error) {
-	text, err := json.Marshal(s)
-	if err != nil {
-		return nil, err
-	}
 	fd, err := unix.MemfdCreate("spec", unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("memfd_create: %w", err)
 	}
 	file := os.NewFile(uintptr(fd), "spec")
-	if _, err = file.Write(text); err == nil {
+	if _, err = file.Write(encodeValue(*s)); err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
@@ -144,10 +139,12 @@ func writeSpec(s *spec) (*os.File, error) {
 func readSpec() (*spec, error) {
 	file := os.NewFile(specFD, "spec")
 	defer file.Close()
-	decoder := json.NewDecoder(file)
-	decoder.DisallowUnknownFields()
 	s := new(spec)
-	if err := decoder.Decode(s); err != nil {
+	data, err := io.ReadAll(file)
+	if err == nil {
+		err = decodeValue(data, s)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("reading the spec: %w", err)
 	}
 	return s, nil
@@ -179,10 +176,9 @@ type exitReport struct {
 func parseStatus(status string) (ready bool, end *exitReport, problem string) {
 	problem, ready = strings.CutPrefix(status, readyMark)
 	if text, ended := strings.CutPrefix(problem, endedMark); ready && ended {
-		if json.Unmarshal([]byte(text), &end) == nil && end != nil {
+		if end = new(exitReport); decodeValue([]byte(text), end) == nil {
 			return ready, end, ""
 		}
-		return ready, nil, problem
 	}
 	return ready, nil, problem
 }
