@@ -34,7 +34,8 @@ func (p Policy) AllowAccess(access landlock.AccessFSSet, paths ...string) landlo
 	return landlock.PathAccess(access&p.landlockConfig().HandledAccessFS, paths...)
 }
 
-// RestrictFiles forbids all access to files that the rules do not grant. The policy must have a Landlock ABI.
+// RestrictFiles forbids all access to files that the rules do not grant. The policy must have a Landlock ABI. It
+// also has the effect of ForbidNewPrivileges.
 func (p Policy) RestrictFiles(rules ...landlock.Rule) error {
 	if err := p.landlockConfig().Restrict(rules...); err != nil {
 		return fmt.Errorf("landlock: %w", err)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -22,12 +21,13 @@ func VerifyThreads(hasFilter bool, more map[string]string) error {
 		want["Seccomp"] = "2"
 	}
 	maps.Copy(want, more)
-	threads, err := os.ReadDir("/proc/self/task")
+	threads, err := ReadNames("/proc/self/task")
 	if err != nil {
 		return err
 	}
+	buffer := make([]byte, 0, 2<<10)
 	for _, thread := range threads {
-		status, err := os.ReadFile("/proc/self/task/" + thread.Name() + "/status")
+		status, err := readAll("/proc/self/task/"+thread+"/status", unix.Read, buffer)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
 			continue // the thread has exited
 		}
@@ -39,7 +39,7 @@ func VerifyThreads(hasFilter bool, more map[string]string) error {
 			_, rest, isThere := strings.Cut(text, "\n"+field+":")
 			line, _, _ := strings.Cut(rest, "\n")
 			if !isThere || strings.Join(strings.Fields(line), " ") != value {
-				return fmt.Errorf("thread %s is not confined: %s is %q, not %q", thread.Name(), field, line, value)
+				return fmt.Errorf("thread %s is not confined: %s is %q, not %q", thread, field, line, value)
 			}
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/confine"
 )
 
 // runInit acts as process 1 of the run. It starts the program, waits for its end and reports the exit status.
@@ -78,12 +80,12 @@ func closeInherited(spec *spec) error {
 // eachDescriptor calls do for every descriptor of this process except 0 to 2. It reads /proc, because some
 // kernels and container runtimes lack close_range(2).
 func eachDescriptor(do func(fd int)) error {
-	entries, err := os.ReadDir("/proc/self/fd")
+	entries, err := confine.ReadNames("/proc/self/fd")
 	if err != nil {
 		return err
 	}
 	for _, entry := range entries {
-		if fd, err := strconv.Atoi(entry.Name()); err == nil && fd > 2 {
+		if fd, err := strconv.Atoi(entry); err == nil && fd > 2 {
 			do(fd)
 		}
 	}

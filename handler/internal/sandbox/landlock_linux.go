@@ -8,13 +8,16 @@ import (
 
 	"github.com/landlock-lsm/go-landlock/landlock"
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/confine"
 )
 
 // restrictFiles applies the Landlock rules. The program may read and execute below spec.Roots, except for
-// private paths. It may write only to its working directory, /dev/null and the writable paths.
+// private paths. It may write only to its working directory, /dev/null and the writable paths. It also
+// forbids new privileges, with or without Landlock.
 func restrictFiles(spec *spec, private []string) error {
 	if spec.Landlock == 0 {
-		return nil
+		return confine.ForbidNewPrivileges()
 	}
 	rules, opened, err := writeRules(spec)
 	defer func() {

@@ -67,12 +67,14 @@ func processNames(wanted func(pid, session int) bool) (names []string) {
 
 // filesIn returns up to maxRemains names of entries in a folder.
 func filesIn(path string) (names []string) {
-	folder, err := os.Open(path)
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil
 	}
-	defer folder.Close()
-	names, _ = folder.Readdirnames(maxRemains)
+	defer unix.Close(fd)
+	entries := make([]byte, 2<<10) // enough for ".", ".." and maxRemains of the longest names
+	n, _ := unix.Getdents(fd, entries)
+	_, _, names = unix.ParseDirent(entries[:max(n, 0)], maxRemains, nil)
 	for i, name := range names {
 		names[i] = truncateName(name)
 	}
@@ -85,11 +87,11 @@ func isFull(path string) bool {
 	return unix.Statfs(path, &fs) == nil && (fs.Bavail == 0 || fs.Ffree == 0)
 }
 
-// truncateName cuts name to maxRemainName bytes, at a character boundary. It replaces invalid UTF-8.
+// truncateName cuts name to maxRemainName bytes, at a character boundary.
 func truncateName(name string) string {
 	end := min(len(name), maxRemainName)
 	for end > 0 && end < len(name) && !utf8.RuneStart(name[end]) {
 		end--
 	}
-	return strings.ToValidUTF8(name[:end], "\uFFFD")
+	return name[:end]
 }

@@ -2,11 +2,12 @@ package sandbox
 
 import (
 	"fmt"
-	"os"
 	"runtime"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/confine"
 )
 
 // HostMemory returns the total memory of this host in bytes, or 0 if it is unknown.
@@ -69,7 +70,7 @@ func setLastLimits(spec *spec) error {
 		return fmt.Errorf("limit on open files: %w", err)
 	}
 	if spec.CountOwn {
-		own, err := os.ReadDir("/proc/self/task") // the threads of process 1 count, too
+		own, err := confine.ReadNames("/proc/self/task") // the threads of process 1 count, too
 		if err != nil {
 			return fmt.Errorf("counting processes: %w", err)
 		}
@@ -80,7 +81,9 @@ func setLastLimits(spec *spec) error {
 	if RaceDetector {
 		return nil
 	}
-	growHeap()
+	if spec.Permissions.Memory < selfTestMemory { // a higher limit leaves enough space for a Go program
+		growHeap()
+	}
 	if err := lowerLimit(unix.RLIMIT_DATA, spec.Permissions.Memory); err != nil {
 		return fmt.Errorf("limit on memory: %w", err)
 	}

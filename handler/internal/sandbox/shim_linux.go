@@ -50,7 +50,10 @@ func runShim() {
 	// executes the program.
 	runtime.LockOSThread()
 	// Without this, ps would show the last part of the /proc path by which the shim was started.
-	_ = os.WriteFile("/proc/self/comm", []byte("secgossip-run"), 0)
+	if fd, err := unix.Open("/proc/self/comm", unix.O_WRONLY|unix.O_CLOEXEC, 0); err == nil {
+		_, _ = unix.Write(fd, []byte("secgossip-run"))
+		unix.Close(fd)
+	}
 	// Disable the garbage collector, because it could not allocate memory under the final limits.
 	debug.SetGCPercent(-1)
 	control := os.NewFile(controlFD, "control socket")
@@ -119,9 +122,6 @@ func confineSelf(spec *spec) (listener int, err error) {
 		if len(spec.Namespaces) > 0 {
 			return -1, fmt.Errorf(namespaceErrPrefix+"%w", err) // on some hosts, a user namespace grants no capabilities
 		}
-		return -1, err
-	}
-	if err := confine.ForbidNewPrivileges(); err != nil {
 		return -1, err
 	}
 	if err := restrictFiles(spec, uncovered); err != nil {
