@@ -198,7 +198,7 @@ func TestProcessesOfAnAgentHaveOnlyWhatTheyNeed(t *testing.T) {
 			must(t, err)
 			sockets := socketsOf(t, n.PID())
 			if len(sockets) < 1 || len(sockets) > 2 {
-				t.Errorf("the runner has %d sockets, want its ends of the link and of its handler's waiting shim", len(sockets))
+				t.Errorf("the runner has %d sockets, want its end of the link, and at most the control socket of a run", len(sockets))
 			}
 			for _, socket := range sockets {
 				if inode := strings.Trim(socket, "socket:[]"); !strings.Contains(string(local), " "+inode+"\n") {
