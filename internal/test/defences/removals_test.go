@@ -151,7 +151,7 @@ var removals = []removal{
 	},
 	{
 		id: "K04", effect: "a gossip key need not match its keeper's commitment",
-		file: "secgossip/internal/ledger/epochs.go", test: "TestSecretThatWasNotCommittedToIsNotInstalled", testDir: "secgossip",
+		file: "secgossip/internal/epochs/ledger.go", test: "TestSecretThatWasNotCommittedToIsNotInstalled", testDir: "secgossip",
 		old: "secret.Commitment() != p.commitment",
 		new: "false && secret.Commitment() != p.commitment",
 	},
@@ -199,7 +199,7 @@ var removals = []removal{
 	},
 	{
 		id: "K17", effect: "revocations by the root key do not count first",
-		file: "secgossip/internal/ledger/revocations.go", test: "TestRootRevocationSurvivesALaterKeeperRevocation",
+		file: "secgossip/internal/epochs/revocations.go", test: "TestRootRevocationSurvivesALaterKeeperRevocation",
 		old: "a.isByRoot != b.isByRoot",
 		new: "false",
 	},
@@ -272,12 +272,12 @@ var removals = []removal{
 	{
 		id: "C08", effect: "a member forwards any number of packets",
 		file: "secgossip/internal/transport/forward.go", test: "TestFewPacketsAreForwardedForOneMember",
-		old: "c.counts[name] <= maxForwardsPerSecond",
-		new: "true",
+		old: "!t.forwardRate.Allow(from.Name, t.now())",
+		new: "false",
 	},
 	{
 		id: "C09", effect: "any node may sign gossip keys",
-		file: "secgossip/internal/ledger/epochs.go", test: "TestStatementsOfOthersThanKeepersAreIgnored", testDir: "secgossip",
+		file: "secgossip/internal/epochs/statements.go", test: "TestStatementsOfOthersThanKeepersAreIgnored", testDir: "secgossip",
 		old: "!trust.IsKeeper(keeper)",
 		new: "false",
 	},
@@ -349,7 +349,7 @@ var removals = []removal{
 	},
 	{
 		id: "C22", effect: "a revocation needs no keeper's signature",
-		file: "secgossip/internal/ledger/revocations.go", test: "TestEvictedKeeperCannotShutOutOtherNodes", testDir: "secgossip",
+		file: "secgossip/internal/epochs/revocations.go", test: "TestEvictedKeeperCannotShutOutOtherNodes", testDir: "secgossip",
 		old: " || !keeper.HasRole(pki.RoleKeeper)",
 		new: "",
 	},
