@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
 // A host resumes in another network, and its clock is 400 days ahead for a minute. By that clock its
@@ -116,7 +116,7 @@ func TestHostWhoseClockWasAheadAtItsStartForgetsNobody(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		ahead.Store(0)
 		for _, h := range []*host{b, d} {
-			if err := os.Remove(filepath.Join(h.state, rejoin.RecordsFile)); err != nil {
+			if err := os.Remove(filepath.Join(h.state, members.RecordsFile)); err != nil {
 				t.Fatal(err)
 			}
 			h.start()

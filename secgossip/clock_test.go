@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
 // skewClock gives a host an adjustable clock offset and its own log, from its next start.
@@ -136,7 +136,7 @@ func TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight(t *testing.T) {
 			}
 			b.awaitProblems("then", time.Second, "no answer from d")
 			ahead.Store(0)
-			time.Sleep(rejoin.Interval + time.Second)
+			time.Sleep(members.RejoinInterval + time.Second)
 			c.wantConverged(a, b, d)
 		})
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
 // primaryEpochs returns the distinct epochs that the hosts encrypt with, as number and fingerprint.
@@ -102,7 +102,7 @@ func TestPartitionsThatRotatedSeparatelyConverge(t *testing.T) {
 					c.rotate(b)
 				}
 				c.net.Heal()
-				time.Sleep(2 * rejoin.Interval)
+				time.Sleep(2 * members.RejoinInterval)
 				c.wantConverged(a, b, d, e)
 			})
 		})

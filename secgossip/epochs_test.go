@@ -11,7 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -253,7 +253,7 @@ func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 func TestSecretThatWasNotCommittedToIsNotInstalled(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
-		time.Sleep(rejoin.FreshFor) // so that b does not fetch the real secret meanwhile
+		time.Sleep(members.FreshFor) // so that b does not fetch the real secret meanwhile
 		install, err := a.node.rotator.Begin("operator")
 		if err != nil {
 			t.Fatal(err)

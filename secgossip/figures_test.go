@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
 var (
@@ -68,7 +68,7 @@ func startTimedCluster(c *cluster, size int, loss float64) (first *host, ears []
 		}
 	}
 	joining.Wait()
-	time.Sleep(rejoin.FreshFor + 5*time.Second) // until new nodes stop their frequent syncs
+	time.Sleep(members.FreshFor + 5*time.Second) // until new nodes stop their frequent syncs
 	c.net.Loss(loss)
 	return first, ears
 }

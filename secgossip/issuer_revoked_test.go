@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -101,7 +101,7 @@ func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
 		}
 		// The state of the previous version has no list of accepted identities.
 		x.stop()
-		x.removeStateFile(rejoin.AcceptedFile)
+		x.removeStateFile(members.AcceptedFile)
 		x.start().join(a)
 		b.wantMember("after an upgrade of x")
 		if got := x.statuses(); got != "a alive, b alive, x alive" {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/keyring"
-	"github.com/secgossip/secgossip/secgossip/internal/detector"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
 func TestNodeLeavesEvenIfItCannotSignItsLastRecord(t *testing.T) {
@@ -132,7 +132,7 @@ func TestANodeThatIsClosedDoesNotLeave(t *testing.T) {
 		if err := node.Close(); err != nil {
 			t.Error(err)
 		}
-		if waited := time.Since(begin); waited >= detector.LeaveTimeout {
+		if waited := time.Since(begin); waited >= members.LeaveTimeout {
 			t.Errorf("it was closed after %v", waited)
 		}
 		leaving.Wait()

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/detector"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -82,10 +82,10 @@ func (n *Node) hasExpired() bool {
 }
 
 // AskToReturn is like AskKeeper, for a node whose certificate has expired. Members do not let such a node
-// join, but they forward this request to a keeper. AskToReturn tries the addresses in members in order. They
+// join, but they forward this request to a keeper. AskToReturn tries the addresses in order. They
 // have the same form as for Join. It needs no running node, and uses only Identity, Trust, Keyring and
 // Network of config.
-func AskToReturn(ctx context.Context, config Config, members []string, request []byte) (answer []byte, err error) {
+func AskToReturn(ctx context.Context, config Config, addresses []string, request []byte) (answer []byte, err error) {
 	if config.Network == nil {
 		config.Network = transport.Host{}
 	}
@@ -93,8 +93,8 @@ func AskToReturn(ctx context.Context, config Config, members []string, request [
 		Trust: config.Trust, Certificate: config.Identity.Certificate, PreambleMAC: config.preambleMAC, Network: config.Network,
 	}
 	problems := []error{errors.New("no member has answered")}
-	for _, member := range members {
-		endpoints, err := detector.Resolve(ctx, member)
+	for _, address := range addresses {
+		endpoints, err := members.Resolve(ctx, address)
 		problems = append(problems, err)
 		for _, at := range endpoints {
 			answer, err := returning.RequestCertificate(ctx, at, request)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 )
 
 // RevocationList holds the revocations for a process that runs no node, and that receives them from a node.
@@ -33,7 +33,7 @@ func OpenRevocationList(folder string, trust *pki.Trust) *RevocationList {
 	l := &RevocationList{trust: trust, folder: persist.Folder{Path: folder, Cluster: trust.Cluster()}}
 	l.revocations = epochs.ReadRevocations(l.folder, trust, time.Now())
 	trust.SetRevoked(l.revocations.Revoked)
-	if accepted, err := l.folder.Read(rejoin.AcceptedFile, pki.MaxAccepted); err == nil {
+	if accepted, err := l.folder.Read(members.AcceptedFile, pki.MaxAccepted); err == nil {
 		_ = trust.Accept(accepted, time.Now())
 	}
 	return l
@@ -61,7 +61,7 @@ func (l *RevocationList) Update(issuers, items [][]byte) error {
 	l.revocations.Learn(items)
 	// Write the accepted identities first. With only the revocation of a keeper, a host would refuse all
 	// identities that this keeper has issued.
-	if err := l.folder.Write(rejoin.AcceptedFile, l.trust.Accepted(true)); err != nil {
+	if err := l.folder.Write(members.AcceptedFile, l.trust.Accepted(true)); err != nil {
 		return err
 	}
 	return l.revocations.SaveTo(l.folder)

@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -73,7 +73,7 @@ func TestNodeFindsMembersThatAnotherKeeperIssued(t *testing.T) {
 				h.stop()
 			}
 			if release == "first" {
-				b.removeStateFile(rejoin.IssuersFile)
+				b.removeStateFile(members.IssuersFile)
 			}
 			b.start()
 			time.Sleep(rejoinDeadline)
@@ -102,7 +102,7 @@ func TestRevocationOutlivesARestartWithoutItsKeepersIssuer(t *testing.T) {
 			h.stop()
 		}
 		for _, h := range []*host{b, a} {
-			h.removeStateFile(rejoin.IssuersFile)
+			h.removeStateFile(members.IssuersFile)
 			h.start()
 			x.wantRefusedAt("after a restart", h)
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 	"github.com/secgossip/secgossip/secgossip/internal/health"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/tags"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -32,7 +32,7 @@ type SavedState struct {
 func ReadSavedState(stateDir string, trust *pki.Trust, now time.Time) *SavedState {
 	folder := persist.Folder{Path: stateDir, Cluster: trust.Cluster()}
 	k := &SavedState{trust: trust, folder: folder}
-	if body, err := folder.Read(rejoin.RecordsFile, wire.MaxRoster); err == nil {
+	if body, err := folder.Read(members.RecordsFile, wire.MaxRoster); err == nil {
 		all, _ := wire.BatchRoster.Parse(body)
 		for _, raw := range all {
 			if signed, err := wire.ParseRecord(raw); err == nil { // the node verified the record before it saved it
@@ -40,14 +40,14 @@ func ReadSavedState(stateDir string, trust *pki.Trust, now time.Time) *SavedStat
 			}
 		}
 	}
-	if body, err := folder.Read(rejoin.IssuersFile, wire.MaxIssuers*(wire.LengthSize+wire.MaxIssuer)); err == nil {
+	if body, err := folder.Read(members.IssuersFile, wire.MaxIssuers*(wire.LengthSize+wire.MaxIssuer)); err == nil {
 		issuers, _ := wire.BatchIssuers.Parse(body)
 		for _, issuer := range issuers {
 			_, _ = trust.AddIssuer(issuer, now) // ignore expired issuers
 		}
 	}
 	k.revocations = epochs.ReadRevocations(folder, trust, now)
-	for _, name := range []string{rejoin.RecordsFile, epochs.RevocationsFile, health.ReplacedFile, tags.File, persist.ClocksFile} {
+	for _, name := range []string{members.RecordsFile, epochs.RevocationsFile, health.ReplacedFile, tags.File, persist.ClocksFile} {
 		if _, err := folder.Read(name, epochs.MaxRevocationsFile); errors.Is(err, pki.ErrForeign) {
 			k.foreignErr = err
 			break
@@ -75,7 +75,7 @@ func (k *SavedState) Refusal(own *pki.Credential) error {
 // of other nodes, and other data that the cluster cannot supply again.
 func BackedUp() []string {
 	return []string{
-		epochs.TrustListsFile, epochs.RevocationsFile, rejoin.RecordsFile, rejoin.TagsFile, rejoin.IssuersFile, rejoin.AcceptedFile, persist.ClocksFile, tags.File,
+		epochs.TrustListsFile, epochs.RevocationsFile, members.RecordsFile, members.TagsFile, members.IssuersFile, members.AcceptedFile, persist.ClocksFile, tags.File,
 		firstseen.File,
 	}
 }

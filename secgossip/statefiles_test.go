@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/tags"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -34,8 +34,8 @@ func TestDamagedStateFileIsRenamedAndLoggedOnce(t *testing.T) {
 		a.node.rejoin.Save()
 		a.stop()
 		damage := map[string]func([]byte) []byte{
-			rejoin.RecordsFile: func(raw []byte) []byte { return raw[:len(raw)/2] }, // truncated, as by a full disk
-			tags.File:          func(raw []byte) []byte { raw[len(raw)-1] ^= 1; return raw },
+			members.RecordsFile: func(raw []byte) []byte { return raw[:len(raw)/2] }, // truncated, as by a full disk
+			tags.File:           func(raw []byte) []byte { raw[len(raw)-1] ^= 1; return raw },
 		}
 		for name, harm := range damage {
 			path := filepath.Join(a.state, name)
@@ -133,7 +133,7 @@ func TestRecordsAreSavedDirectlyAfterAJoin(t *testing.T) {
 // wantRecords checks the number of records in the host's state file.
 func (h *host) wantRecords(want int) {
 	h.c.t.Helper()
-	content, err := h.stateFolder().Read(rejoin.RecordsFile, wire.MaxRoster)
+	content, err := h.stateFolder().Read(members.RecordsFile, wire.MaxRoster)
 	if err != nil {
 		h.c.t.Fatal(err)
 	}

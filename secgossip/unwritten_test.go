@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/events"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
 	"github.com/secgossip/secgossip/secgossip/internal/tags"
 )
 
@@ -50,7 +50,7 @@ func TestUnwrittenStateAppliesAndIsWrittenLater(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		before := make(map[string][]byte)
 		var unblock []func()
-		for _, name := range []string{rejoin.RecordsFile, epochs.RevocationsFile, tags.File, persist.ClocksFile} {
+		for _, name := range []string{members.RecordsFile, epochs.RevocationsFile, tags.File, persist.ClocksFile} {
 			before[name], _ = os.ReadFile(filepath.Join(b.state, name)) // two of the files do not exist yet
 			unblock = append(unblock, b.blockWrites(name))
 		}
@@ -73,7 +73,7 @@ func TestUnwrittenStateAppliesAndIsWrittenLater(t *testing.T) {
 			}
 		}
 		disk := b.node.Info()["disk"]
-		if len(disk) != 3 || disk[rejoin.RecordsFile] == "" || disk[epochs.RevocationsFile] == "" || disk[persist.ClocksFile] == "" || b.node.Figures().Unwritten != 3 {
+		if len(disk) != 3 || disk[members.RecordsFile] == "" || disk[epochs.RevocationsFile] == "" || disk[persist.ClocksFile] == "" || b.node.Figures().Unwritten != 3 {
 			t.Errorf("Info reports the disk errors %q and %d", disk, b.node.Figures().Unwritten)
 		}
 		for _, f := range unblock {
@@ -111,7 +111,7 @@ func TestEveryStateFileOfAnotherClusterIsRefusedByName(t *testing.T) {
 		a.stop()
 		b.stop()
 		other := pki.ClusterID{1}
-		for _, name := range []string{rejoin.RecordsFile, tags.File, epochs.RevocationsFile, persist.ClocksFile} {
+		for _, name := range []string{members.RecordsFile, tags.File, epochs.RevocationsFile, persist.ClocksFile} {
 			path := filepath.Join(a.state, name)
 			own := must(os.ReadFile(path))(t)
 			if err := a.stateFolderOf(other).Write(name, own[persist.HeaderSize:]); err != nil {

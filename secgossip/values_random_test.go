@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/completion"
-	"github.com/secgossip/secgossip/secgossip/internal/rejoin"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/values"
 )
 
@@ -120,7 +120,7 @@ func (w *deployWorld) step() {
 	case action == 20:
 		h.copy = new(h.disk)
 		h.copy.files = make(map[string][]byte)
-		for _, name := range []string{values.File, rejoin.RecordsFile} {
+		for _, name := range []string{values.File, members.RecordsFile} {
 			if content, err := os.ReadFile(filepath.Join(h.state, name)); err == nil {
 				h.copy.files[name] = content
 			}

@@ -29,8 +29,16 @@ type lab struct {
 	world *fakeNode
 }
 
+// unusedMethods completes a fake. A call of a method that the fake lacks panics.
+type unusedMethods struct {
+	Roster
+	LocalNode
+	Transport
+}
+
 // fakeNode implements the dependencies of a List.
 type fakeNode struct {
+	unusedMethods
 	gossip *gossip.Queue // queue of removals
 
 	mu             sync.Mutex

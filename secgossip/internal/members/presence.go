@@ -43,10 +43,6 @@ func (l *List) ExpectKnownNodes() {
 	}
 }
 
-// ExpectNode lists one node as a member, like ExpectKnownNodes. It is for a saved record that was accepted
-// late.
-func (l *List) ExpectNode(name pki.Name) { l.states.expectMember(string(name)) }
-
 // ExpectAbsentNodes adds the nodes that were down when this node joined to the member list. Their records have
 // arrived, but memberlist ignores them. Call it after a join, when the removals have arrived, too.
 func (l *List) ExpectAbsentNodes() {
@@ -135,9 +131,9 @@ func (l *List) isGone(name pki.Name) bool {
 	return one.isGone || !one.isMember() && p != nil && p.Record.Leaving
 }
 
-// IsExpected reports whether a node is a member that has neither left for good nor been removed. The member
+// isExpected reports whether a node is a member that has neither left for good nor been removed. The member
 // may have failed or be away.
-func (l *List) IsExpected(name pki.Name) bool {
+func (l *List) isExpected(name pki.Name) bool {
 	one := l.states.copyState(string(name))
 	return one.isMember() && !one.isGone
 }

@@ -173,7 +173,7 @@ func TestRemovedMembersAreNotExpected(t *testing.T) {
 		l.receiveRemovals("b", [][]byte{l.removal(1, "d", 1, false)})
 		synctest.Wait()
 		for name, want := range map[pki.Name]bool{"a": true, "b": true, "d": false, "e": false} {
-			if got := l.IsExpected(name); got != want {
+			if got := l.isExpected(name); got != want {
 				t.Errorf("%s is expected: %t, want %t", name, got, want)
 			}
 		}

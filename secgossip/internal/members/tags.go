@@ -62,15 +62,15 @@ func (s *states) setTags(name string, theirs map[string]string, whole tags.Refer
 	return one.hasPartialTags
 }
 
-// MemberTags returns the last known tags of a member, or nil. The caller must not modify them.
-func (l *List) MemberTags(name pki.Name) map[string]string {
+// lastTags returns the last known tags of a member, or nil. The caller must not modify them.
+func (l *List) lastTags(name pki.Name) map[string]string {
 	_, last := l.states.get(string(name))
 	return last
 }
 
-// RestoreTags stores the tags that a member had in an earlier run of this node. They are valid until
+// restoreTags stores the tags that a member had in an earlier run of this node. They are valid until
 // memberlist sees the member.
-func (l *List) RestoreTags(name pki.Name, last map[string]string) {
+func (l *List) restoreTags(name pki.Name, last map[string]string) {
 	l.states.mu.Lock()
 	defer l.states.mu.Unlock()
 	if one := l.states.stateLocked(string(name)); one.status == "" {

@@ -1,4 +1,4 @@
-package rejoin
+package members
 
 import (
 	"fmt"
@@ -35,7 +35,7 @@ func (f *Finder) loadTags() error {
 			if err != nil {
 				return fmt.Errorf("tags of %q: %w", one.Name, err)
 			}
-			f.config.Members.RestoreTags(one.Name, decoded)
+			f.members.restoreTags(one.Name, decoded)
 		}
 		return nil
 	})
@@ -45,7 +45,7 @@ func (f *Finder) loadTags() error {
 func (f *Finder) saveTagsLocked(names []pki.Name) {
 	all := []memberTags{}
 	for _, name := range names {
-		if encoded := tags.Encode(f.config.Members.MemberTags(name)); len(encoded) > 0 && name != f.config.Name {
+		if encoded := tags.Encode(f.members.lastTags(name)); len(encoded) > 0 && name != f.config.Name {
 			all = append(all, memberTags{Name: name, Tags: encoded})
 		}
 	}

@@ -1,6 +1,4 @@
-// Package detector detects which members are alive. A [Detector] runs an unmodified hashicorp/memberlist over
-// the encrypted transport, and lets it accept only nodes that have a signed record.
-package detector
+package members
 
 import (
 	"context"
@@ -8,64 +6,28 @@ import (
 	"log"
 	"log/slog"
 	"math"
-	"net"
-	"net/netip"
 	"time"
 
 	"github.com/hashicorp/memberlist"
-
-	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
 
-// Detector wraps memberlist for one node and implements its delegates.
+// Detector detects which members are alive. It runs an unmodified hashicorp/memberlist over the encrypted
+// transport, and lets it accept only nodes that have a signed record.
 type Detector struct {
 	settings   *memberlist.Config
-	config     Config
+	config     *Config
+	members    *List
+	isShutOut  func() bool     // reports whether the cluster rejects this node
 	ctx        context.Context // canceled when the node closes
 	list       *memberlist.Memberlist
 	leaveGuard leaveGuard
 }
 
-// Config holds the dependencies of a Detector.
-type Config struct {
-	Name      pki.Name
-	Logger    *slog.Logger
-	Transport Transport
-	Roster    Roster
-	Members   Members
-	Tags      func() map[string]string
-	ShutOut   func() bool // reports whether the cluster rejects this node
-}
+// delegateProtocol is the delegate protocol version that memberlist advertises.
+const delegateProtocol = 1
 
-// Transport carries the packets and streams of memberlist.
-type Transport interface {
-	memberlist.NodeAwareTransport
-	// RegisterSeed makes dials to a join address use ctx and the address's IPv6 zone, until end is called. end
-	// returns the error of these dials.
-	RegisterSeed(ctx context.Context, at netip.AddrPort) (end func() error)
-}
-
-// Roster holds the records of all nodes, including this node.
-type Roster interface {
-	Get(name pki.Name) *guard.Peer
-	GetByAddr(virtual netip.Addr) *guard.Peer
-	ValidPeers() []*guard.Peer // returns the nodes that are not revoked
-	IsRevoked(p *guard.Peer) bool
-	CheckAlive(name string, addr net.IP, port uint16) error
-}
-
-// Members receives memberlist's notifications about joins, leaves, updates and pings.
-type Members interface {
-	memberlist.EventDelegate
-	memberlist.PingDelegate
-}
-
-// protocol is the delegate protocol version that memberlist advertises.
-const protocol = 1
-
-// New returns a Detector that uses the timings in settings. Call Start to run it.
-func New(settings *memberlist.Config) *Detector { return &Detector{settings: settings} }
+// NewDetector returns a Detector that uses the timings in settings. Call Start to run it.
+func NewDetector(settings *memberlist.Config) *Detector { return &Detector{settings: settings} }
 
 // MaxSuspicionTimeout returns the longest time for which memberlist suspects a member, in a cluster of the
 // given size.
@@ -76,12 +38,12 @@ func (d *Detector) MaxSuspicionTimeout(members int) time.Duration {
 }
 
 // Start starts memberlist. ctx must be canceled when the node closes.
-func (d *Detector) Start(ctx context.Context, config Config) (err error) {
-	d.config, d.ctx = config, ctx
+func (d *Detector) Start(ctx context.Context, members *List, isShutOut func() bool) (err error) {
+	d.ctx, d.config, d.members, d.isShutOut = ctx, &members.config, members, isShutOut
 	s := d.settings
-	s.Name, s.Transport = string(config.Name), config.Transport
-	s.Delegate, s.Alive, s.Events, s.Ping = d, d, d, config.Members
-	s.DelegateProtocolMin, s.DelegateProtocolMax, s.DelegateProtocolVersion = protocol, protocol, protocol
+	s.Name, s.Transport = string(d.config.Name), members.transport
+	s.Delegate, s.Alive, s.Events, s.Ping = d, d, d, members
+	s.DelegateProtocolMin, s.DelegateProtocolMax, s.DelegateProtocolVersion = delegateProtocol, delegateProtocol, delegateProtocol
 	s.Logger = log.New(newLogWriter(d), "", 0)
 	d.list, err = memberlist.Create(s)
 	return err

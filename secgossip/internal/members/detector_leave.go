@@ -1,4 +1,4 @@
-package detector
+package members
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package detector
+package members
 
 import (
 	"bytes"
@@ -17,17 +17,17 @@ import (
 )
 
 // roster is a Roster that contains only node b.
-type roster struct{}
+type roster struct{ Roster }
 
-var b = &guard.Peer{Name: "b", VirtualAddr: guard.VirtualAddr(pki.ClusterID{}, "b")}
+var peerB = &guard.Peer{Name: "b", VirtualAddr: guard.VirtualAddr(pki.ClusterID{}, "b")}
 
-func (roster) Get(pki.Name) *guard.Peer                { return b }
-func (roster) ValidPeers() []*guard.Peer               { return []*guard.Peer{b} }
+func (roster) Get(pki.Name) *guard.Peer                { return peerB }
+func (roster) ValidPeers() []*guard.Peer               { return []*guard.Peer{peerB} }
 func (roster) IsRevoked(*guard.Peer) bool              { return false }
 func (roster) CheckAlive(string, net.IP, uint16) error { return nil }
 func (roster) GetByAddr(at netip.Addr) *guard.Peer {
-	if at == b.VirtualAddr.Addr() {
-		return b
+	if at == peerB.VirtualAddr.Addr() {
+		return peerB
 	}
 	return nil
 }
@@ -35,10 +35,10 @@ func (roster) GetByAddr(at netip.Addr) *guard.Peer {
 // newTestLogWriter returns a logWriter and the buffer that receives its warnings.
 func newTestLogWriter(t *testing.T, shutOut bool) (*logWriter, *bytes.Buffer) {
 	out := new(bytes.Buffer)
-	d := New(nil)
-	d.ctx = t.Context()
-	d.config = Config{
-		Name: "a", Roster: roster{}, ShutOut: func() bool { return shutOut },
+	d := NewDetector(nil)
+	d.ctx, d.isShutOut = t.Context(), func() bool { return shutOut }
+	d.config = &Config{
+		Name: "a", Roster: roster{},
 		Logger: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	}
 	return newLogWriter(d), out
@@ -70,7 +70,7 @@ func TestWarningsOfMemberlistAreBounded(t *testing.T) {
 // memberlist identifies members by virtual address, but operators need their names.
 func TestWarningsNameNodes(t *testing.T) {
 	l, out := newTestLogWriter(t, false)
-	fmt.Fprintf(l, "[ERR] memberlist: Failed to send gossip to %s: timeout\n", b.VirtualAddr)
+	fmt.Fprintf(l, "[ERR] memberlist: Failed to send gossip to %s: timeout\n", peerB.VirtualAddr)
 	if want := `detail="Failed to send gossip to node b: timeout"`; !strings.Contains(out.String(), want) {
 		t.Errorf("got %q, want %s", out, want)
 	}

@@ -1,4 +1,4 @@
-package rejoin
+package members
 
 import (
 	"errors"
@@ -48,7 +48,7 @@ func (f *Finder) readmitLocked() {
 	f.unverifiedRecords = slices.DeleteFunc(f.unverifiedRecords, func(raw []byte) bool {
 		p, err := f.config.Roster.Admit(raw, f.config.Now())
 		if err == nil {
-			f.config.Members.ExpectNode(p.Name)
+			f.members.states.expectMember(string(p.Name))
 		}
 		return !isUnverified(err)
 	})

@@ -1,4 +1,4 @@
-package rejoin
+package members
 
 import (
 	"errors"
@@ -25,7 +25,7 @@ func (f *Finder) LoadIssuers() error {
 	err := f.config.Files.Load(IssuersFile, wire.MaxIssuers*(wire.LengthSize+wire.MaxIssuer), func(body []byte) error {
 		issuers, err := wire.BatchIssuers.Parse(body)
 		for _, der := range issuers {
-			_, _ = f.config.Trust.AddIssuer(der, f.config.Now()) // expired issuers are dropped
+			_, _ = f.trust.AddIssuer(der, f.config.Now()) // expired issuers are dropped
 		}
 		return err
 	})
@@ -35,7 +35,7 @@ func (f *Finder) LoadIssuers() error {
 	known := false
 	err = f.config.Files.Load(AcceptedFile, pki.MaxAccepted, func(body []byte) error {
 		known = true
-		return f.config.Trust.Accept(body, f.config.Now())
+		return f.trust.Accept(body, f.config.Now())
 	})
 	if err != nil || known {
 		return err
@@ -45,7 +45,7 @@ func (f *Finder) LoadIssuers() error {
 		records, err := wire.BatchRoster.Parse(body)
 		for _, raw := range records {
 			if r, err := wire.ParseRecord(raw); err == nil {
-				_, _ = f.config.Trust.VerifyCredential(r.Credential, f.config.Now())
+				_, _ = f.trust.VerifyCredential(r.Credential, f.config.Now())
 			}
 		}
 		return err
@@ -87,9 +87,9 @@ func (f *Finder) Save() {
 	defer f.saveMu.Unlock()
 	// Files reports the errors, and the next call repeats a failed write.
 	files := f.config.Files
-	body, err := wire.BatchIssuers.Append(nil, f.config.Trust.Issuers())
+	body, err := wire.BatchIssuers.Append(nil, f.trust.Issuers())
 	_ = files.Save(IssuersFile, body, err)
-	if count := f.config.Trust.AcceptedCount(); count != f.savedAccepted && files.Save(AcceptedFile, f.config.Trust.Accepted(false), nil) == nil {
+	if count := f.trust.AcceptedCount(); count != f.savedAccepted && files.Save(AcceptedFile, f.trust.Accepted(false), nil) == nil {
 		f.savedAccepted = count
 	}
 	if files.Folder.Path == "" || f.config.LocalNode.IsLeaving() {
@@ -98,7 +98,7 @@ func (f *Finder) Save() {
 	var records [][]byte
 	var names []pki.Name
 	for _, p := range f.config.Roster.ValidPeers() {
-		if f.config.Members.IsExpected(p.Name) {
+		if f.members.isExpected(p.Name) {
 			records, names = append(records, p.Raw), append(names, p.Name)
 		}
 	}

@@ -1,4 +1,4 @@
-package detector
+package members
 
 import (
 	"cmp"
@@ -142,7 +142,7 @@ func (d *Detector) sortUnknownFirst(endpoints []netip.AddrPort) []netip.AddrPort
 }
 
 func (d *Detector) joinBy(ctx context.Context, at netip.AddrPort) error {
-	end := d.config.Transport.RegisterSeed(ctx, at)
+	end := d.members.transport.RegisterSeed(ctx, at)
 	err := d.Reach(withoutZone(at).String())
 	met := end()
 	if err != nil && ctx.Err() != nil {

@@ -1,4 +1,4 @@
-package rejoin
+package members
 
 import (
 	"bytes"
@@ -17,18 +17,20 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// cluster fakes the dependencies of the Finder of node a.
-type cluster struct {
+// finderNode fakes the dependencies of the Finder of node a.
+type finderNode struct {
+	unusedMethods
+	list *List
+
 	mu             sync.Mutex
 	nodes          []*guard.Peer
-	status         map[pki.Name]members.Status
 	lastPacket     map[pki.Name]time.Time // arrival time of each node's last packet
 	takenEndpoints map[pki.Name]netip.AddrPort
 	answers        map[string]pki.Name // node that answers at each address
@@ -36,34 +38,39 @@ type cluster struct {
 	dialDelay      time.Duration       // duration of each join attempt
 	isRenewing     bool                // whether this node's record changes at each call of ValidPeers
 	changes        uint64              // number of changes of this node's record
-	goneNodes      map[pki.Name]bool   // nodes that have left for good or were removed
-	tags           map[pki.Name]map[string]string
 	isLeaving      bool
 	isStarved      bool // whether this node is short of CPU time
 }
 
 // newTestFinder returns the Finder of node a, whose roster contains others.
-func newTestFinder(folder string, others ...pki.Name) (*Finder, *cluster) {
-	c := &cluster{
-		status: map[pki.Name]members.Status{"a": members.StatusAlive}, lastPacket: make(map[pki.Name]time.Time),
-		takenEndpoints: make(map[pki.Name]netip.AddrPort), answers: make(map[string]pki.Name), tags: make(map[pki.Name]map[string]string),
+func newTestFinder(folder string, others ...pki.Name) (*Finder, *finderNode) {
+	c := &finderNode{
+		lastPacket:     make(map[pki.Name]time.Time),
+		takenEndpoints: make(map[pki.Name]netip.AddrPort), answers: make(map[string]pki.Name),
 	}
 	for i, name := range append([]pki.Name{"a"}, others...) {
 		c.nodes = append(c.nodes, &guard.Peer{Name: name, Raw: []byte(name), VirtualAddr: netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}), 7946)})
 	}
-	logger := slog.New(slog.DiscardHandler)
-	return New(Config{
-		Name: "a", Logger: logger, Now: time.Now, Files: persist.NewFiles(persist.Folder{Path: folder, Logger: logger}),
-		Trust: c, Roster: c, LocalNode: c, Members: c, Transport: c, Reach: c.reach,
-	}), c
+	files := persist.NewFiles(persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)})
+	c.list = New(Config{
+		Name: "a", Logger: files.Folder.Logger, Now: time.Now, Files: files, Roster: c, LocalNode: c,
+		Removals: gossip.New(gossip.Config{}).Queue(wire.PacketRemovals, gossip.NoFallback),
+	})
+	c.list.Connect(c)
+	c.list.ExpectKnownNodes()
+	c.setStatus("a", StatusAlive)
+	return NewFinder(c.list, c, c.reach), c
 }
+
+func (c *finderNode) setStatus(name pki.Name, status Status) { c.list.states.set(string(name), status) }
 
 // A node may miss the gossip that a member is back. If it receives packets from that member, it tries the
 // member at once.
 func TestFailedMemberThatSendsPacketsIsTriedNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c := newTestFinder("", "b", "d")
-		c.status["b"], c.status["d"] = members.StatusAlive, members.StatusFailed
+		c.setStatus("b", StatusAlive)
+		c.setStatus("d", StatusFailed)
 		picks := func() (times int) {
 			for range 100 {
 				if p := f.nextAbsent(); p != nil && p.Name == "d" {
@@ -92,14 +99,16 @@ func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 	}{{false, false, 50}, {true, false, 5}, {true, true, 50}} {
 		synctest.Test(t, func(t *testing.T) {
 			f, c := newTestFinder(t.TempDir(), "b", "d")
-			c.isStarved, c.status["b"], c.status["d"] = row.starved, members.StatusAlive, members.StatusFailed
+			c.isStarved = row.starved
+			c.setStatus("b", StatusAlive)
+			c.setStatus("d", StatusFailed)
 			c.lastPacket["d"] = time.Now().Add(time.Hour) // d keeps sending packets, so it is tried in every round
 			if row.alone {
-				c.status["b"] = members.StatusLeft
+				c.setStatus("b", StatusLeft)
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			go f.Run(ctx)
-			time.Sleep(50 * Interval)
+			time.Sleep(50 * RejoinInterval)
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			if got := len(c.triedAddresses); got < row.tries-1 || got > row.tries+2 {
@@ -113,7 +122,8 @@ func TestStarvedMemberRarelyTriesOthers(t *testing.T) {
 // A node tries the nodes that had left only while it is alone, and after all other nodes.
 func TestNodesThatLeftAreTriedLastAndOnlyWhenAlone(t *testing.T) {
 	f, c := newTestFinder("", "failed", "left", "unmet", "gone")
-	c.status["failed"], c.status["left"] = members.StatusFailed, members.StatusLeft
+	c.setStatus("failed", StatusFailed)
+	c.setStatus("left", StatusLeft)
 	c.nodes[4].Record.Leaving = true // saved as leaving in an earlier run
 	names := func() (names []pki.Name) {
 		for _, p := range f.absentNodes() {
@@ -126,7 +136,7 @@ func TestNodesThatLeftAreTriedLastAndOnlyWhenAlone(t *testing.T) {
 		t.Errorf("alone: got %q, want %q", got, want)
 	}
 	c.nodes = append(c.nodes, &guard.Peer{Name: "b"})
-	c.status["b"] = members.StatusAlive
+	c.setStatus("b", StatusAlive)
 	if got, want := names(), []pki.Name{"failed", "unmet"}; !slices.Equal(got, want) {
 		t.Errorf("with another member: got %q, want %q", got, want)
 	}
@@ -141,7 +151,7 @@ func TestStartingNodeTriesAllKnownNodes(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		go f.Run(ctx)
 		time.Sleep(time.Second)
-		if c.Status("b") != members.StatusAlive {
+		if c.list.Status("b") != StatusAlive {
 			t.Errorf("it tried %q and found nobody", c.triedAddresses)
 		}
 		cancel()
@@ -166,7 +176,7 @@ func TestNodeCanBeJoinedWhileItTriesManyAbsentNodes(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			c.mu.Lock()
 			c.nodes = append(slices.Clone(c.nodes), &guard.Peer{Name: "new", Raw: []byte("new")})
-			c.status["new"] = members.StatusAlive
+			c.setStatus("new", StatusAlive)
 			c.mu.Unlock()
 			time.Sleep(persist.SaveEvery + time.Second)
 			if got, err := f.config.Files.Folder.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("new")) {
@@ -219,7 +229,7 @@ func TestNodeThatLeftKeepsNoRecords(t *testing.T) {
 func TestRemovedMemberIsNotKept(t *testing.T) {
 	f, c := newTestFinder(t.TempDir(), "b", "d")
 	f.Save()
-	c.goneNodes = map[pki.Name]bool{"d": true}
+	c.list.states.markGone("d")
 	f.Save()
 	if got, err := f.config.Files.Folder.Read(RecordsFile, wire.MaxRoster); err != nil || !bytes.Contains(got, []byte("b")) || bytes.Contains(got, []byte("d")) {
 		t.Errorf("got %q, %v, want a and b", got, err)
@@ -242,30 +252,30 @@ func TestRecordsOfAnotherClusterAreRefused(t *testing.T) {
 	}
 }
 
-func (c *cluster) reach(address string) error {
+func (c *finderNode) reach(address string) error {
 	time.Sleep(c.dialDelay)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.triedAddresses = append(c.triedAddresses, address)
 	if name, ok := c.answers[address]; ok {
-		c.status[name] = members.StatusAlive
+		c.setStatus(name, StatusAlive)
 		return nil
 	}
 	return errors.New("nobody answers")
 }
 
-func (c *cluster) Accepted(bool) []byte           { return nil }
-func (c *cluster) AcceptedCount() uint64          { return 0 }
-func (c *cluster) Accept([]byte, time.Time) error { return nil }
-func (c *cluster) VerifyCredential([]byte, time.Time) (*pki.Credential, error) {
+func (c *finderNode) Accepted(bool) []byte           { return nil }
+func (c *finderNode) AcceptedCount() uint64          { return 0 }
+func (c *finderNode) Accept([]byte, time.Time) error { return nil }
+func (c *finderNode) VerifyCredential([]byte, time.Time) (*pki.Credential, error) {
 	return nil, pki.ErrUnknownSigner
 }
-func (c *cluster) Issuers() [][]byte                         { return nil }
-func (c *cluster) AddIssuer([]byte, time.Time) (bool, error) { return false, nil }
+func (c *finderNode) Issuers() [][]byte                         { return nil }
+func (c *finderNode) AddIssuer([]byte, time.Time) (bool, error) { return false, nil }
 
-func (c *cluster) Admit([]byte, time.Time) (*guard.Peer, error) { return nil, nil }
+func (c *finderNode) Admit([]byte, time.Time) (*guard.Peer, error) { return nil, nil }
 
-func (c *cluster) ValidPeers() []*guard.Peer {
+func (c *finderNode) ValidPeers() []*guard.Peer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.isRenewing {
@@ -278,53 +288,33 @@ func (c *cluster) ValidPeers() []*guard.Peer {
 	return all
 }
 
-func (c *cluster) Endpoints() []netip.AddrPort { return nil }
+func (c *finderNode) Endpoints() []netip.AddrPort { return nil }
 
-func (c *cluster) IsLeaving() bool {
+func (c *finderNode) IsLeaving() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.isLeaving
 }
 
-func (c *cluster) Status(name pki.Name) members.Status {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.status[name]
+func (c *finderNode) Peers() []*guard.Peer { return c.ValidPeers() }
+
+func (c *finderNode) IsRevoked(*guard.Peer) bool { return false }
+
+func (c *finderNode) Get(name pki.Name) *guard.Peer {
+	all := c.ValidPeers()
+	return all[slices.IndexFunc(all, func(p *guard.Peer) bool { return p.Name == name })]
 }
 
-func (c *cluster) ExpectNode(pki.Name) {}
-
-func (c *cluster) MemberTags(name pki.Name) map[string]string { return c.tags[name] }
-
-func (c *cluster) RestoreTags(name pki.Name, last map[string]string) { c.tags[name] = last }
-
-func (c *cluster) IsExpected(name pki.Name) bool { return !c.goneNodes[name] }
-
-func (c *cluster) Count() (count int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, status := range c.status {
-		if status == members.StatusAlive {
-			count++
-		}
-	}
-	return count
-}
-
-func (c *cluster) Peers() []*guard.Peer { return nil }
-
-func (c *cluster) RandomPeers(int) []*guard.Peer { return nil }
-
-func (c *cluster) IdleTime(p *guard.Peer) (time.Duration, bool) {
+func (c *finderNode) IdleTime(p *guard.Peer) (time.Duration, bool) {
 	at, ok := c.lastPacket[p.Name]
 	return time.Since(at), ok
 }
 
-func (c *cluster) ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool) {
+func (c *finderNode) ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool) {
 	at, ok := c.takenEndpoints[p.Name]
 	return at, ok
 }
 
-func (c *cluster) PeerStatus(*guard.Peer) transport.PeerStatus { return transport.PeerStatus{} }
+func (c *finderNode) PeerStatus(*guard.Peer) transport.PeerStatus { return transport.PeerStatus{} }
 
-func (c *cluster) IsStarved(time.Time) bool { return c.isStarved }
+func (c *finderNode) IsStarved(time.Time) bool { return c.isStarved }

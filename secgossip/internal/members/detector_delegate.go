@@ -1,4 +1,4 @@
-package detector
+package members
 
 import (
 	"bytes"
@@ -59,15 +59,15 @@ func (d *Detector) NotifyAlive(m *memberlist.Node) error {
 }
 
 // NotifyJoin implements memberlist.EventDelegate.
-func (d *Detector) NotifyJoin(m *memberlist.Node) { d.config.Members.NotifyJoin(m) }
+func (d *Detector) NotifyJoin(m *memberlist.Node) { d.members.NotifyJoin(m) }
 
 // NotifyUpdate implements memberlist.EventDelegate.
-func (d *Detector) NotifyUpdate(m *memberlist.Node) { d.config.Members.NotifyUpdate(m) }
+func (d *Detector) NotifyUpdate(m *memberlist.Node) { d.members.NotifyUpdate(m) }
 
 // NotifyLeave implements memberlist.EventDelegate.
 func (d *Detector) NotifyLeave(m *memberlist.Node) {
 	if m.Name == string(d.config.Name) {
 		d.leaveGuard.noteLeaveStarted()
 	}
-	d.config.Members.NotifyLeave(m)
+	d.members.NotifyLeave(m)
 }

@@ -1,10 +1,4 @@
-// Package rejoin reconnects a node to its cluster after a restart, a network partition or an outage of other
-// hosts.
-//
-// A [Finder] saves the records of all known members in the state folder and periodically tries to join an
-// absent member. The records are signed, so the file cannot introduce false members. It can only name hosts
-// that no longer exist.
-package rejoin
+package members
 
 import (
 	"context"
@@ -18,15 +12,17 @@ import (
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/members"
-	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/transport"
 )
 
-// Finder saves the known members and tries to reconnect to absent members.
+// Finder reconnects a node to its cluster after a restart, a network partition or an outage of other hosts.
+//
+// It saves the records of all known members in the state folder and periodically tries to join an absent member.
+// The records are signed, so the file cannot introduce false members. It can only name hosts that no longer exist.
 type Finder struct {
-	config Config
-	logger *slog.Logger
+	config  *Config
+	members *List
+	trust   Trust
+	reach   func(address string) error // runs a memberlist push/pull with the node at address
 
 	formerAddresses []netip.AddrPort // addresses from saved records that were not admitted; see tryFormer
 	tries           chan struct{}    // semaphore for concurrent join attempts
@@ -35,21 +31,6 @@ type Finder struct {
 	saveMu            sync.Mutex // held while the files are written
 	unverifiedRecords [][]byte   // saved records that failed verification; kept until a member is reached
 	savedAccepted     uint64     // pki.Trust.AcceptedCount at the last write of AcceptedFile
-}
-
-// Config holds the dependencies of a Finder.
-type Config struct {
-	Name      pki.Name
-	Logger    *slog.Logger
-	Now       func() time.Time
-	Files     *persist.Files
-	Trust     Trust
-	Roster    Roster
-	LocalNode LocalNode
-	Members   Members
-	Transport Transport
-	// Reach runs a memberlist push/pull with the node at address.
-	Reach func(address string) error
 }
 
 // Trust stores the certificate issuers and the identities that were accepted from them.
@@ -63,58 +44,14 @@ type Trust interface {
 	AddIssuer(certificate []byte, now time.Time) (added bool, err error)
 }
 
-// Roster holds the records of all nodes, including this node.
-type Roster interface {
-	Admit(record []byte, now time.Time) (*guard.Peer, error)
-	// ValidPeers returns the nodes that are not revoked, sorted by name.
-	ValidPeers() []*guard.Peer
-}
-
-// LocalNode provides the addresses of this node and reports whether it is leaving.
-type LocalNode interface {
-	Endpoints() []netip.AddrPort
-	IsLeaving() bool
-}
-
-// Members is this node's view of the cluster membership.
-type Members interface {
-	// Status returns memberlist's status of a node, or "" if the node is unknown.
-	Status(name pki.Name) members.Status
-	// IsExpected reports whether a node is a member that has neither left for good nor been removed.
-	IsExpected(name pki.Name) bool
-	// ExpectNode adds a node that is known from an earlier run as a member.
-	ExpectNode(name pki.Name)
-	// MemberTags returns the last known tags of a member.
-	MemberTags(name pki.Name) map[string]string
-	// RestoreTags stores the tags that a member had in an earlier run.
-	RestoreTags(name pki.Name, last map[string]string)
-	// Count returns the number of live members, including this node.
-	Count() int
-	// Peers returns the other live members, sorted by name.
-	Peers() []*guard.Peer
-	// RandomPeers returns up to count other live members in random order.
-	RandomPeers(count int) []*guard.Peer
-}
-
-// Transport reports when and from which address packets of a node arrived.
-type Transport interface {
-	// IdleTime returns the time since the last packet from a node. It returns false if no packet has arrived.
-	IdleTime(p *guard.Peer) (time.Duration, bool)
-	// ReassignedEndpoint returns the address of a node if a different node answered the latest dial to that address.
-	ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool)
-	PeerStatus(p *guard.Peer) transport.PeerStatus
-	// IsStarved reports whether this node was recently short of CPU time.
-	IsStarved(now time.Time) bool
-}
-
 const (
-	// Interval is the time between two attempts to reach an absent node. It allows several attempts within
+	// RejoinInterval is the time between two attempts to reach an absent node. It allows several attempts within
 	// ten seconds after a node returns.
-	Interval = 2 * time.Second
+	RejoinInterval = 2 * time.Second
 
 	// recentPacketAge is how long a packet counts as evidence that its sender is running. It covers two
 	// attempts.
-	recentPacketAge = 2 * Interval
+	recentPacketAge = 2 * RejoinInterval
 
 	// rejoinStagger is the delay between the attempts of a starting node, so that unreachable nodes do not
 	// hold up the attempts on reachable nodes.
@@ -134,9 +71,9 @@ const (
 	maxTries = 8
 )
 
-// New returns a Finder without saved members. Call LoadIssuers and Load to restore them.
-func New(config Config) *Finder {
-	return &Finder{config: config, logger: config.Logger, tries: make(chan struct{}, maxTries)}
+// NewFinder returns a Finder without saved members. Call LoadIssuers and Load to restore them.
+func NewFinder(members *List, trust Trust, reach func(address string) error) *Finder {
+	return &Finder{config: &members.config, members: members, trust: trust, reach: reach, tries: make(chan struct{}, maxTries)}
 }
 
 // Run rejoins the cluster of an earlier run and then periodically tries absent nodes, until ctx ends. It
@@ -145,11 +82,11 @@ func (f *Finder) Run(ctx context.Context) {
 	defer f.tasks.Wait()
 	begin := time.Now()
 	f.rejoinKnownNodes(ctx)
-	former := retry.NewTimer(Interval, formerPause)
+	former := retry.NewTimer(RejoinInterval, formerPause)
 	if f.hasUnverified() {
 		former.RecordFailure()
 	}
-	reconnect := time.NewTicker(Interval)
+	reconnect := time.NewTicker(RejoinInterval)
 	defer reconnect.Stop()
 	omitted := 0
 	for {
@@ -165,13 +102,13 @@ func (f *Finder) Run(ctx context.Context) {
 				former.RecordFailure()
 			}
 		case <-reconnect.C:
-			if omitted++; omitted < starvedRounds && !f.isAlone() && f.config.Transport.IsStarved(time.Now()) {
+			if omitted++; omitted < starvedRounds && !f.isAlone() && f.members.transport.IsStarved(time.Now()) {
 				continue
 			}
 			omitted = 0
 			to := f.nextAbsent()
 			if to == nil && time.Since(begin) < FreshFor {
-				for _, p := range f.config.Members.RandomPeers(1) {
+				for _, p := range f.members.RandomPeers(1) {
 					to = p
 				}
 			}
@@ -230,7 +167,7 @@ func (f *Finder) startTry(reach func() bool, reached chan<- struct{}) {
 func (f *Finder) nextAbsent() *guard.Peer {
 	absent := f.absentNodes()
 	for _, p := range absent {
-		if quiet, ok := f.config.Transport.IdleTime(p); ok && quiet < recentPacketAge {
+		if quiet, ok := f.members.transport.IdleTime(p); ok && quiet < recentPacketAge {
 			return p
 		}
 	}
@@ -244,7 +181,7 @@ func (f *Finder) nextAbsent() *guard.Peer {
 // absent divided by the number of live members. The whole cluster thus makes about one attempt per absent
 // node, and a node that is alone always tries.
 func (f *Finder) shouldTryNow(absent int) bool {
-	return absent > 0 && rand.IntN(max(1, f.config.Members.Count())) < absent
+	return absent > 0 && rand.IntN(max(1, f.members.Count())) < absent
 }
 
 // absentNodes returns, in random order, the failed nodes and the nodes of an earlier run that were not met in
@@ -252,15 +189,15 @@ func (f *Finder) shouldTryNow(absent int) bool {
 // have been shut down. The node that left first has saved the other nodes as alive and tries them anyway.
 func (f *Finder) absentNodes() []*guard.Peer {
 	var absent, left []*guard.Peer
-	live := f.config.Members.Peers()
+	live := f.members.Peers()
 	for _, p := range f.config.Roster.ValidPeers() {
 		if len(live) > 0 && live[0] == p { // fast path for live members; both lists are sorted by name
 			live = live[1:]
 			continue
 		}
-		status := f.config.Members.Status(p.Name)
+		status := f.members.Status(p.Name)
 		switch {
-		case p.Name == f.config.Name, status == members.StatusAlive, status == members.StatusLeft:
+		case p.Name == f.config.Name, status == StatusAlive, status == StatusLeft:
 		case !p.Record.Leaving:
 			absent = append(absent, p)
 		case status == "" && f.isAlone():
@@ -276,23 +213,23 @@ func (f *Finder) absentNodes() []*guard.Peer {
 }
 
 // isAlone reports whether no other member is alive.
-func (f *Finder) isAlone() bool { return f.config.Members.Count() <= 1 }
+func (f *Finder) isAlone() bool { return f.members.Count() <= 1 }
 
 // tryToReach tries to join through a known node. If that fails, it tries addresses that may have been
 // reassigned to other members. A node that is not alone tries them too, because nodes that swapped addresses
 // can form separate groups.
 func (f *Finder) tryToReach(p *guard.Peer) bool {
-	before := f.config.Members.Status(p.Name)
-	err := f.config.Reach(string(p.Name) + "/" + p.VirtualAddr.String())
+	before := f.members.Status(p.Name)
+	err := f.reach(string(p.Name) + "/" + p.VirtualAddr.String())
 	if err == nil {
-		if before != members.StatusAlive {
-			f.logger.Debug("node is reachable again", slog.String("node", string(p.Name)))
+		if before != StatusAlive {
+			f.config.Logger.Debug("node is reachable again", slog.String("node", string(p.Name)))
 		}
 		return true
 	}
-	f.logger.Debug("node is still away", slog.String("node", string(p.Name)), slog.Any("error", err))
+	f.config.Logger.Debug("node is still away", slog.String("node", string(p.Name)), slog.Any("error", err))
 	var reassigned []netip.AddrPort
-	if endpoint, ok := f.config.Transport.ReassignedEndpoint(p); ok {
+	if endpoint, ok := f.members.transport.ReassignedEndpoint(p); ok {
 		reassigned = append(reassigned, endpoint)
 	}
 	return f.reachAny(append(reassigned, f.sampleFormerAddresses()...))
@@ -304,8 +241,8 @@ func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 		if f.isKnownAt(endpoint) {
 			continue
 		}
-		if before := f.config.Members.Count(); f.config.Reach(endpoint.String()) == nil && f.config.Members.Count() > before {
-			f.logger.Info("a member answered at a former address", slog.String("address", endpoint.String()))
+		if before := f.members.Count(); f.reach(endpoint.String()) == nil && f.members.Count() > before {
+			f.config.Logger.Info("a member answered at a former address", slog.String("address", endpoint.String()))
 			return true
 		}
 	}
@@ -314,7 +251,7 @@ func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 
 // isKnownAt reports whether endpoint belongs to this node or a live member.
 func (f *Finder) isKnownAt(endpoint netip.AddrPort) bool {
-	return slices.Contains(f.config.LocalNode.Endpoints(), endpoint) || slices.ContainsFunc(f.config.Members.Peers(), func(p *guard.Peer) bool {
-		return f.config.Transport.PeerStatus(p).Endpoint == endpoint
+	return slices.Contains(f.config.LocalNode.Endpoints(), endpoint) || slices.ContainsFunc(f.members.Peers(), func(p *guard.Peer) bool {
+		return f.members.transport.PeerStatus(p).Endpoint == endpoint
 	})
 }

@@ -1,4 +1,4 @@
-package detector
+package members
 
 import (
 	"context"
@@ -61,7 +61,7 @@ func (l *logWriter) Write(line []byte) (int, error) {
 	level := slog.LevelDebug
 	// Send errors are expected after the node has closed and while the cluster rejects it.
 	if l.ctx.Err() == nil && (strings.HasPrefix(text, "[WARN]") || strings.HasPrefix(text, "[ERR]")) &&
-		!slices.ContainsFunc(duplicateWarnings, func(said string) bool { return strings.Contains(text, said) }) && !l.config.ShutOut() {
+		!slices.ContainsFunc(duplicateWarnings, func(said string) bool { return strings.Contains(text, said) }) && !l.isShutOut() {
 		level = slog.LevelWarn
 	}
 	if _, after, ok := strings.Cut(text, "] memberlist: "); ok {

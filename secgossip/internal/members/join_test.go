@@ -1,4 +1,4 @@
-package detector
+package members
 
 import (
 	"net/netip"
@@ -26,8 +26,8 @@ func (k endpointRoster) ValidPeers() (all []*guard.Peer) {
 
 func TestUnknownEndpointsAreTriedFirst(t *testing.T) {
 	own, member, other := netip.MustParseAddrPort("203.0.113.1:7946"), netip.MustParseAddrPort("203.0.113.2:7946"), netip.MustParseAddrPort("203.0.113.3:7946")
-	d := New(nil)
-	d.config.Name, d.config.Roster = "a", endpointRoster{endpoints: map[pki.Name]netip.AddrPort{"a": own, "b": member}}
+	d := NewDetector(nil)
+	d.config = &Config{Name: "a", Roster: endpointRoster{endpoints: map[pki.Name]netip.AddrPort{"a": own, "b": member}}}
 	if got, want := d.sortUnknownFirst([]netip.AddrPort{own, member, other}), []netip.AddrPort{other, member, own}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
