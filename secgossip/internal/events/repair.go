@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -61,9 +62,8 @@ func (b *Bus) ReceiveSummary(from *guard.Peer, kind wire.PacketType, payload []b
 // and payloads.
 func (b *Bus) repairLoop() {
 	tick := time.After(summaryInterval)
-	var news <-chan struct{}           // signals the end of a quiet period; nil outside of one
-	answered := make(map[pki.Name]int) // summaries of each member in the current second
-	var since time.Time
+	var news <-chan struct{} // signals the end of a quiet period; nil outside of one
+	answerRate := slots.NewRateLimit[pki.Name](maxSummariesPerSecond, time.Second)
 	tidied := time.Now()
 	for {
 		select {
@@ -92,12 +92,8 @@ func (b *Bus) repairLoop() {
 				tick, news = time.After(quietInterval), b.store.activity
 			}
 		case t := <-b.summaries:
-			if now := time.Now(); now.Sub(since) >= time.Second {
-				clear(answered)
-				since = now
-			}
 			// Threat C10: the rate of answers to each member is limited.
-			if answered[t.sender.Name]++; answered[t.sender.Name] > maxSummariesPerSecond {
+			if !answerRate.Allow(t.sender.Name, time.Now()) {
 				b.counts.summariesDropped.Add(1)
 				continue
 			}
