@@ -97,7 +97,7 @@ func (e *env) connectWithSocket() (*session, error) {
 	case errors.Is(wrong, fs.ErrPermission):
 		return nil, &home.Problem{
 			Err:  fmt.Errorf("%w: only root can ask the agent of this host without a client, and the group that local-group names", errForbidden),
-			Next: "run this as root; or set local-group in the agent's settings to one of your groups, and restart the agent",
+			Next: "run this as root; or set local-group in the agent's settings to one of your groups, and restart the agent. The group must be able to enter the agent's state directory",
 		}
 	case wrong != nil:
 		return nil, &home.Problem{Err: fmt.Errorf("%w: %w", errUnreachable, wrong), Next: "start the agent of this host. If it does not start, run `secgossip doctor`"}
