@@ -30,8 +30,7 @@ const (
 	cgroupThreads = 16
 )
 
-// EnterCgroup moves this process to a leaf cgroup, so that runs can get sibling groups with limits. Call it
-// before starting any child process, because a child that stays in the parent group prevents all limits.
+// EnterCgroup moves the processes of the agent to a leaf cgroup, so that runs can get sibling groups with limits.
 func EnterCgroup() {
 	_, _ = delegatedCgroup() // New gets the same error and reports it in the layers
 }
@@ -85,14 +84,21 @@ func ownCgroup(own, mounts string) (string, error) {
 // processes in a group whose children have limits.
 const agentLeaf = "agent"
 
-// enterCgroup moves the agent to a leaf, so that its sibling groups can have limits.
+// enterCgroup moves all processes of root to a leaf, because one process in root would prevent all limits. The network
+// process starts before this call.
 func enterCgroup(root string) (*cgroups, error) {
 	leaf := filepath.Join(root, agentLeaf)
 	if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, err
 	}
-	if err := writeCgroup(leaf, "cgroup.procs", strconv.Itoa(os.Getpid())); err != nil {
+	pids, err := os.ReadFile(filepath.Join(root, "cgroup.procs"))
+	if err != nil {
 		return nil, err
+	}
+	for pid := range strings.FieldsSeq(string(pids)) {
+		if err := writeCgroup(leaf, "cgroup.procs", pid); err != nil && !errors.Is(err, unix.ESRCH) {
+			return nil, err
+		}
 	}
 	if err := writeCgroup(root, "cgroup.subtree_control", "+pids +memory"); err != nil {
 		return nil, err
