@@ -29,8 +29,10 @@ func TestUnstableAddressesAreALastResort(t *testing.T) {
 // ip-address(8) and ip-sysctl.rst of Linux.
 func TestTemporaryAddressesAreNotAdvertised(t *testing.T) {
 	enterNetwork(t)
-	if err := os.WriteFile("/proc/sys/net/ipv6/conf/eth0/use_tempaddr", []byte("2"), 0); err != nil {
-		t.Skipf("cannot enable temporary addresses: %v", err)
+	for name, value := range map[string]string{"use_tempaddr": "2", "accept_dad": "0"} {
+		if err := os.WriteFile("/proc/sys/net/ipv6/conf/eth0/"+name, []byte(value), 0); err != nil {
+			t.Skipf("cannot set %s: %v", name, err)
+		}
 	}
 	runIP(t, "addr add 2001:db8::1/64 dev eth0 nodad mngtmpaddr")
 	// A tentative address is also left out, so the test would pass without the check for temporary addresses.
@@ -51,7 +53,8 @@ func enterNetwork(t *testing.T) {
 	if err := syscall.Unshare(syscall.CLONE_NEWNET); err != nil {
 		t.Skipf("no network of its own: %v", err)
 	}
-	runIP(t, "link add eth0 type dummy")
+	runIP(t, "link add eth0 type veth peer name eth1") // some kernels lack the type dummy
+	runIP(t, "link set eth1 up")
 	runIP(t, "link set eth0 up")
 }
 
