@@ -12,8 +12,9 @@ import (
 
 // handlerFolder holds the state of the home's folder of handlers, whose programs need no setting and no reload.
 type handlerFolder struct {
-	changeCh chan struct{}          // signals that the folder may have changed
-	files    []settings.FolderEntry // content at the latest update; only serveReloads uses it
+	changeCh   chan struct{}          // signals that the folder may have changed
+	files      []settings.FolderEntry // content at the latest update; only serveReloads uses it
+	hasUpdated bool                   // updateFolder has run
 
 	// updateMu is held during an update. Events wait for it, so that an event finds a program that was just copied.
 	updateMu sync.Mutex
@@ -50,9 +51,13 @@ func (f *handlerFolder) awaitUpdate() {
 func (r *Runner) updateFolder(l *link.Link) error {
 	r.reloadMu.Lock()
 	defer r.reloadMu.Unlock()
-	files := settings.ListFolder(r.home)
+	files, isFirst := settings.ListFolder(r.home), !r.folder.hasUpdated
+	r.folder.hasUpdated = true
 	if slices.Equal(files, r.folder.files) {
 		return nil
+	}
+	if isFirst { // the handlers have just started from these files, so events and calls need not wait
+		return r.useFolder(l, files)
 	}
 	r.folder.updateMu.Lock()
 	defer r.folder.updateMu.Unlock()
