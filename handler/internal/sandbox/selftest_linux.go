@@ -96,7 +96,7 @@ func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), selfTestTime)
 	defer cancel()
 	result := c.attemptRun(ctx, p, Run{Input: emptyInput}, func(r *shim) error {
-		r.spec.Script, r.spec.Permissions = p.shebang != nil, what.Permissions
+		r.spec.Permissions = what.Permissions
 		r.spec.CPUSeconds = max(r.spec.CPUSeconds, uint64(selfTestTime.Seconds()))
 		r.spec.InPlaceOf, r.spec.Argv, r.selfTest = r.spec.Argv[0], []string{selfTestName}, self
 		what.Namespaces = r.spec.Namespaces

@@ -76,6 +76,13 @@ func becomeHandler(control *os.File) error {
 	if err != nil {
 		return err
 	}
+	// The agent copies a script for the interpreter. The copy must not reveal a script that this user cannot read. Each
+	// run checks that, because the mode may change after the self-test.
+	if spec.Script && spec.InPlaceOf == "" {
+		if err := checkScriptMode(spec, scriptFD, unix.R_OK); err != nil {
+			return err
+		}
+	}
 	if err := reportConfined(listener); err != nil {
 		return err
 	}
@@ -185,20 +192,26 @@ func checkAccess(spec *spec, program, script int) error {
 	if err := unix.Access(fdPath(program), unix.X_OK); err != nil {
 		return fmt.Errorf("uid %d may not execute %q: %w; fix: chmod a+x %s", spec.UID, spec.InPlaceOf, err, shell.Quote(spec.InPlaceOf))
 	}
-	// The agent copies a script for the interpreter. The copy must not reveal a script that this user cannot
-	// read.
 	if spec.Script {
 		if err := checkMountAllowsExec(script, spec.Program); err != nil {
 			return err
 		}
-		if err := unix.Access(fdPath(script), unix.R_OK|unix.X_OK); err != nil {
-			return fmt.Errorf("uid %d may not read and execute it: %w; fix: chmod a+rx %s", spec.UID, err, shell.Quote(spec.Program))
+		if err := checkScriptMode(spec, script, unix.R_OK|unix.X_OK); err != nil {
+			return err
 		}
 	}
 	for _, path := range spec.Writable {
 		if err := unix.Access(path, unix.W_OK); err != nil {
 			return fmt.Errorf("uid %d may not write to %q: %w; fix: chown -R %d %s", spec.UID, path, err, spec.UID, shell.Quote(path))
 		}
+	}
+	return nil
+}
+
+// checkScriptMode returns an error if this user lacks the access to the open file script.
+func checkScriptMode(spec *spec, script int, access uint32) error {
+	if err := unix.Access(fdPath(script), access); err != nil {
+		return fmt.Errorf("uid %d may not read and execute it: %w; fix: chmod a+rx %s", spec.UID, err, shell.Quote(spec.Program))
 	}
 	return nil
 }

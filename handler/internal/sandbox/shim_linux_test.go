@@ -214,7 +214,7 @@ func checkShimHasNothing(t *testing.T, s *shim) {
 			t.Error(err)
 		case strings.HasPrefix(target, "socket:"):
 			sockets++
-		case filepath.Base(fd) == strconv.Itoa(programFD):
+		case filepath.Base(fd) == strconv.Itoa(programFD), filepath.Base(fd) == strconv.Itoa(scriptFD):
 		case target == "anon_inode:seccomp notify": // the shim is just closing its copy
 		case !strings.HasPrefix(target, "pipe:") && !strings.HasPrefix(target, "anon_inode:[event") && !strings.HasPrefix(target, "/sys/fs/cgroup/"):
 			t.Errorf("it holds %q", target)
@@ -232,5 +232,17 @@ func checkShimHasNothing(t *testing.T, s *shim) {
 	var stat unix.Stat_t
 	if err := unix.Stat(proc+"environ", &stat); err != nil || stat.Uid != 0 {
 		t.Errorf("its files in /proc are uid %d's (%v), want root's", stat.Uid, err)
+	}
+}
+
+func TestScriptThatBecomesUnreadableDoesNotRun(t *testing.T) {
+	needRoot(t)
+	program := script(t, "cat $0")
+	c := newConfinement(t, Config{Program: program})
+	selfTestLayers(t, c)
+	chmod(t, program, 0o700)
+	r := c.Run(t.Context(), newTestRun("x", ""))
+	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "fix: chmod a+rx") {
+		t.Errorf("started %t, %v, output %q, want a refusal with a fix", r.Started, r.Err, r.Stdout)
 	}
 }

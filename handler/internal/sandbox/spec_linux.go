@@ -20,7 +20,7 @@ const (
 	controlFD  = 4 // control socket
 	programFD  = 5 // the file that the shim executes, which Landlock must allow at any path
 	replacedFD = 6 // in a self-test, the program or interpreter of a normal run
-	scriptFD   = 7 // in a self-test, the script of a normal run
+	scriptFD   = 7 // the original of the script, for the check of its mode
 	shimFD     = 8 // the shim's executable, which the shim closes first
 )
 

@@ -59,6 +59,7 @@ func (s *shim) prepareRun() (err error) {
 	}
 	argv, err := s.dir.stageArguments(s.program, s.c.path)
 	s.spec.Argv, s.spec.Env, s.stdin = append(argv, s.run.Arguments...), s.c.withHome(env, s.dir.work), stdin
+	s.spec.Script = s.program.shebang != nil
 	if s.run.ExtraFile != nil {
 		s.spec.ExtraFD = s.run.ExtraFD
 	}
@@ -70,10 +71,10 @@ func (s *shim) inheritedFiles(spec, executable *os.File) []*os.File {
 	files := make([]*os.File, max(shimFD, s.spec.ExtraFD)+1)
 	copy(files, []*os.File{
 		s.pipes.stdin.childEnd, s.pipes.stdout.childEnd, s.pipes.stderr.childEnd,
-		specFD: spec, controlFD: s.pipes.control.childEnd, programFD: s.program.executable(), shimFD: executable,
+		specFD: spec, controlFD: s.pipes.control.childEnd, programFD: s.program.executable(), scriptFD: s.program.file, shimFD: executable,
 	})
 	if s.selfTest != nil {
-		files[programFD], files[replacedFD], files[scriptFD] = s.selfTest, s.program.executable(), s.program.file
+		files[programFD], files[replacedFD] = s.selfTest, s.program.executable()
 	}
 	if s.spec.ExtraFD != 0 {
 		files[s.spec.ExtraFD] = s.run.ExtraFile
