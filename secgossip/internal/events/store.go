@@ -603,20 +603,7 @@ func isInRange(origin wire.Origin, t wire.Summary) bool {
 // historySummary returns the summary for a history request, for the origin hints from first to last. It hides
 // the gaps that do not count as missed events.
 func (s *store) historySummary(first, last [8]byte) wire.Summary {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	t := wire.Summary{From: first, To: last}
-	for _, origin := range slices.SortedFunc(maps.Keys(s.origins), wire.CompareOrigins) {
-		if !isInRange(origin, t) {
-			continue
-		}
-		if len(t.Entries) == wire.MaxFullSummaryEntries {
-			t.To = t.Entries[len(t.Entries)-1].Node // the journal filters duplicates of this node's omitted runs
-			break
-		}
-		t.Entries = append(t.Entries, s.origins[origin].entryFrom(origin, s.origins[origin].missedFrom))
-	}
-	return t
+	return s.buildSummary(first, last, func(o *originEvents, origin wire.Origin) wire.SummaryEntry { return o.entryFrom(origin, o.missedFrom) })
 }
 
 // packetSummaries returns a summary of the store, split into parts that each fit in a packet. It omits idle
@@ -645,7 +632,7 @@ func (s *store) packetSummaries() []wire.Summary {
 		}
 		order = order[n:]
 		if len(order) == 0 {
-			t.To = [8]byte(bytes.Repeat([]byte{0xff}, 8))
+			t.To = fullHintRange[1]
 			return append(all, t)
 		}
 		t.To = t.Entries[n-1].Node
@@ -656,18 +643,23 @@ func (s *store) packetSummaries() []wire.Summary {
 }
 
 // fullSummary returns one summary of all origins.
-func (s *store) fullSummary() wire.Summary { return s.buildSummary((*originEvents).entry) }
+func (s *store) fullSummary() wire.Summary {
+	return s.buildSummary(fullHintRange[0], fullHintRange[1], (*originEvents).entry)
+}
 
 // savedSummary returns one summary of the events that are on disk, because a crash loses the others.
-func (s *store) savedSummary() wire.Summary { return s.buildSummary((*originEvents).savedEntry) }
+func (s *store) savedSummary() wire.Summary {
+	return s.buildSummary(fullHintRange[0], fullHintRange[1], (*originEvents).savedEntry)
+}
 
-// buildSummary returns one summary with an entry for each origin. If there are too many origins, it narrows
-// the range and omits the highest hints.
-func (s *store) buildSummary(entry func(*originEvents, wire.Origin) wire.SummaryEntry) wire.Summary {
+// buildSummary returns one summary with an entry for each origin whose hint is between first and last. If there
+// are too many origins, it narrows the range and omits the highest hints.
+func (s *store) buildSummary(first, last [8]byte, entry func(*originEvents, wire.Origin) wire.SummaryEntry) wire.Summary {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := wire.Summary{To: [8]byte(bytes.Repeat([]byte{0xff}, 8))}
+	t := wire.Summary{From: first, To: last}
 	order := slices.SortedFunc(maps.Keys(s.origins), wire.CompareOrigins)
+	order = slices.DeleteFunc(order, func(origin wire.Origin) bool { return !isInRange(origin, t) })
 	if n := wire.MaxFullSummaryEntries; len(order) > n {
 		for order[n-1].Node == order[n].Node { // keep all runs of one node together
 			n--

@@ -293,11 +293,7 @@ func (j *Journal) forgetLocked(now time.Time) {
 	}
 	j.lastScan = now
 	over := j.clock.time(now).UnixMilli()
-	for key, expires := range j.acceptedEvents {
-		if over > expires {
-			delete(j.acceptedEvents, key)
-		}
-	}
+	maps.DeleteFunc(j.acceptedEvents, func(_ Key, expires int64) bool { return over > expires })
 }
 
 // SteadyTime returns the time that the journal uses to expire events, for callers that store their own data
@@ -323,14 +319,8 @@ func (j *Journal) Expire(now time.Time) {
 	if since := now.Sub(j.lastScan); len(j.acceptedEvents) == 0 || since >= 0 && since < expireEvery {
 		return
 	}
-	j.lastScan = now
-	live, over := make(map[Key]int64), j.clock.time(now).UnixMilli()
-	for key, expires := range j.acceptedEvents {
-		if over <= expires {
-			live[key] = expires
-		}
-	}
-	j.acceptedEvents = live
+	j.forgetLocked(now)
+	j.acceptedEvents = maps.Collect(maps.All(j.acceptedEvents))
 }
 
 // Close closes the file. Events that are accepted afterwards are stored in memory only.
