@@ -27,11 +27,7 @@ func newAgentCmd(e *env) *cobra.Command {
 		Short:   "Run the agent",
 		Example: "  secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 --event-handler user:deploy=/usr/local/bin/deploy",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) error {
 			flags, badTags := e.settingsOfFlags(cmd.Flags())
 			file := settings.NewFiles(at, files)
 			inFile, badFile := file.Read()
@@ -76,7 +72,7 @@ func newAgentCmd(e *env) *cobra.Command {
 				return all, errors.Join(err, inFile.CheckFilters(), badValues)
 			}
 			return e.runAgent(at, all, agent.Source{Reread: again, Check: file.Watch(flags).Check})
-		},
+		}),
 	}
 	f := cmd.Flags()
 	for _, flag := range settings.Flags() {

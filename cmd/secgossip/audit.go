@@ -19,7 +19,6 @@ import (
 	"github.com/secgossip/secgossip/internal/audit"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/outcome"
-	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -104,11 +103,7 @@ func auditLine(r audit.Record, another bool) string {
 // readAudit verifies the audit log of this host and passes every record to the callback. It returns the node name
 // and the head of the log.
 func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string, head audit.Head, err error) {
-	at, err := e.home()
-	if err != nil {
-		return "", head, err
-	}
-	dir, err := settings.StateDirOf(at)
+	at, dir, err := e.homeWithStateDir()
 	if err != nil {
 		return "", head, err
 	}

@@ -23,20 +23,13 @@ func newBackupCmd(e *env) *cobra.Command {
 		Short:   "Back up this host to one encrypted file",
 		Example: "  secgossip backup web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
 			out := args[0]
 			if _, err := os.Lstat(out); out != "-" && err == nil {
 				return &home.Problem{Err: fmt.Errorf("%s: %w", out, os.ErrExist), Next: "a backup is never overwritten: name another file"}
 			}
 			order := home.BackupOrder{WorkFactor: e.workFactor}
-			if order.Unlock, err = unlockOf(at, unlock); err != nil {
-				return err
-			}
-			if order.StateDir, err = settings.StateDirOf(at); err != nil {
+			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())
@@ -70,7 +63,7 @@ func newBackupCmd(e *env) *cobra.Command {
 				}
 				fmt.Fprint(w, ".\nThe root key is not on this host, so it is not in the backup. Keep another backup that has it.\n")
 			})
-		},
+		}),
 	}
 	unlockFlags(cmd, &unlock)
 	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "read the passphrase from `FILE`, - for stdin (default: ask)")
@@ -85,11 +78,7 @@ func newRestoreCmd(e *env) *cobra.Command {
 		Short:   "Restore a host from its backup",
 		Example: "  secgossip restore web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
 			if !onlyRoot {
 				if err := at.CheckVacant(); err != nil {
 					return err // fail before the passphrase prompt
@@ -117,7 +106,7 @@ func newRestoreCmd(e *env) *cobra.Command {
 				return e.restoreRoot(ctx, at, order)
 			}
 			return e.restoreHome(ctx, at, order)
-		},
+		}),
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&onlyRoot, "root", false, "restore only the root key, into the existing home")

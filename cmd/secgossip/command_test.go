@@ -205,3 +205,6 @@ func TestPassphrasesAreReadWhole(t *testing.T) {
 		t.Errorf("one that is too long: got %v, want a usage error", err)
 	}
 }
+
+// newRootCmd returns the root command with all subcommands.
+func newRootCmd(e *env) *cobra.Command { return newRootCmdWith(e, e.addAllCommands) }

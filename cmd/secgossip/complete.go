@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/settings"
 )
 
 // completionTimeout limits how long shell completion waits for the agent. After the timeout, completion
@@ -98,11 +97,7 @@ func (e *env) listMemberNames(statuses ...string) (names []string) {
 
 // listClientNames returns the clients that `pki list` shows.
 func (e *env) listClientNames() (names []string) {
-	at, err := e.home()
-	if err != nil {
-		return nil
-	}
-	dir, err := settings.StateDirOf(at)
+	at, dir, err := e.homeWithStateDir()
 	if err != nil {
 		return nil
 	}

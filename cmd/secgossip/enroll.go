@@ -27,11 +27,7 @@ func newEnrollCmd(e *env) *cobra.Command {
 		Short:   "Set up this host or a client from an invitation",
 		Example: "  secgossip enroll",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) error {
 			first, err := agent.firstSettings()
 			if err != nil {
 				return err
@@ -58,7 +54,7 @@ func newEnrollCmd(e *env) *cobra.Command {
 				}
 				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", who.Name, at, agent.startText(at))
 			})
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&node, "node", "", "use this node `NAME` with an invitation for several hosts (default: the host name)")
 	agent.addFlags(cmd.Flags())

@@ -21,11 +21,7 @@ func newInitCmd(e *env) *cobra.Command {
 		Short:   "Create a cluster with this host as its first keeper",
 		Example: "  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) (err error) {
 			req := home.InitRequest{RPCAddr: e.clientRPC(), WorkFactor: e.workFactor, Life: life}
 			if req.Cluster, err = parseName("--cluster", cluster); err != nil {
 				return err
@@ -74,7 +70,7 @@ func newInitCmd(e *env) *cobra.Command {
 				fmt.Fprint(w, "Then add another host: `secgossip invite NAME` prints a line to paste there, into `other: secgossip enroll`.\n\n")
 				fmt.Fprint(w, "Then move the root's key to a backup: `secgossip pki move-root FILE`. Keep FILE and its passphrase elsewhere: both together bring the cluster back.\n")
 			}))
-		},
+		}),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&cluster, "cluster", "", "use `NAME` as the name of the cluster")

@@ -33,11 +33,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 		Short:   "Issue a node identity as a folder to copy",
 		Example: "  secgossip pki issue node web-2 --advertise 198.51.100.9 --out web-2",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
 			order := home.NodeOrder{Life: life, OnUnlisted: e.warnOfUnlisted}
 			if err := checkLifetime(life); err != nil {
 				return err
@@ -67,10 +63,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if order.Unlock, err = unlockOf(at, unlock); err != nil {
-				return err
-			}
-			if order.StateDir, err = settings.StateDirOf(at); err != nil {
+			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
 			if order.Config, err = (settings.FirstConfig{Advertise: advertisedAddresses(advertise), RetryJoin: seeds}).Marshal(); err != nil {
@@ -93,7 +86,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 				fmt.Fprintf(w, "The home of node %s is in %s. Copy it to its host as /etc/secgossip, delete it here, and start it there:\n", args[0], out)
 				fmt.Fprintf(w, "  secgossip agent%s\n", joinFlag(seeds))
 			})
-		},
+		}),
 	}
 	unlockFlags(cmd, &unlock)
 	flags := cmd.Flags()
@@ -125,11 +118,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 		Short:   "Issue a client identity with the given grants",
 		Example: "  secgossip pki issue client deployer --grant 'event:deploy-*' --out deployer",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
 			order := home.ClientOrder{Life: life, Final: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted}
 			if err := checkLifetime(life); err != nil {
 				return err
@@ -149,10 +138,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			if err := needOut(out); err != nil {
 				return err
 			}
-			if order.Unlock, err = unlockOf(at, unlock); err != nil {
-				return err
-			}
-			if order.StateDir, err = settings.StateDirOf(at); err != nil {
+			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
 			former := at.ClientSince(order.StateDir, order.Name, time.Now())
@@ -171,7 +157,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			return e.printResult(map[string]string{"client": args[0], "out": out}, func(w io.Writer) {
 				fmt.Fprintf(w, "The home of client %s is in %s. Use it with:\n  secgossip --home %s event NAME\n", args[0], out, shell.Quote(string(out)))
 			})
-		},
+		}),
 	}
 	unlockFlags(cmd, &unlock)
 	flags := cmd.Flags()

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -40,11 +39,7 @@ func newPKIListCmd(e *env) *cobra.Command {
 		Example: "  secgossip pki list",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
-			dir, err := settings.StateDirOf(at)
+			at, dir, err := e.homeWithStateDir()
 			if err != nil {
 				return err
 			}

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/settings"
 )
 
 func newMoveRootCmd(e *env) *cobra.Command {
@@ -22,16 +21,9 @@ func newMoveRootCmd(e *env) *cobra.Command {
 		Short:   "Move the root key from this host to an encrypted file",
 		Example: "  secgossip pki move-root root.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
 			order := home.BackupOrder{WorkFactor: e.workFactor}
-			if order.Unlock, err = unlockOf(at, unlock); err != nil {
-				return err
-			}
-			if order.StateDir, err = settings.StateDirOf(at); err != nil {
+			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())
@@ -53,7 +45,7 @@ func newMoveRootCmd(e *env) *cobra.Command {
 				fmt.Fprintf(w, "The cluster's root is in %s, and no longer in %s.\n"+
 					"Copy that file and its passphrase to two places elsewhere, and delete them here: anyone who has both controls the cluster.\n", args[0], at)
 			})
-		},
+		}),
 	}
 	unlockFlags(cmd, &unlock)
 	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase from `FILE`, - for stdin (default: ask)")

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -21,11 +20,7 @@ func newNarrowCmd(e *env) *cobra.Command {
 		Short:   "Issue a replacement token with fewer grants",
 		Example: "  secgossip pki narrow 6f0d7a1c2b3e4f5061728394a5b6c7d8 --grant members:read --out token",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
 			order := home.NarrowOrder{ID: args[0], OnUnlisted: e.warnOfUnlisted}
 			if order.Grants, err = rpcauth.ParseGrants(grants); err != nil {
 				return fmt.Errorf("%w: --grant: %w", errUsage, err)
@@ -33,10 +28,7 @@ func newNarrowCmd(e *env) *cobra.Command {
 			if err := needOut(out); err != nil {
 				return err
 			}
-			if order.Unlock, err = unlockOf(at, unlock); err != nil {
-				return err
-			}
-			if order.StateDir, err = settings.StateDirOf(at); err != nil {
+			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())
@@ -50,7 +42,7 @@ func newNarrowCmd(e *env) *cobra.Command {
 				fmt.Fprintf(w, "The new token of client %s is in %s. Replace client/token on the client's host with it. Then revoke the old token:\n"+
 					"  secgossip evict --client %s\n", token.Subject, out, rpcauth.TokenName(args[0]))
 			})
-		},
+		}),
 	}
 	unlockFlags(cmd, &unlock)
 	flags := cmd.Flags()

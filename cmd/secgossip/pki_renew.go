@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/settings"
 )
 
 func newRenewCmd(e *env) *cobra.Command {
@@ -19,15 +18,8 @@ func newRenewCmd(e *env) *cobra.Command {
 		Short:   "Renew this keeper's issuing CA until the root CA expires",
 		Example: "  secgossip pki renew --passphrase-file root.pass",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
-			if unlock, err = unlockOf(at, unlock); err != nil {
-				return err
-			}
-			dir, err := settings.StateDirOf(at)
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) error {
+			unlock, dir, err := keySourceOf(at, unlock)
 			if err != nil {
 				return err
 			}
@@ -44,7 +36,7 @@ func newRenewCmd(e *env) *cobra.Command {
 			return e.printResult(map[string]time.Time{"until": until}, func(w io.Writer) {
 				fmt.Fprintf(w, "The issuing CA of this keeper lasts until %s. Restart the agent to use it.\n", formatDate(until))
 			})
-		},
+		}),
 	}
 	unlockFlags(cmd, &unlock)
 	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase from `FILE`, - for stdin")

@@ -16,7 +16,6 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/outcome"
 	"github.com/secgossip/secgossip/internal/retry"
-	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/internal/succession"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -109,11 +108,7 @@ type rootView struct {
 }
 
 func (r *rootRotation) run(ctx context.Context, s *session) error {
-	at, err := r.e.home()
-	if err != nil {
-		return err
-	}
-	dir, err := settings.StateDirOf(at)
+	at, dir, err := r.e.homeWithStateDir()
 	if err != nil {
 		return err
 	}

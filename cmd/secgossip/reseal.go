@@ -41,24 +41,17 @@ func newResealCmd(e *env) *cobra.Command {
 		Short:   "Encrypt the node's key files with another secret",
 		Example: "  secgossip keys reseal --to-passphrase-file unlock",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			at, err := e.home()
-			if err != nil {
-				return err
-			}
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) error {
 			if err := to.Check(); err != nil || machine == to.Set() {
 				return fmt.Errorf("%w: name one of --to-machine, --to-passphrase-file and --to-identity-file", errUsage)
 			}
-			if from, err = unlockOf(at, from); err != nil {
-				return err
-			}
-			dir, err := settings.StateDirOf(at)
+			unlock, dir, err := keySourceOf(at, from)
 			if err != nil {
 				return err
 			}
 			_, stop := untilSignal(cmd.Context()) // block signals, which would leave a new machine key on the disk
 			defer stop()
-			with, err := at.Reseal(dir, from, to)
+			with, err := at.Reseal(dir, unlock, to)
 			if err != nil {
 				return err
 			}
@@ -67,7 +60,7 @@ func newResealCmd(e *env) *cobra.Command {
 				fmt.Fprintf(w, "The files of %s/node are sealed with the %s now. ", at, with)
 				describeUnlock(w, to)
 			})
-		},
+		}),
 	}
 	unlockFlags(cmd, &from)
 	f := cmd.Flags()

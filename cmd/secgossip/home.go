@@ -1,0 +1,35 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/settings"
+)
+
+// withHome returns a RunE function that selects the home and passes it to f.
+func (e *env) withHome(f func(cmd *cobra.Command, args []string, at home.Home) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		at, err := e.home()
+		if err != nil {
+			return err
+		}
+		return f(cmd, args, at)
+	}
+}
+
+// homeWithStateDir returns the selected home and the state directory of its agent.
+func (e *env) homeWithStateDir() (at home.Home, dir home.StateDir, err error) {
+	if at, err = e.home(); err == nil {
+		dir, err = settings.StateDirOf(at)
+	}
+	return at, dir, err
+}
+
+// keySourceOf returns the result of unlockOf and the state directory. A command needs both to read the node's keys.
+func keySourceOf(at home.Home, flags home.Unlock) (unlock home.Unlock, dir home.StateDir, err error) {
+	if unlock, err = unlockOf(at, flags); err == nil {
+		dir, err = settings.StateDirOf(at)
+	}
+	return unlock, dir, err
+}
