@@ -133,7 +133,7 @@ func TestTheDocumentsHaveTheExitCodes(t *testing.T) {
 	// Check only a keyword for each code, so that the page can choose its wording.
 	want := map[int]string{
 		exitDone: "done", exitFailed: "failed", exitUsage: "usage or settings",
-		exitUnreachable: "agent", exitForbidden: "not permitted", exitSilent: "silent",
+		exitUnreachable: "agent", exitForbidden: "not permitted", exitSilent: "did not answer",
 	}
 	_, section, _ := strings.Cut(string(text), "\n## Exit codes\n")
 	section, _, _ = strings.Cut(section, "\n## ")
