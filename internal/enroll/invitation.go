@@ -108,15 +108,6 @@ func checksum(raw []byte) []byte {
 	return sum[:checksumSize]
 }
 
-// Parse parses an invitation line. The error never quotes the line.
-func Parse(text string) (Invitation, error) {
-	raw, err := decodeLine(text)
-	if err != nil {
-		return Invitation{}, err
-	}
-	return parseInvitation(raw)
-}
-
 // decodeLine decodes an invitation line and verifies its checksum.
 func decodeLine(text string) ([]byte, error) {
 	body, ok := strings.CutPrefix(text, prefix)

@@ -28,7 +28,7 @@ func TestInvitationReadsAsItWasWritten(t *testing.T) {
 		{"203.0.113.7:7946"}, {"[2001:db8::7]:7946", "10.0.0.7:1"}, {"10.0.0.1:1", "10.0.0.2:2", "10.0.0.3:3", "10.0.0.4:65535"},
 	} {
 		want := sampleInvitation(addresses...)
-		got, err := Parse(want.Text())
+		got, err := parseLine(want.Text())
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v (%v), want %+v", want.Text(), got, err, want)
 		}
@@ -47,7 +47,7 @@ func TestInvitationIsOneShortWord(t *testing.T) {
 
 func TestInvitationWithTooManyAddressesKeepsTheFirst(t *testing.T) {
 	long := sampleInvitation("[2001:db8::1]:1", "[2001:db8::2]:2", "[2001:db8::3]:3", "[2001:db8::4]:4", "[2001:db8::5]:5")
-	got, err := Parse(long.Text())
+	got, err := parseLine(long.Text())
 	if err != nil || !reflect.DeepEqual(got.Addresses, long.Addresses[:MaxAddresses]) {
 		t.Errorf("got %v (%v), want %v", got.Addresses, err, long.Addresses[:MaxAddresses])
 	}
@@ -61,7 +61,7 @@ func TestCopyingMistakesAreDetected(t *testing.T) {
 	text := sampleInvitation("203.0.113.7:7946").Text()
 	refused := func(wrong string) {
 		t.Helper()
-		_, err := Parse(wrong)
+		_, err := parseLine(wrong)
 		if !errors.Is(err, ErrInvitation) {
 			t.Errorf("%q: got %v, want %v", wrong, err, ErrInvitation)
 		}
@@ -89,7 +89,7 @@ func FuzzInvitationHasOneText(f *testing.F) {
 	f.Add(sampleInvitation("203.0.113.7:7946").Text())
 	f.Add(sampleInvitation("[2001:db8::7]:7946", "10.0.0.7:1").Text())
 	f.Fuzz(func(t *testing.T, text string) {
-		if i, err := Parse(text); err == nil && i.Text() != text {
+		if i, err := parseLine(text); err == nil && i.Text() != text {
 			t.Errorf("%q is read, and written as %q", text, i.Text())
 		}
 	})
@@ -124,4 +124,13 @@ func TestEachInvitationHasDistinctKeys(t *testing.T) {
 			t.Errorf("a preamble is recognised with byte %d changed", i)
 		}
 	}
+}
+
+// parseLine parses a text that is exactly one invitation line.
+func parseLine(text string) (Invitation, error) {
+	raw, err := decodeLine(text)
+	if err != nil {
+		return Invitation{}, err
+	}
+	return parseInvitation(raw)
 }

@@ -114,13 +114,6 @@ func (m *Manager) NotifyStopping(status string) {
 	m.sendStates(status, true, "STOPPING=1")
 }
 
-// Extend extends the current start or stop timeout to the given duration from now.
-func (m *Manager) Extend(by time.Duration) {
-	if m != nil {
-		m.sendNotification(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", by.Microseconds()))
-	}
-}
-
 // NotifyAlive pings the watchdog (WatchdogSec=).
 func (m *Manager) NotifyAlive() {
 	if m != nil {
