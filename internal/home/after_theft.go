@@ -9,7 +9,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/disk"
 	"github.com/secgossip/secgossip/internal/issue"
-	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -92,7 +91,7 @@ func (h Home) MakeKeeper(root *pki.Authority, order KeeperOrder, now time.Time) 
 		if err != nil {
 			return err
 		}
-		defer by.Signer().(*keyring.SigningKey).Destroy()
+		defer destroyKey(by)
 		issued, err := issue.Issue(by, issue.Node{NodeRequest: node, Former: former}, now)
 		if err != nil {
 			return err

@@ -107,7 +107,7 @@ func (h Home) backupLocker(trust *pki.Trust, order BackupOrder) (*keyring.Locker
 	root, err := h.openRoot(trust, locker)
 	switch {
 	case err == nil:
-		root.Signer().(*keyring.SigningKey).Destroy()
+		destroyKey(root)
 	case errors.Is(err, pki.ErrRootReplaced) && !h.HasNextRoot(): // another host replaced the root key and has the new key
 	default:
 		locker.Destroy()
@@ -120,7 +120,7 @@ func (h Home) backupLocker(trust *pki.Trust, order BackupOrder) (*keyring.Locker
 // node/.
 func (h Home) backUpNode(a *archive, order BackupOrder) error {
 	dir := order.StateDir
-	files, err := h.ReadFiles(dir)
+	files, trust, err := h.readFilesAndTrust(dir)
 	if err != nil {
 		return err
 	}
@@ -133,10 +133,6 @@ func (h Home) backUpNode(a *archive, order BackupOrder) error {
 	defer o.Destroy()
 	if !o.isMachineKey {
 		a.addFile(o.path, fileRestoredUnlock)
-	}
-	trust, err := h.parseBundle(files.Bundle)
-	if err != nil {
-		return err
 	}
 	ring, from, err := h.currentKeyring(dir, o, trust)
 	if err != nil {

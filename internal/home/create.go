@@ -52,10 +52,12 @@ func (h Home) initialise(req InitRequest, now time.Time) error {
 	if err != nil {
 		return fmt.Errorf("making the root: %w", err)
 	}
+	defer destroyKey(root)
 	issuing, err := h.createNode(NodeOrder{Name: req.Node, Keeper: true, Life: req.Life}, nil, root, now)
 	if err != nil {
 		return fmt.Errorf("making node %q: %w", req.Node, err)
 	}
+	defer destroyKey(issuing)
 	token, err := h.createClient(operatorRequest(req.Life), req.RPCAddr, issuing, now)
 	if err != nil {
 		return fmt.Errorf("making the operator: %w", err)
@@ -71,7 +73,7 @@ func (h Home) initialise(req InitRequest, now time.Time) error {
 }
 
 // createRoot creates the root key and certificate, and writes them to ca/.
-func (h Home) createRoot(req InitRequest, now time.Time) (*pki.Authority, error) {
+func (h Home) createRoot(req InitRequest, now time.Time) (_ *pki.Authority, err error) {
 	if err := keyring.CheckNewPassphrase(req.Passphrase); err != nil {
 		return nil, err
 	}
@@ -79,6 +81,7 @@ func (h Home) createRoot(req InitRequest, now time.Time) (*pki.Authority, error)
 	if err != nil {
 		return nil, err
 	}
+	defer destroyOnError(&err, key)
 	der, err := pki.NewRoot(req.Cluster, key, now)
 	if err != nil {
 		return nil, err
@@ -113,7 +116,7 @@ func newAuthority(trust *pki.Trust, certificate []byte, key *keyring.SigningKey)
 
 // createNode creates the keys and files of a node. If ring is nil, the node founds the cluster. It returns the authority
 // that signed the node: by, or the new issuing key of a keeper.
-func (h Home) createNode(order NodeOrder, ring *keyring.Keyring, by *pki.Authority, now time.Time) (*pki.Authority, error) {
+func (h Home) createNode(order NodeOrder, ring *keyring.Keyring, by *pki.Authority, now time.Time) (_ *pki.Authority, err error) {
 	if err := os.MkdirAll(h.filePath("node"), 0o700); err != nil {
 		return nil, err
 	}
@@ -128,15 +131,18 @@ func (h Home) createNode(order NodeOrder, ring *keyring.Keyring, by *pki.Authori
 		if by, err = h.createIssuer(order.Name, locker, by, now); err != nil {
 			return nil, err
 		}
+		defer destroyOnError(&err, by.Signer().(*keyring.SigningKey))
 	}
 	signing, err := keyring.NewSigningKey()
 	if err != nil {
 		return nil, err
 	}
+	defer signing.Destroy()
 	agreement, err := keyring.NewAgreementKey()
 	if err != nil {
 		return nil, err
 	}
+	defer agreement.Destroy()
 	node.SigningKey, node.AgreementKey = signing.Public().(ed25519.PublicKey), agreement.Public()
 	issued, err := issue.Issue(by, issue.Node{NodeRequest: node}, now)
 	if err != nil {
@@ -149,6 +155,7 @@ func (h Home) createNode(order NodeOrder, ring *keyring.Keyring, by *pki.Authori
 		if err != nil {
 			return nil, err
 		}
+		defer ring.Destroy()
 	}
 	if _, err := keyring.CreateFile(h.filePath(fileKeyring), locker, ring); err != nil {
 		return nil, err
@@ -167,11 +174,12 @@ func (h Home) writeNode(locker *keyring.Locker, signing *keyring.SigningKey, agr
 }
 
 // createIssuer creates the issuing key of a keeper and its certificates.
-func (h Home) createIssuer(name pki.Name, locker *keyring.Locker, root *pki.Authority, now time.Time) (*pki.Authority, error) {
+func (h Home) createIssuer(name pki.Name, locker *keyring.Locker, root *pki.Authority, now time.Time) (_ *pki.Authority, err error) {
 	key, err := keyring.NewSigningKey()
 	if err != nil {
 		return nil, err
 	}
+	defer destroyOnError(&err, key)
 	years, err := issue.Issue(root, issue.IssuingKey{Name: name, Key: key.Public().(ed25519.PublicKey)}, now)
 	if err != nil {
 		return nil, err
@@ -232,29 +240,16 @@ func (h Home) writeCommonFiles(bundle, config []byte) error {
 	return errors.Join(os.MkdirAll(h.DefaultStateDir().State(), 0o700), os.MkdirAll(h.DefaultStateDir().Runner(), 0o700))
 }
 
-// parseChain parses the DER certificates in c.
-func parseChain(c *tls.Certificate) ([]*x509.Certificate, error) {
-	var certs []*x509.Certificate
-	for _, der := range c.Certificate {
-		cert, err := x509.ParseCertificate(der)
-		if err != nil {
-			return nil, err
-		}
-		certs = append(certs, cert)
-	}
-	return certs, nil
+// lockedCertificate returns a TLS certificate for a chain. It uses key as a crypto.Signer, so that the
+// private key stays in locked memory.
+func lockedCertificate(certs []*x509.Certificate, key crypto.Signer) *tls.Certificate {
+	return &tls.Certificate{PrivateKey: key, Leaf: certs[0], Certificate: rawChain(certs)}
 }
 
-// lockedCertificate returns a TLS certificate for a PEM chain. It uses key as a crypto.Signer, so that the
-// private key stays in locked memory.
-func lockedCertificate(chain []byte, key crypto.Signer) (*tls.Certificate, error) {
-	certs, err := pki.ParseCertificates(chain)
-	if err != nil {
-		return nil, err
+// rawChain returns the DER encodings of certs.
+func rawChain(certs []*x509.Certificate) (raw [][]byte) {
+	for _, cert := range certs {
+		raw = append(raw, cert.Raw)
 	}
-	out := &tls.Certificate{PrivateKey: key, Leaf: certs[0]}
-	for _, c := range certs {
-		out.Certificate = append(out.Certificate, c.Raw)
-	}
-	return out, nil
+	return raw
 }

@@ -58,11 +58,7 @@ func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask P
 	if err := target.CheckVacant(); err != nil {
 		return err
 	}
-	bundle, err := h.plainBundle()
-	if err != nil {
-		return err
-	}
-	trust, err := h.parseBundle(bundle)
+	bundle, trust, err := h.plainBundle()
 	if err != nil {
 		return err
 	}
@@ -79,6 +75,7 @@ func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask P
 	if err != nil {
 		return err
 	}
+	defer destroyKey(by)
 	o, err := h.unlockKeys(order.Unlock)
 	if err != nil {
 		return err
@@ -94,6 +91,9 @@ func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask P
 		by, err := draft.createNode(order, ring.Keyring(), by, now)
 		if err != nil {
 			return fmt.Errorf("making node %q: %w", order.Name, err)
+		}
+		if order.Keeper {
+			defer destroyKey(by)
 		}
 		if len(order.Grants) > 0 {
 			client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life}
@@ -114,11 +114,7 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 	if err := target.CheckVacant(); err != nil {
 		return err
 	}
-	bundle, err := h.plainBundle()
-	if err != nil {
-		return err
-	}
-	trust, err := h.parseBundle(bundle)
+	bundle, trust, err := h.plainBundle()
 	if err != nil {
 		return err
 	}
@@ -135,6 +131,7 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 	if err != nil {
 		return err
 	}
+	defer destroyKey(by)
 	var token []byte
 	err = target.buildAtomically(ctx, func(draft Home) error {
 		client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life, Final: order.Final}
@@ -199,18 +196,20 @@ func (h Home) LoadIssuer(unlock Unlock, trust *pki.Trust) (*pki.Authority, error
 	if err != nil {
 		return nil, h.explainSealed(o, fileIssuerKey, err)
 	}
-	return h.loadAuthority(trust, fileIssuerCert, key)
+	return h.loadAuthority(trust, key)
 }
 
-// loadAuthority returns the signing authority for key and the certificates in the named file.
-func (h Home) loadAuthority(trust *pki.Trust, name string, key *keyring.SigningKey) (*pki.Authority, error) {
-	cert, err := os.ReadFile(h.filePath(name))
+// loadAuthority returns the signing authority for key and the certificates of this keeper. After an error it
+// destroys key.
+func (h Home) loadAuthority(trust *pki.Trust, key *keyring.SigningKey) (_ *pki.Authority, err error) {
+	defer destroyOnError(&err, key)
+	cert, err := os.ReadFile(h.filePath(fileIssuerCert))
 	if err != nil {
-		return nil, h.explainFileError(name, err)
+		return nil, h.explainFileError(fileIssuerCert, err)
 	}
 	by, err := newAuthority(trust, cert, key)
 	if err != nil {
-		return nil, h.explainFileError(name, fmt.Errorf("%q: %w", h.filePath(name), err))
+		return nil, h.explainFileError(fileIssuerCert, fmt.Errorf("%q: %w", h.filePath(fileIssuerCert), err))
 	}
 	if own, err := h.Signer(h.DefaultStateDir()); err == nil { // a home without a node has no key to bind
 		by.BindNode(own.Key)

@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/ed25519"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -48,11 +49,7 @@ func (h Home) LoadNode(unlock Unlock, now time.Time) (*Node, error) {
 // keeper, whose epoch keys must survive a power cut of all hosts.
 func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, confine func() error, now time.Time) (_ *Node, err error) {
 	// Read the public files first, so that a missing node is reported before any unlock error.
-	files, err := h.ReadFiles(dir)
-	if err != nil {
-		return nil, err
-	}
-	trust, err := h.parseBundle(files.Bundle)
+	files, trust, err := h.readFilesAndTrust(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -60,26 +57,24 @@ func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, confine f
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			o.Destroy()
-		}
-	}()
+	defer destroyOnError(&err, o)
 	signing, err := keyring.LoadSigningKey(h.filePath(fileSigningKey), o.Locker)
 	if err != nil {
 		return nil, h.explainSealed(o, fileSigningKey, err)
 	}
+	defer destroyOnError(&err, signing)
 	agreement, err := keyring.LoadAgreementKey(h.filePath(fileAgreementKey), o.Locker)
 	if err != nil {
 		return nil, h.explainSealed(o, fileAgreementKey, err)
 	}
-	issued, err := h.checkIssued(files, trust, signing, agreement.Public(), now)
+	defer destroyOnError(&err, agreement)
+	certificate, credential, err := h.checkIssued(files, trust, signing, agreement.Public(), now)
 	if err != nil {
 		return nil, err
 	}
 	issuer := h.addCurrentIssuer(trust, now)
 	if inMemory {
-		if err = checkInMemory(issued.credential); err != nil {
+		if err = checkInMemory(credential); err != nil {
 			return nil, err
 		}
 	}
@@ -95,22 +90,21 @@ func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, confine f
 	if err != nil {
 		return nil, err
 	}
+	defer destroyOnError(&err, ring.Keyring())
 	if err = secgossip.CheckKeyring(ring.Keyring(), trust); err != nil {
-		ring.Keyring().Destroy()
 		return nil, h.explainIdentityError(fileKeyring, err)
 	}
 	if inMemory {
 		if err = ring.MemoryOnly(); err != nil {
-			ring.Keyring().Destroy()
 			return nil, h.explainFileError(fileKeyring, err)
 		}
 	}
 	o.SealOnly()
-	n := &Node{Trust: trust, Keyring: ring, Credential: issued.credential, Issuer: issuer, home: h, locker: o.Locker}
-	n.certificate.Store(issued.certificate)
+	n := &Node{Trust: trust, Keyring: ring, Credential: credential, Issuer: issuer, home: h, locker: o.Locker}
+	n.certificate.Store(certificate)
 	n.Identity = secgossip.Identity{
-		Name:        issued.credential.Name,
-		Credential:  issued.rawCredential,
+		Name:        credential.Name,
+		Credential:  files.Credential,
 		Certificate: func() (*tls.Certificate, error) { return n.certificate.Load(), nil },
 		Signing:     signing,
 		Agreement:   agreement,
@@ -144,14 +138,19 @@ func (f *VerifiedIdentity) Use() error { return f.use() }
 // VerifyRenewal verifies that a renewed certificate and credential are valid for this node's name and keys. It
 // changes nothing.
 func (n *Node) VerifyRenewal(certificate, credential []byte, now time.Time) (*VerifiedIdentity, error) {
-	issued, err := n.home.checkIssued(Files{Certificate: certificate, Credential: credential}, n.Trust, n.Identity.Signing, n.Identity.Agreement.Public(), now)
+	return n.verifyFiles(Files{Certificate: certificate, Credential: credential}, n.Trust, now)
+}
+
+// verifyFiles verifies with trust that the certificate and credential in files have this node's name and keys.
+func (n *Node) verifyFiles(files Files, trust *pki.Trust, now time.Time) (*VerifiedIdentity, error) {
+	certificate, credential, err := n.home.checkIssued(files, trust, n.Identity.Signing, n.Identity.Agreement.Public(), now)
 	if err != nil {
 		return nil, err
 	}
-	if issued.credential.Name != n.Identity.Name {
+	if credential.Name != n.Identity.Name {
 		return nil, n.home.keyMismatchError(fileNodeCred)
 	}
-	return &VerifiedIdentity{issued.rawCredential, issued.credential, func() error { n.certificate.Store(issued.certificate); return nil }}, nil
+	return &VerifiedIdentity{files.Credential, credential, func() error { n.certificate.Store(certificate); return nil }}, nil
 }
 
 // Current returns the identity that the node had when it was loaded.
@@ -166,85 +165,65 @@ func (n *Node) Reread(files Files, now time.Time) (*VerifiedIdentity, error) {
 	if err != nil {
 		return nil, err
 	}
-	issued, err := n.home.checkIssued(files, trust, n.Identity.Signing, n.Identity.Agreement.Public(), now)
+	verified, err := n.verifyFiles(files, trust, now)
 	if err != nil {
 		return nil, err
 	}
-	if issued.credential.Name != n.Identity.Name {
-		return nil, n.home.keyMismatchError(fileNodeCred)
-	}
-	use := func() error {
-		if err := n.Trust.Replace(files.Bundle); err != nil {
-			return n.home.explainIdentityError(fileBundle, err)
+	useCertificate := verified.use
+	verified.use = func() error {
+		if err := n.home.replaceTrust(n.Trust, files.Bundle, trust.Issuers(), now); err != nil {
+			return err
 		}
-		for _, issuer := range trust.Issuers() {
-			// The issuers were verified against the same roots. If there are too many issuers, a credential
-			// fails to verify later, and that error is reported.
-			_, _ = n.Trust.AddIssuer(issuer, now)
-		}
-		n.certificate.Store(issued.certificate)
-		return nil
+		return useCertificate()
 	}
-	return &VerifiedIdentity{issued.rawCredential, issued.credential, use}, nil
-}
-
-// nodeIdentity holds a node's verified certificate and credential.
-type nodeIdentity struct {
-	certificate   *tls.Certificate
-	rawCredential []byte // signed encoding of credential
-	credential    *pki.Credential
+	return verified, nil
 }
 
 // checkIssued verifies a node's certificate and credential, and checks that they match the given keys. It
 // adds the issuer from the certificate chain to trust.
-func (h Home) checkIssued(files Files, trust *pki.Trust, signing crypto.Signer, agreement [32]byte, now time.Time) (nodeIdentity, error) {
-	own, err := lockedCertificate(files.Certificate, signing)
-	if err != nil {
-		return nodeIdentity{}, h.damagedFileError(fileNodeCert, err)
+func (h Home) checkIssued(files Files, trust *pki.Trust, signing crypto.Signer, agreement [32]byte, now time.Time) (*tls.Certificate, *pki.Credential, error) {
+	certs, credential, err := h.checkNode(files, trust, now)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case !credential.SigningKey.Equal(signing.Public().(ed25519.PublicKey)):
+		return nil, nil, h.keyMismatchError(fileSigningKey)
+	case credential.AgreementKey != agreement:
+		return nil, nil, h.keyMismatchError(fileAgreementKey)
 	}
-	raw := files.Credential
-	credential, err := h.checkNode(trust, own, raw, now)
-	if err != nil {
-		return nodeIdentity{}, err
-	}
-	if !credential.SigningKey.Equal(signing.Public().(ed25519.PublicKey)) {
-		return nodeIdentity{}, h.keyMismatchError(fileSigningKey)
-	}
-	if credential.AgreementKey != agreement {
-		return nodeIdentity{}, h.keyMismatchError(fileAgreementKey)
-	}
-	return nodeIdentity{certificate: own, rawCredential: raw, credential: credential}, nil
+	return lockedCertificate(certs, signing), credential, nil
 }
 
-// checkNode verifies a node's certificate and credential against the trusted roots and against each other.
-func (h Home) checkNode(trust *pki.Trust, own *tls.Certificate, rawCredential []byte, now time.Time) (*pki.Credential, error) {
-	certs, err := parseChain(own)
+// checkNode verifies a node's certificate and credential against the trusted roots and against each other. It adds
+// the issuer from the certificate chain to trust.
+func (h Home) checkNode(files Files, trust *pki.Trust, now time.Time) ([]*x509.Certificate, *pki.Credential, error) {
+	certs, err := pki.ParseCertificates(files.Certificate)
 	if err != nil {
-		return nil, h.damagedFileError(fileNodeCert, err)
+		return nil, nil, h.damagedFileError(fileNodeCert, err)
 	}
 	identity, err := trust.VerifyChain(certs, now, pki.KindNode)
 	if errors.Is(err, pki.ErrRootReplaced) { // let the node start, so that a keeper can renew it
 		identity, err = pki.IdentityOf(certs[0], trust.ClusterName())
 	}
 	if err != nil {
-		return nil, h.explainIdentityError(fileNodeCert, err)
+		return nil, nil, h.explainIdentityError(fileNodeCert, err)
 	}
 	for _, issuer := range certs[1:] {
 		if _, err := trust.AddIssuer(issuer.Raw, now); err != nil {
-			return nil, h.explainIdentityError(fileNodeCert, err)
+			return nil, nil, h.explainIdentityError(fileNodeCert, err)
 		}
 	}
-	credential, err := trust.VerifyCredential(rawCredential, now)
+	credential, err := trust.VerifyCredential(files.Credential, now)
 	if errors.Is(err, pki.ErrRootReplaced) {
-		credential, err = trust.ReadVerified(rawCredential) // all other checks have passed
+		credential, err = trust.ReadVerified(files.Credential) // all other checks have passed
 	}
 	if err != nil {
-		return nil, h.explainIdentityError(fileNodeCred, err)
+		return nil, nil, h.explainIdentityError(fileNodeCred, err)
 	}
 	if err := credential.Matches(identity); err != nil {
-		return nil, h.explainIdentityError(fileNodeCred, err)
+		return nil, nil, h.explainIdentityError(fileNodeCred, err)
 	}
-	return credential, nil
+	return certs, credential, nil
 }
 
 // Client holds the certificate, key and token that a client needs to call an agent.
@@ -294,11 +273,7 @@ func (h Home) loadClientWithoutKey(now time.Time) (*Client, error) {
 	if err != nil {
 		return nil, h.explainFileError(fileClientCert, err)
 	}
-	own, err := lockedCertificate(chain, nil)
-	if err != nil {
-		return nil, h.damagedFileError(fileClientCert, err)
-	}
-	certs, err := parseChain(own)
+	certs, err := pki.ParseCertificates(chain)
 	if err != nil {
 		return nil, h.damagedFileError(fileClientCert, err)
 	}
@@ -315,7 +290,7 @@ func (h Home) loadClientWithoutKey(now time.Time) (*Client, error) {
 		return nil, h.explainFileError(fileClientRPC, err)
 	}
 	return &Client{
-		home: h, Name: identity.Name, Trust: trust, Certificate: own,
+		home: h, Name: identity.Name, Trust: trust, Certificate: lockedCertificate(certs, nil),
 		Token: token, RPCAddr: rpcAddr, revocations: secgossip.OpenRevocationList(h.filePath(dirClientState), trust),
 	}, nil
 }
@@ -436,25 +411,19 @@ func (h Home) readBundle() ([]byte, error) {
 // and for comments.
 const maxBundle = 64 << 10
 
-// plainBundle returns the current bundle as plain PEM that other programs can read. New homes receive this
-// form.
-func (h Home) plainBundle() ([]byte, error) {
+// plainBundle returns the current bundle as plain PEM that other programs can read, and its trust. New homes
+// receive this form.
+func (h Home) plainBundle() ([]byte, *pki.Trust, error) {
 	bundle, err := h.currentBundle()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if _, err := h.parseBundle(bundle); err != nil {
-		return nil, err
+	trust, err := h.parseBundle(bundle)
+	if err != nil {
+		return nil, nil, err
 	}
 	certs, err := pki.ParseCertificates(bundle)
-	if err != nil {
-		return nil, err
-	}
-	var raw [][]byte
-	for _, cert := range certs {
-		raw = append(raw, cert.Raw)
-	}
-	return pki.EncodeCertificates(raw), nil
+	return pki.EncodeCertificates(rawChain(certs)), trust, err
 }
 
 func (h Home) loadTrust() (*pki.Trust, error) {

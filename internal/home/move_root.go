@@ -20,7 +20,7 @@ import (
 func (h Home) MoveRoot(backupPath string, order BackupOrder, passphraseFile string, now time.Time) error {
 	switch {
 	case !h.HasRoot():
-		return &Problem{Err: fmt.Errorf("%s is %w for this: the root is not here", h, ErrMissing), Next: "there is nothing to do, unless another host has it"}
+		return h.missingRootError("there is nothing to do, unless another host has it")
 	case h.HasNextRoot():
 		return &Problem{Err: errors.New("the root is being replaced"), Next: "complete that first, by `secgossip pki rotate`"}
 	}

@@ -2,7 +2,6 @@ package home
 
 import (
 	"crypto/ed25519"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +28,16 @@ func (h Home) ReadFiles(dir StateDir) (Files, error) {
 		files = h.preferRenewed(dir, files)
 	}
 	return files, err
+}
+
+// readFilesAndTrust is like ReadFiles, and also parses the bundle.
+func (h Home) readFilesAndTrust(dir StateDir) (Files, *pki.Trust, error) {
+	files, err := h.ReadFiles(dir)
+	if err != nil {
+		return Files{}, nil, err
+	}
+	trust, err := h.parseBundle(files.Bundle)
+	return files, trust, err
 }
 
 func (h Home) readFiles() (Files, error) {
@@ -92,19 +101,15 @@ type PublicIdentity struct {
 
 // LoadPublic reads and verifies the public identity files of this home's node.
 func (h Home) LoadPublic(dir StateDir, now time.Time) (*PublicIdentity, error) {
-	files, err := h.ReadFiles(dir)
+	files, trust, err := h.readFilesAndTrust(dir)
 	if err != nil {
 		return nil, err
 	}
-	trust, err := h.parseBundle(files.Bundle)
+	_, credential, err := h.checkNode(files, trust, now)
 	if err != nil {
 		return nil, err
 	}
-	name, err := h.checkPublic(files, trust, now)
-	if err != nil {
-		return nil, err
-	}
-	return &PublicIdentity{Trust: trust, Name: name}, nil
+	return &PublicIdentity{Trust: trust, Name: credential.Name}, nil
 }
 
 // Signer holds the name, public signing key and cluster of a home's node.
@@ -117,11 +122,7 @@ type Signer struct {
 // Signer returns the name and public key in the certificate of this home's node. It does not verify the
 // certificate, so it also works after expiry.
 func (h Home) Signer(dir StateDir) (Signer, error) {
-	files, err := h.ReadFiles(dir)
-	if err != nil {
-		return Signer{}, err
-	}
-	trust, err := h.parseBundle(files.Bundle)
+	files, trust, err := h.readFilesAndTrust(dir)
 	if err != nil {
 		return Signer{}, err
 	}
@@ -143,40 +144,24 @@ func (p *PublicIdentity) Reread(h Home, files Files, now time.Time) (use func() 
 	if err != nil {
 		return nil, err
 	}
-	name, err := h.checkPublic(files, trust, now)
+	_, credential, err := h.checkNode(files, trust, now)
 	if err != nil {
 		return nil, err
 	}
-	if name != p.Name {
-		return nil, h.explainIdentityError(fileNodeCred, fmt.Errorf("%w: of node %q, and this is %q", pki.ErrMismatch, name, p.Name))
+	if credential.Name != p.Name {
+		return nil, h.explainIdentityError(fileNodeCred, fmt.Errorf("%w: of node %q, and this is %q", pki.ErrMismatch, credential.Name, p.Name))
 	}
-	return func() error {
-		if err := p.Trust.Replace(files.Bundle); err != nil {
-			return h.explainIdentityError(fileBundle, err)
-		}
-		for _, issuer := range trust.Issuers() {
-			// The issuers were verified against the same roots. If there are too many issuers, the token of
-			// an event fails to verify later, and that error is reported.
-			_, _ = p.Trust.AddIssuer(issuer, now)
-		}
-		return nil
-	}, nil
+	return func() error { return h.replaceTrust(p.Trust, files.Bundle, trust.Issuers(), now) }, nil
 }
 
-// checkPublic verifies the certificate and credential, and returns the node name. It adds the issuer from the
-// certificate chain to trust.
-func (h Home) checkPublic(files Files, trust *pki.Trust, now time.Time) (pki.Name, error) {
-	certs, err := pki.ParseCertificates(files.Certificate)
-	if err != nil {
-		return "", h.damagedFileError(fileNodeCert, err)
+// replaceTrust replaces the roots of trust with those of bundle, and adds issuers that were verified against bundle.
+func (h Home) replaceTrust(trust *pki.Trust, bundle []byte, issuers [][]byte, now time.Time) error {
+	if err := trust.Replace(bundle); err != nil {
+		return h.explainIdentityError(fileBundle, err)
 	}
-	own := new(tls.Certificate)
-	for _, cert := range certs {
-		own.Certificate = append(own.Certificate, cert.Raw)
+	for _, issuer := range issuers {
+		// If there are too many issuers, a credential or token fails to verify later, and that error is reported.
+		_, _ = trust.AddIssuer(issuer, now)
 	}
-	credential, err := h.checkNode(trust, own, files.Credential, now)
-	if err != nil {
-		return "", err
-	}
-	return credential.Name, nil
+	return nil
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -35,11 +34,7 @@ type Recovery struct {
 // PlanRecovery decides which nodes stay trusted after a theft, based on the member records that this home's
 // agent has stored. It changes nothing.
 func (h Home) PlanRecovery(dir StateDir, theft Theft, now time.Time) (*Recovery, error) {
-	files, err := h.ReadFiles(dir)
-	if err != nil {
-		return nil, err
-	}
-	trust, err := h.parseBundle(files.Bundle)
+	files, trust, err := h.readFilesAndTrust(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +69,7 @@ func (r *Recovery) Sign(order RecoveryOrder, ask Passphrase) (done RecoveryResul
 	if err != nil {
 		return done, err
 	}
-	defer root.Signer().(*keyring.SigningKey).Destroy()
+	defer destroyKey(root)
 	list, evictions, err := r.savedState.SignRecovery(root, r.Recovery, order.Reason, time.Now())
 	if err != nil {
 		return done, err

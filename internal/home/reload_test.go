@@ -3,6 +3,7 @@ package home
 import (
 	"crypto/ed25519"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"os"
 	"testing"
@@ -154,4 +155,9 @@ func reload(n *Node) ([]byte, *pki.Credential, error) {
 		return nil, nil, err
 	}
 	return fresh.Raw, fresh.Credential, fresh.Use()
+}
+
+// parseChain parses the DER certificates in c.
+func parseChain(c *tls.Certificate) ([]*x509.Certificate, error) {
+	return pki.ParseCertificates(pki.EncodeCertificates(c.Certificate))
 }

@@ -24,11 +24,7 @@ func (h Home) StoreRenewal(dir StateDir, renewed Files, now time.Time) error {
 
 // renewedFiles verifies the input of StoreRenewal and returns the files to write.
 func (h Home) renewedFiles(dir StateDir, renewed Files, now time.Time) ([]disk.File, error) {
-	files, err := h.ReadFiles(dir)
-	if err != nil {
-		return nil, err
-	}
-	trust, err := h.parseBundle(files.Bundle)
+	files, trust, err := h.readFilesAndTrust(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +32,7 @@ func (h Home) renewedFiles(dir StateDir, renewed Files, now time.Time) ([]disk.F
 	if err != nil {
 		return nil, err
 	}
-	if _, err := h.checkPublic(renewed, trust, now); err != nil {
+	if _, _, err := h.checkNode(renewed, trust, now); err != nil {
 		return nil, err
 	}
 	if err := checkSameNode(trust, files.Credential, renewed.Credential); err != nil {

@@ -125,11 +125,7 @@ func RenewedClient(c *Client, answer []byte, now time.Time) (*Client, error) {
 // withRenewedIdentity returns a copy of c with a new certificate and token. Both must be unexpired, have the
 // client's name and key, and be valid under the client's trust lists.
 func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time) (*Client, error) {
-	own, err := lockedCertificate(pki.EncodeCertificates(chain), c.Key)
-	if err != nil {
-		return nil, err
-	}
-	certs, err := parseChain(own)
+	certs, err := pki.ParseCertificates(pki.EncodeCertificates(chain))
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +142,7 @@ func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time)
 		}
 	}
 	renewed := *c
-	renewed.Certificate, renewed.Token = own, rpcauth.TokenText(token)
+	renewed.Certificate, renewed.Token = lockedCertificate(certs, c.Key), rpcauth.TokenText(token)
 	return &renewed, renewed.CheckToken(now)
 }
 
@@ -161,10 +157,6 @@ func RereadClient(c *Client, now time.Time) *Client {
 	if err != nil || !certs[0].NotAfter.After(c.Certificate.Leaf.NotAfter) {
 		return c
 	}
-	var raw [][]byte
-	for _, cert := range certs {
-		raw = append(raw, cert.Raw)
-	}
 	text, err := c.home.readToken()
 	if err != nil {
 		return c
@@ -173,7 +165,7 @@ func RereadClient(c *Client, now time.Time) *Client {
 	if err != nil {
 		return c
 	}
-	if again, err := withRenewedIdentity(c, raw, token, now); err == nil {
+	if again, err := withRenewedIdentity(c, rawChain(certs), token, now); err == nil {
 		return again
 	}
 	return c

@@ -7,7 +7,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/disk"
 	"github.com/secgossip/secgossip/internal/issue"
-	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -19,10 +18,7 @@ func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.
 	case !h.HasIssuer():
 		return time.Time{}, &Problem{Err: fmt.Errorf("%s is %w as a keeper: it has no issuing CA", h, ErrMissing), Next: "run this on a keeper"}
 	case !h.HasRoot():
-		return time.Time{}, &Problem{
-			Err:  fmt.Errorf("%s is %w for this: the root is not here", h, ErrMissing),
-			Next: "name a backup that has it by --root-file",
-		}
+		return time.Time{}, h.missingRootError("name a backup that has it by --root-file")
 	}
 	trust, err := h.loadTrustWithRevocations(dir, now)
 	if err != nil {
@@ -32,7 +28,7 @@ func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.
 	if err != nil {
 		return time.Time{}, err
 	}
-	defer by.Signer().(*keyring.SigningKey).Destroy()
+	defer destroyKey(by)
 	years, err := h.signIssuerCertificates(by, ask, now)
 	if err != nil {
 		return time.Time{}, err
@@ -51,7 +47,7 @@ func (h Home) signIssuerCertificates(by *pki.Authority, ask Passphrase, now time
 	if err != nil {
 		return nil, err
 	}
-	defer root.Signer().(*keyring.SigningKey).Destroy()
+	defer destroyKey(root)
 	years, err := issue.Issue(root, issue.IssuingKey{Former: by}, now)
 	return pki.EncodeCertificates(years.Chain), err
 }

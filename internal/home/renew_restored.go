@@ -41,9 +41,20 @@ func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time
 	if err != nil {
 		return err
 	}
-	by, err := h.renewRestoredIssuer(restored, trust, passphrase, now)
-	if restored.Ended = by == nil; err != nil || by == nil {
+	by, err := h.openIssuer(trust)
+	if err != nil {
 		return err
+	}
+	defer destroyKey(by)
+	if by, err = h.renewRestoredIssuer(restored, by, passphrase, now); err != nil {
+		return err
+	}
+	issuer := by.Certificate(now)
+	if restored.Ended = errors.Is(pki.CheckTime(issuer.NotBefore, issuer.NotAfter, now), pki.ErrExpired); restored.Ended {
+		return nil
+	}
+	if _, err := trust.AddIssuer(issuer.Raw, now); err != nil {
+		return h.explainIdentityError(fileIssuerCert, err)
 	}
 	if former.Term().Overdue(former.NotAfter, now) {
 		if err := h.renewRestoredIdentity(restored, "node "+string(former.Name), by, issue.NodeRenewal{Former: former}, now); err != nil {
@@ -101,37 +112,24 @@ func (h Home) verifyPastCredential(files Files, pastTime time.Time) (*pki.Creden
 	return former, nil
 }
 
-// renewRestoredIssuer opens the issuing key of this home, and renews its certificates if they are overdue. It returns nil if
-// the certificates have expired and cannot be renewed.
-func (h Home) renewRestoredIssuer(restored *RestoreResult, trust *pki.Trust, passphrase []byte, now time.Time) (*pki.Authority, error) {
-	by, err := h.openIssuer(trust)
-	if err != nil {
+// renewRestoredIssuer renews the certificates of the issuing key if they are overdue and the root key can sign them. It
+// returns the authority for the same key with the current certificates.
+func (h Home) renewRestoredIssuer(restored *RestoreResult, by *pki.Authority, passphrase []byte, now time.Time) (*pki.Authority, error) {
+	if issuer := by.Certificate(now); !pki.TermOf(issuer).Overdue(issuer.NotAfter, now) || !h.HasRoot() {
+		return by, nil
+	}
+	years, err := h.signIssuerCertificates(by, func() ([]byte, error) { return bytes.Clone(passphrase), nil }, now)
+	switch {
+	case errors.Is(err, pki.ErrRootReplaced), errors.Is(err, pki.ErrNotListed):
+		return by, nil // the backup is still restored
+	case err != nil:
+		return nil, fmt.Errorf("renewing the issuing CA: %w", err)
+	}
+	if err := h.replaceFile(fileIssuerCert, years); err != nil {
 		return nil, err
 	}
-	if issuer := by.Certificate(now); pki.TermOf(issuer).Overdue(issuer.NotAfter, now) && h.HasRoot() {
-		years, err := h.signIssuerCertificates(by, func() ([]byte, error) { return bytes.Clone(passphrase), nil }, now)
-		switch {
-		case errors.Is(err, pki.ErrRootReplaced), errors.Is(err, pki.ErrNotListed): // the backup is still restored
-		case err != nil:
-			return nil, fmt.Errorf("renewing the issuing CA: %w", err)
-		default:
-			if err := h.replaceFile(fileIssuerCert, years); err != nil {
-				return nil, err
-			}
-			if by, err = h.openIssuer(trust); err != nil {
-				return nil, err
-			}
-			restored.Renewed = append(restored.Renewed, "its issuing CA")
-		}
-	}
-	issuer := by.Certificate(now)
-	if errors.Is(pki.CheckTime(issuer.NotBefore, issuer.NotAfter, now), pki.ErrExpired) {
-		return nil, nil
-	}
-	if _, err := trust.AddIssuer(issuer.Raw, now); err != nil {
-		return nil, h.explainIdentityError(fileIssuerCert, err)
-	}
-	return by, nil
+	restored.Renewed = append(restored.Renewed, "its issuing CA")
+	return h.loadAuthority(by.Trust(), by.Signer().(*keyring.SigningKey))
 }
 
 // openIssuer is like LoadIssuer for a restored home. It uses the unlock secret from the backup, if there is
@@ -149,7 +147,7 @@ func (h Home) openIssuer(trust *pki.Trust) (*pki.Authority, error) {
 	if err != nil {
 		return nil, h.explainFileError(fileIssuerKey, err)
 	}
-	return h.loadAuthority(trust, fileIssuerCert, key)
+	return h.loadAuthority(trust, key)
 }
 
 // renewRestoredClient renews the certificate and token of this home's client if they are overdue.

@@ -144,7 +144,7 @@ func (h Home) checkRoot(trust *pki.Trust, passphrase []byte) error {
 	case err != nil:
 		return err
 	}
-	defer root.Signer().(*keyring.SigningKey).Destroy()
+	defer destroyKey(root)
 	if h.HasNextRoot() {
 		return nil
 	}

@@ -50,6 +50,7 @@ func (h Home) NarrowToken(path string, order NarrowOrder, ask Passphrase, now ti
 	if err != nil {
 		return nil, err
 	}
+	defer destroyKey(by)
 	issued, err := issue.Issue(by, issue.RestrictedToken{Former: former, Grants: order.Grants}, now)
 	if err != nil {
 		return nil, err

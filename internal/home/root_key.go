@@ -70,7 +70,7 @@ func (h Home) RevokeByRoot(order RevokeOrder, ask Passphrase, now time.Time) (si
 	if err != nil {
 		return nil, nil, err
 	}
-	defer root.Signer().(*keyring.SigningKey).Destroy()
+	defer destroyKey(root)
 	return h.readKnownCluster(order.StateDir, trust, now).RevokeByRoot(root, secgossip.RevocationRequest{
 		Verb: secgossip.Verb(order.Verb), Name: order.Name, Reason: order.Reason,
 	}, now)
@@ -86,4 +86,9 @@ func (h Home) unlockRoot(trust *pki.Trust, ask Passphrase) (*pki.Authority, erro
 		}
 	}
 	return h.issuingAuthority(trust, Unlock{}, true, ask)
+}
+
+// missingRootError returns the error for a command that needs the root key in this home.
+func (h Home) missingRootError(hint string) error {
+	return &Problem{Err: fmt.Errorf("%s is %w for this: the root is not here", h, ErrMissing), Next: hint}
 }

@@ -45,10 +45,7 @@ func (h Home) CheckSuccession(order SuccessionOrder) error {
 	trust := order.Trust
 	switch {
 	case !h.HasRoot():
-		return &Problem{
-			Err:  fmt.Errorf("%s is %w for this: the root is not here", h, ErrMissing),
-			Next: "name a backup that has it by --root-file",
-		}
+		return h.missingRootError("name a backup that has it by --root-file")
 	case trust.IsRootChanging() && !h.HasNextRoot() && !order.Again:
 		return &Problem{
 			Err:  fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w", h, ErrOtherSuccession),
@@ -117,13 +114,15 @@ func (h Home) ReplaceRoot(order SuccessionOrder, now time.Time) (*Succession, er
 		// passphrase.
 		var resumed error
 		if s.root, resumed = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot); resumed == nil {
+			key.Destroy()
 			return s, nil
 		}
 	}
 	if err != nil {
+		key.Destroy()
 		return nil, err
 	}
-	defer old.Signer().(*keyring.SigningKey).Destroy()
+	defer destroyKey(old)
 	if key == nil {
 		if key, err = h.makeNextRoot(order); err != nil {
 			return nil, err
@@ -257,7 +256,7 @@ func (s *Succession) Finish(notify func(certificates [][]byte) error, now time.T
 func (s *Succession) Certificates() [][]byte { return s.Trust.Issuers() }
 
 // Close wipes the new root key from memory.
-func (s *Succession) Close() { s.root.Signer().(*keyring.SigningKey).Destroy() }
+func (s *Succession) Close() { destroyKey(s.root) }
 
 // saveSuccession adds the new certificates to the home's bundle.pem.
 func (s *Succession) saveSuccession() error { return s.home.replaceFiles(s.newBundle) }

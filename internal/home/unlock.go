@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
 )
 
 // Unlock names the file with the secret that encrypts a node's keys. The zero value selects the systemd
@@ -159,4 +160,14 @@ func (h Home) explainSealed(o unlocker, name string, err error) error {
 		next = resealHint
 	}
 	return &Problem{Err: fmt.Errorf("%w; tried %s", err, o.description), Next: next}
+}
+
+// destroyKey wipes the private key of an authority that this package has opened or created.
+func destroyKey(authority *pki.Authority) { authority.Signer().(*keyring.SigningKey).Destroy() }
+
+// destroyOnError wipes secret if *err is not nil. A function that returns the secret to its caller defers this call.
+func destroyOnError(err *error, secret interface{ Destroy() }) {
+	if *err != nil {
+		secret.Destroy()
+	}
 }
