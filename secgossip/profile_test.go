@@ -69,7 +69,7 @@ func TestDocumentHasTheValuesOfTheProfiles(t *testing.T) {
 	lines := strings.Split(string(text), "\n")
 	for _, row := range profileTable() {
 		if !slices.Contains(lines, row) {
-			t.Errorf("docs/configuration.md has not the row\n%s", row)
+			t.Errorf("docs/configuration.md lacks the row\n%s", row)
 		}
 	}
 }
@@ -86,15 +86,15 @@ func profileTable() []string {
 	}{
 		{"probe interval", func(c *memberlist.Config) any { return c.ProbeInterval }},
 		{"probe timeout", func(c *memberlist.Config) any { return c.ProbeTimeout }},
-		{"others asked to probe too", func(c *memberlist.Config) any { return c.IndirectChecks }},
-		{"suspicion", func(c *memberlist.Config) any { return c.SuspicionMult }},
-		{"longest suspicion, times the above", func(c *memberlist.Config) any { return c.SuspicionMaxTimeoutMult }},
+		{"members asked for an indirect probe", func(c *memberlist.Config) any { return c.IndirectChecks }},
+		{"suspicion multiplier", func(c *memberlist.Config) any { return c.SuspicionMult }},
+		{"longest suspicion, as a multiple of the shortest suspicion", func(c *memberlist.Config) any { return c.SuspicionMaxTimeoutMult }},
 		{"gossip interval", func(c *memberlist.Config) any { return c.GossipInterval }},
-		{"members gossiped to at a time", func(c *memberlist.Config) any { return c.GossipNodes }},
-		{"sends of each update, times log10(members)", func(c *memberlist.Config) any { return c.RetransmitMult }},
-		{"gossip to failed members for", func(c *memberlist.Config) any { return c.GossipToTheDeadTime }},
-		{"full exchange with one member every", func(c *memberlist.Config) any { return c.PushPullInterval }},
-		{"failed after about, 10 members", func(c *memberlist.Config) any {
+		{"receivers per gossip interval", func(c *memberlist.Config) any { return c.GossipNodes }},
+		{"transmissions per update, multiplied by log10(members)", func(c *memberlist.Config) any { return c.RetransmitMult }},
+		{"time that failed members still get gossip", func(c *memberlist.Config) any { return c.GossipToTheDeadTime }},
+		{"interval of full state exchanges", func(c *memberlist.Config) any { return c.PushPullInterval }},
+		{"approximate time to detect a failure among 10 members", func(c *memberlist.Config) any {
 			return time.Duration(c.SuspicionMult)*c.ProbeInterval + c.ProbeInterval
 		}},
 	} {
