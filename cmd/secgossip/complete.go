@@ -72,11 +72,7 @@ func (e *env) completeBannedNames() completer {
 		}
 		e.askForNames(func(ctx context.Context, s *session) error {
 			answer, err := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
-			for _, one := range answer.GetRevocations() {
-				if one.GetVerb() == "ban" {
-					names = append(names, one.GetName())
-				}
-			}
+			names = namesWhere(answer.GetRevocations(), func(r *secgossipv1.Revocation) (string, bool) { return r.GetName(), r.GetVerb() == "ban" })
 			return err
 		})
 		return names
@@ -85,11 +81,9 @@ func (e *env) completeBannedNames() completer {
 
 func (e *env) listMemberNames(statuses ...string) (names []string) {
 	e.askForNames(func(ctx context.Context, s *session) error {
-		for _, m := range s.fetchMembers(ctx) {
-			if len(statuses) == 0 || slices.Contains(statuses, m.GetStatus()) {
-				names = append(names, m.GetName()+"\tnode, "+m.GetStatus())
-			}
-		}
+		names = namesWhere(s.fetchMembers(ctx), func(m *secgossipv1.Member) (string, bool) {
+			return m.GetName() + "\tnode, " + m.GetStatus(), len(statuses) == 0 || slices.Contains(statuses, m.GetStatus())
+		})
 		return nil
 	})
 	return names

@@ -179,7 +179,7 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		return fmt.Errorf("the event was fired, but its result is unknown: %w", err)
 	}
 	if wait.isForHandlers {
-		e.warnOfLoneHost(req.Name, len(hosts), nodesWhere(hosts, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateNoHandler }))
+		e.warnOfLoneHost(req.Name, len(hosts), namesWhere(hosts, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateNoHandler }))
 		return resultError(event.ID, hosts)
 	}
 	return silentNodesError(missing, "`secgossip members` shows their status; a host that is back before the event expires receives it then")

@@ -13,6 +13,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -121,8 +122,8 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 }
 
 func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
-	view.Invited, view.Unrecorded, view.Silent = enrollmentViews(answer.GetInvited()), enrollmentViews(answer.GetUnrecorded()), answer.GetSilent()
-	view.isUnknown = answer.GetUnknown()
+	view.Invited, view.Unrecorded = convertAll(answer.GetInvited(), viewOfEnrollment), convertAll(answer.GetUnrecorded(), viewOfEnrollment)
+	view.Silent, view.isUnknown = answer.GetSilent(), answer.GetUnknown()
 }
 
 func (e *env) warnOfSilent(view revokedView, name string) {
@@ -145,17 +146,18 @@ func (e *env) warnOfKeeper(ctx context.Context, s *session, view revokedView, re
 	}
 }
 
-func enrollmentViews(all []*secgossipv1.Enrollment) (views []enrollmentView) {
-	for _, one := range all {
-		kind := "node"
-		if one.GetClient() {
-			kind = "client"
-		}
-		views = append(views, enrollmentView{
-			Kind: kind, Name: one.GetName(), PrincipalKey: one.GetPrincipalKey(), Since: one.GetSince().AsTime(), By: one.GetBy(), Grants: one.GetGrants(),
-		})
+func viewOfEnrollment(one *secgossipv1.Enrollment) enrollmentView {
+	return enrollmentView{
+		Kind: kindText(one.GetClient()), Name: one.GetName(), PrincipalKey: one.GetPrincipalKey(), Since: one.GetSince().AsTime(), By: one.GetBy(), Grants: one.GetGrants(),
 	}
-	return views
+}
+
+// kindText returns the kind of an identity for which the API only reports whether it is a client.
+func kindText(isClient bool) string {
+	if isClient {
+		return pki.KindClient.String()
+	}
+	return pki.KindNode.String()
 }
 
 // subjectText returns the revoked name, with a note if both a host and a client of that name were revoked.
@@ -175,12 +177,7 @@ func (view *revokedView) subjectText(name string) string {
 // showInvited prints the identities that were evicted together with a client, and the invited identities that
 // remain valid.
 func (view *revokedView) showInvited(w io.Writer, name string) {
-	var with []string
-	for _, r := range view.Revocations {
-		if r.Name != name {
-			with = append(with, r.Kind+" "+safeText(r.Name))
-		}
-	}
+	with := namesWhere(view.Revocations, func(r revocationView) (string, bool) { return r.Kind + " " + safeText(r.Name), r.Name != name })
 	if len(with) > 0 {
 		fmt.Fprintf(w, "Evicted with %s: %s.\n", safeText(name), strings.Join(with, ", "))
 	}

@@ -171,8 +171,6 @@ func viewOfFailedRun(node string, run runView) failingRun {
 	if omitted := run.StdoutOmitted + run.StderrOmitted; omitted > 0 {
 		view.Notes = append(view.Notes, fmt.Sprintf("%d bytes in the middle of the output are not shown", omitted))
 	}
-	for _, note := range run.Notes {
-		view.Notes = append(view.Notes, safeText(note))
-	}
+	view.Notes = append(view.Notes, convertAll(run.Notes, safeText)...)
 	return view
 }

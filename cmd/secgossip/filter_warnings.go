@@ -42,11 +42,7 @@ func (e *env) warnOfUnmatched(members []*secgossipv1.Member, names []string, tag
 }
 
 func namesOf(members []*secgossipv1.Member) []string {
-	names := make([]string, len(members))
-	for i, m := range members {
-		names[i] = m.GetName()
-	}
-	return names
+	return convertAll(members, (*secgossipv1.Member).GetName)
 }
 
 // noMember returns a message that no member has this name, with a suggestion if a similar name exists.

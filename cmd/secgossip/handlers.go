@@ -50,10 +50,7 @@ func newHandlersCmd(e *env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				var views []handlerView
-				for _, h := range answer.GetHandlers() {
-					views = append(views, viewOfHandler(h))
-				}
+				views := convertAll(answer.GetHandlers(), viewOfHandler)
 				return e.printResult(map[string]any{"handlers": recordsOf(answer.GetHandlers(), viewOfHandler, lastHandlerField)}, e.withHints(func(w io.Writer) { showHandlers(w, views, e.outputWidth()) }))
 			})
 		},
@@ -273,11 +270,10 @@ func showOutput(w io.Writer, what string, output []byte, omitted uint64) {
 // outputText escapes each line of a handler's output for a terminal. It replaces tabs with spaces, so that
 // stack traces stay readable.
 func outputText(output string) string {
-	lines := strings.Split(output, "\n")
-	for i, line := range lines {
-		lines[i] = safeText(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "    "))
+	escape := func(line string) string {
+		return safeText(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "    "))
 	}
-	return strings.Join(lines, "\n")
+	return strings.Join(convertAll(strings.Split(output, "\n"), escape), "\n")
 }
 
 func newReloadCmd(e *env) *cobra.Command {

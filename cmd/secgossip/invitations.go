@@ -11,7 +11,6 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/scalar"
-	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -66,36 +65,22 @@ type openInvitationView struct {
 }
 
 // listInvitations prints the invitations that can still be used at a keeper.
-func (e *env) listInvitations(ctx context.Context) error {
-	views := []openInvitationView{}
-	if err := e.callAgent(ctx, func(ctx context.Context, s *session) error {
-		answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
-		for _, one := range answer.GetInvitations() {
-			kind := pki.KindNode
-			if one.GetClient() {
-				kind = pki.KindClient
-			}
-			views = append(views, openInvitationView{
-				one.GetId(), kind.String(), one.GetName(), int(one.GetHosts()), int(one.GetUsed()), one.GetBy(), one.GetEnds().AsTime(),
-			})
-		}
-		return err
-	}); err != nil {
+func (e *env) listInvitations(ctx context.Context, s *session) error {
+	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
+	if err != nil {
 		return err
 	}
+	views := convertAll(answer.GetInvitations(), func(one *secgossipv1.OpenInvitation) openInvitationView {
+		return openInvitationView{one.GetId(), kindText(one.GetClient()), one.GetName(), int(one.GetHosts()), int(one.GetUsed()), one.GetBy(), one.GetEnds().AsTime()}
+	})
 	return e.printResult(map[string][]openInvitationView{"invitations": views}, func(w io.Writer) {
 		if len(views) == 0 {
 			fmt.Fprintln(w, "No invitation is open at this keeper.")
 			return
 		}
-		rows := [][]string{{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"}}
-		for _, one := range views {
-			rows = append(rows, []string{
-				safeText(one.ID), one.Kind, safeText(one.Name), strconv.Itoa(one.Hosts), strconv.Itoa(one.Used),
-				formatDate(one.Expires), safeText(one.By),
-			})
-		}
-		writeTable(w, rows)
+		writeTable(w, tableOf([]string{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"}, views, func(one openInvitationView) []string {
+			return []string{safeText(one.ID), one.Kind, safeText(one.Name), strconv.Itoa(one.Hosts), strconv.Itoa(one.Used), formatDate(one.Expires), safeText(one.By)}
+		}))
 		fmt.Fprintln(w, "\n`secgossip evict ID` closes one.")
 	})
 }

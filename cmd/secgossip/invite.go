@@ -45,7 +45,7 @@ func newInviteCmd(e *env) *cobra.Command {
 				if len(args) > 0 {
 					return fmt.Errorf("%w: --list takes no NAME", errUsage)
 				}
-				return e.listInvitations(cmd.Context())
+				return e.callAgent(cmd.Context(), e.listInvitations)
 			}
 			if isKind := len(args) > 1 && args[0] == "client" && !client; isKind && len(grants) > 0 {
 				client, args = true, args[1:]
@@ -240,11 +240,9 @@ func (r *refusals) add(err error, names ...pki.Name) {
 
 // asError returns one error for all refusals, or nil if the list is empty.
 func (r refusals) asError() error {
-	var all []error
-	for _, one := range r {
-		all = append(all, &home.Problem{Err: fmt.Errorf("not invited: %s: %s", strings.Join(one.names, ", "), one.reason), Next: one.hint})
-	}
-	return errors.Join(all...)
+	return errors.Join(convertAll(r, func(one refusal) error {
+		return &home.Problem{Err: fmt.Errorf("not invited: %s: %s", strings.Join(one.names, ", "), one.reason), Next: one.hint}
+	})...)
 }
 
 // parseEndpoints parses the addresses that a keeper returned for an invitation.

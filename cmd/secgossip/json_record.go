@@ -27,11 +27,7 @@ type record struct {
 
 // recordsOf converts API messages to records for JSON output.
 func recordsOf[M proto.Message, V any](messages []M, viewOf func(M) V, last protoreflect.FieldNumber) []record {
-	records := []record{}
-	for _, m := range messages {
-		records = append(records, record{viewOf(m), m.ProtoReflect(), last})
-	}
-	return records
+	return convertAll(messages, func(m M) record { return record{viewOf(m), m.ProtoReflect(), last} })
 }
 
 func (r record) MarshalJSON() ([]byte, error) {

@@ -198,13 +198,12 @@ func newKeysListCmd(e *env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				views := []epochView{}
-				for _, k := range answer.GetEpochs() {
-					views = append(views, epochView{
+				views := convertAll(answer.GetEpochs(), func(k *secgossipv1.Epoch) epochView {
+					return epochView{
 						Number: k.GetNumber(), Primary: k.GetPrimary(), State: k.GetState(), Created: k.GetCreated().AsTime(),
 						Fingerprint: k.GetFingerprint(), HeldBy: k.GetHeldBy(), Sealed: k.GetSealed(),
-					})
-				}
+					}
+				})
 				return e.printResult(map[string][]epochView{"epochs": views}, func(w io.Writer) { writeTable(w, epochRows(views)) })
 			})
 		},
@@ -212,14 +211,9 @@ func newKeysListCmd(e *env) *cobra.Command {
 }
 
 func epochRows(views []epochView) [][]string {
-	rows := [][]string{{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"}}
-	for _, v := range views {
-		rows = append(rows, []string{
-			strconv.FormatUint(v.Number, 10), safeText(v.State), v.Created.UTC().Format(time.RFC3339),
-			safeText(v.Fingerprint), strconv.Itoa(int(v.HeldBy)), strconv.FormatUint(v.Sealed, 10),
-		})
-	}
-	return rows
+	return tableOf([]string{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"}, views, func(v epochView) []string {
+		return []string{fmt.Sprint(v.Number), safeText(v.State), v.Created.UTC().Format(time.RFC3339), safeText(v.Fingerprint), fmt.Sprint(v.HeldBy), fmt.Sprint(v.Sealed)}
+	})
 }
 
 // statusView is the JSON output of `keys status`.
@@ -293,9 +287,7 @@ func describeStatus(w io.Writer, v statusView) {
 	} else {
 		fmt.Fprintf(w, "%s rotates when it is %s old.\n", safeText(v.Keeper), time.Duration(v.RotateEveryS)*time.Second)
 	}
-	rows := [][]string{{"NODE", "STATUS", "EPOCH", "STATE"}}
-	for _, n := range v.Nodes {
-		rows = append(rows, []string{safeText(n.Node), safeText(n.Status), strconv.FormatUint(n.Epoch, 10), n.State})
-	}
-	writeTable(w, rows)
+	writeTable(w, tableOf([]string{"NODE", "STATUS", "EPOCH", "STATE"}, v.Nodes, func(n nodeEpochView) []string {
+		return []string{safeText(n.Node), safeText(n.Status), fmt.Sprint(n.Epoch), n.State}
+	}))
 }

@@ -70,7 +70,7 @@ func newMembersCmd(e *env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				chosen := filter.chooseMembers(answer.GetMembers())
+				chosen := slices.DeleteFunc(answer.GetMembers(), func(m *secgossipv1.Member) bool { return !filter.matchesMember(m) })
 				if len(chosen) == 0 && (filter.name != "" || len(filter.tags) > 0) {
 					if all, err := agent.ListMembers(ctx, new(secgossipv1.ListMembersRequest)); err == nil {
 						e.warnOfFilter(&filter, all.GetMembers())
@@ -141,21 +141,8 @@ func wholeMatch(what, expression string) (*regexp.Regexp, error) {
 	return compiled, nil
 }
 
-func (f *memberFilter) chooseMembers(members []*secgossipv1.Member) (chosen []*secgossipv1.Member) {
-	for _, m := range members {
-		if f.matchesMember(m) {
-			chosen = append(chosen, m)
-		}
-	}
-	return chosen
-}
-
 func viewsOf(members []*secgossipv1.Member) []memberView {
-	views := make([]memberView, len(members))
-	for i, m := range members {
-		views[i] = viewOfMember(m)
-	}
-	return views
+	return convertAll(members, viewOfMember)
 }
 
 func (v memberView) address() string {
@@ -266,9 +253,6 @@ func pathText(path string) string {
 
 // tagText formats tags as "k=v,k=v", sorted by name.
 func tagText(tags map[string]string) string {
-	var parts []string
-	for _, name := range slices.Sorted(maps.Keys(tags)) {
-		parts = append(parts, name+"="+tags[name])
-	}
-	return strings.Join(parts, ",")
+	pairs := convertAll(slices.Sorted(maps.Keys(tags)), func(name string) string { return name + "=" + tags[name] })
+	return strings.Join(pairs, ",")
 }

@@ -145,32 +145,24 @@ func checkVersions(minor int, members []memberView) error {
 
 // membersOlderThan returns the members whose protocol is older than the given minor version. It skips members
 // that have left or were evicted.
-func membersOlderThan(minor int, members []memberView) (older []string) {
-	for _, m := range members {
-		if _, theirs, _ := strings.Cut(m.Protocol, "."); !m.isGone() && !isAtLeast(theirs, minor) {
-			older = append(older, safeText(m.Name))
-		}
-	}
-	return older
-}
-
-func isAtLeast(text string, least int) bool {
-	n, err := strconv.Atoi(text)
-	return err == nil && n >= least
+func membersOlderThan(minor int, members []memberView) []string {
+	return namesWhere(members, func(m memberView) (string, bool) {
+		_, text, _ := strings.Cut(m.Protocol, ".")
+		theirs, err := strconv.Atoi(text)
+		return safeText(m.Name), !m.isGone() && (err != nil || theirs < minor)
+	})
 }
 
 func outcomeRows(hosts []hostOutcome) [][]string {
-	rows := [][]string{{"NODE", "WAITING", "RUNS", "FAILURES", "DROPPED", "REMOVED"}}
-	for _, h := range hosts {
-		rows = append(rows, []string{safeText(h.Node), fmt.Sprint(h.Waiting), fmt.Sprint(h.Runs), fmt.Sprint(h.Failures), fmt.Sprint(h.Dropped), fmt.Sprint(h.Removed)})
-	}
-	return rows
+	return tableOf([]string{"NODE", "WAITING", "RUNS", "FAILURES", "DROPPED", "REMOVED"}, hosts, func(h hostOutcome) []string {
+		return []string{safeText(h.Node), fmt.Sprint(h.Waiting), fmt.Sprint(h.Runs), fmt.Sprint(h.Failures), fmt.Sprint(h.Dropped), fmt.Sprint(h.Removed)}
+	})
 }
 
 // outcomeError returns the error for the exit code of `handlers outcome`.
 func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 	where := func(holds func(hostOutcome) bool) []string {
-		return nodesWhere(hosts, func(h hostOutcome) (string, bool) { return h.Node, holds(h) })
+		return namesWhere(hosts, func(h hostOutcome) (string, bool) { return h.Node, holds(h) })
 	}
 	var problems hostProblems
 	problems.add("handlers failed on %s", where(func(h hostOutcome) bool { return h.Failures > 0 }),
@@ -209,14 +201,4 @@ func (p *hostProblems) asError(kind error) error {
 		err = fmt.Errorf("%w: %w", kind, err)
 	}
 	return &home.Problem{Err: err, Next: strings.Join(p.hints, "\n")}
-}
-
-// nodesWhere returns the names of the hosts for which holds returns true.
-func nodesWhere[H any](hosts []H, holds func(H) (node string, ok bool)) (nodes []string) {
-	for _, host := range hosts {
-		if node, ok := holds(host); ok {
-			nodes = append(nodes, node)
-		}
-	}
-	return nodes
 }

@@ -75,9 +75,5 @@ func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UT
 
 // safeLines applies safeText to each line of s, and indents all lines after the first.
 func safeLines(s string) string {
-	lines := strings.Split(s, "\n")
-	for i, line := range lines {
-		lines[i] = safeText(line)
-	}
-	return strings.Join(lines, "\n  ")
+	return strings.Join(convertAll(strings.Split(s, "\n"), safeText), "\n  ")
 }

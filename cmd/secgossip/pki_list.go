@@ -123,13 +123,15 @@ func tokenView(t *rpcauth.Token, now time.Time) identityView {
 // isRevoked reports whether a revocation matches the token's client name, ID or key, and covers the time of
 // its signing.
 func isRevoked(t *rpcauth.Token, key string, all []*secgossipv1.Revocation) bool {
-	for _, r := range all {
-		named := r.GetClient() && (r.GetName() == string(t.Subject) || r.GetName() == string(rpcauth.TokenName(t.IDText()))) || r.GetPrincipalKey() == key
-		if named && t.NotBefore.Add(pki.Backdate).Before(r.GetBefore().AsTime()) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(all, func(r *secgossipv1.Revocation) bool {
+		named := r.GetClient() && isNameOfToken(r.GetName(), t) || r.GetPrincipalKey() == key
+		return named && t.NotBefore.Add(pki.Backdate).Before(r.GetBefore().AsTime())
+	})
+}
+
+// isNameOfToken reports whether a revocation of name refers to the token or to its client.
+func isNameOfToken(name string, t *rpcauth.Token) bool {
+	return name == string(t.Subject) || name == string(rpcauth.TokenName(t.IDText()))
 }
 
 func identityRows(views []identityView) [][]string {
@@ -151,11 +153,7 @@ func (v identityView) rights() string {
 	if v.Role != "" {
 		return v.Role
 	}
-	var all []string
-	for _, grant := range v.Grants {
-		all = append(all, string(grant))
-	}
-	return strings.Join(all, ",")
+	return strings.Join(convertAll(v.Grants, func(grant rpcauth.Grant) string { return string(grant) }), ",")
 }
 
 // remainingText formats the remaining lifetime in days, hours or minutes. It appends "(!)" if the renewal is

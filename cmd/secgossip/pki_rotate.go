@@ -318,10 +318,8 @@ func (r *rootRotation) printRotation(trust *pki.Trust, members []rootMember, mis
 	}
 	return r.e.printResult(view, func(w io.Writer) {
 		fmt.Fprintf(w, "%s. The newest one, %s, lasts until %s.\n", text, view.Root[:16], formatDate(until))
-		rows := [][]string{{"NODE", "STATUS", "STATE", "PROBLEM"}}
-		for _, m := range members {
-			rows = append(rows, []string{safeText(m.Node), safeText(m.Status), m.State, safeText(m.Problem)})
-		}
-		writeTable(w, rows)
+		writeTable(w, tableOf([]string{"NODE", "STATUS", "STATE", "PROBLEM"}, members, func(m rootMember) []string {
+			return []string{safeText(m.Node), safeText(m.Status), m.State, safeText(m.Problem)}
+		}))
 	})
 }

@@ -146,10 +146,7 @@ func queryError(missing []string, unanswered []unansweredView) error {
 	if len(unanswered) == 0 {
 		return silentNodesError(missing, "`secgossip members` shows their status; a longer --timeout, or --relay-factor, may reach them")
 	}
-	var nodes []string
-	for _, one := range unanswered {
-		nodes = append(nodes, safeText(one.Node))
-	}
+	nodes := convertAll(unanswered, func(one unansweredView) string { return safeText(one.Node) })
 	err := fmt.Errorf("%w: %s", errUnanswered, strings.Join(nodes, ", "))
 	if len(missing) > 0 {
 		err = fmt.Errorf("%w: %s; %w", errNotReached, strings.Join(missing, ", "), err)

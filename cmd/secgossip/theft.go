@@ -97,10 +97,8 @@ func (c *theftCommand) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	view := newTheftView(theft.Name, plan, c.isDryRun)
-	for _, v := range c.values {
-		if plan.EndsClients {
-			view.Values = append(view.Values, newValueView(v))
-		}
+	if plan.EndsClients {
+		view.Values = convertAll(c.values, newValueView)
 	}
 	if !c.isDryRun {
 		c.e.warn(fmt.Sprintf("if %s could log in to this host, as by ssh, press Ctrl-C and use another host: the attacker could read the root key", theft.Name))

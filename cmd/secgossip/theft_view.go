@@ -1,8 +1,6 @@
 package main
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -55,7 +53,7 @@ type bannedView struct {
 func newTheftView(stolen pki.Name, plan *home.Recovery, isDryRun bool) *theftView {
 	view := &theftView{
 		Name: string(stolen), DryRun: isDryRun, Correction: plan.IsCorrection, ClientsEnded: plan.EndsClients,
-		Stay: listedViews(plan.Stay), Ended: listedViews(plan.Ended), Bans: []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
+		Stay: convertAll(plan.Stay, viewOfListed), Ended: convertAll(plan.Ended, viewOfListed), Bans: []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
 	}
 	for _, one := range plan.Bans {
 		view.Bans = append(view.Bans, bannedView{one.Kind.String(), string(one.Name)})
@@ -64,13 +62,8 @@ func newTheftView(stolen pki.Name, plan *home.Recovery, isDryRun bool) *theftVie
 	return view
 }
 
-func listedViews(all []home.RecoveryIdentity) []listedView {
-	views := []listedView{}
-	for _, one := range all {
-		digest := sha256.Sum256(one.Key[:])
-		views = append(views, listedView{one.Kind.String(), string(one.Name), hex.EncodeToString(digest[:]), one.Since.UTC(), one.IsKeeper, one.Why})
-	}
-	return views
+func viewOfListed(one home.RecoveryIdentity) listedView {
+	return listedView{one.Kind.String(), string(one.Name), fingerprint(one.Key[:]), one.Since.UTC(), one.IsKeeper, one.Why}
 }
 
 func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
@@ -99,16 +92,8 @@ func (view *theftView) show(w io.Writer) {
 	if view.DryRun {
 		return
 	}
-	rows := [][]string{{"NODE", "STATE"}}
-	for _, state := range []struct {
-		text  string
-		names []string
-	}{{"confirmed", view.Confirmed}, {"too old for trust lists: it may still accept the attacker. Upgrade it", view.Older}, {"not reached", view.Missing}} {
-		for _, name := range state.names {
-			rows = append(rows, []string{safeText(name), state.text})
-		}
-	}
-	writeTable(w, rows)
+	writeNodeStates(w, stateRows("confirmed", view.Confirmed),
+		stateRows("too old for trust lists: it may still accept the attacker. Upgrade it", view.Older), stateRows("not reached", view.Missing))
 	fmt.Fprintln(w, "If one of these hosts is the attacker's, or one of yours is missing, run the command again with an earlier time.")
 	fmt.Fprintln(w, "The hosts need some seconds to connect again and to change the gossip key: `secgossip status --wait converged`")
 }
@@ -143,19 +128,10 @@ func (view *theftView) showSummary(w io.Writer) {
 	case view.NewClient:
 		fmt.Fprintln(w, "This host has a new client, operator.")
 	}
-	if keepers := view.listKeepers(); view.ClientsEnded && !view.NewKeeper && !slices.Contains(keepers, string(view.node)) {
+	keepers := namesWhere(view.Stay, func(one listedView) (string, bool) { return safeText(one.Name), one.Keeper })
+	if view.ClientsEnded && !view.NewKeeper && !slices.Contains(keepers, string(view.node)) {
 		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client there, run the same command on %s.\n", strings.Join(keepers, " or "))
 	}
-}
-
-// listKeepers returns the names of the keepers that stay.
-func (view *theftView) listKeepers() (names []string) {
-	for _, one := range view.Stay {
-		if one.Keeper {
-			names = append(names, safeText(one.Name))
-		}
-	}
-	return names
 }
 
 // showIdentities prints a table of at most limit identities.

@@ -51,10 +51,7 @@ func (l commandList) write(w io.Writer, root *cobra.Command) {
 	}
 	fmt.Fprintln(w, "\nMore commands:")
 	for _, group := range l.otherGroups {
-		var names []string
-		for _, cmd := range group.commands {
-			names = append(names, cmd.Name())
-		}
+		names := convertAll(group.commands, (*cobra.Command).Name)
 		fmt.Fprintf(w, "  %-17s %s\n", group.title, strings.Join(names, ", "))
 	}
 	fmt.Fprintf(w, "\nExample:\n%s\n\nFlags of all commands:\n%s\nRun `%s COMMAND --help` for details on a command.\n", root.Example, root.PersistentFlags().FlagUsages(), root.Name())
@@ -84,13 +81,8 @@ func showHelp(cmd *cobra.Command, wrong string) error {
 }
 
 // visibleCommands returns the names of the subcommands that the help lists.
-func visibleCommands(cmd *cobra.Command) (names []string) {
-	for _, below := range cmd.Commands() {
-		if below.IsAvailableCommand() {
-			names = append(names, below.Name())
-		}
-	}
-	return names
+func visibleCommands(cmd *cobra.Command) []string {
+	return namesWhere(cmd.Commands(), func(below *cobra.Command) (string, bool) { return below.Name(), below.IsAvailableCommand() })
 }
 
 func flagNames(cmd *cobra.Command) (names []string) {

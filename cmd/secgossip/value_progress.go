@@ -115,7 +115,7 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 	if err := e.printResult(view, func(w io.Writer) { writeTable(w, view.hostRows()) }); err != nil {
 		return err
 	}
-	e.warnOfLoneHost(view.Name, len(hosts), nodesWhere(hosts, func(h client.HostProgress) (string, bool) { return h.Node, h.State == completion.StateNoHandler }))
+	e.warnOfLoneHost(view.Name, len(hosts), namesWhere(hosts, func(h client.HostProgress) (string, bool) { return h.Node, h.State == completion.StateNoHandler }))
 	if isReplaced {
 		return &home.Problem{
 			Err:  errors.New("another client has replaced the value before all hosts completed it"),
@@ -126,11 +126,9 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 }
 
 func (v *valueView) addHosts(hosts []client.HostProgress) {
-	views := []hostValueView{}
-	for _, h := range hosts {
-		views = append(views, hostValueView{h.Node, string(h.Text), h.State, h.Reason, h.NextRun})
-	}
-	v.Hosts = &views
+	v.Hosts = new(convertAll(hosts, func(h client.HostProgress) hostValueView {
+		return hostValueView{h.Node, string(h.Text), h.State, h.Reason, h.NextRun}
+	}))
 }
 
 func (v *valueView) hostRows() [][]string {
@@ -164,7 +162,7 @@ func (v *valueView) hostRows() [][]string {
 // Its exit codes are those of event --wait=done.
 func (v *valueView) progressError() error {
 	inState := func(states ...string) []string {
-		return nodesWhere(*v.Hosts, func(h hostValueView) (string, bool) { return safeText(h.Node), slices.Contains(states, h.State) })
+		return namesWhere(*v.Hosts, func(h hostValueView) (string, bool) { return safeText(h.Node), slices.Contains(states, h.State) })
 	}
 	var problems hostProblems
 	hasFailed := problems.add("handlers failed on %s", inState(completion.StateFailed, completion.StateNotRun),

@@ -47,11 +47,8 @@ type clusterView struct {
 	warningLines []string // warnings and refusals from the agent's log, newest first
 }
 
-func (w clusterView) memberViews() (views []memberView) {
-	for _, m := range w.Members {
-		views = append(views, m.memberView)
-	}
-	return views
+func (w clusterView) memberViews() []memberView {
+	return convertAll(w.Members, func(m watchedMember) memberView { return m.memberView })
 }
 
 // watchedMember is a member with the additional details that top and ui display.
