@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
@@ -60,10 +59,10 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	case outcome.Problem != "":
 		return fmt.Errorf("action %q: %s", name, outcome.Problem)
 	}
-	err = e.printResult(struct {
+	err = e.printJSON(struct {
 		Action   string `json:"action"`
 		ExitCode int    `json:"exit_code"`
-	}{name, outcome.ExitCode}, func(io.Writer) {})
+	}{name, outcome.ExitCode})
 	if err == nil && outcome.ExitCode != 0 {
 		return &home.Problem{Err: &actionError{name, outcome.ExitCode}, Next: "see the agent's log for the command's output"}
 	}

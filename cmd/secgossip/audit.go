@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/audit"
 	"github.com/secgossip/secgossip/internal/home"
@@ -55,11 +53,7 @@ func newAuditShowCmd(e *env) *cobra.Command {
 				if r.Time.Before(begin) || by != "" && !isBy || name != "" && !fits || refused && r.Result == "" {
 					return nil
 				}
-				if e.json {
-					return json.NewEncoder(e.stdout).Encode(r)
-				}
-				_, err := fmt.Fprintln(e.stdout, auditLine(r, r.Token != first[r.Actor] && r.Token != ""))
-				return err
+				return e.printRecord(r, func() string { return auditLine(r, r.Token != first[r.Actor] && r.Token != "") })
 			})
 			if err == nil && !named {
 				e.warn(fmt.Sprintf("no record names a client or node %.64q", by))
@@ -199,7 +193,6 @@ func (e *env) askWitnesses(ctx context.Context, node string) (witnessed map[stri
 	}
 	witnessed = make(map[string][]audit.Head)
 	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
-		Began: func(string, *secgossipv1.PrepareQueryResponse) {},
 		Replied: func(r client.Reply) {
 			if heads, err := audit.DecodeHeads(r.Payload); r.Kind == client.Answer && err == nil && r.Node != node {
 				witnessed[r.Node] = heads

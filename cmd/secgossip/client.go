@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect/v2"
+	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/home"
@@ -130,6 +131,23 @@ func (e *env) hostSocket() string {
 	return dir.Socket()
 }
 
+// withSocketSession returns a RunE function that opens a session with connectWithSocket and passes it to f.
+func (e *env) withSocketSession(f func(cmd *cobra.Command, s *session) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, _ []string) error {
+		return useSession(e.connectWithSocket, func(s *session) error { return f(cmd, s) })
+	}
+}
+
+// useSession opens a session, passes it to f, and closes it. Unlike callAgent, it sets no time limit.
+func useSession(open func() (*session, error), f func(s *session) error) error {
+	s, err := open()
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	return f(s)
+}
+
 // callAgent connects to the agent as the home's client and runs f within the timeout.
 func (e *env) callAgent(ctx context.Context, f func(ctx context.Context, s *session) error) error {
 	return e.callWith(ctx, e.connect, f)
@@ -160,18 +178,15 @@ func (e *env) socketIfEvicted(err error) *session {
 }
 
 func (e *env) callWith(ctx context.Context, open func() (*session, error), f func(ctx context.Context, s *session) error) error {
-	s, err := open()
-	if err != nil {
-		return err
-	}
-	defer s.Close()
-	ctx, cancel := context.WithTimeout(ctx, e.timeout)
-	defer cancel()
-	err = f(ctx, s)
-	if connect.CodeOf(err) == connect.CodeUnauthenticated && s.AwaitRenewal() {
-		err = f(ctx, s) // safe to repeat, because the agent refused the first call
-	}
-	return s.explainCallError(err)
+	return useSession(open, func(s *session) error {
+		ctx, cancel := context.WithTimeout(ctx, e.timeout)
+		defer cancel()
+		err := f(ctx, s)
+		if connect.CodeOf(err) == connect.CodeUnauthenticated && s.AwaitRenewal() {
+			err = f(ctx, s) // safe to repeat, because the agent refused the first call
+		}
+		return s.explainCallError(err)
+	})
 }
 
 // explainCallError adds the agent's address, a likely cause and a hint to the error of a call. The agent

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,10 +55,7 @@ func newDoctorCmd(e *env) *cobra.Command {
 					return err
 				}
 			}
-			if err := e.printResult(view, func(w io.Writer) { describeFindings(w, view) }); err != nil {
-				return err
-			}
-			return view.asError()
+			return cmp.Or(e.printResult(view, func(w io.Writer) { describeFindings(w, view) }), view.asError())
 		},
 	}
 	cmd.Flags().StringVar(&bundle, "bundle", "", "also write a support bundle without secrets to the new `FILE`")

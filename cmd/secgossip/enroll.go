@@ -134,7 +134,7 @@ const maxPasteSize = 64 << 10
 // readInvitation reads an invitation from stdin and ignores any text around it. It returns as soon as the
 // invitation is complete, because a pipe may stay open.
 func (e *env) readInvitation() (enroll.Invitation, error) {
-	_, typed := e.inputTerminal()
+	_, typed := terminalOf(e.stdin)
 	if typed {
 		e.hasAskedSecret = true
 		defer e.discardTypedInput()

@@ -55,7 +55,10 @@ func newEventCmd(e *env) *cobra.Command {
 			req.Coalesce = false // otherwise a later event could replace this event during the wait
 		}
 		req.Name = name
-		return e.fireAndShow(cmd.Context(), req, wait)
+		if err := req.Check(); err != nil {
+			return fmt.Errorf("%w: %w", errUsage, err)
+		}
+		return useSession(e.connect, func(s *session) error { return e.fireAndShow(cmd.Context(), s, req, wait) })
 	})
 	one, oneArgs := cmd.RunE, cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -77,7 +80,7 @@ func newEventCmd(e *env) *cobra.Command {
 			return err
 		}
 		req.Coalesce = req.Coalesce && cmd.Flags().Changed("coalesce") // otherwise handlers would run only for the last line
-		return e.fireFromStdin(cmd.Context(), req)
+		return useSession(e.connect, func(s *session) error { return e.fireFromStdin(cmd.Context(), s, req) })
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&lines, "stdin", false, "read one event per line from stdin, as NAME PAYLOAD")
@@ -110,15 +113,7 @@ func tagFilters(texts []string) (filters []rpcauth.TagFilter, err error) {
 
 // fireAndShow fires an event and prints its ID. With --wait, it also waits for the hosts and prints their
 // results.
-func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait eventWait) error {
-	if err := req.Check(); err != nil {
-		return fmt.Errorf("%w: %w", errUsage, err)
-	}
-	s, err := e.connect()
-	if err != nil {
-		return err
-	}
-	defer s.Close()
+func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequest, wait eventWait) error {
 	if s.isNearby && wait.limit == 0 && len(req.Nodes)+len(req.Tags) == 0 {
 		s.ExpectOnlyEvents()
 	}
@@ -142,14 +137,9 @@ func (e *env) fireAndShow(ctx context.Context, req rpcauth.EventRequest, wait ev
 		e.warn(fmt.Sprintf("%s has a value with another text, and new hosts get that value. To change it, use `secgossip set %[1]s VALUE`", req.Name))
 	}
 	view := firedView{EventID: event.ID, LTime: event.LTime}
-	say := func(w io.Writer) {
-		fmt.Fprintf(w, "Event '%s' dispatched! Coalescing enabled: %t\n%s\n", req.Name, req.Coalesce, view.EventID)
-	}
+	e.printText("Event '%s' dispatched! Coalescing enabled: %t\n%s", req.Name, req.Coalesce, view.EventID)
 	if wait.limit == 0 {
-		return e.printResult(view, say)
-	}
-	if !e.json {
-		say(e.stdout)
+		return e.printJSON(view)
 	}
 	progress := newProgress(e.stderr, time.Now())
 	stopReports := e.reportBlockedHandlers(ctx, s, wait, progress)
@@ -196,7 +186,8 @@ func explainUnanswered(event client.Event, err error) error {
 	}
 }
 
-// readPayload returns the payload argument. If the argument is "-", it reads stdin, up to the given limit in bytes.
+// readPayload returns the payload argument. If the argument is "-", it reads stdin, and returns a usage error if
+// the input exceeds the given limit in bytes.
 func (e *env) readPayload(args []string, most int64) ([]byte, error) {
 	if len(args) == 0 {
 		return nil, nil
@@ -204,11 +195,6 @@ func (e *env) readPayload(args []string, most int64) ([]byte, error) {
 	if args[0] != "-" {
 		return []byte(args[0]), nil
 	}
-	return e.readStdin(most)
-}
-
-// readStdin reads all of stdin. It returns a usage error if the input exceeds the given limit in bytes.
-func (e *env) readStdin(most int64) ([]byte, error) {
 	// Read one extra byte, so that a longer payload is refused instead of truncated.
 	payload, err := io.ReadAll(io.LimitReader(e.stdin, most+1))
 	if int64(len(payload)) > most {

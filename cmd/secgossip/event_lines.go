@@ -1,8 +1,8 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -42,12 +42,7 @@ const (
 
 // fireFromStdin fires an event for each line of stdin, in order. It continues after an invalid line, but
 // stops if the agent cannot accept events.
-func (e *env) fireFromStdin(ctx context.Context, req rpcauth.EventRequest) error {
-	s, err := e.connect()
-	if err != nil {
-		return err
-	}
-	defer s.Close()
+func (e *env) fireFromStdin(ctx context.Context, s *session, req rpcauth.EventRequest) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	lines, ended := make(chan eventLine, maxBatchLines), make(chan error, 1)
@@ -67,9 +62,7 @@ func (e *env) fireFromStdin(ctx context.Context, req rpcauth.EventRequest) error
 				alike++
 			}
 			err, over := e.fireLines(ctx, s, req, all[:alike])
-			if first == nil {
-				first = err
-			}
+			first = cmp.Or(first, err)
 			if over {
 				fmt.Fprintf(e.stderr, "secgossip: stopped after line %d\n", all[alike-1].number)
 				return e.reportedLineError(first)
@@ -152,18 +145,11 @@ func (e *env) fireLines(ctx context.Context, s *session, req rpcauth.EventReques
 			case code != connect.CodePermissionDenied && code != connect.CodeInvalidArgument:
 				over = true
 			}
-			if first == nil {
-				first = err
-			}
+			first = cmp.Or(first, err)
 			fmt.Fprintf(e.stderr, "secgossip: error: line %d: %s\n", view.Line, safeLines(view.Error))
 		}
-		switch {
-		case e.json:
-			if err := json.NewEncoder(e.stdout).Encode(view); err != nil {
-				return err, true
-			}
-		case event.Err == nil:
-			if _, err := fmt.Fprintln(e.stdout, view.Line, view.EventID); err != nil {
+		if e.json || event.Err == nil {
+			if err := e.printRecord(view, func() string { return fmt.Sprintf("%d %s", view.Line, view.EventID) }); err != nil {
 				return err, true
 			}
 		}

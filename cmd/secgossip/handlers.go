@@ -92,15 +92,12 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 		if v.Degraded != "" {
 			state = "degraded: " + safeText(v.Degraded)
 		}
-		filters, name, user := strings.Join(v.Filters, ","), v.Name, v.User
+		filters, name := strings.Join(v.Filters, ","), v.Name
 		if name == filters+"="+v.Program {
 			name = "-" // the handler has no explicit name
 		}
-		if user == "" {
-			user = "-" // the handler runs as the agent's user
-		}
 		rows = append(rows, []string{
-			formatNumber(uint64(v.Number)), safeText(name), safeText(filters), safeText(v.Program), safeText(user),
+			formatNumber(uint64(v.Number)), safeText(name), safeText(filters), safeText(v.Program), orDash(v.User),
 			formatNumber(v.Runs), formatNumber(v.Failures), formatNumber(v.Dropped), formatNumber(uint64(v.Running)), formatNumber(uint64(v.Waiting)), last, state,
 		})
 	}

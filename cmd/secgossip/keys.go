@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -136,10 +137,7 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 		}
 		writeTable(w, progress.rows())
 	}))
-	if err != nil {
-		return err
-	}
-	return silentNodesError(view.Missing, "no action needed: nodes that come back fetch the key from the first member they meet")
+	return cmp.Or(err, silentNodesError(view.Missing, "no action needed: nodes that come back fetch the key from the first member they meet"))
 }
 
 func detailSuffix(text string) string {

@@ -1,10 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -25,14 +25,11 @@ func newLeaveCmd(e *env) *cobra.Command {
 					return err
 				}
 				e.recordChange("the agent has left and stopped")
-				if err := e.printResult(map[string]bool{"leaving": true}, func(w io.Writer) {
-					if len(unreached) == 0 {
-						fmt.Fprintln(w, "Graceful leave complete")
-					}
-				}); err != nil {
-					return err
+				if len(unreached) == 0 {
+					e.printText("Graceful leave complete")
 				}
-				return silentNodesError(unreached, "the agent has stopped, and other hosts count it as failed: run `other: secgossip force-leave NODE` on a host with a client")
+				return cmp.Or(e.printJSON(map[string]bool{"leaving": true}),
+					silentNodesError(unreached, "the agent has stopped, and other hosts count it as failed: run `other: secgossip force-leave NODE` on a host with a client"))
 			}))
 		},
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -39,13 +38,7 @@ func (e *env) showLog(batch *secgossipv1.StreamLogsResponse) error {
 		fmt.Fprintf(e.stderr, "secgossip: %d lines were lost because they were not read in time\n", n)
 	}
 	for _, line := range batch.GetLines() {
-		var err error
-		if e.json {
-			err = json.NewEncoder(e.stdout).Encode(map[string]string{"line": line})
-		} else {
-			_, err = fmt.Fprintln(e.stdout, safeText(line))
-		}
-		if err != nil {
+		if err := e.printRecord(map[string]string{"line": line}, func() string { return safeText(line) }); err != nil {
 			return err
 		}
 	}

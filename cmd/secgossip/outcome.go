@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -44,23 +45,18 @@ func newOutcomeCmd(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			s, err := e.connect()
-			if err != nil {
-				return err
-			}
-			defer s.Close()
-			hosts, missing, err := s.awaitOutcome(cmd.Context(), id, wait)
-			if err != nil {
-				return s.explainCallError(err)
-			}
-			if !slices.ContainsFunc(hosts, func(h hostOutcome) bool { return h != hostOutcome{Node: h.Node} }) {
-				e.warn("no host reports a handler for this event: the id is wrong, the event is too old or was coalesced, or no handler matches it")
-			}
-			view := map[string]any{"hosts": hosts, "missing": append([]string{}, missing...)}
-			if err := e.printResult(view, func(w io.Writer) { writeTable(w, outcomeRows(hosts)) }); err != nil {
-				return err
-			}
-			return outcomeError(args[0], hosts, missing)
+			return useSession(e.connect, func(s *session) error {
+				hosts, missing, err := s.awaitOutcome(cmd.Context(), id, wait)
+				if err != nil {
+					return s.explainCallError(err)
+				}
+				if !slices.ContainsFunc(hosts, func(h hostOutcome) bool { return h != hostOutcome{Node: h.Node} }) {
+					e.warn("no host reports a handler for this event: the id is wrong, the event is too old or was coalesced, or no handler matches it")
+				}
+				view := map[string]any{"hosts": hosts, "missing": append([]string{}, missing...)}
+				err = e.printResult(view, func(w io.Writer) { writeTable(w, outcomeRows(hosts)) })
+				return cmp.Or(err, outcomeError(args[0], hosts, missing))
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all runs have ended")
@@ -99,7 +95,6 @@ func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (h
 func (s *session) outcomes(ctx context.Context, ids []outcome.ID) (all [][]hostOutcome, missing []string, err error) {
 	all = make([][]hostOutcome, len(ids))
 	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.OutcomeQuery, Payload: outcome.Question(ids), Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
-		Began: func(string, *secgossipv1.PrepareQueryResponse) {},
 		Replied: func(r client.Reply) {
 			said, err := outcome.Read(r.Payload, len(ids))
 			if r.Kind != client.Answer || err != nil {

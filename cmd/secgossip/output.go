@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"strconv"
@@ -18,12 +19,12 @@ type output struct {
 	err error
 }
 
-// fileOf returns the file that w writes to, if there is such a file.
-func fileOf(w io.Writer) (*os.File, bool) {
-	if counted, is := w.(*output); is {
-		w = counted.Writer
+// fileOf returns the file of a standard stream, if there is such a file.
+func fileOf(stream any) (*os.File, bool) {
+	if counted, is := stream.(*output); is {
+		stream = counted.Writer
 	}
-	file, ok := w.(*os.File)
+	file, ok := stream.(*os.File)
 	return file, ok
 }
 
@@ -44,6 +45,25 @@ func (e *env) printResult(v any, text func(w io.Writer)) error {
 	encoder := json.NewEncoder(e.stdout)
 	encoder.SetIndent("", "  ")
 	return encoder.Encode(v)
+}
+
+// printText prints a line of the text output. It prints nothing if --json is set.
+func (e *env) printText(format string, args ...any) {
+	if !e.json {
+		fmt.Fprintf(e.stdout, format+"\n", args...)
+	}
+}
+
+// printJSON prints v if --json is set. It is for commands that print their text with printText.
+func (e *env) printJSON(v any) error { return e.printResult(v, func(io.Writer) {}) }
+
+// printRecord prints one line of a stream: v if --json is set, and otherwise the result of text.
+func (e *env) printRecord(v any, text func() string) error {
+	if e.json {
+		return json.NewEncoder(e.stdout).Encode(v)
+	}
+	_, err := fmt.Fprintln(e.stdout, text())
+	return err
 }
 
 // writeTable writes rows in aligned columns.

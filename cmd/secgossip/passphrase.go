@@ -88,7 +88,7 @@ func (e *env) newPassphrase(ctx context.Context, file, prompt string) ([]byte, e
 }
 
 func (e *env) askPassphrase(ctx context.Context, prompt string) ([]byte, error) {
-	fd, ok := e.inputTerminal()
+	fd, ok := terminalOf(e.stdin)
 	if !ok {
 		return nil, &home.Problem{
 			Err:  fmt.Errorf("%w: no terminal to ask for the passphrase", errUsage),

@@ -3,13 +3,10 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strconv"
 	"sync"
 	"time"
-
-	"golang.org/x/term"
 )
 
 // progress displays the state of each node. On a terminal, it redraws one line per node. Otherwise it prints
@@ -31,8 +28,8 @@ type nodeProgress struct {
 }
 
 func newProgress(out io.Writer, begun time.Time) *progress {
-	file, ok := out.(*os.File)
-	return &progress{output: out, isTerminal: ok && term.IsTerminal(int(file.Fd())), startTime: begun}
+	_, isTerminal := terminalOf(out)
+	return &progress{output: out, isTerminal: isTerminal, startTime: begun}
 }
 
 // showState records and displays the new state of a node.
@@ -55,22 +52,16 @@ func (p *progress) showState(node, state, detail string, now time.Time) {
 
 // updateNode calls showState if the node's state has changed.
 func (p *progress) updateNode(node, state, detail string) {
-	for _, n := range p.nodes {
-		if n.name == node && n.state == state {
-			return
-		}
+	if !p.hasState(node, state) {
+		p.showState(node, state, detail, time.Now())
 	}
-	p.showState(node, state, detail, time.Now())
 }
 
 // showMissing records a node as "not reached", unless the node already has a state.
 func (p *progress) showMissing(node string) {
-	for _, n := range p.nodes {
-		if n.name == node {
-			return
-		}
+	if !slices.ContainsFunc(p.nodes, func(n nodeProgress) bool { return n.name == node }) {
+		p.set(nodeProgress{name: node, state: "not reached"})
 	}
-	p.set(nodeProgress{name: node, state: "not reached"})
 }
 
 // showNote prints a text. On a terminal, the next update draws the nodes below that text.

@@ -90,22 +90,17 @@ func newQueryCmd(e *env) *cobra.Command {
 // showQuery sends a query and prints the replies as they arrive.
 func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bool) error {
 	view := queryView{Acks: []string{}, Responses: map[string]string{}, Missing: []string{}, Unanswered: []unansweredView{}}
-	say := func(format string, args ...any) {
-		if !e.json {
-			fmt.Fprintf(e.stdout, format+"\n", args...)
-		}
-	}
 	missing, err := e.askWithWarnings(ctx, req, client.QueryCallbacks{
 		Began: func(id string, _ *secgossipv1.PrepareQueryResponse) {
 			view.QueryID = id
 			e.recordChange("query %s was sent", id)
-			say("Query '%s' dispatched", req.Name)
+			e.printText("Query '%s' dispatched", req.Name)
 		},
 		Replied: func(r client.Reply) {
 			switch r.Kind {
 			case client.Ack:
 				view.Acks = append(view.Acks, r.Node)
-				say("Ack from '%s'", safeText(r.Node))
+				e.printText("Ack from '%s'", safeText(r.Node))
 			case client.Answer:
 				if utf8.Valid(r.Payload) {
 					view.Responses[r.Node] = string(r.Payload)
@@ -115,28 +110,26 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 					}
 					view.Binary[r.Node] = r.Payload
 				}
-				say("Response from '%s': %s", safeText(r.Node), safeLines(strings.TrimSuffix(string(r.Payload), "\n")))
+				e.printText("Response from '%s': %s", safeText(r.Node), safeLines(strings.TrimSuffix(string(r.Payload), "\n")))
 			}
 		},
 		Unanswered: func(r client.Reply) {
 			one, why := describeUnanswered(r)
 			view.Unanswered = append(view.Unanswered, one)
-			say("No answer from '%s': %s", safeText(r.Node), why)
+			e.printText("No answer from '%s': %s", safeText(r.Node), why)
 		},
 	})
 	if err != nil {
 		return err
 	}
 	view.Missing = append(view.Missing, missing...)
-	if e.json {
-		if err := e.printResult(view, nil); err != nil {
-			return err
-		}
+	if err := e.printJSON(view); err != nil {
+		return err
 	}
 	if !noAck {
-		say("Total Acks: %d", len(view.Acks))
+		e.printText("Total Acks: %d", len(view.Acks))
 	}
-	say("Total Responses: %d", len(view.Responses)+len(view.Binary))
+	e.printText("Total Responses: %d", len(view.Responses)+len(view.Binary))
 	return queryError(missing, view.Unanswered)
 }
 

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,18 +36,13 @@ func newReachabilityCmd(e *env) *cobra.Command {
 
 func (e *env) reachability(ctx context.Context, verbose bool) error {
 	view := reachabilityView{Acks: []string{}, Missing: []string{}}
-	say := func(format string, args ...any) {
-		if !e.json {
-			fmt.Fprintf(e.stdout, format+"\n", args...)
-		}
-	}
 	begin := time.Now()
 	last := begin
 	missing, err := e.askWithWarnings(ctx, &rpcauth.QueryRequest{Name: rpcauth.PingQuery, Ack: true}, client.QueryCallbacks{
 		Began: func(_ string, about *secgossipv1.PrepareQueryResponse) {
 			view.Members, view.Alive = about.GetMembers(), about.GetAlive()
-			say("Total members: %d, live members: %d", view.Members, view.Alive)
-			say("Starting reachability test...")
+			e.printText("Total members: %d, live members: %d", view.Members, view.Alive)
+			e.printText("Starting reachability test...")
 		},
 		Replied: func(r client.Reply) {
 			if r.Kind != client.Ack {
@@ -58,7 +51,7 @@ func (e *env) reachability(ctx context.Context, verbose bool) error {
 			view.Acks = append(view.Acks, r.Node)
 			last = time.Now()
 			if verbose {
-				say("\tAck from '%s'", safeText(r.Node))
+				e.printText("\tAck from '%s'", safeText(r.Node))
 			}
 		},
 	})
@@ -67,21 +60,18 @@ func (e *env) reachability(ctx context.Context, verbose bool) error {
 	}
 	view.Missing = append(view.Missing, missing...)
 	if verbose {
-		say("Query time: %0.2f sec, time to last response: %0.2f sec", time.Since(begin).Seconds(), last.Sub(begin).Seconds())
+		e.printText("Query time: %0.2f sec, time to last response: %0.2f sec", time.Since(begin).Seconds(), last.Sub(begin).Seconds())
 	}
-	if e.json {
-		err = e.printResult(view, func(io.Writer) {})
-	}
-	if err != nil {
+	if err := e.printJSON(view); err != nil {
 		return err
 	}
 	if len(missing) == 0 {
-		say("Successfully contacted all live nodes.")
+		e.printText("Successfully contacted all live nodes.")
 		return nil
 	}
-	say("Received less acks than live members! Missing acks from:")
+	e.printText("Received less acks than live members! Missing acks from:")
 	for _, name := range missing {
-		say("\t%s", safeText(name))
+		e.printText("\t%s", safeText(name))
 	}
 	return silentNodesError(missing, "`secgossip members` shows whether they failed meanwhile, and by which path packets get to them")
 }

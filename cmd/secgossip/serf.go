@@ -16,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent"
@@ -148,7 +147,7 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 // forTerminal returns a writer that replaces unprintable characters if w is a terminal. Otherwise it returns
 // w, so that programs get unchanged output.
 func forTerminal(w io.Writer) io.Writer {
-	if file, ok := fileOf(w); ok && term.IsTerminal(int(file.Fd())) {
+	if _, ok := terminalOf(w); ok {
 		return printableWriter{w}
 	}
 	return w

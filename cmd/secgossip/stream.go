@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -66,31 +65,37 @@ type receiver[T any] interface{ Receive() (T, error) }
 // followStream opens a stream and calls show for each response. It returns nil when a signal arrives or
 // stdout is closed.
 func followStream[T any](ctx context.Context, e *env, open func(context.Context, *session) (receiver[T], error), show func(T) error) error {
-	s, err := e.connect()
-	if err != nil {
+	return useSession(e.connect, func(s *session) error {
+		ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
+		defer stop()
+		ctx, cancel := e.untilStdoutClosed(ctx)
+		defer cancel()
+		stream, err := open(ctx, s)
+		err = readAll(s, stream, err, func(batch T) error {
+			if ctx.Err() != nil {
+				return ctx.Err() // stdout may be closed
+			}
+			return show(batch)
+		})
+		if ctx.Err() != nil {
+			return nil
+		}
 		return err
-	}
-	defer s.Close()
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
-	ctx, cancel := e.untilStdoutClosed(ctx)
-	defer cancel()
-	stream, err := open(ctx, s)
-	if ctx.Err() != nil {
-		return nil
-	}
+	})
+}
+
+// readAll passes each response of a stream to take, until the stream ends or take fails. err is the error from
+// opening the stream.
+func readAll[T any](s *session, stream receiver[T], err error, take func(T) error) error {
 	if err != nil {
 		return s.explainCallError(err)
 	}
 	for {
 		batch, err := stream.Receive()
-		if ctx.Err() != nil {
-			return nil
-		}
 		if err != nil {
 			return s.streamEnd(err)
 		}
-		if err := show(batch); err != nil {
+		if err := take(batch); err != nil {
 			return err
 		}
 	}
@@ -111,13 +116,7 @@ func (e *env) showNotice(batch *secgossipv1.StreamEventsResponse) error {
 	}
 	for _, record := range batch.GetRecords() {
 		view := viewOf(record)
-		if e.json {
-			if err := json.NewEncoder(e.stdout).Encode(view); err != nil {
-				return err
-			}
-			continue
-		}
-		if _, err := fmt.Fprintln(e.stdout, formatRecord(view)); err != nil {
+		if err := e.printRecord(view, func() string { return formatRecord(view) }); err != nil {
 			return err
 		}
 	}

@@ -1,15 +1,14 @@
 package main
 
 import (
-	"os"
 	"time"
 
 	"golang.org/x/term"
 )
 
-// inputTerminal returns the file descriptor of stdin, and whether stdin is a terminal.
-func (e *env) inputTerminal() (fd int, ok bool) {
-	file, ok := e.stdin.(*os.File)
+// terminalOf returns the file descriptor of a standard stream, and whether the stream is a terminal.
+func terminalOf(stream any) (fd int, ok bool) {
+	file, ok := fileOf(stream)
 	if !ok {
 		return 0, false
 	}
@@ -23,7 +22,7 @@ const pasteTime = 200 * time.Millisecond
 // discardTypedInput discards unread terminal input if the command prompted for a secret. Otherwise the shell would
 // run the rest of the secret as a command and store it in its history.
 func (e *env) discardTypedInput() {
-	if fd, ok := e.inputTerminal(); ok && e.hasAskedSecret {
+	if fd, ok := terminalOf(e.stdin); ok && e.hasAskedSecret {
 		time.Sleep(pasteTime)
 		discardInput(fd)
 		e.hasAskedSecret = false

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -20,18 +19,14 @@ func newTopCmd(e *env) *cobra.Command {
 		Short:   "Watch members and events on one screen",
 		Example: "  secgossip top",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := e.connectWithSocket()
-			if err != nil {
-				return err
-			}
-			defer s.Close()
+		RunE: e.withSocketSession(func(cmd *cobra.Command, s *session) error {
 			w := newWatcher(s)
 			if err := w.askStatus(cmd.Context()); err != nil {
 				return s.explainCallError(err)
 			}
-			in, out, ok := e.terminal()
-			if !ok || e.json {
+			in, hasKeyboard := terminalOf(e.stdin)
+			out, hasScreen := terminalOf(e.stdout)
+			if !hasKeyboard || !hasScreen || e.json {
 				now := w.latestView()
 				return e.printResult(now, func(w io.Writer) {
 					for _, line := range (page{view: now, width: pipeWidth, now: now.Seen}).lines() {
@@ -41,23 +36,13 @@ func newTopCmd(e *env) *cobra.Command {
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			return showTop(ctx, w, in, out)
-		},
+			return e.showTop(ctx, w, in, out)
+		}),
 	}
 }
 
 // pipeWidth is the line width of `top` if the output is not a terminal.
 const pipeWidth = 200
-
-// terminal returns stdin and stdout, and whether both are terminals.
-func (e *env) terminal() (in, out *os.File, ok bool) {
-	in, ok = e.stdin.(*os.File)
-	if !ok || !term.IsTerminal(int(in.Fd())) {
-		return nil, nil, false
-	}
-	out, ok = fileOf(e.stdout)
-	return in, out, ok && term.IsTerminal(int(out.Fd()))
-}
 
 // Escape sequences of ECMA-48 and xterm. The alternate screen preserves the content of the normal screen.
 const (
@@ -68,30 +53,31 @@ const (
 	clearBelow           = "\x1b[J"
 )
 
-// showTop redraws the screen until the user types q or ctx ends.
-func showTop(ctx context.Context, w *watcher, in, out *os.File) error {
-	before, err := term.MakeRaw(int(in.Fd()))
+// showTop redraws the screen until the user types q or ctx ends. in and out are the descriptors of stdin and stdout.
+func (e *env) showTop(ctx context.Context, w *watcher, in, out int) error {
+	before, err := term.MakeRaw(in)
 	if err != nil {
 		return err
 	}
-	defer term.Restore(int(in.Fd()), before)
-	fmt.Fprint(out, enterAlternateScreen)
-	defer fmt.Fprint(out, leaveAlternateScreen)
+	defer term.Restore(in, before)
+	screen, _ := fileOf(e.stdout)
+	fmt.Fprint(screen, enterAlternateScreen)
+	defer fmt.Fprint(screen, leaveAlternateScreen)
 
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	go w.run(ctx)
 	keys := make(chan string)
-	go readKeys(ctx, in, keys)
+	go readKeys(ctx, e.stdin, keys)
 	clock := time.NewTicker(time.Second) // redraw to update the ages and follow the window size
 	defer clock.Stop()
 	p := page{}
 	for {
 		p.view, p.now = w.latestView(), time.Now()
-		if p.width, p.height, err = term.GetSize(int(out.Fd())); err != nil {
+		if p.width, p.height, err = term.GetSize(out); err != nil {
 			return err
 		}
-		if _, err := fmt.Fprint(out, cursorHome+strings.Join(p.lines(), clearLine+"\r\n")+clearLine+clearBelow); err != nil {
+		if _, err := fmt.Fprint(screen, cursorHome+strings.Join(p.lines(), clearLine+"\r\n")+clearLine+clearBelow); err != nil {
 			return err
 		}
 		select {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -207,12 +208,7 @@ func outcomeText(hosts []hostOutcome) string {
 // maxNamedHosts limits the hosts that outcomeText lists by name for a failed handler.
 const maxNamedHosts = 3
 
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return safeText(s)
-}
+func orDash(s string) string { return cmp.Or(safeText(s), "-") }
 
 // formatAge formats a duration with its two largest units.
 func formatAge(d time.Duration) string {

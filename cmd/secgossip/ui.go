@@ -25,12 +25,7 @@ func newUICmd(e *env) *cobra.Command {
 		Short:   "Show the cluster in a browser on this host",
 		Example: "  secgossip ui",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := e.connectWithSocket()
-			if err != nil {
-				return err
-			}
-			defer s.Close()
+		RunE: e.withSocketSession(func(cmd *cobra.Command, s *session) error {
 			listener, err := ui.Listen(listen)
 			switch {
 			case errors.Is(err, ui.ErrAddress):
@@ -44,7 +39,7 @@ func newUICmd(e *env) *cobra.Command {
 			defer stop()
 			ctx, cancel := e.untilStdoutClosed(ctx)
 			defer cancel()
-			w, mayFire := newWatcher(s), s.canFire()
+			w, mayFire := newWatcher(s), s.isGranted(rpcauth.FireEvent) // the agent still checks each event
 			w.hasHistory = true
 			page := &ui.Page{View: func() any { return pageOf(w.latestView(), mayFire) }, Do: s.actForPage}
 			view := struct {
@@ -57,7 +52,7 @@ func newUICmd(e *env) *cobra.Command {
 			go w.pollValues(ctx)
 			go w.keepStreaming(ctx, w.readWarnings, func(now *clusterView, problem string) { now.warningLines = []string{problem} })
 			return page.Serve(ctx, listener)
-		},
+		}),
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7375", "listen on the loopback `ADDRESS:PORT`")
 	return cmd
@@ -112,9 +107,6 @@ func pageOf(now clusterView, mayFire bool) pageView {
 	return out
 }
 
-// canFire reports whether the client may fire at least some events. The agent still checks each event.
-func (s *session) canFire() bool { return s.isGranted(rpcauth.FireEvent) }
-
 // isGranted reports whether the client's token has a grant for verb. Callers use it to avoid calls that the
 // agent would refuse and audit.
 func (s *session) isGranted(verb rpcauth.Verb) bool {
@@ -149,7 +141,7 @@ const maxWarningLines = 50
 // readWarnings copies the warnings in the agent's log, which include refusals, to the view.
 func (w *watcher) readWarnings(ctx context.Context) error {
 	stream, err := w.session.StreamLogs(ctx, &secgossipv1.StreamLogsRequest{Level: "warn"})
-	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamLogsResponse) {
+	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamLogsResponse) error {
 		var lines []string
 		for _, line := range slices.Backward(batch.GetLines()) {
 			lines = append(lines, safeText(line))
@@ -158,5 +150,6 @@ func (w *watcher) readWarnings(ctx context.Context) error {
 			lines = append(lines, now.warningLines...)
 			now.warningLines = lines[:min(len(lines), maxWarningLines)]
 		})
+		return nil
 	})
 }

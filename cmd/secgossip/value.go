@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -152,13 +151,11 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 	e.recordChange("the value of %s was changed", req.Name)
 	view := newValueView(answer.GetValue())
 	view.Replaces, view.Older = newValueView(answer.GetFormer()), answer.GetOlderNodes()
-	if !e.json {
-		fmt.Fprintln(e.stdout, view.summary())
-	}
+	e.printText("%s", view.summary())
 	if wait > 0 {
 		return e.awaitValue(ctx, s, answer.GetValue(), view, wait)
 	}
-	if err := e.printResult(view, func(io.Writer) {}); err != nil || len(view.Older) == 0 || req.Unset {
+	if err := e.printJSON(view); err != nil || len(view.Older) == 0 || req.Unset {
 		return err
 	}
 	return &home.Problem{Err: fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.Older, ", "))), Next: upgradeForValues}

@@ -108,7 +108,7 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 		}
 	}
 	if err != nil {
-		return errors.Join(e.printResult(view, func(io.Writer) {}),
+		return errors.Join(e.printJSON(view),
 			fmt.Errorf("the value is set, but its progress is not known: %w", s.explainCallError(err)))
 	}
 	view.addHosts(hosts)
@@ -149,11 +149,7 @@ func (v *valueView) hostRows() [][]string {
 		case h.State == client.StateOlder:
 			state += ", ignores values"
 		}
-		text := safeText(h.Value)
-		if text == "" {
-			text = "-"
-		}
-		rows = append(rows, []string{safeText(h.Node), text, safeText(state)})
+		rows = append(rows, []string{safeText(h.Node), orDash(h.Value), safeText(state)})
 	}
 	return rows
 }

@@ -158,7 +158,7 @@ func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) 
 func (w *watcher) readEvents(ctx context.Context) error {
 	stream, err := w.session.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{History: w.hasHistory})
 	isFirst := true
-	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamEventsResponse) {
+	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamEventsResponse) error {
 		w.updateView(func(now *clusterView) {
 			if isFirst && len(batch.GetRecords()) > 0 {
 				now.Events = nil // after a reconnect, the history contains these events again
@@ -175,22 +175,8 @@ func (w *watcher) readEvents(ctx context.Context) error {
 			default:
 			}
 		}
+		return nil
 	})
-}
-
-// readAll passes each response of a stream to take until the stream ends. err is the error from opening the
-// stream.
-func readAll[T any](s *session, stream receiver[T], err error, take func(T)) error {
-	if err != nil {
-		return s.explainCallError(err)
-	}
-	for {
-		batch, err := stream.Receive()
-		if err != nil {
-			return s.streamEnd(err)
-		}
-		take(batch)
-	}
 }
 
 // askOutcomes periodically queries the handler results of recent events whose handlers may still run.

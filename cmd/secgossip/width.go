@@ -11,11 +11,11 @@ import (
 
 // outputWidth returns the number of columns of the terminal at stdout, or 0 if stdout is not a terminal.
 func (e *env) outputWidth() int {
-	out, ok := fileOf(e.stdout)
+	fd, ok := terminalOf(e.stdout)
 	if !ok {
 		return 0
 	}
-	width, _, err := term.GetSize(int(out.Fd()))
+	width, _, err := term.GetSize(fd)
 	if err != nil {
 		return 0
 	}
