@@ -192,8 +192,8 @@ func (e *env) callWith(ctx context.Context, open func() (*session, error), f fun
 // explainCallError adds the agent's address, a likely cause and a hint to the error of a call. The agent
 // itself gives no reason to an unauthenticated caller.
 func (s *session) explainCallError(err error) error {
-	var answer *connect.Error
-	if !errors.As(err, &answer) {
+	answer, ok := errors.AsType[*connect.Error](err)
+	if !ok {
 		return err
 	}
 	if answer.IsRemote() {
@@ -233,7 +233,7 @@ func (s *session) explainCallError(err error) error {
 			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "another keeper gives it a new certificate within a minute: try again then",
 		}
-	case isUntrustedCertificate(err):
+	case isAnyOf(err, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch): // the client rejected the agent's certificate
 		return &home.Problem{
 			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "another cluster's agent may listen there, or bundle.pem in your home is another cluster's; " +
@@ -281,16 +281,13 @@ func (s *session) explainRefusal(err error) error {
 // rootCause returns the error inside the Connect and HTTP wrappers, which only repeat the code and the
 // address.
 func rootCause(err error) error {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Err
 	}
-	var answer *connect.Error
-	if errors.As(err, &answer) && answer.Unwrap() != nil {
+	if answer, ok := errors.AsType[*connect.Error](err); ok && answer.Unwrap() != nil {
 		err = answer.Unwrap()
 	}
-	var transport *url.Error
-	if errors.As(err, &transport) {
+	if transport, ok := errors.AsType[*url.Error](err); ok {
 		return transport.Err
 	}
 	return err
@@ -301,14 +298,4 @@ func rootCause(err error) error {
 // alert.
 func isRefusedHandshake(err error) bool {
 	return strings.Contains(err.Error(), "remote error: tls:")
-}
-
-// isUntrustedCertificate reports whether the client rejected the agent's certificate.
-func isUntrustedCertificate(err error) bool {
-	for _, refusal := range []error{pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch} {
-		if errors.Is(err, refusal) {
-			return true
-		}
-	}
-	return false
 }

@@ -150,7 +150,7 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 	var health healthView
 	if err == nil {
 		defer s.Close()
-		health, err = s.askHealth(ctx)
+		health, _, err = s.healthAndMembers(ctx)
 		err = s.explainCallError(err)
 	}
 	view.Agent = "running"

@@ -86,7 +86,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.First
 	_, err = at.Redeem(ctx, invitation, name, onRetry, func(got *enroll.Admission, admitted *home.IssuedIdentity) (err error) {
 		who = got.Identity
 		if who.Kind == pki.KindClient {
-			admitted.RPCAddr = cmp.Or(e.rpcAddr, defaultRPC)
+			admitted.RPCAddr = e.clientRPC()
 			if clientAlone {
 				return nil // the new client calls the local agent
 			}

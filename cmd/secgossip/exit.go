@@ -70,10 +70,9 @@ var settingsErrors = []error{
 // exitCode returns the exit code for the error of a command.
 func exitCode(err error) int {
 	switch {
-	case errors.Is(err, errNotReached), errors.Is(err, errUnanswered), errors.Is(err, errIssuerAccepted), errors.Is(err, errMembersTooOld),
-		errors.Is(err, errValuesIgnored):
+	case isAnyOf(err, errNotReached, errUnanswered, errIssuerAccepted, errMembersTooOld, errValuesIgnored):
 		return exitSilent
-	case errors.Is(err, errUnreachable), errors.Is(err, errStopped), errors.Is(err, enroll.ErrUnreachable):
+	case isAnyOf(err, errUnreachable, errStopped, enroll.ErrUnreachable):
 		return exitUnreachable
 	case errors.Is(err, errForbidden):
 		return exitForbidden
@@ -81,8 +80,7 @@ func exitCode(err error) int {
 	if failed, ok := errors.AsType[*actionError](err); ok {
 		return failed.code
 	}
-	var answer *connect.Error
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[*connect.Error](err); ok {
 		switch answer.Code() {
 		case connect.CodeUnauthenticated, connect.CodePermissionDenied:
 			return exitForbidden
@@ -93,19 +91,21 @@ func exitCode(err error) int {
 		}
 		return exitFailed
 	}
-	for _, settings := range settingsErrors {
-		if errors.Is(err, settings) {
-			return exitUsage
-		}
+	if isAnyOf(err, settingsErrors...) {
+		return exitUsage
 	}
 	return exitFailed
+}
+
+// isAnyOf reports whether err matches one of the targets.
+func isAnyOf(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
 // errorText returns the text of err for the user. For an error from the agent, it returns only the message,
 // without the RPC code.
 func errorText(err error) string {
-	var answer *connect.Error
-	if errors.As(err, &answer) && answer.IsRemote() && answer.Message() != "" {
+	if answer, ok := errors.AsType[*connect.Error](err); ok && answer.IsRemote() && answer.Message() != "" {
 		return answer.Message()
 	}
 	return err.Error()
@@ -138,8 +138,7 @@ func hintOf(err error) string {
 	if hints := hintsOf(err); len(hints) > 0 {
 		return strings.Join(hints, "\n")
 	}
-	var rpcError *connect.Error
-	if errors.As(err, &rpcError) && rpcError.Code() == connect.CodePermissionDenied {
+	if connect.CodeOf(err) == connect.CodePermissionDenied {
 		return "make a client that may: `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
 	}
 	if exitCode(err) == exitForbidden {

@@ -75,8 +75,7 @@ func viewOfHandler(h *secgossipv1.Handler) handlerView {
 		}
 	}
 	if last := h.GetLastRun(); last != nil {
-		at := last.AsTime()
-		view.LastRun = &at
+		view.LastRun = new(last.AsTime())
 	}
 	return view
 }

@@ -55,12 +55,6 @@ type healthAnswers struct {
 	problems []*secgossipv1.Problem
 }
 
-// askHealth asks the agent for the health of the cluster.
-func (s *session) askHealth(ctx context.Context) (healthView, error) {
-	view, _, err := s.healthAndMembers(ctx)
-	return view, err
-}
-
 // healthAndMembers returns the health of the cluster and the list of members that it is based on.
 func (s *session) healthAndMembers(ctx context.Context) (healthView, *secgossipv1.ListMembersResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
@@ -175,8 +169,7 @@ func (v *healthView) add(p *secgossipv1.Problem) {
 		w.Cause = "the problem is on another host; run `secgossip doctor` there for details"
 	}
 	if p.GetSince() != nil {
-		since := p.GetSince().AsTime()
-		w.Since = &since
+		w.Since = new(p.GetSince().AsTime())
 	}
 	if p.GetUnanswered() {
 		w.code = errNotReached

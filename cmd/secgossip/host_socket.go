@@ -46,7 +46,7 @@ func (s *session) useHostSocket(hostSocket func() string) {
 		return
 	}
 	s.host = client.OpenSocket(socket)
-	s.AgentServiceClient = hostCalls{s.AgentServiceClient, s.host}
+	s.AgentServiceClient = hostCalls{s.host, clientCalls{s.AgentServiceClient}}
 }
 
 // isUnknownProcedure reports whether err means that the agent is too old for a procedure of hostCalls. On its
@@ -65,49 +65,28 @@ func (s *session) Close() {
 	}
 }
 
-// hostCalls is an RPC client that uses the host socket for the calls that need no client identity. All other
-// calls go through the embedded client.
+// hostCalls is an RPC client that sends socketCalls through the host socket, and all other calls through the client.
+// The methods of socketCalls take precedence, because Go selects the method that is embedded least deeply.
 type hostCalls struct {
+	socketCalls
+	clientCalls
+}
+
+// clientCalls holds the connection that has a client identity.
+type clientCalls struct {
 	secgossipv1connect.AgentServiceClient
-	host secgossipv1connect.AgentServiceClient
 }
 
-func (c hostCalls) ListMembers(ctx context.Context, r *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
-	return c.host.ListMembers(ctx, r)
-}
-
-func (c hostCalls) GetInfo(ctx context.Context, r *secgossipv1.GetInfoRequest) (*secgossipv1.GetInfoResponse, error) {
-	return c.host.GetInfo(ctx, r)
-}
-
-func (c hostCalls) EstimateRoundTrip(ctx context.Context, r *secgossipv1.EstimateRoundTripRequest) (*secgossipv1.EstimateRoundTripResponse, error) {
-	return c.host.EstimateRoundTrip(ctx, r)
-}
-
-func (c hostCalls) ListKeys(ctx context.Context, r *secgossipv1.ListKeysRequest) (*secgossipv1.ListKeysResponse, error) {
-	return c.host.ListKeys(ctx, r)
-}
-
-func (c hostCalls) ListRevocations(ctx context.Context, r *secgossipv1.ListRevocationsRequest) (*secgossipv1.ListRevocationsResponse, error) {
-	return c.host.ListRevocations(ctx, r)
-}
-
-func (c hostCalls) ListHandlers(ctx context.Context, r *secgossipv1.ListHandlersRequest) (*secgossipv1.ListHandlersResponse, error) {
-	return c.host.ListHandlers(ctx, r)
-}
-
-func (c hostCalls) ListRuns(ctx context.Context, r *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
-	return c.host.ListRuns(ctx, r)
-}
-
-func (c hostCalls) Reload(ctx context.Context, r *secgossipv1.ReloadRequest) (*secgossipv1.ReloadResponse, error) {
-	return c.host.Reload(ctx, r)
-}
-
-func (c hostCalls) ProbeMembers(ctx context.Context, r *secgossipv1.ProbeMembersRequest) (*secgossipv1.ProbeMembersResponse, error) {
-	return c.host.ProbeMembers(ctx, r)
-}
-
-func (c hostCalls) ListProblems(ctx context.Context, r *secgossipv1.ListProblemsRequest) (*secgossipv1.ListProblemsResponse, error) {
-	return c.host.ListProblems(ctx, r)
+// socketCalls is the set of calls that need no client identity.
+type socketCalls interface {
+	ListMembers(context.Context, *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error)
+	GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgossipv1.GetInfoResponse, error)
+	EstimateRoundTrip(context.Context, *secgossipv1.EstimateRoundTripRequest) (*secgossipv1.EstimateRoundTripResponse, error)
+	ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secgossipv1.ListKeysResponse, error)
+	ListRevocations(context.Context, *secgossipv1.ListRevocationsRequest) (*secgossipv1.ListRevocationsResponse, error)
+	ListHandlers(context.Context, *secgossipv1.ListHandlersRequest) (*secgossipv1.ListHandlersResponse, error)
+	ListRuns(context.Context, *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error)
+	Reload(context.Context, *secgossipv1.ReloadRequest) (*secgossipv1.ReloadResponse, error)
+	ProbeMembers(context.Context, *secgossipv1.ProbeMembersRequest) (*secgossipv1.ProbeMembersResponse, error)
+	ListProblems(context.Context, *secgossipv1.ListProblemsRequest) (*secgossipv1.ListProblemsResponse, error)
 }

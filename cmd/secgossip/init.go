@@ -94,9 +94,4 @@ func parseName(what, text string) (pki.Name, error) {
 }
 
 // clientRPC returns the RPC address to store in the home of a new client.
-func (e *env) clientRPC() string {
-	if e.rpcAddr != "" {
-		return e.rpcAddr
-	}
-	return defaultRPC
-}
+func (e *env) clientRPC() string { return cmp.Or(e.rpcAddr, defaultRPC) }

@@ -77,13 +77,8 @@ func newInviteCmd(e *env) *cobra.Command {
 			}
 			if client {
 				var err error
-				if order.Grants, err = rpcauth.ParseGrants(grants); err != nil {
-					return fmt.Errorf("%w: --grant: %w", errUsage, err)
-				}
-				for _, name := range names {
-					if err := checkTokenSize(name, order.Grants); err != nil {
-						return err
-					}
+				if order.Grants, err = parseGrants(grants, names...); err != nil {
+					return err
 				}
 				order.Kind = pki.KindClient
 			}
@@ -99,15 +94,22 @@ func newInviteCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-// checkTokenSize returns a usage error if a client could not use its grants, because its token would be too long.
-func checkTokenSize(client pki.Name, grants []rpcauth.Grant) error {
-	if err := rpcauth.CheckTokenSize(client, grants); err != nil {
-		return &home.Problem{
-			Err:  fmt.Errorf("%w: --grant: %w", errUsage, err),
-			Next: "replace several names by a glob, as in --grant 'event:deploy-*'",
+// parseGrants parses the values of --grant. It returns a usage error if a value is invalid, or if the token of one of
+// the clients would be too long.
+func parseGrants(texts []string, clients ...pki.Name) ([]rpcauth.Grant, error) {
+	grants, err := rpcauth.ParseGrants(texts)
+	if err != nil {
+		return nil, fmt.Errorf("%w: --grant: %w", errUsage, err)
+	}
+	for _, client := range clients {
+		if err := rpcauth.CheckTokenSize(client, grants); err != nil {
+			return nil, &home.Problem{
+				Err:  fmt.Errorf("%w: --grant: %w", errUsage, err),
+				Next: "replace several names by a glob, as in --grant 'event:deploy-*'",
+			}
 		}
 	}
-	return nil
+	return grants, nil
 }
 
 // invitationView is a new invitation in the JSON output of `invite`.

@@ -12,7 +12,6 @@ import (
 	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/rpcauth"
 )
 
 func newPKICmd(e *env) *cobra.Command {
@@ -49,10 +48,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 				return fmt.Errorf("%w: --role %q: the only role is keeper", errUsage, role)
 			}
 			if len(grants) > 0 {
-				if order.Grants, err = rpcauth.ParseGrants(grants); err != nil {
-					return fmt.Errorf("%w: --grant: %w", errUsage, err)
-				}
-				if err := checkTokenSize(order.Name, order.Grants); err != nil {
+				if order.Grants, err = parseGrants(grants, order.Name); err != nil {
 					return err
 				}
 			}
@@ -129,10 +125,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			if len(grants) == 0 {
 				return fmt.Errorf("%w: --grant is missing: a client needs at least one grant", errUsage)
 			}
-			if order.Grants, err = rpcauth.ParseGrants(grants); err != nil {
-				return fmt.Errorf("%w: --grant: %w", errUsage, err)
-			}
-			if err := checkTokenSize(order.Name, order.Grants); err != nil {
+			if order.Grants, err = parseGrants(grants, order.Name); err != nil {
 				return err
 			}
 			if err := needOut(out); err != nil {

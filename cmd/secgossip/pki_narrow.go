@@ -22,8 +22,8 @@ func newNarrowCmd(e *env) *cobra.Command {
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
 			order := home.NarrowOrder{ID: args[0], OnUnlisted: e.warnOfUnlisted}
-			if order.Grants, err = rpcauth.ParseGrants(grants); err != nil {
-				return fmt.Errorf("%w: --grant: %w", errUsage, err)
+			if order.Grants, err = parseGrants(grants); err != nil {
+				return err
 			}
 			if err := needOut(out); err != nil {
 				return err

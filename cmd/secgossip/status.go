@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -105,14 +106,12 @@ func conditionFor(word string) (func(healthView) bool, error) {
 func (s *session) waitUntil(ctx context.Context, reached func(healthView) bool) (healthView, error) {
 	deadline := time.Now().Add(s.timeout)
 	for {
-		view, err := s.askHealth(ctx)
+		view, _, err := s.healthAndMembers(ctx)
 		if err != nil || reached(view) || time.Now().Add(pollEvery).After(deadline) {
 			return view, err
 		}
-		select {
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pollEvery) {
 			return view, ctx.Err()
-		case <-time.After(pollEvery):
 		}
 	}
 }

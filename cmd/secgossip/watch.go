@@ -303,6 +303,5 @@ func roundTrip(a, b *coordinate.Coordinate) *float64 {
 	if a == nil || b == nil {
 		return nil
 	}
-	seconds := a.DistanceTo(b).Seconds()
-	return &seconds
+	return new(a.DistanceTo(b).Seconds())
 }
