@@ -82,11 +82,8 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	if _, err := c.signingToken(ctx, now); err != nil {
 		return nil, err
 	}
-	var about *secgossipv1.PrepareQueryResponse
-	if err := c.callWithinTimeout(ctx, func(ctx context.Context) (err error) {
-		about, err = c.PrepareQuery(ctx, new(secgossipv1.PrepareQueryRequest))
-		return err
-	}); err != nil {
+	about, err := callWithin(ctx, c.timeout(), c.PrepareQuery, new(secgossipv1.PrepareQueryRequest))
+	if err != nil {
 		return nil, err
 	}
 	token, err := c.signingToken(ctx, now) // the previous call may have triggered a renewal

@@ -63,10 +63,7 @@ func (k *eventClock) requestTime(request *clockRequest, c *Client) {
 	// Report an invalid token before calling the agent.
 	_, err := c.signingToken(c.ctx, time.Now())
 	if err == nil {
-		err = c.callWithinTimeout(c.ctx, func(ctx context.Context) (err error) {
-			answer, err = c.PrepareEvent(ctx, new(secgossipv1.PrepareEventRequest))
-			return err
-		})
+		answer, err = callWithin(c.ctx, c.timeout(), c.PrepareEvent, new(secgossipv1.PrepareEventRequest))
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

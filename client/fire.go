@@ -11,6 +11,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/home"
+	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -119,13 +120,11 @@ func (c *Client) fireAlone(ctx context.Context, req rpcauth.EventRequest) (Event
 	}
 	event := Event{ID: id, LTime: req.LTime, Signed: signed}
 	err = c.retryWhileBusy(ctx, func() error {
-		return c.callWithinTimeout(ctx, func(ctx context.Context) error {
-			answer, err := c.FireEvent(ctx, message)
-			if err == nil {
-				event.LTime, event.DiffersFromValue = answer.GetLtime(), answer.GetDiffersFromValue()
-			}
-			return err
-		})
+		answer, err := callWithin(ctx, c.timeout(), c.FireEvent, message)
+		if err == nil {
+			event.LTime, event.DiffersFromValue = answer.GetLtime(), answer.GetDiffersFromValue()
+		}
+		return err
 	})
 	if isRefused(err) {
 		return Event{}, err
@@ -143,11 +142,11 @@ func isRefused(err error) bool {
 
 func (c *Client) timeout() time.Duration { return cmp.Or(c.Timeout, DefaultTimeout) }
 
-// callWithinTimeout runs one request within the client's timeout.
-func (c *Client) callWithinTimeout(ctx context.Context, request func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout())
+// callWithin makes one call of the API within a time limit.
+func callWithin[Request, Response any](ctx context.Context, limit time.Duration, call func(context.Context, Request) (Response, error), request Request) (Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return request(ctx)
+	return call(ctx, request)
 }
 
 const (
@@ -182,9 +181,7 @@ func (c *Client) retryWhileBusy(ctx context.Context, fire func() error) error {
 		if c.Busy != nil {
 			c.Busy(answer.Message(), pause)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !retry.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/retry"
 )
 
 // leavePause is the interval at which LeaveAndStop checks whether the agent has stopped.
@@ -17,12 +18,7 @@ func (c *Client) LeaveAndStop(ctx context.Context) error {
 	if _, err := c.Leave(ctx, new(secgossipv1.LeaveRequest)); err != nil {
 		return err
 	}
-	for {
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the agent is still leaving: %w", ctx.Err())
-		case <-time.After(leavePause):
-		}
+	for retry.Sleep(ctx, leavePause) {
 		if _, err := c.Leave(ctx, new(secgossipv1.LeaveRequest)); err != nil && ctx.Err() == nil {
 			if c.isClosed() {
 				return ErrClosed // the agent may still be leaving
@@ -30,4 +26,5 @@ func (c *Client) LeaveAndStop(ctx context.Context) error {
 			return nil
 		}
 	}
+	return fmt.Errorf("the agent is still leaving: %w", ctx.Err())
 }

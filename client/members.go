@@ -39,9 +39,7 @@ type MemberFilter struct {
 
 // Members returns the members that match the filter, ordered by name. It needs the grant members:read.
 func (c *Client) Members(ctx context.Context, filter MemberFilter) ([]*Member, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout())
-	defer cancel()
-	listed, err := c.ListMembers(ctx, &secgossipv1.ListMembersRequest{Name: filter.Name, Status: filter.Status, Tags: filter.Tags})
+	listed, err := callWithin(ctx, c.timeout(), c.ListMembers, &secgossipv1.ListMembersRequest{Name: filter.Name, Status: filter.Status, Tags: filter.Tags})
 	return listed.GetMembers(), c.orClosed(err)
 }
 

@@ -203,11 +203,8 @@ func (c *Client) sendBatches(batches []signedBatch) {
 		for _, s := range batches {
 			message.Events = append(message.Events, s.raw)
 		}
-		var answer *secgossipv1.FireEventsResponse
-		if err := c.callWithinTimeout(c.ctx, func(ctx context.Context) (err error) {
-			answer, err = c.FireEvents(ctx, &message)
-			return err
-		}); err != nil {
+		answer, err := callWithin(c.ctx, c.timeout(), c.FireEvents, &message)
+		if err != nil {
 			return err
 		}
 		if len(answer.GetAnswers()) != len(batches) {

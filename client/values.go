@@ -113,10 +113,7 @@ func (c *Client) listValue(ctx context.Context, name string) (listed *secgossipv
 	if err := (rpcauth.ValueRequest{Name: name, Unset: true}).Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrValue, err)
 	}
-	err = c.callWithinTimeout(ctx, func(ctx context.Context) (err error) {
-		listed, err = c.ListValues(ctx, &secgossipv1.ListValuesRequest{Name: name})
-		return err
-	})
+	listed, err = callWithin(ctx, c.timeout(), c.ListValues, &secgossipv1.ListValuesRequest{Name: name})
 	return listed, c.orClosed(err)
 }
 

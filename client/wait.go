@@ -180,10 +180,8 @@ func (w *eventWait) askHosts(ctx context.Context, id outcome.ID) (isDoubtful boo
 // not list members, it finds none.
 func (w *eventWait) findPrograms(ctx context.Context) {
 	w.programs = make(map[string]bool)
-	ctx, cancel := context.WithTimeout(ctx, w.client.timeout())
-	defer cancel()
-	listed, _ := w.client.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
-	for _, m := range listed.GetMembers() {
+	members, _ := w.client.Members(ctx, MemberFilter{})
+	for _, m := range members {
 		if w.hosts[m.GetName()].State == StateUnknown && outcome.MayBeOlderProgram(m.GetProtocol(), m.GetRelease()) {
 			w.programs[m.GetName()] = true
 		}
