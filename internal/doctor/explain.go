@@ -65,7 +65,7 @@ var remediesByCheck = map[string][]remedy{
 func (h *host) explainFinding(check string, err error) Finding {
 	what, command := splitCommand(err.Error())
 	f := Finding{Check: check, What: what}
-	for _, r := range append(remedies[:len(remedies):len(remedies)], append(remediesByCheck[check], remedy{cause: "see the log of the agent"})...) {
+	for _, r := range slices.Concat(remedies, remediesByCheck[check], []remedy{{cause: "see the log of the agent"}}) {
 		if r.target != nil && !errors.Is(err, r.target) {
 			continue
 		}
@@ -82,13 +82,8 @@ func (h *host) explainFinding(check string, err error) Finding {
 		f.Next = strings.ReplaceAll(f.Next, h.homeDir.Config(), folder)
 	}
 	// Prefer a command in the error itself, because it refers to the affected file.
-	var own []string
-	for _, text := range []string{command, shell.StepOf(err)} {
-		if text != "" {
-			own = append(own, text)
-		}
-	}
 	if f.Next == "" || command != "" {
+		own := slices.DeleteFunc([]string{command, shell.StepOf(err)}, func(text string) bool { return text == "" })
 		f.Next = h.fillNodeName(strings.Join(own, "; "))
 	}
 	if rest, holder, found := strings.Cut(f.Next, "; it is taken by "); found {

@@ -152,8 +152,7 @@ func (h *host) nameFinding(place string, err error) Finding {
 		Cause: "the name is mistyped, or is not known to the name servers of this host",
 		Next:  fmt.Sprintf("correct it in %s, or use the IP address there", h.homeDir.Config()),
 	}
-	var lookUp *net.DNSError
-	if errors.As(err, &lookUp) && !lookUp.IsNotFound {
+	if lookUp, ok := errors.AsType[*net.DNSError](err); ok && !lookUp.IsNotFound {
 		f.Cause = "no name server answers this host"
 		f.Next = "`cat /etc/resolv.conf` lists the name servers: correct it, or use the IP address in " + h.homeDir.Config()
 	}

@@ -56,12 +56,7 @@ func Append(dst []byte, all []Metric) []byte {
 	out := bytes.NewBuffer(dst)
 	for _, m := range all {
 		fmt.Fprintf(out, "# HELP %s %s\n# TYPE %s %s\n", m.Name, m.Help, m.Name, m.Kind)
-		labels := make([]string, 0, len(m.Values))
-		for label := range m.Values {
-			labels = append(labels, label)
-		}
-		slices.Sort(labels)
-		for _, label := range labels {
+		for _, label := range slices.Sorted(maps.Keys(m.Values)) {
 			out.WriteString(m.Name)
 			if m.Label != "" {
 				fmt.Fprintf(out, "{%s=%q}", m.Label, label)

@@ -21,10 +21,8 @@ var ErrNoKeys = errors.New("gossip keys are made by keepers, and never typed; `s
 
 // Keys lists the gossip keys of the cluster.
 func (a Agent) Keys(ctx context.Context) (Keys, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
 	keys := Keys{Messages: make(map[string]string), Keys: make(map[string]int)}
-	answer, err := a.client.ListKeys(ctx, new(secgossipv1.ListKeysRequest))
+	answer, err := callWithin(ctx, a.timeout, a.client.ListKeys, new(secgossipv1.ListKeysRequest))
 	for _, epoch := range answer.GetEpochs() {
 		keys.Keys[epoch.GetFingerprint()] = int(epoch.GetHeldBy())
 	}

@@ -36,9 +36,7 @@ var ErrExpression = errors.New("Failed to compile regex")
 
 // Members lists the members of the cluster.
 func (a Agent) Members(ctx context.Context) ([]Member, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	answer, err := a.client.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
+	answer, err := callWithin(ctx, a.timeout, a.client.ListMembers, new(secgossipv1.ListMembersRequest))
 	return membersOf(answer.GetMembers()), err
 }
 

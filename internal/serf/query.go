@@ -78,9 +78,7 @@ var ErrNoQuery = errors.New("No pending queries matching ID")
 
 // Respond answers a query on behalf of the agent's node.
 func (a Agent) Respond(ctx context.Context, id string, payload []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	_, err := a.client.RespondQuery(ctx, &secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload})
+	_, err := callWithin(ctx, a.timeout, a.client.RespondQuery, &secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload})
 	if isNotFound(err) {
 		return ErrNoQuery
 	}

@@ -16,9 +16,7 @@ var serfStats = strings.Fields("members failed left health_score member_time eve
 
 // Stats returns the agent's statistics, in Serf's sections.
 func (a Agent) Stats(ctx context.Context) (map[string]map[string]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	answer, err := a.client.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
+	answer, err := callWithin(ctx, a.timeout, a.client.GetInfo, new(secgossipv1.GetInfoRequest))
 	if err != nil {
 		return nil, err
 	}
@@ -50,9 +48,7 @@ func (a Agent) Stats(ctx context.Context) (map[string]map[string]string, error) 
 
 // Coordinate returns the network coordinate of a node, or nil if the agent has none.
 func (a Agent) Coordinate(ctx context.Context, node string) (*coordinate.Coordinate, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.timeout)
-	defer cancel()
-	answer, err := a.client.EstimateRoundTrip(ctx, &secgossipv1.EstimateRoundTripRequest{From: node, To: node})
+	answer, err := callWithin(ctx, a.timeout, a.client.EstimateRoundTrip, &secgossipv1.EstimateRoundTripRequest{From: node, To: node})
 	if isNotFound(err) {
 		return nil, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -70,13 +71,9 @@ func (a Agent) Stream(ctx context.Context, filter string, began func(), remember
 	if err != nil {
 		return err
 	}
-	if remember != nil {
-		// The agent waits for a response only if the stream has an explicit query filter.
-		for _, one := range filters {
-			if one == "*" {
-				filters = append(filters, "query")
-			}
-		}
+	// The agent waits for a response only if the stream has an explicit query filter.
+	if remember != nil && slices.Contains(filters, "*") {
+		filters = append(filters, "query")
 	}
 	stream, err := a.client.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: filters})
 	if err != nil {

@@ -124,8 +124,7 @@ func (f prefixedError) Unwrap() error { return f.err }
 func (f prefixedError) Error() string {
 	// Serf connects before its first request, but secgossip connects during the request. Report a dial error
 	// with Serf's connection message.
-	var dial *net.OpError
-	if errors.As(f.err, &dial) && dial.Op == "dial" {
+	if dial, ok := errors.AsType[*net.OpError](f.err); ok && dial.Op == "dial" {
 		return "Error connecting to Serf agent: " + dial.Error()
 	}
 	return f.prefix + ": " + serf.ErrorText(f.err)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 )
 
@@ -57,10 +56,6 @@ func interfaceAddresses(name string) ([]netip.Addr, error) {
 		return nil, fmt.Errorf("%s has no address", name)
 	}
 	return addresses, nil
-}
-
-func contains(addresses []netip.Addr, one netip.Addr) bool {
-	return slices.Contains(addresses, one.Unmap())
 }
 
 // discoveryName converts Serf's name for multicast DNS to a valid secgossip name. The result is the same on

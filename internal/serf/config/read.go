@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -95,35 +96,26 @@ func parseFirstValue(content []byte) (Config, error) {
 
 // decodeKind decodes a JSON value of kind k.
 func (k kind) decodeKind(raw json.RawMessage) (any, error) {
-	var value any
-	var want string
 	switch k {
 	case number:
-		value, want = new(int), "a whole number"
+		return decodeValue[int](raw, "a whole number")
 	case yesNo:
-		value, want = new(bool), "true or false"
+		return decodeValue[bool](raw, "true or false")
 	case list:
-		value, want = new([]string), "a list of texts"
+		return decodeValue[[]string](raw, "a list of texts")
 	case table:
-		value, want = new(map[string]string), "NAME: VALUE pairs"
-	default:
-		value, want = new(string), "a text"
+		return decodeValue[map[string]string](raw, "NAME: VALUE pairs")
 	}
-	if json.Unmarshal(raw, value) != nil {
-		return nil, fmt.Errorf("want %s, found %.64s", want, raw)
+	s, err := decodeValue[string](raw, "a text")
+	return s, cmp.Or(err, k.check(s))
+}
+
+// decodeValue decodes a JSON value of type T. want describes the type in the error.
+func decodeValue[T any](raw json.RawMessage, want string) (value T, err error) {
+	if json.Unmarshal(raw, &value) != nil {
+		return value, fmt.Errorf("want %s, found %.64s", want, raw)
 	}
-	switch value := value.(type) {
-	case *int:
-		return *value, nil
-	case *bool:
-		return *value, nil
-	case *[]string:
-		return *value, nil
-	case *map[string]string:
-		return *value, nil
-	}
-	s := *value.(*string)
-	return s, k.check(s)
+	return value, nil
 }
 
 // check returns an error if k is duration and s is not a valid duration.
@@ -146,10 +138,8 @@ func (c *Config) set(o option, value any) {
 	case []string:
 		c.values[o.key] = slices.Concat(c.settingList(o.key), value)
 	case map[string]string:
-		all := maps.Clone(c.settingTable(o.key))
-		if all == nil {
-			all = make(map[string]string)
-		}
+		all := make(map[string]string)
+		maps.Copy(all, c.settingTable(o.key))
 		maps.Copy(all, value)
 		c.values[o.key] = all
 	case string:

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -213,7 +214,7 @@ func (t *translation) bindToInterface(name string, host Host) {
 		t.addProblem("interface", err)
 		return
 	case on != "" && on != "0.0.0.0":
-		if given, err := netip.ParseAddr(on); err == nil && !contains(addresses, given) && !host.IsForAnotherHost {
+		if given, err := netip.ParseAddr(on); err == nil && !slices.Contains(addresses, given.Unmap()) && !host.IsForAnotherHost {
 			t.addProblem("interface", fmt.Errorf("%s has no address %s", name, on))
 		}
 	default:
