@@ -227,7 +227,7 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 		{"certificates.md", "| 30 days, or 90", "../internal/issuer", "NodeLife", int64(30 * 24 * time.Hour)},
 		{"certificates.md", "| a year |", "../pki", "IssuerLife", int64(365 * 24 * time.Hour)},
 		{"certificates.md", "| 10 years |", "../pki", "RootLife", int64(10 * 365 * 24 * time.Hour)},
-		{"configuration.md", "at most 128, and 4 KiB in all", "../secgossip/internal/tags", "MaxSize", 4096},
+		{"configuration.md", "at most 128, and 4 KiB in all", "../secgossip/internal/members", "MaxTagsSize", 4096},
 		{helpFolder + "secgossip-event.txt", "at most 1h", "../rpcauth", "MaxEventLife", int64(time.Hour)},
 	} {
 		if !strings.Contains(read(t, limit.page), limit.text) {

@@ -5,8 +5,8 @@ import (
 
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/clock"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
 // NewClusterKeyring creates the keyring of a new cluster. It contains the secret for connection preambles, and epoch 1
@@ -28,7 +28,7 @@ var (
 
 	// ErrClock is returned if the host's clock differs too much from the other members' clocks to start an
 	// epoch. They would reject its statements. Set the clock.
-	ErrClock = clock.ErrWrong
+	ErrClock = members.ErrWrongClock
 
 	// ErrRevocations is returned if the cluster's list of revocations is full.
 	ErrRevocations = epochs.ErrRevocations

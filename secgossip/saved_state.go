@@ -12,7 +12,6 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/health"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/tags"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -47,7 +46,7 @@ func ReadSavedState(stateDir string, trust *pki.Trust, now time.Time) *SavedStat
 		}
 	}
 	k.revocations = epochs.ReadRevocations(folder, trust, now)
-	for _, name := range []string{members.RecordsFile, epochs.RevocationsFile, health.ReplacedFile, tags.File, persist.ClocksFile} {
+	for _, name := range []string{members.RecordsFile, epochs.RevocationsFile, health.ReplacedFile, members.OwnTagsFile, persist.ClocksFile} {
 		if _, err := folder.Read(name, epochs.MaxRevocationsFile); errors.Is(err, pki.ErrForeign) {
 			k.foreignErr = err
 			break
@@ -75,7 +74,7 @@ func (k *SavedState) Refusal(own *pki.Credential) error {
 // of other nodes, and other data that the cluster cannot supply again.
 func BackedUp() []string {
 	return []string{
-		epochs.TrustListsFile, epochs.RevocationsFile, members.RecordsFile, members.TagsFile, members.IssuersFile, members.AcceptedFile, persist.ClocksFile, tags.File,
+		epochs.TrustListsFile, epochs.RevocationsFile, members.RecordsFile, members.TagsFile, members.IssuersFile, members.AcceptedFile, persist.ClocksFile, members.OwnTagsFile,
 		firstseen.File,
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/test/memnet"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/tags"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -84,7 +84,7 @@ func TestNothingThatIsGossipedIsTooLargeToSend(t *testing.T) {
 		})
 
 		all := map[string]string{"x": strings.Repeat("x", 255), "y": strings.Repeat("y", 244)}
-		if got := len(tags.Encode(all)); got < 500 || CheckTags(all) != nil {
+		if got := len(members.EncodeTags(all)); got < 500 || CheckTags(all) != nil {
 			t.Fatalf("tags of %d bytes (%v): there are longer ones", got, CheckTags(all))
 		}
 		b.start("x", all["x"], "y", all["y"]).join(a)

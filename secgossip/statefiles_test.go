@@ -13,7 +13,6 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/tags"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -35,7 +34,7 @@ func TestDamagedStateFileIsRenamedAndLoggedOnce(t *testing.T) {
 		a.stop()
 		damage := map[string]func([]byte) []byte{
 			members.RecordsFile: func(raw []byte) []byte { return raw[:len(raw)/2] }, // truncated, as by a full disk
-			tags.File:           func(raw []byte) []byte { raw[len(raw)-1] ^= 1; return raw },
+			members.OwnTagsFile: func(raw []byte) []byte { raw[len(raw)-1] ^= 1; return raw },
 		}
 		for name, harm := range damage {
 			path := filepath.Join(a.state, name)

@@ -3,14 +3,14 @@ package secgossip
 import (
 	"maps"
 
-	"github.com/secgossip/secgossip/secgossip/internal/tags"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
 // CheckTags validates a set of tags and returns all problems in one error.
-func CheckTags(all map[string]string) error { return tags.Check(all) }
+func CheckTags(all map[string]string) error { return members.CheckTags(all) }
 
 // ErrTags is returned if tags violate a limit. The message names the limit.
-var ErrTags = tags.ErrRefused
+var ErrTags = members.ErrTags
 
 // Tags returns a copy of the tags that the node advertises.
 func (n *Node) Tags() map[string]string { return maps.Clone(n.tags.Current()) }

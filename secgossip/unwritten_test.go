@@ -16,7 +16,6 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/events"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/tags"
 )
 
 // blockWrites makes replacing a state file fail, as on a full disk, until unblock is called.
@@ -50,7 +49,7 @@ func TestUnwrittenStateAppliesAndIsWrittenLater(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		before := make(map[string][]byte)
 		var unblock []func()
-		for _, name := range []string{members.RecordsFile, epochs.RevocationsFile, tags.File, persist.ClocksFile} {
+		for _, name := range []string{members.RecordsFile, epochs.RevocationsFile, members.OwnTagsFile, persist.ClocksFile} {
 			before[name], _ = os.ReadFile(filepath.Join(b.state, name)) // two of the files do not exist yet
 			unblock = append(unblock, b.blockWrites(name))
 		}
@@ -64,7 +63,7 @@ func TestUnwrittenStateAppliesAndIsWrittenLater(t *testing.T) {
 		if got := b.statuses(); !strings.Contains(got, "e alive") || !strings.Contains(got, "a alive") {
 			t.Errorf("b sees %q", got)
 		}
-		if _, err := b.node.UpdateTags(map[string]string{"role": "web"}, nil); err == nil || !strings.Contains(err.Error(), tags.File) || len(b.node.Tags()) != 0 {
+		if _, err := b.node.UpdateTags(map[string]string{"role": "web"}, nil); err == nil || !strings.Contains(err.Error(), members.OwnTagsFile) || len(b.node.Tags()) != 0 {
 			t.Errorf("tags that are not on disk are in force: %v, %v", b.node.Tags(), err)
 		}
 		for name, want := range before {
@@ -111,7 +110,7 @@ func TestEveryStateFileOfAnotherClusterIsRefusedByName(t *testing.T) {
 		a.stop()
 		b.stop()
 		other := pki.ClusterID{1}
-		for _, name := range []string{members.RecordsFile, tags.File, epochs.RevocationsFile, persist.ClocksFile} {
+		for _, name := range []string{members.RecordsFile, members.OwnTagsFile, epochs.RevocationsFile, persist.ClocksFile} {
 			path := filepath.Join(a.state, name)
 			own := must(os.ReadFile(path))(t)
 			if err := a.stateFolderOf(other).Write(name, own[persist.HeaderSize:]); err != nil {

@@ -25,9 +25,9 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/clock"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -75,7 +75,7 @@ type Config struct {
 	RotateEvery time.Duration // age at which an epoch is replaced
 	VolumeMark  uint64        // cluster-wide packet count at which an epoch is replaced; default: volumeMark
 
-	Clock           *clock.Clock
+	Clock           *members.Clock
 	Roster          *guard.Roster
 	Members         Followers
 	EpochQueue      *gossip.Queue // gossip queue for epoch statements

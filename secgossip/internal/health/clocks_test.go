@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/secgossip/internal/clock"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
 // recordLog records the log of the Monitor. The returned function checks for problems for longer than the
@@ -33,9 +33,9 @@ func (m *Monitor) recordLog(t *testing.T) (expectLog func(want map[string]int)) 
 func TestWarningChangesWhenAThirdClockDecides(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		expectLog := m.recordLog(t)
-		n.clocks, n.clockOffset = clock.View{Clocks: 2, Agree: 1}, time.Hour
+		n.clocks, n.clockOffset = members.ClockView{Clocks: 2, Agree: 1}, time.Hour
 		expectLog(map[string]int{`WARN msg="clocks differ`: 1, "is wrong": 0})
-		n.clocks = clock.View{Clocks: 3, Agree: 1, Offset: time.Hour}
+		n.clocks = members.ClockView{Clocks: 3, Agree: 1, Offset: time.Hour}
 		expectLog(map[string]int{`WARN msg="the clock of this host is wrong`: 1, "clock of a node": 0, "problem solved": 0})
 	})
 }
@@ -44,11 +44,11 @@ func TestClockThatIsStillWrongIsNotCalledRight(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		const warning, solved = `WARN msg="the clock of a node is wrong: b is 1h0m0s`, `solved" problem="the clock of a node`
 		expectLog := m.recordLog(t)
-		n.clocks, n.clockOffset = clock.View{Clocks: 3, Agree: 2}, time.Hour
+		n.clocks, n.clockOffset = members.ClockView{Clocks: 3, Agree: 2}, time.Hour
 		expectLog(map[string]int{warning: 1})
-		n.clocks = clock.View{Clocks: 2, Agree: 1} // two clocks have no majority
+		n.clocks = members.ClockView{Clocks: 2, Agree: 1} // two clocks have no majority
 		expectLog(map[string]int{warning: 1, solved: 0})
-		n.clocks, n.clockOffset = clock.View{Clocks: 3, Agree: 3}, 0
+		n.clocks, n.clockOffset = members.ClockView{Clocks: 3, Agree: 3}, 0
 		expectLog(map[string]int{solved: 1})
 	})
 }
@@ -56,11 +56,11 @@ func TestClockThatIsStillWrongIsNotCalledRight(t *testing.T) {
 func TestClockThatIsSetWithinAMinuteIsNotLogged(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		expectLog := m.recordLog(t)
-		n.clocks = clock.View{Clocks: 3, Agree: 1, Offset: time.Hour}
+		n.clocks = members.ClockView{Clocks: 3, Agree: 1, Offset: time.Hour}
 		m.checkProblems()
 		time.Sleep(clockLogDelay - time.Second)
 		m.checkProblems()
-		n.clocks = clock.View{Clocks: 3, Agree: 3}
+		n.clocks = members.ClockView{Clocks: 3, Agree: 3}
 		expectLog(map[string]int{"clock": 0})
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/secgossip/internal/clock"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
@@ -31,8 +30,8 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 		{name: "no keeper", change: func(n *node, _ *Monitor) { n.keeper = "" }, says: "no live keeper"},
 		{name: "no epoch", change: func(_ *node, m *Monitor) { m.config.Epoch = func() uint64 { return 0 } }, says: "no gossip key yet"},
 		{name: "an old epoch", change: func(n *node, _ *Monitor) { n.epochCreatedAt = time.Now().Add(-2*time.Hour - time.Second) }, says: "epoch 1 should have been replaced"},
-		{name: "a wrong clock", change: func(n *node, _ *Monitor) { n.clocks = clock.View{Offset: time.Hour, Clocks: 3, Agree: 1} }, says: "1h0m0s ahead", shared: true},
-		{name: "clocks that differ", change: func(n *node, _ *Monitor) { n.clocks = clock.View{Clocks: 3, Agree: 1} }, says: "clocks differ"},
+		{name: "a wrong clock", change: func(n *node, _ *Monitor) { n.clocks = members.ClockView{Offset: time.Hour, Clocks: 3, Agree: 1} }, says: "1h0m0s ahead", shared: true},
+		{name: "clocks that differ", change: func(n *node, _ *Monitor) { n.clocks = members.ClockView{Clocks: 3, Agree: 1} }, says: "clocks differ"},
 		{name: "a full disk", change: func(_ *node, m *Monitor) { m.config.Files.Unwritten.Note("journal", errors.New("no space")) }, says: "journal (no space)", shared: true},
 		{name: "quarantine", change: func(n *node, _ *Monitor) { n.quarantine = map[string]string{"d": "1m", "b": "2m"} }, says: "invalid data: b, d"},
 		{name: "a failed member", change: func(n *node, _ *Monitor) {

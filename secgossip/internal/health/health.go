@@ -18,7 +18,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/clock"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -75,7 +74,7 @@ type Config struct {
 
 // Clock compares the clocks of the members.
 type Clock interface {
-	View() clock.View
+	View() members.ClockView
 	Cluster() time.Time
 	OffsetOf(p *guard.Peer) (ahead time.Duration, isKnown bool)
 }

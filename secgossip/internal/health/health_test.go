@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/clock"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
@@ -39,7 +38,7 @@ type node struct {
 
 	epochCreatedAt   time.Time // creation time of the epoch
 	keeper           string
-	clocks           clock.View
+	clocks           members.ClockView
 	clockOffset      time.Duration // how far the clock of b is ahead
 	members          []members.Member
 	quarantine       map[string]string
@@ -69,7 +68,7 @@ func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor))
 				Record: wire.Record{Boot: [wire.BootSize]byte{1}, Endpoints: []netip.AddrPort{netip.MustParseAddrPort("203.0.113.2:7946")}},
 			},
 			peerStatus:     transport.PeerStatus{Epoch: 1},
-			epochCreatedAt: time.Now().Add(24 * 365 * 10 * time.Hour), keeper: "a", clocks: clock.View{Clocks: 1, Agree: 1},
+			epochCreatedAt: time.Now().Add(24 * 365 * 10 * time.Hour), keeper: "a", clocks: members.ClockView{Clocks: 1, Agree: 1},
 		}
 		logger := slog.New(slog.DiscardHandler)
 		story(t, n, New(Config{
@@ -358,7 +357,7 @@ func (n *node) Port() uint16                                { return 7946 }
 func (n *node) Acceptance() transport.Acceptance            { return n.acceptance }
 func (n *node) PeerStatus(*guard.Peer) transport.PeerStatus { return n.peerStatus }
 func (n *node) RequestCallback(*guard.Peer) bool            { n.calls++; return true }
-func (n *node) View() clock.View                            { return n.clocks }
+func (n *node) View() members.ClockView                     { return n.clocks }
 func (n *node) OffsetOf(*guard.Peer) (time.Duration, bool)  { return n.clockOffset, true }
 func (n *node) Cluster() time.Time                          { return time.Now() }
 func (n *node) All() []members.Member                       { return n.members }

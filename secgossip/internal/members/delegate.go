@@ -70,9 +70,6 @@ func (l *List) NotifyPingComplete(m *memberlist.Node, rtt time.Duration, payload
 	}
 }
 
-// RecordClaims records the suspect and alive messages that the local memberlist sends or receives.
-func (l *List) RecordClaims(messages []guard.Message) { l.states.recordClaims(messages) }
-
 // UpdateRecord processes a new record of a node. If an evicted member has a new, valid identity, it gets its
 // memberlist status back.
 func (l *List) UpdateRecord(now *guard.Peer) {

@@ -11,12 +11,14 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 // Roster holds the records of all nodes, this one included.
 type Roster interface {
 	Get(name pki.Name) *guard.Peer
 	GetByAddr(virtual netip.Addr) *guard.Peer
+	GetByKeyHint(hint [8]byte) *guard.Peer
 	Peers() []*guard.Peer
 	// ValidPeers returns the nodes that are not revoked, sorted by name.
 	ValidPeers() []*guard.Peer
@@ -36,6 +38,8 @@ type LocalNode interface {
 	Refute(above uint64)
 	// Overtake schedules the signing of a record whose sequence number is higher than above.
 	Overtake(above uint64)
+	// RepeatAlive makes memberlist announce again that this node is alive. It must not block.
+	RepeatAlive()
 }
 
 // Transport carries the packets and streams of memberlist, and reports the connectivity of each member.
@@ -47,11 +51,27 @@ type Transport interface {
 	// Pull downloads the data with this digest and size from a member.
 	Pull(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error)
 
+	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
+	// SendUntracked sends a memberlist packet with its evidence, without marking the path as used. The packet
+	// may be lost.
+	SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte)
+	// Deliver queues messages of a member for memberlist. It returns false if the queue is full.
+	Deliver(from *guard.Peer, messages []guard.Message) bool
+	// CountForged counts err if it means that evidence was forged.
+	CountForged(err error)
+	// RunInBackground runs f in a goroutine with a context that ends when the transport shuts down.
+	RunInBackground(f func(ctx context.Context)) bool
+
 	PeerStatus(*guard.Peer) transport.PeerStatus
 	// IdleTime returns the time since the last packet from a node. It returns false if no packet has arrived.
 	IdleTime(p *guard.Peer) (time.Duration, bool)
 	// ReassignedEndpoint returns the address of a node if a different node answered the latest dial to that address.
 	ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool)
+	// RefusesConnections reports whether every endpoint of a member refuses connections.
+	RefusesConnections(ctx context.Context, member *guard.Peer) bool
+	// ClockOffset returns how far a member's clock was ahead of this host's clock, and the time of the sample. at
+	// is zero if there is no sample.
+	ClockOffset(*guard.Peer) (ahead time.Duration, at time.Time)
 	// IsStarved reports whether this node was recently short of CPU time.
 	IsStarved(now time.Time) bool
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/tags"
 )
 
 // memberlist calls these methods under its lock.
@@ -19,7 +18,7 @@ var _ interface {
 } = (*Detector)(nil)
 
 // NodeMeta implements memberlist.Delegate. It returns the encoded tags of this node.
-func (d *Detector) NodeMeta(int) []byte { return tags.Metadata(d.config.Tags()) }
+func (d *Detector) NodeMeta(int) []byte { return encodeMetadata(d.config.Tags()) }
 
 // NotifyMsg implements memberlist.Delegate. It does nothing, because events use their own packets and package
 // guard drops user messages.
@@ -52,7 +51,7 @@ func (d *Detector) NotifyAlive(m *memberlist.Node) error {
 	if !bytes.Equal([]byte{m.PMin, m.PMax, m.PCur, m.DMin, m.DMax, m.DCur}, d.settings.BuildVsnArray()) {
 		return fmt.Errorf("%w: versions", errMember)
 	}
-	if _, _, err := tags.FromMetadata(m.Meta); err != nil {
+	if _, _, err := decodeMetadata(m.Meta); err != nil {
 		return fmt.Errorf("%w: %w", errMember, err)
 	}
 	return nil

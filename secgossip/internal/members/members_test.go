@@ -25,8 +25,8 @@ func TestStatusFollowsMemberlistRecordsAndRevocations(t *testing.T) {
 			told   string
 		}{
 			{"nothing", func() {}, "a alive, b alive, d alive", ""},
-			{"d is suspected", func() { l.RecordClaims([]guard.Message{{Kind: guard.Suspect, Node: "d", Incarnation: 1}}) }, "a alive, b alive, d suspect", ""},
-			{"d says that it is there", func() { l.RecordClaims([]guard.Message{{Kind: guard.Alive, Node: "d", Incarnation: 2}}) }, "a alive, b alive, d alive", ""},
+			{"d is suspected", func() { l.states.recordClaims([]guard.Message{{Kind: guard.Suspect, Node: "d", Incarnation: 1}}) }, "a alive, b alive, d suspect", ""},
+			{"d says that it is there", func() { l.states.recordClaims([]guard.Message{{Kind: guard.Alive, Node: "d", Incarnation: 2}}) }, "a alive, b alive, d alive", ""},
 			{"d fails", func() { l.notifyLeave("d") }, "a alive, b alive, d failed", "member-failed d"},
 			{"b signs that it goes", func() { l.record("b", 2, true) }, "a alive, b leaving, d failed", ""},
 			{"b goes", func() { l.notifyLeave("b") }, "a alive, b left, d failed", "member-leave b"},

@@ -5,7 +5,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/cose"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/secgossip/internal/tags"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -14,13 +13,13 @@ import (
 const TagsFile = "member-tags"
 
 // maxTagsFile is the maximum size of TagsFile: the tags of each member, its name and the CBOR headers.
-const maxTagsFile = wire.MaxRecords * (tags.MaxSize + 128)
+const maxTagsFile = wire.MaxRecords * (MaxTagsSize + 128)
 
 // memberTags is an entry of TagsFile.
 type memberTags struct {
 	_    struct{} `cbor:",toarray"`
 	Name pki.Name
-	Tags []byte // see tags.Encode
+	Tags []byte // see EncodeTags
 }
 
 // loadTags restores the tags that saveTagsLocked has written.
@@ -31,7 +30,7 @@ func (f *Finder) loadTags() error {
 			return err
 		}
 		for _, one := range all {
-			decoded, err := tags.Decode(one.Tags)
+			decoded, err := decodeTags(one.Tags)
 			if err != nil {
 				return fmt.Errorf("tags of %q: %w", one.Name, err)
 			}
@@ -45,7 +44,7 @@ func (f *Finder) loadTags() error {
 func (f *Finder) saveTagsLocked(names []pki.Name) {
 	all := []memberTags{}
 	for _, name := range names {
-		if encoded := tags.Encode(f.members.lastTags(name)); len(encoded) > 0 && name != f.config.Name {
+		if encoded := EncodeTags(f.members.lastTags(name)); len(encoded) > 0 && name != f.config.Name {
 			all = append(all, memberTags{Name: name, Tags: encoded})
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -244,7 +243,9 @@ func TestQuarantinedMembersStreamCannotDescribeOthers(t *testing.T) {
 	for _, quarantined := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.node("a").start(), c.node("b"), c.node("d").start()
-			b.isQuarantined = func(name pki.Name) bool { return quarantined && name == a.name }
+			if quarantined {
+				b.quarantinedNames = append(b.quarantinedNames, a.name)
+			}
 			b.start().addPeers(a, d)
 			a.addPeers(b)
 			here, there := connect(t, a, b)

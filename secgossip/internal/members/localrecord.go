@@ -1,10 +1,4 @@
-// Package localnode maintains the signed record of the local node. The record contains the node's credential,
-// its addresses, the boot nonce of this run, and whether the node is leaving.
-//
-// The main type is Record. Open signs the first record, and Run signs a new record when the host's addresses
-// change or another record must be superseded. Each new record comes into force only after the local roster
-// has accepted it. memberlist and the sync of the transport then spread it.
-package localnode
+package members
 
 import (
 	"bytes"
@@ -29,10 +23,13 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Record holds the signed record of this node. After each change it signs a new record with a higher
-// sequence.
-type Record struct {
-	config    Config
+// LocalRecord holds the signed record of this node. The record contains the node's credential, its addresses,
+// the boot nonce of this run, and whether the node is leaving.
+//
+// After each change, LocalRecord signs a new record with a higher sequence. The record comes into force only
+// after the local roster has accepted it. memberlist and the sync of the transport then spread it.
+type LocalRecord struct {
+	config    LocalRecordConfig
 	isLeaving atomic.Bool
 
 	resumeSignal   chan struct{} // holds a token when a new boot nonce is needed
@@ -52,8 +49,8 @@ type Record struct {
 	problems      retry.Reminder      // limits the log messages about failed records
 }
 
-// Config holds the identity and the callbacks that a Record uses.
-type Config struct {
+// LocalRecordConfig holds the identity and the callbacks that a LocalRecord uses.
+type LocalRecordConfig struct {
 	Name       pki.Name
 	SigningKey crypto.Signer
 	Credential []byte
@@ -79,9 +76,9 @@ type Config struct {
 	Announce func(wait time.Duration) error
 }
 
-// New returns a Record with a new boot nonce. Open signs the first record.
-func New(config Config) *Record {
-	r := &Record{
+// NewLocalRecord returns a LocalRecord with a new boot nonce. Open signs the first record.
+func NewLocalRecord(config LocalRecordConfig) *LocalRecord {
+	r := &LocalRecord{
 		config: config, credential: config.Credential,
 		resumeSignal: make(chan struct{}, 1), overtakeSignal: make(chan struct{}, 1), announceSignal: make(chan struct{}, 1),
 	}
@@ -92,7 +89,7 @@ func New(config Config) *Record {
 }
 
 // Open detects the endpoints for the given listening port and signs the first record.
-func (r *Record) Open(port uint16) error {
+func (r *LocalRecord) Open(port uint16) error {
 	r.config.Bind = netip.AddrPortFrom(r.config.Bind.Addr(), port)
 	if !r.setEndpoints(r.advertisedEndpoints()) {
 		return errors.New("this host has no address in the family of --bind: bind to an address of this host, or set --advertise")
@@ -109,7 +106,7 @@ func (r *Record) Open(port uint16) error {
 }
 
 // Run signs new records when they are needed, until ctx ends.
-func (r *Record) Run(ctx context.Context) {
+func (r *LocalRecord) Run(ctx context.Context) {
 	look := time.NewTicker(addressCheckInterval)
 	defer look.Stop()
 	for {
@@ -122,7 +119,7 @@ func (r *Record) Run(ctx context.Context) {
 		case <-r.overtakeSignal:
 			r.logError(r.publishAbove(0)) // after a failure, the next tick tries again
 		case <-r.announceSignal:
-			_ = r.config.Announce(announceTimeout) // after a failure, the next sync spreads the record
+			_ = r.config.Announce(recordAnnounceTimeout) // after a failure, the next sync spreads the record
 		case <-look.C:
 			r.checkAddresses()
 			if r.isOutdated() {
@@ -134,7 +131,7 @@ func (r *Record) Run(ctx context.Context) {
 
 // isOutdated reports whether the record in force needs a replacement. Either the addresses have changed, or
 // the roster has refused a newer record, for example because the clock was wrong.
-func (r *Record) isOutdated() bool {
+func (r *LocalRecord) isOutdated() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.record.Sequence <= r.sequenceFloor || r.record.Leaving != r.IsLeaving() || r.record.Boot != r.boot ||
@@ -143,7 +140,7 @@ func (r *Record) isOutdated() bool {
 
 // logError logs why a new record has failed. It skips expired and not yet valid certificates, because package
 // health reports those with a hint.
-func (r *Record) logError(err error) {
+func (r *LocalRecord) logError(err error) {
 	if errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid) {
 		return
 	}
@@ -154,13 +151,13 @@ func (r *Record) logError(err error) {
 	}
 }
 
-// announceTimeout limits the wait for memberlist's broadcast of a new record.
-const announceTimeout = time.Second
+// recordAnnounceTimeout limits the wait for memberlist's broadcast of a new record.
+const recordAnnounceTimeout = time.Second
 
 // ObserveRecord is called when the roster has stored a record of this node. If this run did not sign that
 // record, ObserveRecord requests a record with a higher sequence. The cause is an earlier run with a fast
 // clock, or a copy of this host.
-func (r *Record) ObserveRecord(now *guard.Peer) {
+func (r *LocalRecord) ObserveRecord(now *guard.Peer) {
 	r.mu.Lock()
 	own := now.Digest == sha256.Sum256(r.raw) || now.Digest == sha256.Sum256(r.candidate)
 	r.mu.Unlock()
@@ -171,7 +168,7 @@ func (r *Record) ObserveRecord(now *guard.Peer) {
 
 // Overtake requests a record whose sequence is higher than both above and the current sequence. Run signs the
 // record, and the next sync spreads it.
-func (r *Record) Overtake(above uint64) {
+func (r *LocalRecord) Overtake(above uint64) {
 	r.mu.Lock()
 	r.sequenceFloor = max(r.sequenceFloor, above, r.record.Sequence)
 	r.mu.Unlock()
@@ -179,11 +176,11 @@ func (r *Record) Overtake(above uint64) {
 }
 
 // Resume requests a record with a new boot nonce, because this host may have resumed from a snapshot.
-func (r *Record) Resume() { signal(r.resumeSignal) }
+func (r *LocalRecord) Resume() { signal(r.resumeSignal) }
 
 // changeBoot draws bytes 4 to 7 of the boot nonce again. The first four bytes stay, because they identify this run in
 // events and claims. The time is mixed in, because a snapshot also restores the random generator of the kernel.
-func (r *Record) changeBoot() {
+func (r *LocalRecord) changeBoot() {
 	var random [4]byte
 	rand.Read(random[:])
 	r.mu.Lock()
@@ -200,7 +197,7 @@ func signal(c chan<- struct{}) {
 }
 
 // Refute immediately signs a record with a sequence higher than above, and requests its announcement.
-func (r *Record) Refute(above uint64) {
+func (r *LocalRecord) Refute(above uint64) {
 	if err := r.publishAbove(above); err != nil {
 		r.logError(err)
 		return
@@ -209,11 +206,11 @@ func (r *Record) Refute(above uint64) {
 }
 
 // RepeatAlive requests a new announcement that this node is alive. It does not block.
-func (r *Record) RepeatAlive() { signal(r.announceSignal) }
+func (r *LocalRecord) RepeatAlive() { signal(r.announceSignal) }
 
 // Renew signs and announces a record with a new credential for the same name and keys. The caller must have
 // verified the credential.
-func (r *Record) Renew(credential []byte) error {
+func (r *LocalRecord) Renew(credential []byte) error {
 	r.mu.Lock()
 	r.credential = credential
 	r.mu.Unlock()
@@ -221,14 +218,14 @@ func (r *Record) Renew(credential []byte) error {
 }
 
 // Leave signs the last record, which proves to other members that this node has left voluntarily.
-func (r *Record) Leave() error {
+func (r *LocalRecord) Leave() error {
 	r.isLeaving.Store(true)
 	return r.publishAbove(0)
 }
 
 // SignLeaveMessage returns the signed declaration that this node leaves permanently. Leave must be called
 // first.
-func (r *Record) SignLeaveMessage() ([]byte, error) {
+func (r *LocalRecord) SignLeaveMessage() ([]byte, error) {
 	r.mu.Lock()
 	last := r.record.Sequence
 	r.mu.Unlock()
@@ -236,22 +233,22 @@ func (r *Record) SignLeaveMessage() ([]byte, error) {
 }
 
 // IsLeaving reports whether Leave was called.
-func (r *Record) IsLeaving() bool { return r.isLeaving.Load() }
+func (r *LocalRecord) IsLeaving() bool { return r.isLeaving.Load() }
 
 // publishAndAnnounce signs a record and announces it. If the announcement fails, the next sync spreads the
 // record.
-func (r *Record) publishAndAnnounce() error {
+func (r *LocalRecord) publishAndAnnounce() error {
 	if err := r.publishAbove(0); err != nil {
 		return err
 	}
-	_ = r.config.Announce(announceTimeout)
+	_ = r.config.Announce(recordAnnounceTimeout)
 	return nil
 }
 
 // publishAbove signs a record with a sequence higher than above, and adds it to the roster. Both steps run under one
 // lock, because the roster refuses records that arrive out of order. If the roster refuses the record, the former
 // record stays in force, because other members would refuse it too.
-func (r *Record) publishAbove(above uint64) error {
+func (r *LocalRecord) publishAbove(above uint64) error {
 	r.publishMu.Lock()
 	defer r.publishMu.Unlock()
 	now := r.config.Now()
@@ -273,7 +270,7 @@ func (r *Record) publishAbove(above uint64) error {
 }
 
 // signNextRecord signs the next record, with a sequence higher than above. The roster has not accepted it yet.
-func (r *Record) signNextRecord(above uint64, now time.Time) (wire.Record, error) {
+func (r *LocalRecord) signNextRecord(above uint64, now time.Time) (wire.Record, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	millis := uint64(now.UnixMilli())
@@ -299,39 +296,41 @@ func (r *Record) signNextRecord(above uint64, now time.Time) (wire.Record, error
 }
 
 // Current returns the signed record in force.
-func (r *Record) Current() []byte {
+func (r *LocalRecord) Current() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.raw
 }
 
 // Credential returns the latest credential of this node.
-func (r *Record) Credential() []byte {
+func (r *LocalRecord) Credential() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.credential
 }
 
 // Endpoints returns the advertised addresses of this node, in order of preference.
-func (r *Record) Endpoints() []netip.AddrPort {
+func (r *LocalRecord) Endpoints() []netip.AddrPort {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.endpoints)
 }
 
 // Endpoint returns the preferred address of this node.
-func (r *Record) Endpoint() netip.AddrPort {
+func (r *LocalRecord) Endpoint() netip.AddrPort {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.endpoints[0]
 }
 
 // Key returns the Ed25519 public key of this node.
-func (r *Record) Key() [32]byte { return [32]byte(r.config.SigningKey.Public().(ed25519.PublicKey)) }
+func (r *LocalRecord) Key() [32]byte {
+	return [32]byte(r.config.SigningKey.Public().(ed25519.PublicKey))
+}
 
 // Boot returns the boot nonce of the current record. Before Open, it returns the nonce that the first record will
 // have.
-func (r *Record) Boot() [wire.BootSize]byte {
+func (r *LocalRecord) Boot() [wire.BootSize]byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.raw == nil {

@@ -1,4 +1,4 @@
-package failurereport
+package members
 
 import (
 	"context"
@@ -59,7 +59,7 @@ func (c *Checker) recordStates(messages []guard.Message, own bool) {
 		}
 		// If a hundred agents share a busy host, false suspicions are frequent. Spreading them immediately
 		// would overload the host. memberlist still gossips them.
-		if !isLocal && c.config.Transport.IsStarved(time.Now()) {
+		if !isLocal && c.members.transport.IsStarved(time.Now()) {
 			continue
 		}
 		c.notifySomeMembers(m)
@@ -67,13 +67,13 @@ func (c *Checker) recordStates(messages []guard.Message, own bool) {
 			c.sendReminder(name)
 			c.wakeUp()
 			m = m.Clone()
-			c.config.Transport.RunInBackground(func(ctx context.Context) { c.checkCrashed(ctx, m) })
+			c.members.transport.RunInBackground(func(ctx context.Context) { c.checkCrashed(ctx, m) })
 		}
 	}
 	if !own {
 		messages = slices.DeleteFunc(messages, func(m guard.Message) bool { return m.Kind == guard.Suspect })
 	}
-	c.config.Members.RecordClaims(messages)
+	c.members.states.recordClaims(messages)
 }
 
 // recordState stores or removes a suspicion. It reports whether m is a new suspicion, or refutes a stored
@@ -195,7 +195,7 @@ func (c *Checker) notifySomeMembers(m guard.Message) {
 // sendMessage sends one memberlist message with its evidence to a member. The packet may be lost.
 func (c *Checker) sendMessage(to *guard.Peer, m guard.Message) {
 	about := []guard.Message{m}
-	c.config.Transport.SendUntracked(to, guard.EncodePacket(about), c.config.Filter.TrackMessages(to, about, time.Now()))
+	c.members.transport.SendUntracked(to, guard.EncodePacket(about), c.filter.TrackMessages(to, about, time.Now()))
 }
 
 // A host refuses connections to a port without a listener. That distinguishes a crashed agent from a slow or
@@ -211,16 +211,16 @@ func (c *Checker) checkCrashed(ctx context.Context, suspicion guard.Message) {
 	if self == nil || suspect == nil {
 		return
 	}
-	for _, wait := range []time.Duration{c.config.ProbeInterval / 2, c.config.ProbeInterval / 4} {
+	for _, wait := range []time.Duration{c.probeInterval / 2, c.probeInterval / 4} {
 		if !retry.Sleep(ctx, wait) || !c.suspects.isUnrefuted(suspicion) || !c.refusesConnections(ctx, suspect) {
 			return
 		}
 	}
-	c.config.Transport.Deliver(self, []guard.Message{guard.NewDeadMessage(suspicion, c.config.Name)})
+	c.members.transport.Deliver(self, []guard.Message{guard.NewDeadMessage(suspicion, c.config.Name)})
 }
 
 func (c *Checker) refusesConnections(ctx context.Context, suspect *guard.Peer) bool {
-	ctx, cancel := context.WithTimeout(ctx, c.config.ProbeInterval)
+	ctx, cancel := context.WithTimeout(ctx, c.probeInterval)
 	defer cancel()
-	return c.config.Transport.RefusesConnections(ctx, suspect)
+	return c.members.transport.RefusesConnections(ctx, suspect)
 }

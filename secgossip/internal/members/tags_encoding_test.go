@@ -1,4 +1,4 @@
-package tags
+package members
 
 import (
 	"bytes"
@@ -16,16 +16,16 @@ func TestBadTagsAreRefused(t *testing.T) {
 	}
 	for name, tags := range map[string]map[string]string{
 		"no name":              {"": "x"},
-		"long name":            {strings.Repeat("n", maxName+1): "x"},
+		"long name":            {strings.Repeat("n", maxTagName+1): "x"},
 		"newline in the value": {"n": "a\nb"},
 		"escape in the name":   {"\x1b[2J": "x"},
 		"NUL":                  {"n": "\x00"},
 		"C1 control":           {"n": "\u009b31m"},
 		"not UTF-8":            {"n": "\xff"},
 		"too many":             many,
-		"too large together":   {"a": strings.Repeat("a", MaxSize/2), "b": strings.Repeat("b", MaxSize/2)},
+		"too large together":   {"a": strings.Repeat("a", MaxTagsSize/2), "b": strings.Repeat("b", MaxTagsSize/2)},
 	} {
-		if err := Check(tags); !errors.Is(err, ErrRefused) {
+		if err := CheckTags(tags); !errors.Is(err, ErrTags) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
@@ -37,10 +37,10 @@ func TestTagsSurviveTheWire(t *testing.T) {
 		most[fmt.Sprint("t", i)] = ""
 	}
 	for _, tags := range []map[string]string{{}, {"role": "web"}, {"a": "", "ü": "x=1,y\t"[:5]}, most} {
-		if err := Check(tags); err != nil {
+		if err := CheckTags(tags); err != nil {
 			t.Fatal(err)
 		}
-		got, err := Decode(Encode(tags))
+		got, err := decodeTags(EncodeTags(tags))
 		if err != nil || !maps.Equal(got, tags) {
 			t.Errorf("got %v, %v, want %v", got, err, tags)
 		}
@@ -49,18 +49,18 @@ func TestTagsSurviveTheWire(t *testing.T) {
 
 // Every problem is named, not the first one only.
 func TestAllProblemsOfTagsAreReported(t *testing.T) {
-	err := Check(map[string]string{"": "x", "n": "a\nb"})
+	err := CheckTags(map[string]string{"": "x", "n": "a\nb"})
 	if err == nil || strings.Count(err.Error(), "\n") != 1 {
 		t.Errorf("got %v, want two problems", err)
 	}
 }
 
 func FuzzTagsHaveOneEncoding(f *testing.F) {
-	f.Add(Encode(map[string]string{"role": "web", "zone": "a"}))
+	f.Add(EncodeTags(map[string]string{"role": "web", "zone": "a"}))
 	f.Add([]byte{0xa1, 0x61, 'a', 0x60})
 	f.Fuzz(func(t *testing.T, meta []byte) {
-		tags, err := Decode(meta)
-		if err == nil && !bytes.Equal(Encode(tags), meta) {
+		tags, err := decodeTags(meta)
+		if err == nil && !bytes.Equal(EncodeTags(tags), meta) {
 			t.Errorf("%x has a second encoding", meta)
 		}
 	})

@@ -1,4 +1,4 @@
-package failurereport
+package members
 
 import (
 	"time"
@@ -16,12 +16,12 @@ func (c *Checker) ReceiveVouch(from *guard.Peer, _ wire.PacketType, payload []by
 		return err
 	}
 	if v.Step == wire.VouchProof {
-		if m, ok := c.config.Filter.VerifyVouch(v); ok {
-			c.config.Transport.Deliver(from, []guard.Message{m})
+		if m, ok := c.filter.VerifyVouch(v); ok {
+			c.members.transport.Deliver(from, []guard.Message{m})
 		}
 		return nil
 	}
-	if !c.config.Filter.AllowRelay(from.Name, time.Now()) {
+	if !c.filter.AllowRelay(from.Name, time.Now()) {
 		return nil
 	}
 	to := c.config.Roster.GetByKeyHint(v.Peer)
@@ -30,14 +30,14 @@ func (c *Checker) ReceiveVouch(from *guard.Peer, _ wire.PacketType, payload []by
 		v.Step, v.Peer = wire.VouchPassOn, from.Origin().Node
 	case wire.VouchPassOn:
 		v.Step, to = wire.VouchSigned, from
-		if v.Signature, err = c.config.Filter.SignVouch(v); err != nil {
+		if v.Signature, err = c.filter.SignVouch(v); err != nil {
 			return nil // the node is closed, and its key is wiped
 		}
 	case wire.VouchSigned:
 		v.Step, v.Peer = wire.VouchProof, from.Origin().Node
 	}
 	if to != nil && to.Name != c.config.Name {
-		_ = c.config.Transport.Send(to, wire.PacketVouch, v.Append(nil)) // loss is tolerable, because memberlist asks several relays
+		_ = c.members.transport.Send(to, wire.PacketVouch, v.Append(nil)) // loss is tolerable, because memberlist asks several relays
 	}
 	return nil
 }

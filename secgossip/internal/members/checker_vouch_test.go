@@ -1,4 +1,4 @@
-package failurereport
+package members
 
 import (
 	"testing"

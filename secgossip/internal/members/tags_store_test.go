@@ -1,4 +1,4 @@
-package tags
+package members
 
 import (
 	"errors"
@@ -15,9 +15,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// newTestTags returns a Store that saves to folder and counts its announcements in announcements.
-func newTestTags(folder string, settings map[string]string, announcements *int) *Store {
-	return New(Config{
+// newTestTags returns a TagStore that saves to folder and counts its announcements in announcements.
+func newTestTags(folder string, settings map[string]string, announcements *int) *TagStore {
+	return NewTagStore(TagStoreConfig{
 		Settings: settings, State: persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)}, Logger: slog.New(slog.DiscardHandler),
 		Announce: func(time.Duration) error { *announcements++; return nil },
 	})
@@ -54,15 +54,15 @@ func TestClientChangesSurviveNewSettings(t *testing.T) {
 func TestChangesOutsideTheirLimitsChangeNothing(t *testing.T) {
 	announcements, settings := 0, map[string]string{"role": "db"}
 	o := newTestTags(t.TempDir(), settings, &announcements)
-	long := strings.Repeat("v", MaxSize/2)
-	for name, change := range map[string]changes{
+	long := strings.Repeat("v", MaxTagsSize/2)
+	for name, change := range map[string]tagChanges{
 		"both":              {Set: map[string]string{"a": "1"}, Deleted: []string{"a"}},
 		"no name":           {Set: map[string]string{"": "1"}},
 		"bell":              {Set: map[string]string{"a": "\a"}},
 		"too large":         {Set: map[string]string{"a": long, "b": long, "c": long}},
 		"no name to delete": {Deleted: []string{""}},
 	} {
-		if tags, err := o.Update(change.Set, change.Deleted); !errors.Is(err, ErrRefused) {
+		if tags, err := o.Update(change.Set, change.Deleted); !errors.Is(err, ErrTags) {
 			t.Errorf("%s: got %v, %v", name, tags, err)
 		}
 	}
@@ -72,7 +72,7 @@ func TestChangesOutsideTheirLimitsChangeNothing(t *testing.T) {
 }
 
 func TestChangesThatNoLongerFitTheSettingsAreDropped(t *testing.T) {
-	announcements, folder, long := 0, t.TempDir(), strings.Repeat("v", MaxSize/2)
+	announcements, folder, long := 0, t.TempDir(), strings.Repeat("v", MaxTagsSize/2)
 	if _, err := newTestTags(folder, nil, &announcements).Update(map[string]string{"a": long}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -88,15 +88,15 @@ func TestChangesThatNoLongerFitTheSettingsAreDropped(t *testing.T) {
 
 // The tags of the settings and of clients may each fit the limit, but not together.
 func TestTagsOfSettingsAndClientsShareOneLimit(t *testing.T) {
-	announcements, long := 0, strings.Repeat("v", MaxSize/2)
+	announcements, long := 0, strings.Repeat("v", MaxTagsSize/2)
 	o := newTestTags(t.TempDir(), map[string]string{"a": long}, &announcements)
-	if _, err := o.Update(map[string]string{"b": long}, nil); !errors.Is(err, ErrRefused) {
+	if _, err := o.Update(map[string]string{"b": long}, nil); !errors.Is(err, ErrTags) {
 		t.Errorf("by a client: got %v, want ErrRefused", err)
 	}
 	if _, err := o.Update(map[string]string{"b": "short"}, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.SetSettings(map[string]string{"a": long, "c": long[:MaxSize/2-14]}); !errors.Is(err, ErrRefused) {
+	if err := o.SetSettings(map[string]string{"a": long, "c": long[:MaxTagsSize/2-14]}); !errors.Is(err, ErrTags) {
 		t.Errorf("by the settings: got %v, want ErrRefused", err)
 	}
 	if got, want := o.Current(), map[string]string{"a": long, "b": "short"}; !maps.Equal(got, want) || announcements != 1 {
@@ -126,9 +126,9 @@ func TestTagsAreCopiedFromAndToCallers(t *testing.T) {
 func TestInvalidTagsFileIsPutAside(t *testing.T) {
 	announcements, folder := 0, t.TempDir()
 	state := newTestTags(folder, nil, &announcements).config.State
-	body, err := cose.Marshal(changes{Deleted: []string{""}})
+	body, err := cose.Marshal(tagChanges{Deleted: []string{""}})
 	if err == nil {
-		err = state.Write(File, body)
+		err = state.Write(OwnTagsFile, body)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -136,7 +136,7 @@ func TestInvalidTagsFileIsPutAside(t *testing.T) {
 	if err := newTestTags(folder, nil, &announcements).Load(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(state.File(File) + ".bad"); err != nil {
+	if _, err := os.Stat(state.File(OwnTagsFile) + ".bad"); err != nil {
 		t.Errorf("the file is not put aside: %v", err)
 	}
 }
@@ -162,8 +162,8 @@ func TestChangesDoNotWaitForEachOther(t *testing.T) {
 		if want := map[string]string{"a": "1", "b": "2"}; err != nil || !maps.Equal(got, want) {
 			t.Errorf("got %v, %v, want %v", got, err, want)
 		}
-		if took := time.Since(begun); took != announceTimeout+time.Second {
-			t.Errorf("both took %v, want %v", took, announceTimeout+time.Second)
+		if took := time.Since(begun); took != tagsAnnounceTimeout+time.Second {
+			t.Errorf("both took %v, want %v", took, tagsAnnounceTimeout+time.Second)
 		}
 		<-first
 	})
@@ -171,7 +171,7 @@ func TestChangesDoNotWaitForEachOther(t *testing.T) {
 
 func TestABadTagIsNamedOnce(t *testing.T) {
 	announcements := 0
-	_, err := newTestTags("", nil, &announcements).Update(map[string]string{"role": strings.Repeat("x", MaxSize)}, nil)
+	_, err := newTestTags("", nil, &announcements).Update(map[string]string{"role": strings.Repeat("x", MaxTagsSize)}, nil)
 	if want := `tags refused: tags take 4105 bytes, at most 4096 in all`; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
@@ -186,7 +186,7 @@ func TestTagsCanBeDeletedWithoutLimit(t *testing.T) {
 			t.Fatalf("deployment %d: %v", i, err)
 		}
 	}
-	if _, err := o.Update(nil, []string{""}); !errors.Is(err, ErrRefused) {
-		t.Errorf("deleting a tag without a name: got %v, want %v", err, ErrRefused)
+	if _, err := o.Update(nil, []string{""}); !errors.Is(err, ErrTags) {
+		t.Errorf("deleting a tag without a name: got %v, want %v", err, ErrTags)
 	}
 }

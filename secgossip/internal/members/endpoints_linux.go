@@ -1,4 +1,4 @@
-package localnode
+package members
 
 import (
 	"net/netip"

@@ -1,4 +1,4 @@
-package tags
+package members
 
 import (
 	"cmp"
@@ -24,40 +24,40 @@ const (
 	metadataValue = 255
 )
 
-// Reference identifies the full set of a node's tags when its metadata holds only a part. The zero value
+// tagsReference identifies the full set of a node's tags when its metadata holds only a part. The zero value
 // means that the metadata is complete.
-type Reference struct {
+type tagsReference struct {
 	Size   int
 	Digest [sha256.Size]byte
 }
 
-// ReferenceTo returns the Reference for encoded tags.
-func ReferenceTo(raw []byte) Reference { return Reference{len(raw), sha256.Sum256(raw)} }
+// referenceTo returns the tagsReference for encoded tags.
+func referenceTo(raw []byte) tagsReference { return tagsReference{len(raw), sha256.Sum256(raw)} }
 
 // String returns the value of overflowTag: the size and the digest in hex.
-func (w Reference) String() string { return fmt.Sprintf("%d %x", w.Size, w.Digest) }
+func (w tagsReference) String() string { return fmt.Sprintf("%d %x", w.Size, w.Digest) }
 
-func parseReference(s string) (w Reference, ok bool) {
+func parseReference(s string) (w tagsReference, ok bool) {
 	size, digest, _ := strings.Cut(s, " ")
 	raw, _ := hex.DecodeString(digest)
-	if w.Size, _ = strconv.Atoi(size); len(raw) != len(w.Digest) || w.Size <= 0 || w.Size > MaxSize {
-		return Reference{}, false
+	if w.Size, _ = strconv.Atoi(size); len(raw) != len(w.Digest) || w.Size <= 0 || w.Size > MaxTagsSize {
+		return tagsReference{}, false
 	}
 	w.Digest = [sha256.Size]byte(raw)
 	if w.String() != s {
-		return Reference{}, false
+		return tagsReference{}, false
 	}
 	return w, true
 }
 
-// Metadata returns the memberlist metadata for tags. If the tags do not all fit, it contains the shortest
+// encodeMetadata returns the memberlist metadata for tags. If the tags do not all fit, it contains the shortest
 // tags and overflowTag.
-func Metadata(tags map[string]string) []byte {
-	all := Encode(tags)
+func encodeMetadata(tags map[string]string) []byte {
+	all := EncodeTags(tags)
 	if fitsMetadata(tags) {
 		return all
 	}
-	some := map[string]string{overflowTag: ReferenceTo(all).String()}
+	some := map[string]string{overflowTag: referenceTo(all).String()}
 	names := slices.SortedFunc(maps.Keys(tags), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(a)+len(tags[a]), len(b)+len(tags[b])), cmp.Compare(a, b))
 	})
@@ -71,7 +71,7 @@ func Metadata(tags map[string]string) []byte {
 			break
 		}
 	}
-	return Encode(some)
+	return EncodeTags(some)
 }
 
 func fitsMetadata(tags map[string]string) bool {
@@ -80,15 +80,15 @@ func fitsMetadata(tags map[string]string) bool {
 			return false
 		}
 	}
-	return len(tags) <= metadataTags && len(Encode(tags)) <= memberlist.MetaMaxSize
+	return len(tags) <= metadataTags && len(EncodeTags(tags)) <= memberlist.MetaMaxSize
 }
 
-// FromMetadata decodes and validates memberlist metadata. If the metadata is incomplete, it also returns the
-// Reference of the full set of tags.
-func FromMetadata(metadata []byte) (map[string]string, Reference, error) {
-	tags, err := Decode(metadata)
+// decodeMetadata decodes and validates memberlist metadata. If the metadata is incomplete, it also returns the
+// tagsReference of the full set of tags.
+func decodeMetadata(metadata []byte) (map[string]string, tagsReference, error) {
+	tags, err := decodeTags(metadata)
 	if err != nil {
-		return nil, Reference{}, err
+		return nil, tagsReference{}, err
 	}
 	whole, ok := parseReference(tags[overflowTag])
 	if ok {

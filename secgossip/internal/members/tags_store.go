@@ -1,4 +1,4 @@
-package tags
+package members
 
 import (
 	"errors"
@@ -14,19 +14,19 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// Store holds the tags of this node. They consist of the tags in the settings, overlaid with the changes made
+// TagStore holds the tags of this node. They consist of the tags in the settings, overlaid with the changes made
 // by clients.
-type Store struct {
-	config        Config
+type TagStore struct {
+	config        TagStoreConfig
 	effectiveTags atomic.Pointer[map[string]string] // the effective tags, which the cluster sees
 
 	mu       sync.Mutex // held while tags change
 	settings map[string]string
-	changes  changes
+	changes  tagChanges
 }
 
-// Config holds the initial tags and the dependencies of a Store.
-type Config struct {
+// TagStoreConfig holds the initial tags and the dependencies of a TagStore.
+type TagStoreConfig struct {
 	Settings map[string]string
 	State    persist.Folder
 	Logger   *slog.Logger
@@ -34,28 +34,28 @@ type Config struct {
 	Announce func(wait time.Duration) error
 }
 
-// New returns a Store with the tags of config.Settings. Call Load to restore the changes of clients.
-func New(config Config) *Store {
-	o := &Store{config: config, settings: config.Settings}
-	tags := changes{}.applyOver(config.Settings)
+// NewTagStore returns a TagStore with the tags of config.Settings. Call Load to restore the changes of clients.
+func NewTagStore(config TagStoreConfig) *TagStore {
+	o := &TagStore{config: config, settings: config.Settings}
+	tags := tagChanges{}.applyOver(config.Settings)
 	o.effectiveTags.Store(&tags)
 	return o
 }
 
-// File is the state file that holds the tag changes made by clients.
-const File = "tags"
+// OwnTagsFile is the state file that holds the tag changes made by clients.
+const OwnTagsFile = "tags"
 
-// maxFile is the maximum size of File. It covers the set tags, the deleted names and the CBOR overhead.
-const maxFile = 2*MaxSize + maxTags*(maxName+8)
+// maxOwnTagsFile is the maximum size of OwnTagsFile. It covers the set tags, the deleted names and the CBOR overhead.
+const maxOwnTagsFile = 2*MaxTagsSize + maxTags*(maxTagName+8)
 
-// changes holds the tags that clients have set or deleted. The changes survive restarts and reloads.
-type changes struct {
+// tagChanges holds the tags that clients have set or deleted. The changes survive restarts and reloads.
+type tagChanges struct {
 	Set     map[string]string `cbor:"1,keyasint,omitempty"`
 	Deleted []string          `cbor:"2,keyasint,omitempty"` // sorted
 }
 
 // applyOver returns a copy of tags with the changes applied.
-func (c changes) applyOver(tags map[string]string) map[string]string {
+func (c tagChanges) applyOver(tags map[string]string) map[string]string {
 	out := make(map[string]string)
 	maps.Copy(out, tags)
 	for _, name := range c.Deleted {
@@ -67,8 +67,8 @@ func (c changes) applyOver(tags map[string]string) map[string]string {
 
 // withChanges returns c with further changes. Deletions of tags that the settings do not contain are omitted, because
 // the limit for deletions would otherwise be reached some day.
-func (c changes) withChanges(settings, set map[string]string, deleted []string) changes {
-	out := changes{Set: c.applyOver(nil)}
+func (c tagChanges) withChanges(settings, set map[string]string, deleted []string) tagChanges {
+	out := tagChanges{Set: c.applyOver(nil)}
 	gone := make(map[string]bool)
 	for _, name := range append(slices.Clone(c.Deleted), deleted...) {
 		gone[name] = true
@@ -88,17 +88,17 @@ func (c changes) withChanges(settings, set map[string]string, deleted []string) 
 	return out
 }
 
-func (c changes) check() error {
+func (c tagChanges) check() error {
 	if len(c.Deleted) > maxTags {
 		return fmt.Errorf("%d tags of the settings are deleted: at most %d", len(c.Deleted), maxTags)
 	}
-	return errors.Join(checkNames(c.Deleted), Check(c.Set))
+	return errors.Join(checkTagNames(c.Deleted), CheckTags(c.Set))
 }
 
-func checkNames(names []string) error {
+func checkTagNames(names []string) error {
 	for _, name := range names {
-		if name == "" || len(name) > maxName {
-			return fmt.Errorf("tag name %q: 1 to %d bytes", name, maxName)
+		if name == "" || len(name) > maxTagName {
+			return fmt.Errorf("tag name %q: 1 to %d bytes", name, maxTagName)
 		}
 	}
 	return nil
@@ -106,10 +106,10 @@ func checkNames(names []string) error {
 
 // Load restores the changes that clients made in earlier runs. If the changes and the current settings
 // together exceed the limits, it drops the changes and logs a warning.
-func (o *Store) Load() error {
-	var kept changes
-	err := o.config.State.Load(File, maxFile, func(body []byte) error {
-		var read changes
+func (o *TagStore) Load() error {
+	var kept tagChanges
+	err := o.config.State.Load(OwnTagsFile, maxOwnTagsFile, func(body []byte) error {
+		var read tagChanges
 		err := cose.Unmarshal(body, &read)
 		if err = errors.Join(err, read.check()); err == nil {
 			kept = read
@@ -122,7 +122,7 @@ func (o *Store) Load() error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	tags := kept.applyOver(o.settings)
-	if err := Check(tags); err != nil {
+	if err := CheckTags(tags); err != nil {
 		o.config.Logger.Warn("tags set by clients are dropped: together with the tags of the settings they exceed the limits", slog.Any("error", err))
 		return nil
 	}
@@ -132,8 +132,8 @@ func (o *Store) Load() error {
 }
 
 // Update sets and deletes tags for a client, and returns all tags of the node. It saves the changes before it
-// announces them. It returns ErrRefused if the changes are invalid.
-func (o *Store) Update(set map[string]string, deleted []string) (map[string]string, error) {
+// announces them. It returns ErrTags if the changes are invalid.
+func (o *TagStore) Update(set map[string]string, deleted []string) (map[string]string, error) {
 	tags, err := o.changeTags(set, deleted)
 	if err == nil {
 		o.announceTags()
@@ -141,26 +141,26 @@ func (o *Store) Update(set map[string]string, deleted []string) (map[string]stri
 	return tags, err
 }
 
-func (o *Store) changeTags(set map[string]string, deleted []string) (map[string]string, error) {
+func (o *TagStore) changeTags(set map[string]string, deleted []string) (map[string]string, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, name := range deleted {
 		if _, both := set[name]; both {
-			return nil, fmt.Errorf("%w: tag %q is both set and deleted", ErrRefused, name)
+			return nil, fmt.Errorf("%w: tag %q is both set and deleted", ErrTags, name)
 		}
 	}
 	changes := o.changes.withChanges(o.settings, set, deleted)
 	tags := changes.applyOver(o.settings)
-	err := errors.Join(checkNames(deleted), changes.check())
+	err := errors.Join(checkTagNames(deleted), changes.check())
 	if err == nil {
-		err = Check(tags) // skipped after an error, so that a bad tag is not reported twice
+		err = CheckTags(tags) // skipped after an error, so that a bad tag is not reported twice
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
+		return nil, fmt.Errorf("%w: %w", ErrTags, err)
 	}
 	body, err := cose.Marshal(changes)
 	if err == nil {
-		err = o.config.State.Write(File, body)
+		err = o.config.State.Write(OwnTagsFile, body)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("saving tags: %w", err)
@@ -171,7 +171,7 @@ func (o *Store) changeTags(set map[string]string, deleted []string) (map[string]
 }
 
 // SetSettings replaces the tags from the settings. The changes made by clients still apply.
-func (o *Store) SetSettings(tags map[string]string) error {
+func (o *TagStore) SetSettings(tags map[string]string) error {
 	err := o.replaceSettings(tags)
 	if err == nil {
 		o.announceTags()
@@ -179,11 +179,11 @@ func (o *Store) SetSettings(tags map[string]string) error {
 	return err
 }
 
-func (o *Store) replaceSettings(tags map[string]string) error {
+func (o *TagStore) replaceSettings(tags map[string]string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	all := o.changes.applyOver(tags)
-	if err := errors.Join(Check(tags), Check(all)); err != nil {
+	if err := errors.Join(CheckTags(tags), CheckTags(all)); err != nil {
 		return err
 	}
 	o.settings = maps.Clone(tags)
@@ -191,17 +191,17 @@ func (o *Store) replaceSettings(tags map[string]string) error {
 	return nil
 }
 
-// announceTimeout is how long a change waits for its broadcast to be sent. After a timeout, members receive
+// tagsAnnounceTimeout is how long a change waits for its broadcast to be sent. After a timeout, members receive
 // the change in their next sync.
-const announceTimeout = 5 * time.Second
+const tagsAnnounceTimeout = 5 * time.Second
 
 // announceTags broadcasts the current tags. It may block, so it runs without the lock and several clients can
 // wait at once.
-func (o *Store) announceTags() {
-	if err := o.config.Announce(announceTimeout); err != nil {
+func (o *TagStore) announceTags() {
+	if err := o.config.Announce(tagsAnnounceTimeout); err != nil {
 		o.config.Logger.Warn("no member received the new tags yet", slog.Any("error", err))
 	}
 }
 
 // Current returns the effective tags. The caller must not modify the map.
-func (o *Store) Current() map[string]string { return *o.effectiveTags.Load() }
+func (o *TagStore) Current() map[string]string { return *o.effectiveTags.Load() }

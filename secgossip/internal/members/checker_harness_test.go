@@ -1,9 +1,10 @@
-package failurereport
+package members
 
 import (
 	"context"
 	"crypto/ed25519"
 	"crypto/x509"
+	"log/slog"
 	"net/netip"
 	"os"
 	"slices"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/test/memnet"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -33,9 +35,10 @@ type cluster struct {
 	nodes map[pki.Name]*node
 }
 
-// node is a Checker with fakes for its transport, member list and memberlist.
+// node is a Checker with fakes for its transport and memberlist.
 type node struct {
 	*Checker
+	unusedMethods
 	c              *cluster
 	ctx            context.Context
 	isCutOff       atomic.Bool
@@ -97,12 +100,14 @@ func (c *cluster) startNode(t *testing.T, name pki.Name, number byte) (record []
 	n := &node{c: c, ctx: t.Context()}
 	n.refusesFunc.Store(func() bool { return false })
 	roster := guard.NewRoster(c.root.Trust(), nil)
-	n.Checker = New(Config{
-		Name: name, Roster: roster, LocalNode: n, Members: n, Transport: n, ProbeInterval: time.Second, Now: time.Now,
-		Filter: guard.NewFilter(guard.FilterConfig{
-			LocalName: name, SigningKey: signing, Cluster: c.root.Trust().Cluster(), Roster: roster, Version: version, MarkUnreliable: n.QuarantineMember,
-		}),
+	list := New(Config{
+		Name: name, Roster: roster, LocalNode: n, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
+		Removals: gossip.New(gossip.Config{}).Queue(wire.PacketRemovals, gossip.NoFallback),
 	})
+	list.Connect(n)
+	n.Checker = NewChecker(list, guard.NewFilter(guard.FilterConfig{
+		LocalName: name, SigningKey: signing, Cluster: c.root.Trust().Cluster(), Roster: roster, Version: version, MarkUnreliable: func(*guard.Peer, error) {},
+	}), time.Second)
 	go n.Run(t.Context())
 	c.nodes[name] = n
 	return record
@@ -133,10 +138,6 @@ func (n *node) countRead(packet []byte) (times int) {
 }
 
 func (n *node) RepeatAlive() { n.repeats.Add(1) }
-
-func (n *node) RecordClaims([]guard.Message)        {}
-func (n *node) QuarantineMember(*guard.Peer, error) {}
-func (n *node) IsQuarantined(pki.Name) bool         { return false }
 
 func (n *node) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error {
 	other := n.c.nodes[to.Name]

@@ -1,4 +1,4 @@
-package localnode
+package members
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ import (
 
 // injectRefusals makes the roster refuse all records while the returned flag is true, as it does when the
 // host's clock is wrong.
-func injectRefusals(r *Record) *atomic.Bool {
+func injectRefusals(r *LocalRecord) *atomic.Bool {
 	refused, admit := new(atomic.Bool), r.config.Admit
 	r.config.Admit = func(raw []byte, now time.Time) (*guard.Peer, error) {
 		if refused.Load() {
@@ -28,7 +28,7 @@ func injectRefusals(r *Record) *atomic.Bool {
 }
 
 // storedRecord returns the record that the cluster has accepted.
-func (c *cluster) storedRecord() wire.Record {
+func (c *recordingRoster) storedRecord() wire.Record {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.record
@@ -61,10 +61,10 @@ func TestRefusedRecordIsNeverInForce(t *testing.T) {
 
 // The change is published as soon as the roster accepts records again.
 func TestRefusedRecordIsSignedAgain(t *testing.T) {
-	for name, change := range map[string]func(r *Record, h *host){
-		"another credential": func(r *Record, _ *host) { _ = r.Renew([]byte{2}) },
-		"another address":    func(_ *Record, h *host) { h.setAddresses("198.51.100.1") },
-		"a later record":     func(r *Record, _ *host) { r.Overtake(0) },
+	for name, change := range map[string]func(r *LocalRecord, h *host){
+		"another credential": func(r *LocalRecord, _ *host) { _ = r.Renew([]byte{2}) },
+		"another address":    func(_ *LocalRecord, h *host) { h.setAddresses("198.51.100.1") },
+		"a later record":     func(r *LocalRecord, _ *host) { r.Overtake(0) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r, c, h := newTestRecord(t, "0.0.0.0:0", "203.0.113.1")

@@ -1,4 +1,4 @@
-package localnode
+package members
 
 import (
 	"cmp"
@@ -17,7 +17,7 @@ import (
 const addressCheckInterval = 30 * time.Second
 
 // checkAddresses stores the current addresses of this host for the next record, if they have changed.
-func (r *Record) checkAddresses() {
+func (r *LocalRecord) checkAddresses() {
 	endpoints := r.advertisedEndpoints()
 	// Keep the old addresses if the host has lost its network, because the network may return.
 	if len(endpoints) == 0 || endpoints[0].Addr().IsLoopback() && !r.Endpoint().Addr().IsLoopback() {
@@ -30,7 +30,7 @@ func (r *Record) checkAddresses() {
 
 // setEndpoints sets the endpoints for the next record, and reports whether they have changed. It ignores an
 // empty list.
-func (r *Record) setEndpoints(endpoints []netip.AddrPort) bool {
+func (r *LocalRecord) setEndpoints(endpoints []netip.AddrPort) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(endpoints) == 0 || slices.Equal(r.endpoints, endpoints) {
@@ -42,7 +42,7 @@ func (r *Record) setEndpoints(endpoints []netip.AddrPort) bool {
 
 // advertisedEndpoints returns the endpoints for the record: the configured addresses if there are any,
 // otherwise the listening addresses.
-func (r *Record) advertisedEndpoints() []netip.AddrPort {
+func (r *LocalRecord) advertisedEndpoints() []netip.AddrPort {
 	if named := r.config.Advertise; len(named) > 0 {
 		return append(slices.Clone(named), r.privateEndpoints(named)...)
 	}
@@ -52,7 +52,7 @@ func (r *Record) advertisedEndpoints() []netip.AddrPort {
 // privateEndpoints returns one private address of this host if the host has none of the configured addresses.
 // The host then uses NAT. Other hosts in its network need the private address, because most routers do not
 // support hairpinning.
-func (r *Record) privateEndpoints(named []netip.AddrPort) []netip.AddrPort {
+func (r *LocalRecord) privateEndpoints(named []netip.AddrPort) []netip.AddrPort {
 	if len(named) == wire.MaxEndpoints {
 		return nil
 	}
@@ -69,7 +69,7 @@ func (r *Record) privateEndpoints(named []netip.AddrPort) []netip.AddrPort {
 
 // listeningAddresses returns the bind address or, for an unspecified bind address, the addresses of the
 // host's interfaces. It returns loopback addresses only if there are no other addresses.
-func (r *Record) listeningAddresses() []netip.AddrPort {
+func (r *LocalRecord) listeningAddresses() []netip.AddrPort {
 	bind := r.config.Bind
 	if !bind.Addr().IsUnspecified() {
 		return []netip.AddrPort{bind}

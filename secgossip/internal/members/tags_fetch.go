@@ -13,7 +13,6 @@ import (
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/tags"
 )
 
 // Tags that do not fit in memberlist's metadata are fetched by stream, from the member itself or from another
@@ -35,10 +34,10 @@ const (
 // incomplete.
 func (l *List) recordTags(m *memberlist.Node) {
 	if m.Name == string(l.config.Name) {
-		l.states.setTags(m.Name, l.config.Tags(), tags.Reference{})
+		l.states.setTags(m.Name, l.config.Tags(), tagsReference{})
 		return
 	}
-	theirs, whole, err := tags.FromMetadata(m.Meta)
+	theirs, whole, err := decodeMetadata(m.Meta)
 	if err != nil {
 		theirs = map[string]string{} // not reached: invalid tags are rejected before memberlist accepts the member
 	}
@@ -52,12 +51,12 @@ func (l *List) recordTags(m *memberlist.Node) {
 
 // setTags stores the tags from a member's metadata. whole is zero if these tags are complete. setTags reports
 // whether the full tags must be fetched.
-func (s *states) setTags(name string, theirs map[string]string, whole tags.Reference) (lacks bool) {
+func (s *states) setTags(name string, theirs map[string]string, whole tagsReference) (lacks bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := s.stateLocked(name)
-	if whole == (tags.Reference{}) || whole != one.fullTags {
-		one.tags, one.fullTags, one.hasPartialTags = theirs, whole, whole != (tags.Reference{})
+	if whole == (tagsReference{}) || whole != one.fullTags {
+		one.tags, one.fullTags, one.hasPartialTags = theirs, whole, whole != (tagsReference{})
 	}
 	return one.hasPartialTags
 }
@@ -80,7 +79,7 @@ func (l *List) restoreTags(name pki.Name, last map[string]string) {
 
 // completeTags stores the downloaded tags of a member. It returns false if the member's tags have changed
 // meanwhile or are already complete.
-func (s *states) completeTags(name string, whole tags.Reference, all map[string]string) bool {
+func (s *states) completeTags(name string, whole tagsReference, all map[string]string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := s.byName[name]
@@ -93,10 +92,10 @@ func (s *states) completeTags(name string, whole tags.Reference, all map[string]
 
 // incompleteTags returns the live members whose full tags must be fetched, with the digest and size of these
 // tags.
-func (s *states) incompleteTags() map[string]tags.Reference {
+func (s *states) incompleteTags() map[string]tagsReference {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := make(map[string]tags.Reference)
+	all := make(map[string]tagsReference)
 	for name, one := range s.byName {
 		if one.hasPartialTags && one.status == StatusAlive {
 			all[name] = one.fullTags
@@ -144,7 +143,7 @@ func (l *List) fetchAll(ctx context.Context) bool {
 
 // fetchTags downloads the tags of a member from that member, or else from one random member. It reports
 // whether that succeeded.
-func (l *List) fetchTags(ctx context.Context, name string, whole tags.Reference) bool {
+func (l *List) fetchTags(ctx context.Context, name string, whole tagsReference) bool {
 	sources := slices.DeleteFunc(l.RandomPeers(2), func(p *guard.Peer) bool { return string(p.Name) == name })
 	if p := l.config.Roster.Get(pki.Name(name)); p != nil {
 		sources = append([]*guard.Peer{p}, sources...)
@@ -162,27 +161,27 @@ func (l *List) fetchTags(ctx context.Context, name string, whole tags.Reference)
 	return false
 }
 
-func (l *List) fetchFrom(ctx context.Context, from *guard.Peer, whole tags.Reference) (map[string]string, error) {
+func (l *List) fetchFrom(ctx context.Context, from *guard.Peer, whole tagsReference) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	raw, err := l.transport.Pull(ctx, from, whole.Digest, whole.Size)
 	if err != nil {
 		return nil, err
 	}
-	return tags.Decode(raw)
+	return decodeTags(raw)
 }
 
 // Tags returns the encoded tags with this digest, for a member that downloads them. It returns nil if no
 // known member has these tags.
 func (l *List) Tags(digest [sha256.Size]byte) []byte {
-	if own := tags.Encode(l.config.Tags()); tags.ReferenceTo(own).Digest == digest {
+	if own := EncodeTags(l.config.Tags()); referenceTo(own).Digest == digest {
 		return own
 	}
 	l.states.mu.Lock()
 	defer l.states.mu.Unlock()
 	for _, one := range l.states.byName {
 		if one.fullTags.Digest == digest && one.fullTags.Size > 0 && !one.hasPartialTags {
-			return tags.Encode(one.tags)
+			return EncodeTags(one.tags)
 		}
 	}
 	return nil

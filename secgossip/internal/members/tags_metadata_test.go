@@ -1,4 +1,4 @@
-package tags
+package members
 
 import (
 	"fmt"
@@ -29,21 +29,21 @@ func TestMetadataHasWhatFits(t *testing.T) {
 		"much in all":   {map[string]string{"a": long[:200], "b": long[:201], "c": long[:202]}, 2},
 		"one like ours": {map[string]string{overflowTag: "x", "role": "web", "notes": long}, 1},
 	} {
-		if err := Check(test.tags); err != nil {
+		if err := CheckTags(test.tags); err != nil {
 			t.Fatal(err)
 		}
-		metadata := Metadata(test.tags)
-		told, whole, err := FromMetadata(metadata)
+		metadata := encodeMetadata(test.tags)
+		told, whole, err := decodeMetadata(metadata)
 		if err != nil || len(metadata) > memberlist.MetaMaxSize {
 			t.Errorf("%s: %d bytes, %v", name, len(metadata), err)
 		}
-		if whole == (Reference{}) {
+		if whole == (tagsReference{}) {
 			if !maps.Equal(told, test.tags) {
 				t.Errorf("%s: told %v as all", name, told)
 			}
 			continue
 		}
-		if whole != ReferenceTo(Encode(test.tags)) || len(told) != test.some {
+		if whole != referenceTo(EncodeTags(test.tags)) || len(told) != test.some {
 			t.Errorf("%s: %d are told, want %d, and %v", name, len(told), test.some, whole)
 		}
 		for name, value := range told {
@@ -55,16 +55,16 @@ func TestMetadataHasWhatFits(t *testing.T) {
 }
 
 func FuzzMetadataNamesAllTagsInOneWay(f *testing.F) {
-	f.Add(Metadata(map[string]string{"role": "web", "notes": strings.Repeat("x", 1000)}))
-	f.Add(Encode(map[string]string{overflowTag: "01 " + strings.Repeat("0", 64)}))
-	f.Add(Encode(map[string]string{overflowTag: "5000 " + strings.Repeat("0", 64)}))
+	f.Add(encodeMetadata(map[string]string{"role": "web", "notes": strings.Repeat("x", 1000)}))
+	f.Add(EncodeTags(map[string]string{overflowTag: "01 " + strings.Repeat("0", 64)}))
+	f.Add(EncodeTags(map[string]string{overflowTag: "5000 " + strings.Repeat("0", 64)}))
 	f.Fuzz(func(t *testing.T, metadata []byte) {
-		tags, whole, err := FromMetadata(metadata)
-		if err != nil || whole == (Reference{}) {
+		tags, whole, err := decodeMetadata(metadata)
+		if err != nil || whole == (tagsReference{}) {
 			return
 		}
 		tags[overflowTag] = whole.String()
-		if whole.Size > MaxSize || string(Encode(tags)) != string(metadata) {
+		if whole.Size > MaxTagsSize || string(EncodeTags(tags)) != string(metadata) {
 			t.Errorf("%x is read as %v, %v", metadata, tags, whole)
 		}
 	})

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package localnode
+package members
 
 import "net/netip"
 

@@ -1,4 +1,4 @@
-package localnode
+package members
 
 import (
 	"bytes"
@@ -21,8 +21,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// cluster is a fake roster that accepts only records with a higher sequence.
-type cluster struct {
+// recordingRoster is a fake roster that accepts only records with a higher sequence.
+type recordingRoster struct {
 	mu            sync.Mutex
 	record        wire.Record
 	announcements int
@@ -30,7 +30,7 @@ type cluster struct {
 
 var errStale = errors.New("another record is later")
 
-func (c *cluster) admit(raw []byte, _ time.Time) (*guard.Peer, error) {
+func (c *recordingRoster) admit(raw []byte, _ time.Time) (*guard.Peer, error) {
 	signed, err := wire.ParseRecord(raw)
 	if err != nil {
 		return nil, err
@@ -44,14 +44,14 @@ func (c *cluster) admit(raw []byte, _ time.Time) (*guard.Peer, error) {
 	return nil, nil
 }
 
-func (c *cluster) announce(time.Duration) error {
+func (c *recordingRoster) announce(time.Duration) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.announcements++
 	return nil
 }
 
-func (c *cluster) endpoints() (texts []string) {
+func (c *recordingRoster) endpoints() (texts []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, at := range c.record.Endpoints {
@@ -81,22 +81,22 @@ func (h *host) list(only4 bool) []netip.Addr {
 	return slices.DeleteFunc(slices.Clone(h.addrs), func(a netip.Addr) bool { return only4 && !a.Is4() })
 }
 
-// newTestRecord returns an unopened Record for a node that listens at bind.
-func newTestRecord(t *testing.T, bind string, addresses ...string) (*Record, *cluster, *host) {
+// newTestRecord returns an unopened LocalRecord for a node that listens at bind.
+func newTestRecord(t *testing.T, bind string, addresses ...string) (*LocalRecord, *recordingRoster, *host) {
 	t.Helper()
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, h := new(cluster), new(host)
+	c, h := new(recordingRoster), new(host)
 	h.setAddresses(addresses...)
-	return New(Config{
+	return NewLocalRecord(LocalRecordConfig{
 		Name: "a", SigningKey: key, Credential: []byte{1}, Cluster: pki.ClusterID{1}, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
 		Bind: netip.MustParseAddrPort(cmp.Or(bind, "[::]:0")), IPv4First: bind == "", Addresses: h.list, Admit: c.admit, Announce: c.announce,
 	}), c, h
 }
 
-func open(t *testing.T, r *Record) {
+func open(t *testing.T, r *LocalRecord) {
 	t.Helper()
 	if err := r.Open(7946); err != nil {
 		t.Fatal(err)
@@ -281,7 +281,7 @@ func TestRecordsAfterLeaveKeepTheLeavingFlag(t *testing.T) {
 // repeat AES-GCM nonces.
 func TestEveryRunHasABootNonceOfItsOwn(t *testing.T) {
 	first, _, _ := newTestRecord(t, "203.0.113.1:7946")
-	if again := New(first.config); again.Boot() == first.Boot() {
+	if again := NewLocalRecord(first.config); again.Boot() == first.Boot() {
 		t.Errorf("two starts have the boot nonce %x", again.Boot())
 	}
 }

@@ -1,8 +1,4 @@
-// Package clock compares the clock of a host with the clocks of the other members.
-//
-// The transport samples the members' clocks. A [Clock] computes a [View] from the samples, and derives the
-// cluster time. Package health reports wrong clocks.
-package clock
+package members
 
 import (
 	"errors"
@@ -22,42 +18,20 @@ import (
 //
 // Certificates and events are always checked against the host's own clock, so that no group of members can
 // make an expired event valid.
-type Clock struct {
-	now       func() time.Time // returns the time of this host's clock
-	members   Members
-	transport Transport
-}
+type Clock struct{ members *List }
 
-// Members lists the nodes whose clocks are compared.
-type Members interface {
-	// Peers returns the live members other than this node.
-	Peers() []*guard.Peer
-}
+// NewClock returns the Clock for a member list. The list must be connected before the Clock is used.
+func NewClock(members *List) *Clock { return &Clock{members} }
 
-// Transport provides samples of the members' clocks.
-type Transport interface {
-	// ClockOffset returns how far a member's clock was ahead of this host's clock, and the time of the sample. at
-	// is zero if there is no sample.
-	ClockOffset(*guard.Peer) (ahead time.Duration, at time.Time)
-}
-
-// New returns a Clock for the host clock now. Call Connect before using it.
-func New(now func() time.Time) *Clock { return &Clock{now: now} }
-
-// Connect sets the sources of the clock samples. Call it before all other methods.
-func (c *Clock) Connect(members Members, transport Transport) {
-	c.members, c.transport = members, transport
-}
-
-// ErrWrong is returned if this host's clock is too far from the cluster time to begin an epoch. Members would
+// ErrWrongClock is returned if this host's clock is too far from the cluster time to begin an epoch. Members would
 // reject its statements as too new or too old.
-var ErrWrong = errors.New("the clock of this host is wrong")
+var ErrWrongClock = errors.New("the clock of this host is wrong")
 
 // maxReadingAge is how long a clock sample stays valid. A clock drifts by less than a second per hour.
 const maxReadingAge = time.Hour
 
-// View is the result of comparing this host's clock with the members' clocks.
-type View struct {
+// ClockView is the result of comparing this host's clock with the members' clocks.
+type ClockView struct {
 	// Offset is the median of all clocks, including this host's, minus this host's clock. With two middle
 	// values it is the value closer to zero, so that only a strict majority can mark the local clock as
 	// wrong.
@@ -68,11 +42,11 @@ type View struct {
 	Agree    int // number of clocks within pki.Tolerance of this host's, including its own
 }
 
-// viewOfClocks computes a View from the offsets of the other members' clocks.
-func viewOfClocks(ahead []time.Duration) View {
+// viewOfClocks computes a ClockView from the offsets of the other members' clocks.
+func viewOfClocks(ahead []time.Duration) ClockView {
 	all := append(slices.Clone(ahead), 0)
 	slices.Sort(all)
-	view := View{Offset: all[len(all)/2], Clocks: len(all)}
+	view := ClockView{Offset: all[len(all)/2], Clocks: len(all)}
 	if below := all[(len(all)-1)/2]; below.Abs() < view.Offset.Abs() {
 		view.Offset = below
 	}
@@ -88,13 +62,13 @@ func viewOfClocks(ahead []time.Duration) View {
 }
 
 // IsOff reports whether this host's clock is further than pki.Tolerance from the median.
-func (v View) IsOff() bool { return v.Offset.Abs() > pki.Tolerance }
+func (v ClockView) IsOff() bool { return v.Offset.Abs() > pki.Tolerance }
 
 // IsSure reports whether more than half of all clocks agree with this host's clock.
-func (v View) IsSure() bool { return 2*v.Agree > v.Clocks }
+func (v ClockView) IsSure() bool { return 2*v.Agree > v.Clocks }
 
 // Verdict returns whether this host's clock is correct, as "yes", "no" or "unknown".
-func (v View) Verdict() string {
+func (v ClockView) Verdict() string {
 	switch {
 	case v.IsOff():
 		return "no"
@@ -107,13 +81,13 @@ func (v View) Verdict() string {
 // OffsetOf returns how far a member's clock is ahead of this host's, and whether the sample is younger than
 // maxReadingAge.
 func (c *Clock) OffsetOf(p *guard.Peer) (ahead time.Duration, read bool) {
-	ahead, at := c.transport.ClockOffset(p)
+	ahead, at := c.members.transport.ClockOffset(p)
 	return ahead, !at.IsZero() && time.Since(at) < maxReadingAge
 }
 
 // View compares the clocks now. It does not cache the result, because this host's clock can be set at any
 // time.
-func (c *Clock) View() View {
+func (c *Clock) View() ClockView {
 	var ahead []time.Duration
 	for _, p := range c.members.Peers() {
 		if d, read := c.OffsetOf(p); read {
@@ -127,18 +101,18 @@ func (c *Clock) View() View {
 // median of all clocks. The statements of keepers are checked against this time.
 func (c *Clock) Cluster() time.Time {
 	if view := c.View(); view.IsOff() {
-		return c.now().Add(view.Offset)
+		return c.members.config.Now().Add(view.Offset)
 	}
-	return c.now()
+	return c.members.config.Now()
 }
 
-// Check returns ErrWrong, with the offset, if the majority of clocks disagrees with this host's clock.
+// Check returns ErrWrongClock, with the offset, if the majority of clocks disagrees with this host's clock.
 func (c *Clock) Check() error {
 	view := c.View()
 	if !view.IsOff() {
 		return nil
 	}
-	return fmt.Errorf("%w: %d of %d clocks in the cluster are %v %s it; set it and try again", ErrWrong,
+	return fmt.Errorf("%w: %d of %d clocks in the cluster are %v %s it; set it and try again", ErrWrongClock,
 		view.Clocks-view.Agree, view.Clocks, view.Offset.Abs().Round(time.Second), aheadOrBehind(view.Offset))
 }
 
@@ -151,7 +125,7 @@ func aheadOrBehind(offset time.Duration) string {
 
 // IsRight reports whether a member's clock is close to the cluster time. It also returns true if either time
 // is unknown. A keeper with a wrong clock does not act.
-func (c *Clock) IsRight(view View, p *guard.Peer) bool {
+func (c *Clock) IsRight(view ClockView, p *guard.Peer) bool {
 	ahead, read := c.OffsetOf(p)
 	return !read || !view.IsSure() && !view.IsOff() || (ahead-view.Offset).Abs() <= pki.Tolerance
 }

@@ -1,8 +1,4 @@
-// Package tags validates and encodes the tags of nodes, which are name-value pairs such as role=web.
-//
-// [Own] holds the tags of the local node and saves the changes that clients make. [Metadata] and
-// [FromMetadata] convert between tags and memberlist's metadata.
-package tags
+package members
 
 import (
 	"errors"
@@ -13,43 +9,43 @@ import (
 )
 
 const (
-	// MaxSize is the maximum encoded size of all tags of a node, in bytes.
-	MaxSize = 4 << 10
+	// MaxTagsSize is the maximum encoded size of all tags of a node, in bytes.
+	MaxTagsSize = 4 << 10
 
-	maxTags = cose.MaxPairs
-	maxName = 64
+	maxTags    = cose.MaxPairs
+	maxTagName = 64
 )
 
-// ErrRefused is returned if tags are invalid or exceed a limit.
-var ErrRefused = errors.New("tags refused")
+// ErrTags is returned if tags are invalid or exceed a limit.
+var ErrTags = errors.New("tags refused")
 
-// Check validates tags. Its error lists all problems and wraps ErrRefused.
-func Check(tags map[string]string) error {
+// CheckTags validates tags. Its error lists all problems and wraps ErrTags.
+func CheckTags(tags map[string]string) error {
 	var problems []error
 	if len(tags) > maxTags {
 		problems = append(problems, fmt.Errorf("%d tags: at most %d", len(tags), maxTags))
 	}
 	for name, value := range tags {
 		switch {
-		case name == "" || len(name) > maxName:
-			problems = append(problems, fmt.Errorf("tag name %q: 1 to %d bytes", name, maxName))
+		case name == "" || len(name) > maxTagName:
+			problems = append(problems, fmt.Errorf("tag name %q: 1 to %d bytes", name, maxTagName))
 		case !isPrintableTag(name) || !isPrintableTag(value):
 			problems = append(problems, fmt.Errorf("tag %q: not printable text", name))
 		}
 	}
 	if len(problems) == 0 {
-		if raw, err := cose.Marshal(tags); err != nil || len(raw) > MaxSize {
-			problems = append(problems, fmt.Errorf("tags take %d bytes, at most %d in all", len(raw), MaxSize))
+		if raw, err := cose.Marshal(tags); err != nil || len(raw) > MaxTagsSize {
+			problems = append(problems, fmt.Errorf("tags take %d bytes, at most %d in all", len(raw), MaxTagsSize))
 		}
 	}
 	if len(problems) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w%.0w", errors.Join(problems...), ErrRefused)
+	return fmt.Errorf("%w%.0w", errors.Join(problems...), ErrTags)
 }
 
-// Encode encodes validated tags as a deterministic CBOR map. It returns nil if there are no tags.
-func Encode(tags map[string]string) []byte {
+// EncodeTags encodes validated tags as a deterministic CBOR map. It returns nil if there are no tags.
+func EncodeTags(tags map[string]string) []byte {
 	if len(tags) == 0 {
 		return nil
 	}
@@ -60,8 +56,8 @@ func Encode(tags map[string]string) []byte {
 	return raw
 }
 
-// Decode decodes and validates the result of Encode.
-func Decode(raw []byte) (map[string]string, error) {
+// decodeTags decodes and validates the result of EncodeTags.
+func decodeTags(raw []byte) (map[string]string, error) {
 	if len(raw) == 0 {
 		return map[string]string{}, nil
 	}
@@ -72,7 +68,7 @@ func Decode(raw []byte) (map[string]string, error) {
 	if len(tags) == 0 {
 		return nil, errors.New("tags: not in their only allowed encoding") // an empty set must be encoded as zero bytes
 	}
-	return tags, Check(tags)
+	return tags, CheckTags(tags)
 }
 
 // isPrintableTag reports whether s is valid UTF-8 without control characters. This matters because tags

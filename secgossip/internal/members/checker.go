@@ -1,0 +1,108 @@
+package members
+
+import (
+	"crypto/rand"
+	"io"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/slots"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// Checker checks the reports of members about each other before memberlist reads them, and speeds up the
+// resolution of suspicions.
+//
+// The Checker sits between the transport and memberlist. It uses guard.Filter to drop messages that lack
+// signed evidence, and attaches evidence to outgoing messages. It also sends each suspicion directly to the
+// suspected member, so that a live member refutes it quickly. If the host of a suspect refuses connections,
+// the Checker declares the member dead without waiting for memberlist's timeout.
+type Checker struct {
+	config        *Config
+	members       *List
+	filter        *guard.Filter
+	probeInterval time.Duration // memberlist's probe interval
+	suspects      suspects
+	refutation    refutation
+	wake          chan struct{} // wakes Run when there is a new suspicion
+}
+
+// NewChecker returns the Checker for a member list. The list must be connected before the Checker is used.
+func NewChecker(members *List, filter *guard.Filter, probeInterval time.Duration) *Checker {
+	return &Checker{
+		config: &members.config, members: members, filter: filter, probeInterval: probeInterval,
+		refutation: refutation{answerRate: slots.NewRateLimit[pki.Name](1, answerInterval)}, wake: make(chan struct{}, 1),
+	}
+}
+
+// TrackSentPacket records a packet that memberlist sends to a member. It returns the signed evidence for the
+// packet, and the vouch requests that must be sent with it.
+func (c *Checker) TrackSentPacket(to *guard.Peer, packet []byte) (evidence [][]byte, requests []wire.Vouch) {
+	messages, err := guard.CheckPacket(packet, "")
+	if err != nil {
+		return nil, nil // send the packet anyway; the receiver checks it
+	}
+	evidence = c.filter.TrackMessages(to, messages, time.Now())
+	c.refutation.recordOwnState(c.config.Name, messages)
+	c.recordStates(messages, true)
+	return evidence, c.filter.NewVouchRequests(to, messages, rand.Read)
+}
+
+// ReceiveGossip checks a member's gossip packet against its evidence, and passes the credible messages to
+// memberlist. If memberlist's queue is full, the messages are dropped.
+func (c *Checker) ReceiveGossip(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+	gossip, err := wire.ParseGossip(payload)
+	if err != nil {
+		return err
+	}
+	messages, err := guard.CheckPacket(gossip.Packet, string(from.Name))
+	if guard.ProvesMisconduct(err) {
+		c.members.QuarantineMember(from, err)
+	}
+	if err != nil {
+		return err
+	}
+	c.AddEvidence(gossip.Evidence)
+	messages, unproven := c.filter.FilterMessages(from, c.members.IsQuarantined(from.Name), messages, time.Now())
+	for _, p := range unproven {
+		c.askToRefute(p)
+	}
+	if len(messages) > 0 && c.members.transport.Deliver(from, messages) {
+		c.answerSuspicions(from, messages)
+		c.recordStates(messages, false)
+	}
+	return nil
+}
+
+// NewStateReader returns a reader for the part of a member's stream that memberlist may read.
+func (c *Checker) NewStateReader(in io.Reader, from *guard.Peer) io.Reader {
+	return c.filter.NewStateReader(in, from, c.members.IsQuarantined(from.Name), time.Now(), c.askToRefute)
+}
+
+// ReceiveRecords verifies and stores the records and claims from a PacketRecords.
+func (c *Checker) ReceiveRecords(_ *guard.Peer, _ wire.PacketType, evidence [][]byte) {
+	c.AddEvidence(evidence)
+}
+
+// AddEvidence verifies and stores records and claims, and counts forged items. It handles records first,
+// because a claim needs the record of its signer.
+func (c *Checker) AddEvidence(evidence [][]byte) {
+	for _, raw := range evidence {
+		if !wire.IsClaim(raw) {
+			_, err := c.config.Roster.Admit(raw, c.config.Now())
+			c.members.transport.CountForged(err)
+		}
+	}
+	for _, raw := range evidence {
+		if wire.IsClaim(raw) {
+			c.members.transport.CountForged(c.filter.AddClaim(raw, time.Now()))
+		}
+	}
+}
+
+// Claims returns the claims of live nodes and their digest.
+func (c *Checker) Claims() wire.Claims { return c.filter.Claims() }
+
+// Forget removes the failure history of a node that the roster has forgotten.
+func (c *Checker) Forget(name pki.Name) { c.filter.Forget(name) }

@@ -1,0 +1,42 @@
+package transport_test
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/memnet"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/gossip"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
+	"github.com/secgossip/secgossip/secgossip/internal/requests"
+	"github.com/secgossip/secgossip/secgossip/internal/transport"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+func TestMain(m *testing.M) {
+	memnet.OneProcessor()
+	transport.NewChecker = newChecker
+	os.Exit(m.Run())
+}
+
+// memberClient completes a transport for a member list. The tests make no requests.
+type memberClient struct {
+	*transport.Transport
+	*requests.Service
+}
+
+// newChecker returns a Checker with an empty member list.
+func newChecker(t *transport.Transport, config transport.Config, filter *guard.Filter, quarantinedNames []pki.Name) transport.Checker {
+	list := members.New(members.Config{
+		Name: config.Name, Roster: config.Roster, Logger: slog.New(slog.DiscardHandler), Now: config.Clock,
+		Removals: gossip.New(gossip.Config{}).Queue(wire.PacketRemovals, gossip.NoFallback),
+	})
+	list.Connect(memberClient{Transport: t})
+	for _, name := range quarantinedNames {
+		list.QuarantineMember(&guard.Peer{Name: name}, errors.New("quarantined by the test"))
+	}
+	return members.NewChecker(list, filter, 0)
+}
