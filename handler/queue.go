@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/pace"
 )
 
 // queue holds the events that wait for one handler. Threat C14: pushEvent never waits for space, because a
@@ -116,12 +118,7 @@ func (q *queue) takeOver(old *queue, push func(Event)) {
 	}
 }
 
-func (q *queue) wakeWorker() {
-	select {
-	case q.readyCh <- struct{}{}:
-	default: // a wakeup is already pending
-	}
-}
+func (q *queue) wakeWorker() { pace.WakeLoop(q.readyCh) }
 
 // pop waits for an event and takes the oldest. The caller must call finishEvent afterwards. Once ctx is done,
 // pop returns false even if events are queued.

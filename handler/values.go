@@ -14,6 +14,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/completion"
 	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/pace"
 )
 
 // KindValue is the kind of a run for a value. Its filter is set:NAME. The filter * does not match it, because failed
@@ -71,12 +72,7 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 	return sum
 }
 
-func (s *valueSchedule) wakeUp() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *valueSchedule) wakeUp() { pace.WakeLoop(s.wake) }
 
 func (s *valueSchedule) listPresent() []Event {
 	if values := s.currentEvents.Load(); values != nil {

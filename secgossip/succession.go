@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/secgossip/secgossip/internal/pace"
 )
 
 // The root key is replaced through certificates, which members exchange on every stream, like the
@@ -35,12 +37,7 @@ func (n *Node) TakeRoots(certificates [][]byte) error {
 }
 
 // signalRootChange wakes spreadRootChanges, unless a signal is already pending.
-func (n *Node) signalRootChange() {
-	select {
-	case n.rootChanges <- struct{}{}:
-	default:
-	}
-}
+func (n *Node) signalRootChange() { pace.WakeLoop(n.rootChanges) }
 
 // spreadRootChanges syncs with a few members after each new root certificate or trust list, until ctx ends.
 func (n *Node) spreadRootChanges(ctx context.Context) {

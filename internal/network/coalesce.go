@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -40,10 +41,7 @@ func (w *batchTimer) schedule() {
 		w.flush()
 		return
 	}
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	pace.WakeLoop(w.wake)
 }
 
 func (w *batchTimer) flush() {

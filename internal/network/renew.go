@@ -8,6 +8,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/discover"
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/renewal"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
@@ -64,10 +65,7 @@ func (a *agent) applyTrustList() {
 		if err := a.runner.sendTrust(); err != nil && a.ctx.Err() == nil {
 			a.logger.Warn("cannot send the trust list to the runner", "error", err)
 		}
-		select {
-		case a.renewNow <- struct{}{}:
-		default:
-		}
+		pace.WakeLoop(a.renewNow)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/secgossip/secgossip/internal/audit"
 	"github.com/secgossip/secgossip/internal/completion"
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -25,10 +26,7 @@ func (a *agent) noteValues(news []secgossip.Value) {
 		}
 		a.audits.add(record)
 	}
-	select {
-	case a.valuesChanged <- struct{}{}:
-	default:
-	}
+	pace.WakeLoop(a.valuesChanged)
 }
 
 // forwardValues sends the values to the runner after each change, until the agent stops.

@@ -1,11 +1,14 @@
-// Package pace lets a loop process several queued items in one batch, because waking a thread or process
-// costs more than processing one item. The loop calls [Pace.Wait] after each receive. Only items in a burst
-// are delayed.
+// Package pace determines when a loop runs. [WakeLoop] wakes a sleeping loop.
+//
+// [Pace] lets a loop process several queued items in one batch, because waking a thread or process costs more
+// than processing one item. The loop calls [Pace.Wait] after each receive. Only items in a burst are delayed.
 package pace
 
 import (
 	"context"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/retry"
 )
 
 const (
@@ -41,22 +44,13 @@ func (p *Pace[T]) Wait(ctx context.Context) {
 		p.isBurst = false
 	case len(p.queue) >= batchSize:
 	case p.isBurst:
-		sleepBriefly(ctx, BatchWindow)
+		retry.Sleep(ctx, BatchWindow)
 		p.isBurst = len(p.queue) > 0
 	default:
-		sleepBriefly(ctx, BurstGap)
+		retry.Sleep(ctx, BurstGap)
 		if p.isBurst = len(p.queue) > 0; p.isBurst {
-			sleepBriefly(ctx, BatchWindow-BurstGap)
+			retry.Sleep(ctx, BatchWindow-BurstGap)
 		}
 	}
 	p.lastTime = time.Now()
-}
-
-func sleepBriefly(ctx context.Context, wait time.Duration) {
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
@@ -33,12 +34,7 @@ func withFolderHandlers(at home.Home, chosen settings.Settings) settings.Setting
 	return chosen
 }
 
-func (f *handlerFolder) noteChange() {
-	select {
-	case f.changeCh <- struct{}{}:
-	default:
-	}
-}
+func (f *handlerFolder) noteChange() { pace.WakeLoop(f.changeCh) }
 
 // awaitUpdate waits for the end of an update that is in progress.
 func (f *handlerFolder) awaitUpdate() {

@@ -11,6 +11,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/pace"
 )
 
 // ReloadResult lists the changes of a reload.
@@ -34,12 +35,7 @@ const (
 const maxReloads = 8
 
 // queueReload requests a reload that no client waits for, unless such a reload is queued.
-func (r *Runner) queueReload() {
-	select {
-	case r.reloadCh <- struct{}{}:
-	default:
-	}
-}
+func (r *Runner) queueReload() { pace.WakeLoop(r.reloadCh) }
 
 // serveReloads performs the queued reloads and applies changes in the folder of handlers until ctx ends.
 func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {

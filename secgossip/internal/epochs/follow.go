@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -37,8 +38,8 @@ func (r *Rotator) applyKeyring(news [][]byte) {
 	}
 	r.lastEpochs = held
 	r.transport.SetEpochs(primary, secrets)
-	wakeReader(r.epochsToReport)
-	wakeReader(r.epochsToKeep)
+	pace.WakeLoop(r.epochsToReport)
+	pace.WakeLoop(r.epochsToKeep)
 	r.config.EpochQueue.SpreadEach(news)
 }
 
@@ -131,7 +132,7 @@ func (r *Rotator) reportState() {
 }
 
 // NoteReport wakes a rotation that waits for members to report their epoch state.
-func (r *Rotator) NoteReport() { wakeReader(r.progress) }
+func (r *Rotator) NoteReport() { pace.WakeLoop(r.progress) }
 
 // storeStatements applies the epoch statements of a packet. If they announce an unknown epoch, it fetches the
 // secret from the sender over a stream.

@@ -138,12 +138,3 @@ func (r *Rotator) Rotations() uint64 { return r.rotations.Load() }
 func (r *Rotator) BadStatements() uint64 {
 	return r.config.EpochQueue.DroppedPackets.Load() + r.config.RevocationQueue.DroppedPackets.Load()
 }
-
-// wakeReader signals the reader of c without blocking. c must have a buffer of one, so that several signals
-// merge.
-func wakeReader(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}

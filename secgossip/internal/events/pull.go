@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -80,16 +81,8 @@ func (p *pulls) queuePull(event Event, now time.Time) bool {
 		return false
 	}
 	p.byKey[key] = &pull{event: event, nextTry: now}
-	p.wakePullLoop()
+	pace.WakeLoop(p.wake)
 	return true
-}
-
-// wakePullLoop makes pullLoop check the pending pulls now.
-func (p *pulls) wakePullLoop() {
-	select {
-	case p.wake <- struct{}{}:
-	default: // a signal is already pending
-	}
 }
 
 // removeLocked removes a pull that has finished or expired.
@@ -228,7 +221,7 @@ func (b *Bus) pull(w *pull, from *guard.Peer) {
 	}
 	p.removeLocked(w)
 	p.mu.Unlock()
-	p.wakePullLoop()
+	pace.WakeLoop(p.wake)
 	b.counts.payloadsPulled.Add(1)
 	select {
 	case b.pulledEvents <- w.event:

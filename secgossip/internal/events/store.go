@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -144,10 +145,7 @@ func (s *store) isQuiet(now time.Time) bool {
 // touchLocked records that an event of an origin has arrived, and signals the end of a quiet period.
 func (s *store) touchLocked(o *originEvents, now time.Time) {
 	if now.Sub(s.lastEventAt) >= quietAfter {
-		select {
-		case s.activity <- struct{}{}:
-		default: // a signal is already pending
-		}
+		pace.WakeLoop(s.activity)
 	}
 	s.lastEventAt, o.isIdle = now, false
 	if now.After(o.lastActive) {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -63,12 +64,7 @@ func (b *Bus) loadSummary() error {
 }
 
 // SaveSoon asks saveLoop to write SummaryFile. It also serves to retry a failed write.
-func (b *Bus) SaveSoon() {
-	select {
-	case b.saveRequests <- struct{}{}:
-	default: // a request is already pending
-	}
-}
+func (b *Bus) SaveSoon() { pace.WakeLoop(b.saveRequests) }
 
 // saveLoop writes SummaryFile after changes, so that other goroutines do not wait for the disk.
 func (b *Bus) saveLoop() {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -83,10 +84,7 @@ func (q *Queue) SpreadUntil(deadline time.Time, items ...[]byte) []byte {
 	q.mu.Lock()
 	q.insertLocked(&item{payload: payload, deadline: deadline})
 	q.mu.Unlock()
-	select {
-	case q.spreader.wake <- struct{}{}:
-	default: // a signal is already pending
-	}
+	pace.WakeLoop(q.spreader.wake)
 	return payload
 }
 

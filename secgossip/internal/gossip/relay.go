@@ -85,12 +85,7 @@ func (r *Relay) Add(event Event) {
 }
 
 // Flush wakes Run to send the queued events. It does not wait.
-func (r *Relay) Flush() {
-	select {
-	case r.wake <- struct{}{}:
-	default: // a signal is already pending
-	}
-}
+func (r *Relay) Flush() { pace.WakeLoop(r.wake) }
 
 // ReportLoss records that this node has sent or received an event through repair. The Relay then uses more
 // trees for lossyTime.

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -52,7 +53,7 @@ func (c *Checker) answerSuspicions(from *guard.Peer, messages []guard.Message) {
 		if due {
 			c.sendMessage(from, answer)
 		} else {
-			c.wakeUp()
+			pace.WakeLoop(c.wake)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -65,7 +66,7 @@ func (c *Checker) recordStates(messages []guard.Message, own bool) {
 		c.notifySomeMembers(m)
 		if m.Kind == guard.Suspect {
 			c.sendReminder(name)
-			c.wakeUp()
+			pace.WakeLoop(c.wake)
 			m = m.Clone()
 			c.members.transport.RunInBackground(func(ctx context.Context) { c.checkCrashed(ctx, m) })
 		}
@@ -155,14 +156,6 @@ func (c *Checker) Run(ctx context.Context) {
 	}
 }
 
-// wakeUp wakes Run if it is sleeping.
-func (c *Checker) wakeUp() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
-}
-
 func (c *Checker) sendReminder(name pki.Name) {
 	if p := c.config.Roster.Get(name); p != nil {
 		if m, ok := c.suspects.nextReminder(name); ok {
@@ -176,7 +169,7 @@ func (c *Checker) sendReminder(name pki.Name) {
 func (c *Checker) askToRefute(p *guard.Peer) {
 	if c.suspects.recordState(p.Name, guard.NewAliveRequest(p.Name, c.config.Name), false) {
 		c.sendReminder(p.Name)
-		c.wakeUp()
+		pace.WakeLoop(c.wake)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )
@@ -25,7 +26,7 @@ func (l *List) NotifyUpdate(m *memberlist.Node) { l.recordStatus("member-update"
 // NotifyLeave implements memberlist.EventDelegate. memberlist gives no reason, so the member's last signed
 // record decides whether it left or failed.
 func (l *List) NotifyLeave(m *memberlist.Node) {
-	defer l.requestReap()
+	defer pace.WakeLoop(l.reapRequests)
 	l.coordinates.forgetCoordinate(m.Name)
 	switch p := l.config.Roster.Get(pki.Name(m.Name)); {
 	case p == nil: // forgotten to make room for a new node

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -87,7 +88,7 @@ func (l *List) LearnRemoval(raw []byte) error {
 	}
 	if err == nil {
 		l.storeRemoval(signedRemoval{Removal: r, raw: bytes.Clone(raw)})
-		l.requestReap()
+		pace.WakeLoop(l.reapRequests)
 	}
 	return err
 }

@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -172,11 +173,11 @@ func (r *LocalRecord) Overtake(above uint64) {
 	r.mu.Lock()
 	r.sequenceFloor = max(r.sequenceFloor, above, r.record.Sequence)
 	r.mu.Unlock()
-	signal(r.overtakeSignal)
+	pace.WakeLoop(r.overtakeSignal)
 }
 
 // Resume requests a record with a new boot nonce, because this host may have resumed from a snapshot.
-func (r *LocalRecord) Resume() { signal(r.resumeSignal) }
+func (r *LocalRecord) Resume() { pace.WakeLoop(r.resumeSignal) }
 
 // changeBoot draws bytes 4 to 7 of the boot nonce again. The first four bytes stay, because they identify this run in
 // events and claims. The time is mixed in, because a snapshot also restores the random generator of the kernel.
@@ -188,25 +189,17 @@ func (r *LocalRecord) changeBoot() {
 	binary.BigEndian.PutUint32(r.boot[4:], binary.BigEndian.Uint32(random[:])^uint32(r.config.Now().UnixNano()))
 }
 
-// signal puts a token into c, unless c already has a token.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // Refute immediately signs a record with a sequence higher than above, and requests its announcement.
 func (r *LocalRecord) Refute(above uint64) {
 	if err := r.publishAbove(above); err != nil {
 		r.logError(err)
 		return
 	}
-	signal(r.announceSignal)
+	pace.WakeLoop(r.announceSignal)
 }
 
 // RepeatAlive requests a new announcement that this node is alive. It does not block.
-func (r *LocalRecord) RepeatAlive() { signal(r.announceSignal) }
+func (r *LocalRecord) RepeatAlive() { pace.WakeLoop(r.announceSignal) }
 
 // Renew signs and announces a record with a new credential for the same name and keys. The caller must have
 // verified the credential.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -42,10 +43,7 @@ func (l *List) recordTags(m *memberlist.Node) {
 		theirs = map[string]string{} // not reached: invalid tags are rejected before memberlist accepts the member
 	}
 	if l.states.setTags(m.Name, theirs, whole) {
-		select {
-		case l.tagsMissing <- struct{}{}:
-		default:
-		}
+		pace.WakeLoop(l.tagsMissing)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
@@ -168,9 +169,4 @@ func defaultTimeout(gossipInterval time.Duration, members int) time.Duration {
 const timeoutMult = 16
 
 // wakeLoop wakes receiveLoop after a query or reply was added, so that the loop starts its timer.
-func (x *Exchange) wakeLoop() {
-	select {
-	case x.wake <- struct{}{}:
-	default: // a signal is already pending
-	}
-}
+func (x *Exchange) wakeLoop() { pace.WakeLoop(x.wake) }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -301,12 +302,7 @@ func (x *Exchange) applyChanges(changes ...change) {
 	x.announceSoon()
 }
 
-func (x *Exchange) announceSoon() {
-	select {
-	case x.changeCh <- struct{}{}:
-	default:
-	}
-}
+func (x *Exchange) announceSoon() { pace.WakeLoop(x.changeCh) }
 
 func writeValues(conn net.Conn, values ...*Value) error {
 	body, err := wire.BatchValues.Append(nil, Items(values...))
