@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -16,21 +17,14 @@ const (
 // reportHealth sends the number of live members and the current problems to the runner, until the agent
 // stops.
 func (a *agent) reportHealth(l *link.Link) {
-	look := time.NewTicker(healthCheckInterval)
-	defer look.Stop()
 	var last *link.Health
 	var told time.Time
-	for {
+	for range pace.TickFromNow(a.ctx, healthCheckInterval) {
 		if now := a.healthReport(); last == nil || now.Alive != last.Alive || !slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthReportInterval {
 			if l.Send(now) != nil {
 				return // the runner is gone, and this process is about to end
 			}
 			last, told = now, time.Now()
-		}
-		select {
-		case <-a.ctx.Done():
-			return
-		case <-look.C:
 		}
 	}
 }

@@ -114,16 +114,9 @@ const clientRenewalInterval = time.Minute
 // renewClient renews the client certificate in the home through a keeper whenever it is due, until the agent
 // stops.
 func (a *agent) renewClient() {
-	tick := time.NewTicker(clientRenewalInterval)
-	defer tick.Stop()
-	for {
+	for range pace.TickFromNow(a.ctx, clientRenewalInterval) {
 		if err := a.renewClientNow(a.ctx); err != nil && a.ctx.Err() == nil {
 			a.logger.Debug("cannot renew the client of this home yet", "error", err)
-		}
-		select {
-		case <-tick.C:
-		case <-a.ctx.Done():
-			return
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/disk"
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/internal/succession"
 	"github.com/secgossip/secgossip/pki"
@@ -37,15 +38,8 @@ const storeInterval = 10 * time.Second
 
 // storeIdentityLoop calls storeIdentity every storeInterval until the agent stops.
 func (a *agent) storeIdentityLoop() {
-	tick := time.NewTicker(storeInterval)
-	defer tick.Stop()
-	for {
+	for range pace.TickFromNow(a.ctx, storeInterval) {
 		a.storeIdentity(a.ctx)
-		select {
-		case <-tick.C:
-		case <-a.ctx.Done():
-			return
-		}
 	}
 }
 

@@ -1,4 +1,5 @@
-// Package pace determines when a loop runs. [WakeLoop] wakes a sleeping loop.
+// Package pace determines when a loop runs. [WakeLoop] wakes a sleeping loop, and [TickFromNow] repeats
+// a loop at an interval.
 //
 // [Pace] lets a loop process several queued items in one batch, because waking a thread or process costs more
 // than processing one item. The loop calls [Pace.Wait] after each receive. Only items in a burst are delayed.

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/pace"
 )
 
 // resolvConf lists the name servers of this host.
@@ -39,9 +40,7 @@ func (r *Runner) mustSendNameServers() bool {
 // until ctx ends.
 func sendNameServers(ctx context.Context, l *link.Link, path string, pause time.Duration, logger *slog.Logger) {
 	var told []string
-	tick := time.NewTicker(pause)
-	defer tick.Stop()
-	for {
+	for range pace.TickFromNow(ctx, pause) {
 		// The file may be empty during a write. Keep the old servers in that case.
 		if servers, err := readServers(path); err == nil && len(servers) > 0 && !slices.Equal(servers, told) {
 			if err := l.Send(&link.Servers{Addresses: servers}); err != nil {
@@ -51,11 +50,6 @@ func sendNameServers(ctx context.Context, l *link.Link, path string, pause time.
 				return
 			}
 			told = servers
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/disk"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -99,9 +100,7 @@ func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 	if err := process.Signal(syscall.SIGHUP); err != nil {
 		return ReloadResult{}, fmt.Errorf("agent, process %d: %w", pid, err)
 	}
-	look := time.NewTicker(reloadPollInterval)
-	defer look.Stop()
-	for {
+	for range pace.TickFromNow(ctx, reloadPollInterval) {
 		now, err := lastReload(dir)
 		if err != nil {
 			return ReloadResult{}, err
@@ -115,10 +114,6 @@ func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 		if err := process.Signal(syscall.Signal(0)); err != nil {
 			return ReloadResult{}, errors.New("the agent ended before it had read its settings again")
 		}
-		select {
-		case <-ctx.Done():
-			return ReloadResult{}, errors.New("the agent has not read its settings again in time: see its log")
-		case <-look.C:
-		}
 	}
+	return ReloadResult{}, errors.New("the agent has not read its settings again in time: see its log")
 }
