@@ -22,15 +22,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
-	"github.com/secgossip/secgossip/secgossip/internal/seal"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
-	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 // Rotator keeps the epochs of a node up to date. On a keeper it also signs revocations and creates epochs. It
@@ -38,7 +34,7 @@ import (
 type Rotator struct {
 	config      Config
 	ctx         context.Context // canceled when the node closes
-	transport   Transport
+	transport   *transport.Transport
 	ledger      *Ledger
 	revocations *Revocations
 
@@ -77,31 +73,12 @@ type Config struct {
 
 	Clock           *members.Clock
 	Roster          *guard.Roster
-	Members         Followers
+	Members         *members.List
 	EpochQueue      *gossip.Queue // gossip queue for epoch statements
 	RevocationQueue *gossip.Queue // gossip queue for revocations
 
 	OnEvent   func(Event) // called when this node installs, uses or removes an epoch
 	IsLeaving func() bool // reports whether this node is leaving the cluster
-}
-
-// Followers lists the members that must follow a rotation.
-type Followers interface {
-	// Peers returns the live members other than this node, sorted by name.
-	Peers() []*guard.Peer
-	// ExpectedNames returns the sorted names of all other members that have not left and are not revoked.
-	ExpectedNames() []string
-}
-
-// Transport is the part of the transport that exchanges epochs and epoch states with members.
-type Transport interface {
-	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
-	ReportState(to *guard.Peer) error
-	Sync(ctx context.Context, with memberlist.Address) (transport.State, error)
-	PeerStatus(peer *guard.Peer) transport.PeerStatus
-	CanDial(peer *guard.Peer) bool // reports whether a stream to peer can probably be opened
-	SealedCount(epoch uint64) uint64
-	SetEpochs(primary uint64, held map[uint64]seal.EpochSecret)
 }
 
 // New returns an idle Rotator. Call Connect, and then run SendReports and Keep. ctx must be canceled when the node
@@ -125,7 +102,7 @@ func New(ctx context.Context, ledger *Ledger, config Config) *Rotator {
 }
 
 // Connect sets the transport and passes the stored epochs to it.
-func (r *Rotator) Connect(transport Transport) {
+func (r *Rotator) Connect(transport *transport.Transport) {
 	r.transport = transport
 	r.applyKeyring(nil)
 }

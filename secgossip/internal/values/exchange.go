@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -52,8 +53,8 @@ type Config struct {
 	Logger     *slog.Logger
 	Now        func() time.Time // the cluster's time
 	Store      *Store
-	Members    Members
-	Transport  Transport
+	Members    *members.List
+	Transport  *transport.Transport
 
 	// AwaitTrustList returns an error if this node lacks the trust list under which a client was issued.
 	AwaitTrustList func(ctx context.Context, client *rpcauth.Token) error
@@ -61,21 +62,6 @@ type Config struct {
 	// OnChange receives each new value. It is also called without values when handlers may start or must stop. It
 	// must not block.
 	OnChange func(news []*Value)
-}
-
-// Members lists the other members of the cluster.
-type Members interface {
-	Peers() []*guard.Peer                // the live members
-	RandomPeers(count int) []*guard.Peer // some live members
-	ExpectedNames() []string             // the members that have not left for good, alive or not
-}
-
-// Transport sends packets to members and opens streams to them.
-type Transport interface {
-	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error
-	WithStream(ctx context.Context, member *guard.Peer, purpose wire.Purpose, limit time.Duration, do func(net.Conn) error) error
-	HandlePackets(handle transport.PacketHandler, kinds ...wire.PacketType)
-	HandleStreams(serve transport.StreamHandler, purpose wire.Purpose)
 }
 
 // Exchange keeps the values of this host equal to those of the other members, and passes the requests of clients to
