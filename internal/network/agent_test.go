@@ -161,7 +161,7 @@ func TestFailedStartLeavesNothingRunning(t *testing.T) {
 // Imported settings may repeat an address that config.yaml already contains.
 func TestAnAddressThatIsNamedTwiceIsAdvertisedOnce(t *testing.T) {
 	a := &agent{settings: loopback("bind=127.0.0.1:7946", "advertise=192.0.2.1, 192.0.2.1:7946, 192.0.2.1:7947, 192.0.2.1")}
-	if got := fmt.Sprint(a.advertisedAddresses()); got != "[192.0.2.1:7946 192.0.2.1:7947]" {
+	if got := fmt.Sprint(a.settings.AdvertisedAddresses()); got != "[192.0.2.1:7946 192.0.2.1:7947]" {
 		t.Errorf("got %s", got)
 	}
 }

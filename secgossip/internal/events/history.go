@@ -117,10 +117,7 @@ func (b *Bus) mayHaveMissedEvents() bool {
 // historyCutoff returns the earliest expiry time of the events that a running node requests from the logs of
 // members.
 func (b *Bus) historyCutoff() time.Time {
-	if recent := b.config.Now().Add(-maxHistoryAge); recent.After(b.startTime) {
-		return recent
-	}
-	return b.startTime
+	return laterOf(b.startTime, b.config.Now().Add(-maxHistoryAge))
 }
 
 var fullHintRange = [2][8]byte{1: {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff}}

@@ -85,9 +85,7 @@ func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 			return fmt.Errorf("event log: %w", err)
 		}
 		used, expires, err := eachEntry(chunk[:n], take)
-		if expires.After(f.expires) {
-			f.expires = expires
-		}
+		f.expires = laterOf(f.expires, expires)
 		if err != nil {
 			return fmt.Errorf("%s: %w", f.path, err)
 		}
@@ -114,9 +112,7 @@ func eachEntry(content []byte, take func(kind byte, e loggedEvent)) (used int, e
 		if !ok {
 			return used, expires, fmt.Errorf("%w: an entry of kind %d", persist.ErrDamaged, kind)
 		}
-		if e.expires.After(expires) {
-			expires = e.expires
-		}
+		expires = laterOf(expires, e.expires)
 		take(kind, e)
 		content, used = content[logEntryHeaderSize+size:], used+logEntryHeaderSize+size
 	}

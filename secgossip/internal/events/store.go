@@ -148,9 +148,7 @@ func (s *store) touchLocked(o *originEvents, now time.Time) {
 		pace.WakeLoop(s.activity)
 	}
 	s.lastEventAt, o.isIdle = now, false
-	if now.After(o.lastActive) {
-		o.lastActive = now
-	}
+	o.lastActive = laterOf(o.lastActive, now)
 }
 
 // originLocked returns the state of an origin, and creates it if necessary. If the node already has maxRuns
@@ -300,9 +298,7 @@ func (s *store) restoreSummary(t wire.Summary, at time.Time) {
 // as active at the given time, and stops waiting for events below sequence.
 func (s *store) restoreOriginLocked(origin wire.Origin, sequence uint32, heard time.Time) *originEvents {
 	o := s.originLocked(origin, baseline{}, heard)
-	if heard.After(o.lastActive) {
-		o.lastActive = heard
-	}
+	o.lastActive = laterOf(o.lastActive, heard)
 	o.stopWaitingLocked(sequence)
 	return o
 }
@@ -424,9 +420,7 @@ func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key
 		return
 	}
 	h := &storedEvent{origin: m.Origin, sequence: m.Sequence, key: key, raw: bytes.Clone(raw), expires: expires, storedAt: s.lastEventAt.UnixMilli()}
-	if expires.After(o.lastActive) {
-		o.lastActive = expires
-	}
+	o.lastActive = laterOf(o.lastActive, expires)
 	h.ageElement = s.byAge.PushBack(h)
 	o.bySequence[m.Sequence] = h
 	s.keys[key] = struct{}{}

@@ -14,7 +14,7 @@ func TestTimesOfManyAbsentMembersAreKnownAfterARestart(t *testing.T) {
 	folder := t.TempDir()
 	const count = 300
 	restart := func(t *testing.T, l lab) {
-		l.config.Files = persist.NewFiles(persist.Folder{Path: folder, Logger: l.logger})
+		l.config.Files = persist.NewFiles(persist.Folder{Path: folder, Logger: l.config.Logger})
 		for i := range count {
 			name := fmt.Sprintf("down-%d", i)
 			l.record(pki.Name(name), 1, false)

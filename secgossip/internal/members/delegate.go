@@ -30,7 +30,7 @@ func (l *List) NotifyLeave(m *memberlist.Node) {
 	l.coordinates.forgetCoordinate(m.Name)
 	switch p := l.config.Roster.Get(pki.Name(m.Name)); {
 	case p == nil: // forgotten to make room for a new node
-	case l.states.isEvicted(m.Name):
+	case l.states.copyState(m.Name).isEvicted:
 		l.states.set(m.Name, StatusFailed) // ReportEvictions has notified the observer
 	case p.Record.Leaving:
 		l.recordStatus("member-leave", StatusLeft, m)
@@ -116,7 +116,7 @@ func (l *List) QuarantineMember(from *guard.Peer, err error) {
 	if guard.IsFalseSuspicion(err) {
 		why = "member reports live members as failed: its reports about others are ignored for an hour; check its network, or evict it"
 	}
-	l.logger.Error(why,
+	l.config.Logger.Error(why,
 		slog.String("node", string(from.Name)), slog.Any("error", err))
 	if m, ok := l.Get(string(from.Name)); ok {
 		l.config.Notify(func() { l.config.Observe("member-quarantine", m) })

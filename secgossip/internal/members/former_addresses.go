@@ -66,15 +66,6 @@ func (f *Finder) hasUnverified() bool {
 	return len(f.unverifiedRecords) > 0
 }
 
-// tryFormer starts an attempt to find a member at some former addresses.
-func (f *Finder) tryFormer() {
-	select {
-	case f.tries <- struct{}{}:
-		f.startTry(func() bool { return f.reachAny(f.sampleFormerAddresses()) }, nil)
-	default: // maxTries attempts are already running
-	}
-}
-
 // sampleFormerAddresses returns up to formerAtOnce random former addresses.
 func (f *Finder) sampleFormerAddresses() []netip.AddrPort {
 	all := slices.Clone(f.formerAddresses)

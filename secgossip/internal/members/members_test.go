@@ -267,8 +267,8 @@ func TestEvictedMemberStaysSoWithAnotherRecord(t *testing.T) {
 		l.ReportEvictions()
 		l.takeObserved()
 		l.record("d", 2, false)
-		if got := l.takeObserved(); got != "" || l.states.isEvicted("d") != true {
-			t.Errorf("the observer received %q, and that d was evicted is known: %t", got, l.states.isEvicted("d"))
+		if got := l.takeObserved(); got != "" || l.states.copyState("d").isEvicted != true {
+			t.Errorf("the observer received %q, and that d was evicted is known: %t", got, l.states.copyState("d").isEvicted)
 		}
 		l.world.revoke("d", false)
 		l.record("d", 3, false)

@@ -24,7 +24,7 @@ type Finder struct {
 	trust   Trust
 	reach   func(address string) error // runs a memberlist push/pull with the node at address
 
-	formerAddresses []netip.AddrPort // addresses from saved records that were not admitted; see tryFormer
+	formerAddresses []netip.AddrPort // addresses from saved records that were not admitted; see sampleFormerAddresses
 	tries           chan struct{}    // semaphore for concurrent join attempts
 	tasks           sync.WaitGroup   // tracks the join attempts
 
@@ -98,7 +98,7 @@ func (f *Finder) Run(ctx context.Context) {
 			// After pki.ReturnTime, the other nodes can no longer renew their expired certificates, so stop trying.
 			if f.isAlone() && time.Since(begin) < pki.ReturnTime {
 				f.readmit()
-				f.tryFormer()
+				f.tryIfFree(func() bool { return f.reachAny(f.sampleFormerAddresses()) })
 				former.RecordFailure()
 			}
 		case <-reconnect.C:
@@ -112,13 +112,8 @@ func (f *Finder) Run(ctx context.Context) {
 					to = p
 				}
 			}
-			if to == nil {
-				continue
-			}
-			select {
-			case f.tries <- struct{}{}:
-				f.startTry(func() bool { return f.tryToReach(to) }, nil)
-			default: // maxTries attempts are already running
+			if to != nil {
+				f.tryIfFree(func() bool { return f.tryToReach(to) })
 			}
 		}
 	}
@@ -148,6 +143,15 @@ func (f *Finder) rejoinKnownNodes(ctx context.Context) {
 			return
 		case <-time.After(rejoinStagger):
 		}
+	}
+}
+
+// tryIfFree calls reach in a goroutine, unless maxTries attempts are already running.
+func (f *Finder) tryIfFree(reach func() bool) {
+	select {
+	case f.tries <- struct{}{}:
+		f.startTry(reach, nil)
+	default:
 	}
 }
 
