@@ -3,6 +3,8 @@ package handler
 import (
 	"context"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/pace"
 )
 
 // drainPollInterval is how often Drain checks whether the handlers are idle.
@@ -11,16 +13,12 @@ const drainPollInterval = 20 * time.Millisecond
 // Drain waits until all handlers are idle, and returns false if ctx ends first. It ignores the queue of a
 // handler that cannot run. Drain does not stop new events, so call it after the last Dispatch.
 func (r *Runner) Drain(ctx context.Context) bool {
-	look := time.NewTicker(drainPollInterval)
-	defer look.Stop()
-	for !r.isIdle() {
-		select {
-		case <-ctx.Done():
-			return false
-		case <-look.C:
+	for range pace.TickFromNow(ctx, drainPollInterval) {
+		if r.isIdle() {
+			return true
 		}
 	}
-	return true
+	return false
 }
 
 // isIdle reports whether no handler has work that it can do, including handlers that a reload has removed. It

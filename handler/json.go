@@ -106,12 +106,6 @@ func jsonInput(e Event) ([]byte, error) {
 }
 
 func (d *document) checkText() error {
-	check := func(what, text string) error {
-		if !utf8.ValidString(text) {
-			return fmt.Errorf("%s %q is not UTF-8 and cannot be put into JSON", what, text)
-		}
-		return nil
-	}
 	texts := [][2]string{
 		{"event name", d.Name}, {"event id", d.ID}, {"principal", d.Principal}, {"token id", d.Token}, {"origin", d.Origin},
 		{"node name", d.Self.Name},
@@ -129,8 +123,8 @@ func (d *document) checkText() error {
 		}
 	}
 	for _, t := range texts {
-		if err := check(t[0], t[1]); err != nil {
-			return err
+		if what, text := t[0], t[1]; !utf8.ValidString(text) {
+			return fmt.Errorf("%s %q is not UTF-8 and cannot be put into JSON", what, text)
 		}
 	}
 	return nil

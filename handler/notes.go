@@ -2,6 +2,7 @@ package handler
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
@@ -69,11 +70,7 @@ func missingCommandNote(r sandbox.Result) string {
 var missingCommand = pattern.New(`(?m): (?:line )?\d+: (\w[\w.+-]{0,63}): (?:command )?not found$`)
 
 func quoteList(names []string) string {
-	var list []string
-	for _, name := range names {
-		list = append(list, fmt.Sprintf("%q", name))
-	}
-	return strings.Join(list, ", ")
+	return strings.Join(mapSlice(names, strconv.Quote), ", ")
 }
 
 // needsRoot matches the errors that sudo, systemctl and similar programs print for unprivileged users.

@@ -162,7 +162,7 @@ func TestHistoryKeepsTheLatestWithoutPayloads(t *testing.T) {
 // The Runner must not look idle while an event is between its queue and its run.
 func TestTakenEventIsInProgressUntilFinished(t *testing.T) {
 	r := new(Runner)
-	w := &worker{queue: newQueue(2), logger: slog.New(slog.DiscardHandler)}
+	w := &worker{queue: newQueue(2), config: Config{Logger: slog.New(slog.DiscardHandler)}}
 	w.queue.inProgress, r.handlers = &r.inProgress, []*worker{w}
 	w.queue.pushEvent(Event{})
 	for step, want := range []bool{false, false, true} {

@@ -185,7 +185,7 @@ func TestCloseReturnsWhenItsContextEnds(t *testing.T) {
 
 func TestRepeatedFailuresAreNotRepeatedWarnings(t *testing.T) {
 	var log bytes.Buffer
-	w := worker{logger: slog.New(slog.NewTextHandler(&log, nil))}
+	w := worker{config: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}}
 	w.logRun(Result{ExitCode: 1})
 	w.lastWarn = time.Now().Add(time.Hour) // counts as recent even on a slow machine
 	w.logRun(Result{ExitCode: 1})

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -141,16 +142,7 @@ func (s Spec) title() string {
 // String formats the spec for ParseSpec. It always includes the filter, even *, and omits the name and the
 // settings.
 func (s Spec) String() string {
-	var b strings.Builder
-	for i, filter := range s.Filters {
-		if i > 0 {
-			b.WriteByte(',')
-		}
-		b.WriteString(filter.String())
-	}
-	b.WriteByte('=')
-	b.WriteString(s.Program)
-	return b.String()
+	return strings.Join(mapSlice(s.Filters, Filter.String), ",") + "=" + s.Program
 }
 
 func (f Filter) String() string {
@@ -162,15 +154,7 @@ func (f Filter) String() string {
 
 // Matches reports whether the handler runs for e. An event of an unknown kind matches no filter, not even *.
 func (s Spec) Matches(e Event) bool {
-	if !e.Kind.isKnownKind() {
-		return false
-	}
-	for _, filter := range s.Filters {
-		if filter.matchesEvent(e) {
-			return true
-		}
-	}
-	return false
+	return e.Kind.isKnownKind() && slices.ContainsFunc(s.Filters, func(f Filter) bool { return f.matchesEvent(e) })
 }
 
 func (f Filter) matchesEvent(e Event) bool {

@@ -38,11 +38,7 @@ func appendMember(text []byte, m Member) []byte {
 		tags = append(tags, name+"="+m.Tags[name])
 	}
 	// The address is escaped too: the zone of an IPv6 address is free text.
-	address := ""
-	if m.Addr.IsValid() {
-		address = m.Addr.String()
-	}
-	return appendLine(text, m.Name, address, m.Role, strings.Join(tags, ","))
+	return appendLine(text, m.Name, addressText(m.Addr), m.Role, strings.Join(tags, ","))
 }
 
 func appendLine(text []byte, fields ...string) []byte {

@@ -35,17 +35,17 @@ func (w *worker) leaveTrace(e Event) (remove func()) {
 	if _, err := hex.DecodeString(e.EventID); err != nil {
 		return func() {} // the id must be safe in a file name
 	}
-	path := filepath.Join(w.unfinishedDir, e.EventID+"-"+shortTitle(w.title)+traceSuffix)
+	path := filepath.Join(w.config.UnfinishedDir, e.EventID+"-"+shortTitle(w.title)+traceSuffix)
 	text, err := json.Marshal(storedEvent{Handler: w.title, Event: Event{
 		Kind: e.Kind, Name: e.Name, LTime: e.LTime, Principal: e.Principal, EventID: e.EventID,
 	}})
 	if err == nil {
 		if err = os.WriteFile(path, text, 0o600); errors.Is(err, fs.ErrNotExist) { // the folder does not exist before the first run
-			err = errors.Join(os.MkdirAll(w.unfinishedDir, 0o700), os.WriteFile(path, text, 0o600))
+			err = errors.Join(os.MkdirAll(w.config.UnfinishedDir, 0o700), os.WriteFile(path, text, 0o600))
 		}
 	}
 	if err != nil {
-		w.logger.Debug("cannot write the trace file of a run", "event_id", e.EventID, "err", err)
+		w.config.Logger.Debug("cannot write the trace file of a run", "event_id", e.EventID, "err", err)
 	}
 	return func() { _ = os.Remove(path) } // a leftover file only causes a false report after a restart
 }

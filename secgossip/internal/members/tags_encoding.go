@@ -3,6 +3,8 @@ package members
 import (
 	"errors"
 	"fmt"
+	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/secgossip/secgossip/internal/cose"
@@ -74,13 +76,5 @@ func decodeTags(raw []byte) (map[string]string, error) {
 // isPrintableTag reports whether s is valid UTF-8 without control characters. This matters because tags
 // appear in terminals, logs and the environment of handlers.
 func isPrintableTag(s string) bool {
-	if !utf8.ValidString(s) {
-		return false
-	}
-	for _, r := range s {
-		if r < 0x20 || r == 0x7f || (r >= 0x80 && r < 0xa0) {
-			return false
-		}
-	}
-	return true
+	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
