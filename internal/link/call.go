@@ -32,7 +32,7 @@ func Call[R any](ctx context.Context, l *Link, timeout time.Duration, request Re
 		}
 		return err
 	})
-	defer l.closeCall(call)
+	defer func() { l.closeCall(call) }()
 	if err := l.queueFrame(nameOf(request), call, request, false); err != nil {
 		return value, err
 	}
