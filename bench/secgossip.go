@@ -53,7 +53,7 @@ func startSecgossip(ctx context.Context, bin string, want setup) (_ system, err 
 		}
 		s.nodes = append(s.nodes, node)
 	}
-	if s.operator, err = home.Home(l.In("web-1")).LoadClient(time.Now()); err != nil {
+	if s.operator, err = home.Home(l.PathOf("web-1")).LoadClient(time.Now()); err != nil {
 		return nil, err
 	}
 	for i, node := range s.nodes {
@@ -87,7 +87,7 @@ func (s *secgossip) giveHandler(node *lab.Node) error {
 	return errors.Join(
 		os.Mkdir(filepath.Dir(s.Program(program)), 0o755), os.Chmod(filepath.Dir(s.Program(program)), 0o755),
 		s.WriteProgram(program, noteScript(output)), s.Handlers.Create(output),
-		os.WriteFile(filepath.Join(s.In(node.Name), "config.yaml"), []byte(settings), 0o600),
+		os.WriteFile(filepath.Join(s.PathOf(node.Name), "config.yaml"), []byte(settings), 0o600),
 	)
 }
 
@@ -139,12 +139,12 @@ func (s *secgossip) command(ctx context.Context, hasAddress bool, args ...string
 	if hasAddress {
 		args = slices.Concat([]string{"--rpc-addr", s.nodes[0].RPC}, args)
 	}
-	return exec.CommandContext(ctx, s.Bin, slices.Concat([]string{"--home", s.In("web-1")}, args)...)
+	return exec.CommandContext(ctx, s.Bin, slices.Concat([]string{"--home", s.PathOf("web-1")}, args)...)
 }
 
 // storeRPCAddr adds the RPC address of the first agent to its settings, where commands without --rpc-addr find it.
 func (s *secgossip) storeRPCAddr() error {
-	file, err := os.OpenFile(filepath.Join(s.In("web-1"), "config.yaml"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	file, err := os.OpenFile(filepath.Join(s.PathOf("web-1"), "config.yaml"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}

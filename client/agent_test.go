@@ -98,7 +98,7 @@ func (c *cluster) call(addr string) (string, error) {
 	return answer.GetMembers()[0].GetName(), nil
 }
 
-func (c *cluster) want(addr, node string, refusal error) {
+func (c *cluster) expectCall(addr, node string, refusal error) {
 	c.t.Helper()
 	if got, err := c.call(addr); got != node || !errors.Is(err, refusal) {
 		c.t.Errorf("%s: answer by %q, %v; want one by %q, %v", addr, got, err, node, refusal)
@@ -117,14 +117,14 @@ func (c *cluster) evictByRoot(node string) [][]byte {
 func TestClientRefusesAnotherNodeAtAKnownAddress(t *testing.T) {
 	c := newCluster(t)
 	at, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-1", trust: secgossipv1.FetchTrustResponse{Addresses: []string{"127.0.0.1:7946"}}})
-	c.want(at, "web-1", nil)
+	c.expectCall(at, "web-1", nil)
 	stop()
 	_, stop = c.serve(at, &fakeAgent{node: "web-2", trust: secgossipv1.FetchTrustResponse{Addresses: []string{"127.0.0.1:7946"}}})
 	defer stop()
-	c.want(at, "", client.ErrOtherNode)
-	c.want("web-3@"+at, "", client.ErrOtherNode)
-	c.want("web-2@"+at, "web-2", nil) // the user explicitly accepts the new node
-	c.want(at, "web-2", nil)
+	c.expectCall(at, "", client.ErrOtherNode)
+	c.expectCall("web-3@"+at, "", client.ErrOtherNode)
+	c.expectCall("web-2@"+at, "web-2", nil) // the user explicitly accepts the new node
+	c.expectCall(at, "web-2", nil)
 }
 
 // The address of a load balancer does not belong to any of its nodes.
@@ -134,10 +134,10 @@ func TestClientAcceptsAnyNodeBehindALoadBalancer(t *testing.T) {
 	for _, node := range []string{"web-1", "web-2", "web-3"} {
 		var stop func()
 		at, stop = c.serve(at, &fakeAgent{node: node, trust: secgossipv1.FetchTrustResponse{Addresses: []string{"203.0.113.7:7946"}}})
-		c.want(at, node, nil)
+		c.expectCall(at, node, nil)
 		if node == "web-3" {
-			c.want("web-?@"+at, node, nil)
-			c.want("db-*@"+at, "", client.ErrOtherNode)
+			c.expectCall("web-?@"+at, node, nil)
+			c.expectCall("db-*@"+at, "", client.ErrOtherNode)
 		}
 		stop()
 	}
@@ -152,13 +152,13 @@ func TestClientRefusesAnAgentAfterLearningOfItsEviction(t *testing.T) {
 	honest := &fakeAgent{node: "web-3"}
 	other, stop := c.serve("127.0.0.1:0", honest)
 	defer stop()
-	c.want(evicted, "web-2", nil)
-	c.want(other, "web-3", nil)
+	c.expectCall(evicted, "web-2", nil)
+	c.expectCall(other, "web-3", nil)
 	honest.state, honest.trust.Revocations = "1", signed
-	c.want(other, "web-3", nil)
-	c.want(evicted, "", pki.ErrRevoked)
-	c.want("web-2@"+evicted, "", pki.ErrRevoked)
-	c.want(other, "web-3", nil)
+	c.expectCall(other, "web-3", nil)
+	c.expectCall(evicted, "", pki.ErrRevoked)
+	c.expectCall("web-2@"+evicted, "", pki.ErrRevoked)
+	c.expectCall(other, "web-3", nil)
 }
 
 // An honest agent reports its own eviction, and the client then rejects its answer.
@@ -167,7 +167,7 @@ func TestAnswerOfAnEvictedAgentIsRejected(t *testing.T) {
 	signed := c.evictByRoot("web-2")
 	at, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-2", state: "1", trust: secgossipv1.FetchTrustResponse{Revocations: signed}})
 	defer stop()
-	c.want(at, "", pki.ErrRevoked)
+	c.expectCall(at, "", pki.ErrRevoked)
 }
 
 // After a keeper is evicted, the client still trusts the agents from that keeper that it already knew.
@@ -180,9 +180,9 @@ func TestClientStillTrustsKnownAgentsOfAnEvictedKeeper(t *testing.T) {
 	defer stop()
 	unknown, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-3"})
 	defer stop()
-	c.want(at, "web-2", nil)
-	c.want(at, "web-2", nil)
-	c.want(unknown, "", pki.ErrSignerRevoked) // an attacker with the keeper's key could have issued this certificate
+	c.expectCall(at, "web-2", nil)
+	c.expectCall(at, "web-2", nil)
+	c.expectCall(unknown, "", pki.ErrSignerRevoked) // an attacker with the keeper's key could have issued this certificate
 }
 
 func (c *cluster) issuers(node string) [][]byte {

@@ -159,7 +159,7 @@ func (c *Client) readReason(said *secgossipv1.QueryReply, id rpcauth.QueryID, to
 		return none
 	}
 	r, err := c.checkReply(said, id)
-	if err == nil && r.Kind.Explains() {
+	if err == nil && r.Kind.IsExplanation() {
 		return r
 	}
 	if err != nil && to.Doubted != nil {

@@ -30,15 +30,15 @@ func (r HostResult) IsOK() bool { return r.State == StateDone || r.State == Stat
 func resultOf(node string, counts outcome.Outcome) HostResult {
 	result := HostResult{Node: node, State: StateDone, Runs: counts.Runs, Failures: counts.Failures}
 	switch {
-	case counts.Waiting > 0:
+	case counts.WaitingCount > 0:
 		result.State = StateRunning
 	case counts.Failures > 0:
 		result.State = StateFailed
-	case counts.Missed > 0 && counts.Runs > 0:
+	case counts.MissedCount > 0 && counts.Runs > 0:
 		result.State = StateRestarted
-	case counts.Missed > 0:
+	case counts.MissedCount > 0:
 		result.State = StateNotReceived
-	case counts.Dropped+counts.Removed > 0:
+	case counts.DroppedCount+counts.RemovedCount > 0:
 		result.State = StateNotRun
 	case counts.Runs == 0:
 		result.State = StateNoHandler

@@ -159,7 +159,7 @@ func (c *cluster) testPackage(t *testing.T) {
 	})
 
 	t.Run("auth key", func(t *testing.T) {
-		file := c.In("key")
+		file := c.PathOf("key")
 		check(t, os.WriteFile(file, []byte("\xef\xbb\xbfa key\r\n"), 0o600))
 		addr := c.startProxy(t, "--auth-key-file", file)
 		known, err := client.ClientFromConfig(&client.Config{Addr: addr, AuthKey: "a key"})

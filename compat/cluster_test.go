@@ -59,7 +59,7 @@ func start(t *testing.T) *cluster {
 // startProxy runs a proxy for the first agent until the test ends, and returns its address.
 func (c *cluster) startProxy(t *testing.T, flags ...string) (addr string) {
 	t.Helper()
-	args := []string{"--home", c.In("web-1"), "--rpc-addr", c.nodes[0].RPC, "--json", "serf-proxy", "--listen", "127.0.0.1:0"}
+	args := []string{"--home", c.PathOf("web-1"), "--rpc-addr", c.nodes[0].RPC, "--json", "serf-proxy", "--listen", "127.0.0.1:0"}
 	proxy := exec.Command(c.Bin, append(args, flags...)...)
 	proxy.Stderr = t.Output()
 	said, err := proxy.StdoutPipe()

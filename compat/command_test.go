@@ -14,11 +14,11 @@ import (
 // which calls the proxy. Both must have the same output and exit code.
 func (c *cluster) testCommand(t *testing.T) {
 	genuine := c.buildSerf(t)
-	link := c.In("serf")
+	link := c.PathOf("serf")
 	check(t, os.Symlink(c.Bin, link))
 	run := func(program, rpc string, args []string) (said string, code int) {
 		command := exec.CommandContext(t.Context(), program, args...)
-		command.Env = append(os.Environ(), "SECGOSSIP_HOME="+c.In("web-1"), "SERF_RPC_ADDR="+rpc)
+		command.Env = append(os.Environ(), "SECGOSSIP_HOME="+c.PathOf("web-1"), "SERF_RPC_ADDR="+rpc)
 		out, err := command.Output()
 		var exit *exec.ExitError
 		if errors.As(err, &exit) {

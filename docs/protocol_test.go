@@ -98,7 +98,7 @@ func TestVersionAndFeaturesAreThoseOfTheCode(t *testing.T) {
 		got = append(got, strings.Join(row[:3], ", "))
 	}
 	usedWith := map[string]string{"": "each peer", "NeedsAllMembers: true, ": "all members"}
-	feature := regexp.MustCompile(`Feature\{Since: (\d+), (NeedsAllMembers: true, )?Name: "([^"]+)"\}`)
+	feature := regexp.MustCompile(`Feature\{MinMinor: (\d+), (NeedsAllMembers: true, )?Name: "([^"]+)"\}`)
 	for _, f := range feature.FindAllStringSubmatch(read(t, wireFolder+"/feature.go"), -1) {
 		want = append(want, fmt.Sprintf("1.%s, %s, %s", f[1], f[3], usedWith[f[2]]))
 	}

@@ -23,7 +23,7 @@ type failuresFile struct {
 // savedFailure is an entry of the file: a failure, or the count of dropped events with the time of the latest drop.
 type savedFailure struct {
 	Failure
-	Dropped uint64 `json:",omitempty"`
+	DroppedCount uint64 `json:"Dropped,omitempty"`
 }
 
 const (
@@ -128,10 +128,10 @@ func (r *Runner) loadFailures() {
 func (w *worker) restoreSaved(saved []savedFailure) {
 	var failing []Failure
 	for _, one := range saved {
-		if one.Dropped == 0 {
+		if one.DroppedCount == 0 {
 			failing = append(failing, one.Failure)
 		} else if time.Since(one.At).Abs() < dropLifetime {
-			w.queue.restoreDropped(one.Dropped, one.At)
+			w.queue.restoreDropped(one.DroppedCount, one.At)
 		}
 	}
 	w.recentFailures.restoreFailures(failing)

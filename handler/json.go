@@ -22,11 +22,11 @@ type document struct {
 	Principal string           `json:"principal,omitempty"`
 	Token     string           `json:"token,omitempty"`
 	Origin    string           `json:"origin,omitempty"`
-	Expires   *time.Time       `json:"expires,omitempty"`
+	ExpiresAt *time.Time       `json:"expires,omitempty"`
 	Deadline  *time.Time       `json:"deadline,omitempty"`
 	Members   []documentMember `json:"members,omitempty"`
 	Epoch     *documentEpoch   `json:"epoch,omitempty"`
-	Self      documentSelf     `json:"self"`
+	LocalNode documentSelf     `json:"self"`
 }
 
 type documentMember struct {
@@ -82,8 +82,8 @@ func jsonInput(e Event) ([]byte, error) {
 	d := document{
 		Event: string(e.Kind), Name: e.Name, ID: e.EventID, LTime: e.LTime, Payload: e.Payload,
 		Principal: e.Principal, Token: e.TokenID, Origin: e.Origin,
-		Expires: timeOrNone(e.Expires), Deadline: timeOrNone(e.Deadline),
-		Self: documentSelf{Name: e.SelfName, Tags: orEmpty(e.SelfTags)},
+		ExpiresAt: timeOrNone(e.Expires), Deadline: timeOrNone(e.Deadline),
+		LocalNode: documentSelf{Name: e.SelfName, Tags: orEmpty(e.SelfTags)},
 	}
 	if len(e.Payload) > 0 && utf8.Valid(e.Payload) {
 		text := string(e.Payload)
@@ -108,12 +108,12 @@ func jsonInput(e Event) ([]byte, error) {
 func (d *document) checkText() error {
 	texts := [][2]string{
 		{"event name", d.Name}, {"event id", d.ID}, {"principal", d.Principal}, {"token id", d.Token}, {"origin", d.Origin},
-		{"node name", d.Self.Name},
+		{"node name", d.LocalNode.Name},
 	}
 	if d.Epoch != nil {
 		texts = append(texts, [2]string{"reason", d.Epoch.Reason}, [2]string{"keeper", d.Epoch.Keeper})
 	}
-	for name, value := range d.Self.Tags {
+	for name, value := range d.LocalNode.Tags {
 		texts = append(texts, [2]string{"tag name", name}, [2]string{"tag value", value})
 	}
 	for _, m := range d.Members {

@@ -54,7 +54,7 @@ var limits = []limit{
 // isReached reports whether the run reached this limit.
 func (l limit) isReached(r sandbox.Result) bool {
 	const shell = 128 // a shell exits with 128 plus the signal number
-	return l.errorPattern().Match(r.Stderr.Bytes()) || l.isReportedByKernel != nil && l.isReportedByKernel(r.Reached) ||
+	return l.errorPattern().Match(r.Stderr.Bytes()) || l.isReportedByKernel != nil && l.isReportedByKernel(r.ReachedLimits) ||
 		l.signal != 0 && (r.Signal == l.signal || r.ExitCode == shell+int(l.signal))
 }
 

@@ -33,7 +33,7 @@ func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []stri
 			notes = append(notes, fmt.Sprintf("refused: more %s; to allow %s, set %s in its entry of handlers", limit.resource, limit.pronoun, limit.setting))
 		}
 	}
-	if left := r.Remains.Processes; len(left) > 0 {
+	if left := r.Leftovers.Processes; len(left) > 0 {
 		notes = append(notes, fmt.Sprintf("ended with the run: %s, left in the background; a handler must wait for the processes that it starts", quoteList(left)))
 	}
 	undone = len(notes) > 0
@@ -43,7 +43,7 @@ func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []stri
 	if missingCredentials().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "no credentials: if they are in the home of the handler's user, set home: yes in its entry of handlers, or handler-home: yes for all")
 	}
-	if left := r.Remains.Files; len(left) > 0 {
+	if left := r.Leftovers.Files; len(left) > 0 {
 		notes = append(notes, fmt.Sprintf("removed with the temporary folder: %s; to keep a file, write it to a path listed in writable (handler-writable)", quoteList(left)))
 	}
 	return notes, undone

@@ -42,7 +42,7 @@ var knownRefusals = []struct {
 func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string) {
 	for _, known := range knownRefusals {
 		// Ansible prints its errors to standard output.
-		if known.errorPattern().Match(r.Stderr.Bytes()) || !r.Done() && known.errorPattern().Match(r.Stdout.Bytes()) {
+		if known.errorPattern().Match(r.Stderr.Bytes()) || !r.HasSucceeded() && known.errorPattern().Match(r.Stdout.Bytes()) {
 			return []string{known.note}
 		}
 	}
@@ -112,7 +112,7 @@ func refusedPaths(stderr Output) (paths []string) {
 func hasRefusalWithoutPath(r sandbox.Result) bool {
 	for _, line := range refusal().FindAll(r.Stderr.Bytes(), -1) {
 		rest := scriptLocation().ReplaceAll(line, nil)
-		if !anyPath().Match(rest) && (len(rest) < len(line) || !r.Done() && fileError().Match(line)) {
+		if !anyPath().Match(rest) && (len(rest) < len(line) || !r.HasSucceeded() && fileError().Match(line)) {
 			return true
 		}
 	}

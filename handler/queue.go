@@ -70,7 +70,7 @@ func (q *queue) pushEvent(e Event) (overflowBegins bool) {
 	}
 	for len(q.events) > 0 && (len(q.events) >= q.maxEvents || q.payloadBytes+next.queuedSize() > q.maxBytes) {
 		oldest := q.removeLocked()
-		oldest.onDisk.free()
+		oldest.onDisk.releaseFile()
 		if q.onDrop != nil {
 			q.onDrop(oldest.event)
 		}

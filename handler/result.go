@@ -64,7 +64,7 @@ type Result struct {
 func resultOf(r sandbox.Result, omittedGroups func() []string) Result {
 	notes, undone := collectNotes(r, omittedGroups)
 	return Result{
-		Started: r.Started, ExitCode: r.ExitCode, Err: r.Err, Stdout: r.Stdout, Stderr: r.Stderr,
+		Started: r.HasStarted, ExitCode: r.ExitCode, Err: r.Err, Stdout: r.Stdout, Stderr: r.Stderr,
 		signal: r.Signal, answer: r.WholeStdout, Notes: notes, isIncomplete: undone,
 	}
 }

@@ -71,10 +71,10 @@ func (c Config) confine(s Spec) (*sandbox.Confinement, error) {
 	confinement, err := sandbox.New(sandbox.Config{
 		Program: program, Name: s.title(),
 		User: own.User, Groups: own.Groups, Home: own.Home,
-		Writable: own.Writable, Readable: own.Readable, Private: c.Private, Network: own.Network || own.Client != "",
+		WritablePaths: own.Writable, ReadablePaths: own.Readable, PrivatePaths: c.Private, Network: own.Network || own.Client != "",
 		Timeout: own.Timeout, Memory: own.Memory, Processes: own.Processes,
 		OpenFiles: own.OpenFiles, FileSize: own.FileSize, ScratchSize: own.ScratchSize,
-		Reduced:     own.Sandbox == Reduced,
+		IsReduced:   own.Sandbox == Reduced,
 		ScratchRoot: c.ScratchRoot, Logger: c.Logger,
 	})
 	if s.Shell {

@@ -61,12 +61,12 @@ func (s *spill) spillPayload(payload []byte) *diskPayload {
 func (p *diskPayload) readSpilled() ([]byte, error) {
 	payload := make([]byte, p.size)
 	_, err := p.file.ReadAt(payload, p.offset)
-	p.free()
+	p.releaseFile()
 	return payload, err
 }
 
-// free releases the payload. It does nothing if p is nil.
-func (p *diskPayload) free() {
+// releaseFile releases the payload. It does nothing if p is nil.
+func (p *diskPayload) releaseFile() {
 	if p == nil {
 		return
 	}

@@ -62,7 +62,7 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 			sum.Completed++
 		} else if problem := w.currentProblem(); problem != "" {
 			sum.Failure, sum.NextRun = "the handler cannot run: "+problem, time.Time{}
-		} else if p.Present.ID == value.EventID && p.Failure != "" {
+		} else if p.CurrentValue.ID == value.EventID && p.Failure != "" {
 			sum.Failure, sum.NextRun = p.Failure, p.NextRun
 		}
 		if sum.Handlers == 1 || p.ID != value.EventID {

@@ -37,7 +37,7 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 	var inUse atomic.Pointer[[]byte]
 	inUse.Store(&n.Identity.Credential)
 	renewer := renewal.Renewer{
-		Trust: n.Trust, SigningKey: n.Identity.Signing, Current: func() []byte { return *inUse.Load() }, Ask: node.AskKeeper, Logger: logger,
+		Trust: n.Trust, SigningKey: n.Identity.Signing, CurrentCredential: func() []byte { return *inUse.Load() }, Ask: node.AskKeeper, Logger: logger,
 		Use: func(ctx context.Context, certificate, credential []byte) error {
 			renewed, err := n.loadedNode.VerifyRenewal(certificate, credential, time.Now())
 			if err != nil {

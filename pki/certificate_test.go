@@ -148,9 +148,9 @@ func (r *certificateTemplate) setExtension(t testing.TB, critical bool, value an
 }
 
 type badCertificate struct {
-	name    string
-	want    error
-	corrupt func(t testing.TB, r *certificateTemplate)
+	name            string
+	want            error
+	corruptTemplate func(t testing.TB, r *certificateTemplate)
 }
 
 // badLeaves returns node certificates from a genuine issuer that each have one fault.
@@ -353,7 +353,7 @@ func badChains(t testing.TB, c *cluster) (chains []badChain) {
 	issuer := issuerTemplate(t, root).signCertificate(t)
 	for _, row := range badLeaves() {
 		leaf := leafTemplate(t, mustParse(t, issuer), testKey(seedIssuer))
-		row.corrupt(t, leaf)
+		row.corruptTemplate(t, leaf)
 		key := leaf.key
 		if leaf.publicKey != nil {
 			key = nil
@@ -362,7 +362,7 @@ func badChains(t testing.TB, c *cluster) (chains []badChain) {
 	}
 	for _, row := range badIssuers() {
 		signer := issuerTemplate(t, root)
-		row.corrupt(t, signer)
+		row.corruptTemplate(t, signer)
 		raw := signer.signCertificate(t)
 		leaf := leafTemplate(t, mustParse(t, raw), signer.key)
 		chains = append(chains, badChain{"issuer: " + row.name, row.want, [][]byte{leaf.signCertificate(t), raw}, leaf.key})

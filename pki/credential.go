@@ -41,7 +41,7 @@ type Credential struct {
 type claims struct {
 	Issuer       string       `cbor:"1,keyasint"` // iss: cluster name
 	Subject      string       `cbor:"2,keyasint"` // sub: name of the node or client
-	Expires      int64        `cbor:"4,keyasint"` // exp
+	ExpiresAt    int64        `cbor:"4,keyasint"` // exp
 	NotBefore    int64        `cbor:"5,keyasint"` // nbf
 	ID           []byte       `cbor:"7,keyasint"` // cti: 16 bytes
 	Confirmation confirmation `cbor:"8,keyasint"` // cnf
@@ -52,8 +52,8 @@ type claims struct {
 // confirmation is a cnf claim (RFC 8747, section 3.1). Member 1 is the proof-of-possession key. The RFC
 // allows only one key, so the agreement key is a private member with the same structure.
 type confirmation struct {
-	Signing   coseKey  `cbor:"1,keyasint"`
-	Agreement *coseKey `cbor:"-65537,keyasint,omitempty"`
+	SigningKey coseKey  `cbor:"1,keyasint"`
+	Agreement  *coseKey `cbor:"-65537,keyasint,omitempty"`
 }
 
 // coseKey is a COSE_Key of type OKP (RFC 9053, section 7.2).
@@ -233,10 +233,10 @@ func (c *Credential) appendClaims(out []byte) ([]byte, error) {
 	raw := claims{
 		Issuer:       string(c.Cluster),
 		Subject:      string(c.Name),
-		Expires:      c.NotAfter.Unix(),
+		ExpiresAt:    c.NotAfter.Unix(),
 		NotBefore:    c.NotBefore.Unix(),
 		ID:           c.ID[:],
-		Confirmation: confirmation{Signing: coseKey{keyTypeOKP, curveEd25519, c.SigningKey}},
+		Confirmation: confirmation{SigningKey: coseKey{keyTypeOKP, curveEd25519, c.SigningKey}},
 		Kind:         uint8(c.Kind),
 	}
 	if c.Kind == KindNode {
@@ -266,15 +266,15 @@ func parseClaims(payload []byte) (*Credential, error) {
 	if c.Name, err = ParseName(raw.Subject); err != nil {
 		return nil, fmt.Errorf("subject: %w", err)
 	}
-	if raw.NotBefore < 0 || raw.NotBefore >= raw.Expires || raw.Expires > maxTime {
+	if raw.NotBefore < 0 || raw.NotBefore >= raw.ExpiresAt || raw.ExpiresAt > maxTime {
 		return nil, errors.New("its times are out of order or out of range")
 	}
-	c.NotBefore, c.NotAfter = time.Unix(raw.NotBefore, 0).UTC(), time.Unix(raw.Expires, 0).UTC()
+	c.NotBefore, c.NotAfter = time.Unix(raw.NotBefore, 0).UTC(), time.Unix(raw.ExpiresAt, 0).UTC()
 	if len(raw.ID) != len(c.ID) {
 		return nil, fmt.Errorf("an id of %d bytes, want %d", len(raw.ID), len(c.ID))
 	}
 	c.ID = [16]byte(raw.ID)
-	if c.SigningKey, err = raw.Confirmation.Signing.bytes(curveEd25519); err != nil {
+	if c.SigningKey, err = raw.Confirmation.SigningKey.bytes(curveEd25519); err != nil {
 		return nil, err
 	}
 	if err := checkSigningKey(c.SigningKey); err != nil {

@@ -222,10 +222,10 @@ func TestCredentialIsBoundToSignerPurposeAndCluster(t *testing.T) {
 func TestClaimsThatNoAuthorityWritesAreRefused(t *testing.T) {
 	node := func() claims {
 		return claims{
-			Issuer: "prod", Subject: "web-1", Expires: 2000, NotBefore: 1000, ID: make([]byte, 16), Kind: 1,
+			Issuer: "prod", Subject: "web-1", ExpiresAt: 2000, NotBefore: 1000, ID: make([]byte, 16), Kind: 1,
 			Confirmation: confirmation{
-				Signing:   coseKey{keyTypeOKP, curveEd25519, publicOf(testKey(seedNode))},
-				Agreement: &coseKey{keyTypeOKP, curveX25519, bytes.Clone(testAgreementKey[:])},
+				SigningKey: coseKey{keyTypeOKP, curveEd25519, publicOf(testKey(seedNode))},
+				Agreement:  &coseKey{keyTypeOKP, curveX25519, bytes.Clone(testAgreementKey[:])},
 			},
 		}
 	}
@@ -244,10 +244,10 @@ func TestClaimsThatNoAuthorityWritesAreRefused(t *testing.T) {
 		"cluster in capitals":      func(c *claims) { c.Issuer = "Prod" },
 		"no name":                  func(c *claims) { c.Subject = "" },
 		"name with a slash":        func(c *claims) { c.Subject = "web/1" },
-		"ends as it begins":        func(c *claims) { c.Expires = c.NotBefore },
-		"ends before it begins":    func(c *claims) { c.Expires = 1 },
+		"ends as it begins":        func(c *claims) { c.ExpiresAt = c.NotBefore },
+		"ends before it begins":    func(c *claims) { c.ExpiresAt = 1 },
 		"begins before 1970":       func(c *claims) { c.NotBefore = -1 },
-		"ends after the year 9999": func(c *claims) { c.Expires = maxTime + 1 },
+		"ends after the year 9999": func(c *claims) { c.ExpiresAt = maxTime + 1 },
 		"no id":                    func(c *claims) { c.ID = nil },
 		"short id":                 func(c *claims) { c.ID = make([]byte, 15) },
 		"long id":                  func(c *claims) { c.ID = make([]byte, 17) },
@@ -256,11 +256,11 @@ func TestClaimsThatNoAuthorityWritesAreRefused(t *testing.T) {
 		"client with agreement":    func(c *claims) { c.Kind = 2 },
 		"client with a role":       func(c *claims) { c.Kind, c.Confirmation.Agreement, c.Roles = 2, nil, []string{"keeper"} },
 		"node without agreement":   func(c *claims) { c.Confirmation.Agreement = nil },
-		"no signing key":           func(c *claims) { c.Confirmation.Signing.X = nil },
-		"short signing key":        func(c *claims) { c.Confirmation.Signing.X = make([]byte, 31) },
-		"weak signing key":         func(c *claims) { c.Confirmation.Signing.X = unhex(t, weakSigningKeys[4]) },
-		"signing key of a type":    func(c *claims) { c.Confirmation.Signing.Type = 2 },
-		"signing key for X25519":   func(c *claims) { c.Confirmation.Signing.Curve = curveX25519 },
+		"no signing key":           func(c *claims) { c.Confirmation.SigningKey.X = nil },
+		"short signing key":        func(c *claims) { c.Confirmation.SigningKey.X = make([]byte, 31) },
+		"weak signing key":         func(c *claims) { c.Confirmation.SigningKey.X = unhex(t, weakSigningKeys[4]) },
+		"signing key of a type":    func(c *claims) { c.Confirmation.SigningKey.Type = 2 },
+		"signing key for X25519":   func(c *claims) { c.Confirmation.SigningKey.Curve = curveX25519 },
 		"long agreement key":       func(c *claims) { c.Confirmation.Agreement.X = make([]byte, 33) },
 		"weak agreement key":       func(c *claims) { c.Confirmation.Agreement.X = make([]byte, 32) },
 		"agreement key of a type":  func(c *claims) { c.Confirmation.Agreement.Type = 4 },

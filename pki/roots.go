@@ -88,12 +88,12 @@ func (r roots) has(cert *x509.Certificate) bool {
 	})
 }
 
-// newest returns the most recent root.
-func (r roots) newest() root { return r.list[len(r.list)-1] }
+// newestRoot returns the most recent root.
+func (r roots) newestRoot() root { return r.list[len(r.list)-1] }
 
 // isReplacing reports whether a replacement is in progress, so that the old and the new root key are both
 // trusted.
-func (r roots) isReplacing() bool { return len(r.certs) > 1 && r.newest().link != nil }
+func (r roots) isReplacing() bool { return len(r.certs) > 1 && r.newestRoot().link != nil }
 
 // hasReplaced reports whether the first root key was replaced.
 func (r roots) hasReplaced() bool { return r.list[0].retirement != nil }
@@ -344,7 +344,7 @@ func (t *Trust) Bundle() []byte { return EncodeCertificates(t.rootsNow().encodeB
 // NewestRoot returns the key id and the expiry of the most recent root, even if its predecessor is still
 // trusted.
 func (t *Trust) NewestRoot() (id cose.KeyID, end time.Time) {
-	newest := t.rootsNow().newest()
+	newest := t.rootsNow().newestRoot()
 	return newest.id(), newest.cert().NotAfter
 }
 
@@ -353,7 +353,7 @@ func (t *Trust) NewestRoot() (id cose.KeyID, end time.Time) {
 func (t *Trust) isOutgoing(signer cose.KeyID) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	newest := t.roots.newest()
+	newest := t.roots.newestRoot()
 	if newest.link == nil || signer == newest.id() {
 		return false
 	}

@@ -82,7 +82,7 @@ func (t *Trust) Presented(own func() (*tls.Certificate, error)) func() (*tls.Cer
 	return func() (*tls.Certificate, error) {
 		cert, err := own()
 		known := t.rootsNow()
-		if err != nil || known.newest().link == nil || len(cert.Certificate) == 0 {
+		if err != nil || known.newestRoot().link == nil || len(cert.Certificate) == 0 {
 			return cert, err
 		}
 		leaf := cert.Leaf

@@ -232,8 +232,8 @@ func (v *Verifier) VerifyEvent(raw []byte, now time.Time) (*Event, error) {
 		Nodes:    body.Nodes,
 		Tags:     body.Tags,
 		LTime:    body.LTime,
-		Issued:   fromMillis(body.Issued),
-		Expires:  fromMillis(body.Expires),
+		Issued:   fromMillis(body.IssuedAt),
+		Expires:  fromMillis(body.ExpiresAt),
 		Coalesce: body.Coalesce,
 		Token:    token,
 		Size:     int(body.Size),
@@ -258,7 +258,7 @@ func EventIssued(raw []byte) (time.Time, error) {
 	if _, err := eventKind.parseRequest(raw, &body); err != nil {
 		return time.Time{}, err
 	}
-	return fromMillis(body.Issued), nil
+	return fromMillis(body.IssuedAt), nil
 }
 
 // EventID returns the id of a signed event in hexadecimal. It does not verify the event.

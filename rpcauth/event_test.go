@@ -286,7 +286,7 @@ func TestSignedBodiesOutsideTheProfileAreRefused(t *testing.T) {
 	ms := uint64(start.UnixMilli())
 	token := c.token(t, "ops", "admin")
 	good := func() eventBody {
-		return eventBody{requestBody: requestBody{ID: make([]byte, 16), Name: "a", LTime: ms, Issued: ms, Expires: ms + 1000, Token: token}}
+		return eventBody{requestBody: requestBody{ID: make([]byte, 16), Name: "a", LTime: ms, IssuedAt: ms, ExpiresAt: ms + 1000, Token: token}}
 	}
 	verify := func(payload []byte) error {
 		_, err := v.VerifyEvent(must(cose.Sign(testKey("ops"), cose.Context(eventLabel, c.trust.Cluster()), payload)), start)
@@ -322,14 +322,14 @@ func TestSignedBodiesOutsideTheProfileAreRefused(t *testing.T) {
 			}
 		},
 		"no Lamport time":      func(b *eventBody) { b.LTime = 0 },
-		"2 minutes and more":   func(b *eventBody) { b.LTime = b.Issued + MaxLamportAhead + 1 },
+		"2 minutes and more":   func(b *eventBody) { b.LTime = b.IssuedAt + MaxLamportAhead + 1 },
 		"the end of all times": func(b *eventBody) { b.LTime = 1<<64 - 1 },
-		"times that overflow":  func(b *eventBody) { b.Issued, b.Expires, b.LTime = 1<<64-2, 1<<64-1, 1 },
-		"over before":          func(b *eventBody) { b.Expires = b.Issued },
-		"backwards":            func(b *eventBody) { b.Issued, b.Expires = b.Expires, b.Issued },
-		"for over an hour":     func(b *eventBody) { b.Expires = b.Issued + 3_600_001 },
-		"for ever":             func(b *eventBody) { b.Expires = 1<<64 - 1 },
-		"in the year 10000":    func(b *eventBody) { b.Issued, b.Expires = maxMillis, maxMillis+1 },
+		"times that overflow":  func(b *eventBody) { b.IssuedAt, b.ExpiresAt, b.LTime = 1<<64-2, 1<<64-1, 1 },
+		"over before":          func(b *eventBody) { b.ExpiresAt = b.IssuedAt },
+		"backwards":            func(b *eventBody) { b.IssuedAt, b.ExpiresAt = b.ExpiresAt, b.IssuedAt },
+		"for over an hour":     func(b *eventBody) { b.ExpiresAt = b.IssuedAt + 3_600_001 },
+		"for ever":             func(b *eventBody) { b.ExpiresAt = 1<<64 - 1 },
+		"in the year 10000":    func(b *eventBody) { b.IssuedAt, b.ExpiresAt = maxMillis, maxMillis+1 },
 		"no token":             func(b *eventBody) { b.Token = nil },
 		"an empty token":       func(b *eventBody) { b.Token = []byte{} },
 		"half a token":         func(b *eventBody) { b.Token = token[:len(token)/2] },
@@ -502,7 +502,7 @@ func FuzzEventHasOneEncoding(f *testing.F) {
 		if again := must(cose.Marshal(body)); !bytes.Equal(again, m.Payload) {
 			t.Errorf("second encoding accepted: %x", raw)
 		}
-		if CheckEventName(body.Name) != nil || len(body.Payload) > MaxEventPayload || body.Expires-body.Issued > 3_600_000 {
+		if CheckEventName(body.Name) != nil || len(body.Payload) > MaxEventPayload || body.ExpiresAt-body.IssuedAt > 3_600_000 {
 			t.Errorf("accepted beyond the limits: %+v", body)
 		}
 	})

@@ -207,7 +207,7 @@ func TestSignedQueriesOutsideTheProfileAreRefused(t *testing.T) {
 	token := c.token(t, "ops", "admin")
 	good := func() queryBody {
 		return queryBody{
-			requestBody: requestBody{ID: make([]byte, 16), Name: "a", LTime: ms, Issued: ms, Expires: ms + 1000, Token: token},
+			requestBody: requestBody{ID: make([]byte, 16), Name: "a", LTime: ms, IssuedAt: ms, ExpiresAt: ms + 1000, Token: token},
 			Timeout:     1000, Origin: "n",
 		}
 	}
@@ -225,8 +225,8 @@ func TestSignedQueriesOutsideTheProfileAreRefused(t *testing.T) {
 		"a bad origin":              func(b *queryBody) { b.Origin = "N" },
 		"no timeout":                func(b *queryBody) { b.Timeout = 0 },
 		"a timeout that overflows":  func(b *queryBody) { b.Timeout = 1<<64 - 1 },
-		"over before its timeout":   func(b *queryBody) { b.Expires = b.Issued + 999 },
-		"good for hours":            func(b *queryBody) { b.Expires = b.Issued + 3_600_000 },
+		"over before its timeout":   func(b *queryBody) { b.ExpiresAt = b.IssuedAt + 999 },
+		"good for hours":            func(b *queryBody) { b.ExpiresAt = b.IssuedAt + 3_600_000 },
 		"tags out of order":         func(b *queryBody) { b.Tags = []TagFilter{{"b", "x"}, {"a", "x"}} },
 		"a tag twice":               func(b *queryBody) { b.Tags = []TagFilter{{"a", "x"}, {"a", "x"}} },
 		"an expression that is not": func(b *queryBody) { b.Tags = []TagFilter{{"a", "("}} },

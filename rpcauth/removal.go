@@ -35,7 +35,7 @@ type removalBody struct {
 	Key      []byte `cbor:"2,keyasint"`
 	Sequence uint64 `cbor:"3,keyasint"`
 	Prune    bool   `cbor:"4,keyasint,omitempty"`
-	Issued   uint64 `cbor:"5,keyasint"`
+	IssuedAt uint64 `cbor:"5,keyasint"`
 	Token    []byte `cbor:"6,keyasint"`
 }
 
@@ -54,7 +54,7 @@ func SignRemoval(key crypto.Signer, rawToken []byte, req RemovalRequest, now tim
 		return nil, err
 	}
 	body := removalBody{
-		Node: req.Node, Key: req.Key[:], Sequence: req.Sequence, Prune: req.Prune, Issued: uint64(now.UnixMilli()), Token: rawToken,
+		Node: req.Node, Key: req.Key[:], Sequence: req.Sequence, Prune: req.Prune, IssuedAt: uint64(now.UnixMilli()), Token: rawToken,
 	}
 	if err := body.check(); err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func (v *Verifier) VerifyRemoval(raw []byte, now time.Time) (*Removal, error) {
 	if err != nil {
 		return nil, fmt.Errorf("removal: %w", err)
 	}
-	issued := time.UnixMilli(int64(body.Issued)).UTC()
+	issued := time.UnixMilli(int64(body.IssuedAt)).UTC()
 	switch {
 	case issued.After(now.Add(pki.Tolerance)):
 		return nil, fmt.Errorf("removal of %q: issued at %s: %w", body.Node, issued.Format(time.RFC3339Nano), ErrNotYetValid)
@@ -96,7 +96,7 @@ func RemovalTime(raw []byte) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	return time.UnixMilli(int64(body.Issued)).UTC(), nil
+	return time.UnixMilli(int64(body.IssuedAt)).UTC(), nil
 }
 
 func parseRemoval(raw []byte) (m cose.Message, body removalBody, err error) {
@@ -120,7 +120,7 @@ func (b *removalBody) check() error {
 	if len(b.Key) != sha256.Size {
 		return fmt.Errorf("key digest of %d bytes", len(b.Key))
 	}
-	if b.Sequence == 0 || b.Issued > maxMillis {
+	if b.Sequence == 0 || b.IssuedAt > maxMillis {
 		return errors.New("the sequence number or the time is invalid")
 	}
 	return nil

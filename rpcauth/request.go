@@ -43,14 +43,14 @@ type requestKind struct {
 
 // requestBody holds the encoded fields that events and queries have in common.
 type requestBody struct {
-	ID      []byte   `cbor:"1,keyasint"`
-	Name    string   `cbor:"2,keyasint"`
-	Payload []byte   `cbor:"3,keyasint,omitempty"`
-	Nodes   []string `cbor:"4,keyasint,omitempty"`
-	LTime   uint64   `cbor:"5,keyasint,omitempty"`
-	Issued  uint64   `cbor:"6,keyasint"`
-	Expires uint64   `cbor:"7,keyasint"`
-	Token   []byte   `cbor:"9,keyasint"`
+	ID        []byte   `cbor:"1,keyasint"`
+	Name      string   `cbor:"2,keyasint"`
+	Payload   []byte   `cbor:"3,keyasint,omitempty"`
+	Nodes     []string `cbor:"4,keyasint,omitempty"`
+	LTime     uint64   `cbor:"5,keyasint,omitempty"`
+	IssuedAt  uint64   `cbor:"6,keyasint"`
+	ExpiresAt uint64   `cbor:"7,keyasint"`
+	Token     []byte   `cbor:"9,keyasint"`
 }
 
 // signedBody is an eventBody or a queryBody.
@@ -67,11 +67,11 @@ func newRequest(rawToken []byte, nodes []string, now, expires time.Time) request
 	nodes = slices.Clone(nodes)
 	slices.Sort(nodes)
 	return requestBody{
-		ID:      randomID(),
-		Nodes:   slices.Compact(nodes),
-		Issued:  uint64(now.UnixMilli()),
-		Expires: uint64(expires.UnixMilli()),
-		Token:   rawToken,
+		ID:        randomID(),
+		Nodes:     slices.Compact(nodes),
+		IssuedAt:  uint64(now.UnixMilli()),
+		ExpiresAt: uint64(expires.UnixMilli()),
+		Token:     rawToken,
 	}
 }
 
@@ -154,13 +154,13 @@ func (k *requestKind) check(body signedBody) error {
 			return errors.New("node names out of order")
 		}
 	}
-	if b.Expires > maxMillis || b.Issued >= b.Expires {
+	if b.ExpiresAt > maxMillis || b.IssuedAt >= b.ExpiresAt {
 		return fmt.Errorf("%s must expire after it was issued", k.nounWithArticle)
 	}
-	if most := b.Issued + MaxLamportAhead; b.LTime < 1 || b.LTime > most {
+	if most := b.IssuedAt + MaxLamportAhead; b.LTime < 1 || b.LTime > most {
 		return fmt.Errorf("lamport time %d: 1 to %d, which is %v after it was issued", b.LTime, most, pki.Tolerance)
 	}
-	if life := b.Expires - b.Issued; life > uint64(k.maxLife.Milliseconds()) {
+	if life := b.ExpiresAt - b.IssuedAt; life > uint64(k.maxLife.Milliseconds()) {
 		return fmt.Errorf("%s that lives for %v: the limit is %v", k.nounWithArticle, time.Duration(life)*time.Millisecond, k.maxLife)
 	}
 	return body.checkSpecific()
@@ -169,10 +169,10 @@ func (k *requestKind) check(body signedBody) error {
 // checkTimes returns an error unless the request is valid at now. It tolerates a client clock that is ahead.
 // A slow client clock shortens the lifetime, because running an event late is worse than not running it.
 func (k *requestKind) checkTimes(b *requestBody, now time.Time) error {
-	if issued := fromMillis(b.Issued); issued.After(now.Add(pki.Tolerance)) {
+	if issued := fromMillis(b.IssuedAt); issued.After(now.Add(pki.Tolerance)) {
 		return fmt.Errorf("%s %q: issued at %s: %w", k.noun, b.Name, issued.Format(time.RFC3339Nano), ErrNotYetValid)
 	}
-	if expires := fromMillis(b.Expires); !now.Before(expires) {
+	if expires := fromMillis(b.ExpiresAt); !now.Before(expires) {
 		return fmt.Errorf("%s %q: ended at %s: %w", k.noun, b.Name, expires.Format(time.RFC3339Nano), ErrExpired)
 	}
 	return nil

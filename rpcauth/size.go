@@ -54,7 +54,7 @@ func signedSize(body any) int {
 // to travel with the events and queries that the grants allow.
 func CheckTokenSize(client pki.Name, grants []Grant) error {
 	size := signedSize(claims{
-		Subject: string(client), Expires: math.MaxUint32, NotBefore: math.MaxUint32, ID: make([]byte, 16), Grants: grants,
+		Subject: string(client), ExpiresAt: math.MaxUint32, NotBefore: math.MaxUint32, ID: make([]byte, 16), Grants: grants,
 		Confirm: confirmation{okpKey{keyTypeOKP, curveEd25519, make([]byte, ed25519.PublicKeySize)}},
 	})
 	excess := size - maxTokenSize
@@ -63,7 +63,7 @@ func CheckTokenSize(client pki.Name, grants []Grant) error {
 			// An event with a digest is longer than a short query.
 			event := eventBody{Coalesce: true, Digest: make([]byte, sha256.Size), Size: MaxLargePayload, requestBody: requestBody{
 				ID: make([]byte, 16), Name: strings.TrimPrefix(string(grant), string(verb)), Token: make([]byte, size),
-				LTime: maxMillis, Issued: maxMillis, Expires: maxMillis,
+				LTime: maxMillis, IssuedAt: maxMillis, ExpiresAt: maxMillis,
 			}}
 			excess = max(excess, signedSize(event)-maxBatchSize)
 		}

@@ -176,7 +176,7 @@ func TestSignedClaimsOutsideTheProfileAreRefused(t *testing.T) {
 	v := NewVerifier(c.trust)
 	good := func() claims {
 		return claims{
-			Subject: "ops", Expires: uint64(start.Unix()) + 3600, NotBefore: uint64(start.Unix()), ID: make([]byte, 16),
+			Subject: "ops", ExpiresAt: uint64(start.Unix()) + 3600, NotBefore: uint64(start.Unix()), ID: make([]byte, 16),
 			Confirm: confirmation{okpKey{keyTypeOKP, curveEd25519, publicKeyOf(testKey("ops"))}}, Grants: []Grant{"event:a", "monitor"},
 		}
 	}
@@ -190,10 +190,10 @@ func TestSignedClaimsOutsideTheProfileAreRefused(t *testing.T) {
 		"no subject":                 func(c *claims) { c.Subject = "" },
 		"a subject in upper case":    func(c *claims) { c.Subject = "OPS" },
 		"a subject with a line":      func(c *claims) { c.Subject = "ops\nroot" },
-		"never":                      func(c *claims) { c.NotBefore = c.Expires },
-		"backwards":                  func(c *claims) { c.NotBefore, c.Expires = c.Expires, c.NotBefore },
-		"for ever":                   func(c *claims) { c.Expires = 1<<64 - 1 },
-		"until the year 10000":       func(c *claims) { c.Expires = maxSeconds + 1 },
+		"never":                      func(c *claims) { c.NotBefore = c.ExpiresAt },
+		"backwards":                  func(c *claims) { c.NotBefore, c.ExpiresAt = c.ExpiresAt, c.NotBefore },
+		"for ever":                   func(c *claims) { c.ExpiresAt = 1<<64 - 1 },
+		"until the year 10000":       func(c *claims) { c.ExpiresAt = maxSeconds + 1 },
 		"an id of 15 bytes":          func(c *claims) { c.ID = c.ID[1:] },
 		"an id of 17 bytes":          func(c *claims) { c.ID = make([]byte, 17) },
 		"no id":                      func(c *claims) { c.ID = nil },
@@ -334,7 +334,7 @@ func FuzzTokenHasOneEncoding(f *testing.F) {
 			return
 		}
 		again := must(cose.Marshal(claims{
-			Subject: string(token.Subject), Expires: uint64(token.NotAfter.Unix()), NotBefore: uint64(token.NotBefore.Unix()),
+			Subject: string(token.Subject), ExpiresAt: uint64(token.NotAfter.Unix()), NotBefore: uint64(token.NotBefore.Unix()),
 			ID: token.ID[:], Confirm: confirmation{okpKey{keyTypeOKP, curveEd25519, token.Key}}, Grants: token.Grants,
 		}))
 		if !bytes.Equal(again, m.Payload) {

@@ -39,8 +39,8 @@ type ValueChange struct {
 // valueBody is the signed CBOR map of a ValueRequest.
 type valueBody struct {
 	requestBody
-	Unset bool   `cbor:"8,keyasint,omitempty"`
-	Above uint64 `cbor:"10,keyasint,omitempty"`
+	Unset          bool   `cbor:"8,keyasint,omitempty"`
+	ReplacedNumber uint64 `cbor:"10,keyasint,omitempty"`
 }
 
 func (b *valueBody) checkSpecific() error {
@@ -49,7 +49,7 @@ func (b *valueBody) checkSpecific() error {
 		return errors.New("a request to unset a value has a text")
 	case !b.Unset && len(b.Payload) == 0:
 		return errors.New("the text of a value is empty")
-	case b.Above >= maxMillis:
+	case b.ReplacedNumber >= maxMillis:
 		return errors.New("the number of the value to replace is out of range")
 	}
 	return nil
@@ -72,7 +72,7 @@ func (r ValueRequest) Check() error {
 }
 
 func (r ValueRequest) newBody(rawToken []byte, now time.Time) *valueBody {
-	body := &valueBody{requestBody: newRequest(rawToken, nil, now, now.Add(DefaultEventLife)), Unset: r.Unset, Above: r.Above}
+	body := &valueBody{requestBody: newRequest(rawToken, nil, now, now.Add(DefaultEventLife)), Unset: r.Unset, ReplacedNumber: r.Above}
 	body.Name, body.Payload, body.LTime = r.Name, r.Text, LamportTime(now, r.LTime)
 	return body
 }
@@ -93,7 +93,7 @@ func (v *Verifier) VerifyValue(raw []byte, now time.Time) (*ValueChange, error) 
 	// The id is a hash, so that a client cannot sign two texts with one id.
 	digest := sha256.Sum256(raw)
 	return &ValueChange{
-		ID: [16]byte(digest[:]), Name: body.Name, Text: body.Payload, Number: max(body.LTime, body.Above+1), Token: token,
+		ID: [16]byte(digest[:]), Name: body.Name, Text: body.Payload, Number: max(body.LTime, body.ReplacedNumber+1), Token: token,
 	}, nil
 }
 

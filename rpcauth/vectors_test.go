@@ -20,7 +20,7 @@ func TestEventVectorsInProtocolDocumentMatchCode(t *testing.T) {
 	id := bytes.Repeat([]byte{0x1d}, 16)
 	seconds, ms := uint64(start.Unix()), uint64(start.UnixMilli())
 	token := must(cose.Sign(testKey("root of prod"), cose.Context(tokenLabel, c.trust.Cluster()), must(cose.Marshal(claims{
-		Subject: "ops", NotBefore: seconds, Expires: seconds + 3600, ID: id, Grants: []Grant{"event:deploy"},
+		Subject: "ops", NotBefore: seconds, ExpiresAt: seconds + 3600, ID: id, Grants: []Grant{"event:deploy"},
 		Confirm: confirmation{Key: okpKey{Type: keyTypeOKP, Curve: curveEd25519, X: publicKeyOf(key)}},
 	}))))
 	large := bytes.Repeat([]byte("x"), 1000)
@@ -45,7 +45,7 @@ func TestEventVectorsInProtocolDocumentMatchCode(t *testing.T) {
 		},
 		func(b *eventBody) { b.Digest, b.Size = digest[:], uint64(len(large)) },
 	} {
-		body := eventBody{requestBody: requestBody{ID: id, Name: "deploy", LTime: ms, Issued: ms, Expires: ms + 300_000, Token: token}, Coalesce: true}
+		body := eventBody{requestBody: requestBody{ID: id, Name: "deploy", LTime: ms, IssuedAt: ms, ExpiresAt: ms + 300_000, Token: token}, Coalesce: true}
 		change(&body)
 		raw := must(eventKind.signRequest(key, c.trust.Cluster(), &body))
 		var want strings.Builder

@@ -14,7 +14,7 @@ const witnessCount = 3
 func (n *Node) ShowAudit(record uint64, hash [32]byte) {
 	sent := 0
 	for _, peer := range n.members.RandomPeers(2 * witnessCount) {
-		if sent < witnessCount && peer.Record.Version().Understands(wire.Audit) {
+		if sent < witnessCount && peer.Record.Version().HasFeature(wire.Audit) {
 			sent++
 			_ = n.transport.Send(peer, wire.PacketAuditHead, wire.AuditHead{Number: record, Hash: hash}.Append(nil)) // after a loss, a later head covers this record too
 		}

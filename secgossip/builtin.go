@@ -106,8 +106,8 @@ func (n *Node) answerRootQuery([]byte) ([]byte, error) {
 	}
 	if trust.IsRootChanging() || trust.IsRootReplaced() {
 		n.rejoin.Save() // after a restart, the node needs the certificates of the new root key
-		state.Ready = trust.ReadyToReplace(chain, n.config.now())
-		state.Replaced = !trust.IsRootChanging()
+		state.IsReady = trust.ReadyToReplace(chain, n.config.now())
+		state.IsReplaced = !trust.IsRootChanging()
 	}
 	return state.Answer()
 }

@@ -207,7 +207,7 @@ func TestRootReplacesARevocationThatIsDatedAhead(t *testing.T) {
 		k.start().join(a)
 		c.settle()
 		mild := evictionOf(k, 0)
-		mild.Verb, mild.Issued, mild.Before = wire.VerbUnban, time.Now().Add(epochs.MaxRevocationAhead-time.Minute), time.Now().Add(-24*time.Hour)
+		mild.Verb, mild.IssuedAt, mild.IssuedBefore = wire.VerbUnban, time.Now().Add(epochs.MaxRevocationAhead-time.Minute), time.Now().Add(-24*time.Hour)
 		a.node.revocations.Learn(c.signRevocation(thief, mild))
 		if got := len(a.node.Revocations()); got != 1 {
 			t.Fatalf("a knows %d revocations, want that of the attacker", got)

@@ -22,7 +22,7 @@ func (n *Node) AskEnrollments(ctx context.Context, digest [32]byte) (lists [][]b
 		asked.Go(func() {
 			var list []byte
 			live, _ := n.members.LivePeer(p.Name)
-			answered := live != nil && live.Record.Version().Understands(wire.Enrollments)
+			answered := live != nil && live.Record.Version().HasFeature(wire.Enrollments)
 			if answered {
 				var err error
 				list, err = n.requests.AskEnrollments(ctx, live, digest)

@@ -215,15 +215,15 @@ func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 		secret := must(keyring.NewSecret())(t)
 		defer secret.Destroy()
 		said := wire.Statement{
-			Action: wire.ActionInstall, Number: 2, Previous: [32]byte{1}, Commitment: secret.Commitment(),
-			Keeper: "b", Issued: time.Now(), Reason: "operator",
+			Action: wire.ActionInstall, Number: 2, PreviousDigest: [32]byte{1}, Commitment: secret.Commitment(),
+			Keeper: "b", IssuedAt: time.Now(), Reason: "operator",
 		}
 		sign := func(h *host, s wire.Statement) []byte {
 			return must(wire.SignStatement(h.identity.Signing, c.root.Trust().Cluster(), s))(t)
 		}
 		asKeeper, future := said, said
 		asKeeper.Keeper = "a"
-		future.Keeper, future.Issued = "a", time.Now().Add(time.Hour)
+		future.Keeper, future.IssuedAt = "a", time.Now().Add(time.Hour)
 		altered := sign(a, asKeeper)
 		altered[len(altered)-1] ^= 1
 		other := newCluster(t, "demo")

@@ -94,7 +94,7 @@ func TestMemberCannotMakeOthersRunAnything(t *testing.T) {
 			"expired":                        expired,
 			"signed by the member itself":    resign(t, c, a.identity.Signing, genuine),
 			"not an event":                   []byte("memresponse xcxx"),
-			"a node record for an event":     a.node.localRecord.Current(),
+			"a node record for an event":     a.node.localRecord.SignedRecord(),
 			"the token alone":                limited.token,
 			"an event with a byte after it":  append(bytes.Clone(genuine), 0),
 			"an event without its last byte": genuine[:len(genuine)-1],

@@ -34,7 +34,7 @@ func (n *Node) Figures() Figures {
 		Sealed:      n.rotator.SealedCount(primary.Number, age),
 		Rotations:   n.rotator.Rotations(),
 		ClockOffset: n.clock.View().Offset,
-		Unwritten:   n.files.Unwritten.Count(),
+		Unwritten:   n.files.WriteFailures.Count(),
 		Overdue:     n.health.OverdueCount(),
 		Until:       n.health.OwnCredential().NotAfter,
 		Counters:    n.counters(),

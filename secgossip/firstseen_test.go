@@ -14,7 +14,7 @@ import (
 func (h *host) firstSeen(kind pki.Kind, name string) time.Time {
 	for _, one := range h.node.firstSeen.Records().Identities {
 		if one.Kind == kind && string(one.Name) == name {
-			return one.Since()
+			return one.FirstSeenAt()
 		}
 	}
 	return time.Time{}
@@ -46,7 +46,7 @@ func TestHostRecordsWhenItFirstVerifiedAnIdentity(t *testing.T) {
 			t.Errorf("after a restart b records a, alice and late at %v, want %v", again, times)
 		}
 		revoked := b.node.firstSeen.Records().Revocations
-		if len(revoked) != 1 || revoked[0].Name != "late" || revoked[0].Keeper != "a" || revoked[0].Since().Sub(evicted).Abs() > time.Minute {
+		if len(revoked) != 1 || revoked[0].Name != "late" || revoked[0].Keeper != "a" || revoked[0].FirstSeenAt().Sub(evicted).Abs() > time.Minute {
 			t.Errorf("b records revocations %+v, want that of late by a at %s", revoked, evicted)
 		}
 	})
@@ -69,7 +69,7 @@ func TestRecordsBeginWithTheKnownNodesAfterAnUpgrade(t *testing.T) {
 		upgraded := time.Now()
 		b.start()
 		r := b.node.firstSeen.Records()
-		if len(r.Identities) != 2 || len(r.Revocations) != 1 || r.Began.Before(upgraded) || r.Identities[0].Since().Before(upgraded) {
+		if len(r.Identities) != 2 || len(r.Revocations) != 1 || r.StartedAt.Before(upgraded) || r.Identities[0].FirstSeenAt().Before(upgraded) {
 			t.Errorf("got %+v, want a, b and the eviction of d since %s", r, upgraded)
 		}
 	})

@@ -35,8 +35,8 @@ func (h *host) useKeyringDisk() (*testDisk, *logBuffer) {
 	return d, log
 }
 
-func (d *testDisk) fill() { d.rename(d.folder, d.folder+".full") }
-func (d *testDisk) free() { d.rename(d.folder+".full", d.folder) }
+func (d *testDisk) fill()      { d.rename(d.folder, d.folder+".full") }
+func (d *testDisk) freeSpace() { d.rename(d.folder+".full", d.folder) }
 
 func (d *testDisk) rename(from, to string) {
 	d.c.t.Helper()
@@ -80,7 +80,7 @@ func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 		if n := len(lines(log, "level=ERROR", "keyring cannot be written", "keyring.age")); n != 1 || len(lines(log, "level=ERROR")) != n {
 			t.Errorf("in ten minutes it was logged %d times, want once and nothing else:\n%s", n, strings.Join(lines(log, "level=ERROR"), ""))
 		}
-		disk.free()
+		disk.freeSpace()
 		time.Sleep(time.Minute)
 		if d.epochs() != a.epochs() || len(lines(log, "keyring can be written again")) != 1 {
 			t.Errorf("with space d holds %q, and a %q", d.epochs(), a.epochs())
@@ -122,7 +122,7 @@ func TestKeeperWithAFullDiskStartsNoEpoch(t *testing.T) {
 		if got := lines(log, "level=ERROR"); len(got) != 2 {
 			t.Errorf("in 70 minutes it was logged %d times, want twice:\n%s", len(got), strings.Join(got, ""))
 		}
-		disk.free()
+		disk.freeSpace()
 		time.Sleep(time.Minute)
 		if a.epochs() != "2*" || b.epochs() != "2*" {
 			t.Errorf("with space a holds %q and b %q, want epoch 2 alone", a.epochs(), b.epochs())
@@ -160,7 +160,7 @@ func TestKeeperWhoseDiskFillsUpInARotationGoesOn(t *testing.T) {
 				if restart {
 					a.crash()
 				}
-				disk.free()
+				disk.freeSpace()
 				if restart {
 					a.start()
 				}

@@ -466,7 +466,7 @@ func (h *host) origin() wire.Origin {
 // record returns the host's current record, signed with another sequence number.
 func (h *host) record(sequence uint64) []byte {
 	h.c.t.Helper()
-	said := must(wire.ParseRecord(h.node.localRecord.Current()))(h.c.t).Record
+	said := must(wire.ParseRecord(h.node.localRecord.SignedRecord()))(h.c.t).Record
 	said.Sequence = sequence
 	return must(wire.SignRecord(h.identity.Signing, h.c.root.Trust().Cluster(), said))(h.c.t)
 }

@@ -23,7 +23,7 @@ func TestSilentCopyOfAHomeIsReportedEverywhere(t *testing.T) {
 		knock := wire.NewPreamble(copied.preambleMAC, copied.Trust.Cluster(), wire.NodeTarget("b"), time.Now(), [8]byte{1})
 		must(raw.Write(knock.Append(nil)))(t)
 		conn := tls.Client(raw, copied.Trust.ClientTLS(copied.Identity.Certificate, "b", time.Now))
-		hello := must(wire.Hello{Purpose: wire.PurposeEpoch, Record: d.node.localRecord.Current(), Time: time.Now()}.Append(nil))(t)
+		hello := must(wire.Hello{Purpose: wire.PurposeEpoch, Record: d.node.localRecord.SignedRecord(), Time: time.Now()}.Append(nil))(t)
 		if err := wire.WriteFrame(conn, wire.FrameHello, hello); err != nil {
 			t.Fatal(err)
 		}

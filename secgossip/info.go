@@ -63,8 +63,8 @@ func (n *Node) Info() map[string]map[string]string {
 		},
 		"gossip": gossip,
 		"keys": {
-			"primary": strconv.FormatUint(n.ledger.State().Primary, 10),
-			"highest": strconv.FormatUint(n.ledger.State().Highest, 10),
+			"primary": strconv.FormatUint(n.ledger.State().PrimaryEpoch, 10),
+			"highest": strconv.FormatUint(n.ledger.State().HighestEpoch, 10),
 			"age":     age,
 			"keeper":  cmp.Or(n.ActingKeeper(), "none"),
 			"kept":    kept,
@@ -73,7 +73,7 @@ func (n *Node) Info() map[string]map[string]string {
 		"held_back":  versions.HeldBack(wire.Features),
 		"problems":   problems,
 		"causes":     causes,
-		"disk":       n.files.Unwritten.List(),
+		"disk":       n.files.WriteFailures.List(),
 		"quarantine": quarantine,
 		"clock": {
 			"offset":   view.Offset.Round(time.Second).String(),

@@ -27,7 +27,7 @@ func TestInterruptedRotationsDoNotBlockLaterRotations(t *testing.T) {
 			}
 			cancel()
 		}
-		disk.free()
+		disk.freeSpace()
 		time.Sleep(2 * time.Minute)
 		c.wantConverged(a, b, d)
 		if got := mustPrimary(a); got == 1 {
@@ -55,7 +55,7 @@ func TestRotationCompletesAManuallyInstalledEpoch(t *testing.T) {
 		}
 		disk.fill()
 		c.rotate(a)
-		disk.free()
+		disk.freeSpace()
 		time.Sleep(2 * time.Minute)
 		for _, h := range []*host{a, b, d} {
 			if got := h.epochs(); got != "2*" {

@@ -116,7 +116,7 @@ func (h *host) recordWithLifetime(by *pki.Authority, now time.Time, life time.Du
 	issued := must(by.Node(pki.NodeRequest{
 		Name: pki.Name(h.name), SigningKey: h.identity.Signing.Public().(ed25519.PublicKey), AgreementKey: h.identity.Agreement.Public(), Life: life,
 	}, now))(h.c.t)
-	said := must(wire.ParseRecord(h.node.localRecord.Current()))(h.c.t).Record
+	said := must(wire.ParseRecord(h.node.localRecord.SignedRecord()))(h.c.t).Record
 	said.Sequence, said.Credential = said.Sequence+1, issued.Credential
 	return must(wire.SignRecord(h.identity.Signing, h.c.root.Trust().Cluster(), said))(h.c.t)
 }
@@ -259,7 +259,7 @@ func TestRootKeyOverrulesAStolenKeeper(t *testing.T) {
 		c.settle()
 		again := evictionOf(b, early-60_000)
 		root := evictionOf(b, early-60_000)
-		root.Name, root.Key, root.Verb, root.Before = "root", [32]byte{}, wire.VerbBan, wire.Forever
+		root.Name, root.Key, root.Verb, root.IssuedBefore = "root", [32]byte{}, wire.VerbBan, wire.Forever
 		for range 2 {
 			for _, h := range []*host{a, x} {
 				if !void(h, k) || void(h, b) || !void(h, y) {

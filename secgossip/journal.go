@@ -41,7 +41,7 @@ func (j *Journal) Damaged() error { return j.journal.DamageError() }
 
 // Since returns the time from which the journal is complete, because it was created, found damaged or emptied
 // then. It returns the zero time if no entry can be missing. The result follows changes of the host's clock.
-func (j *Journal) Since() time.Time { return j.journal.Since(time.Now()) }
+func (j *Journal) Since() time.Time { return j.journal.StartTime(time.Now()) }
 
 // Close closes the file. Later calls of Accept record events only in memory.
 func (j *Journal) Close() error { return j.journal.Close() }

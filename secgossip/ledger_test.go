@@ -23,8 +23,8 @@ func (c *cluster) announce(keeper *host, number uint64, issued time.Time) announ
 	secret := must(keyring.SecretFrom(append([]byte(nil), raw...)))(c.t)
 	defer secret.Destroy()
 	a := announcement{secret: raw, statement: wire.Statement{
-		Number: number, Previous: [32]byte{1}, Commitment: secret.Commitment(),
-		Keeper: keeper.name, Issued: issued, Reason: "operator",
+		Number: number, PreviousDigest: [32]byte{1}, Commitment: secret.Commitment(),
+		Keeper: keeper.name, IssuedAt: issued, Reason: "operator",
 	}}
 	sign := func(action wire.Action) *epochs.Statement {
 		s := a.statement

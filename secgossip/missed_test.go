@@ -192,8 +192,8 @@ func TestEventsThatNoMemberKeepsAreCounted(t *testing.T) {
 func TestAbsentNodeGetsEventsInOrderFromOlderMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
-		a.setVersion(wire.History.Since - 1)
-		d.setVersion(wire.History.Since - 1)
+		a.setVersion(wire.History.MinMinor - 1)
+		d.setVersion(wire.History.MinMinor - 1)
 		a.start()
 		b.start().join(a)
 		d.start().join(a)

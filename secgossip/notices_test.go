@@ -118,7 +118,7 @@ func TestEventThatExpiresInTheQueueIsMissed(t *testing.T) {
 		time.Sleep(time.Hour)
 		close(release)
 		time.Sleep(time.Minute)
-		if got := a.node.events.Missed(); len(got) != 1 || got[0].Name != "second" || len(missed) != 1 {
+		if got := a.node.events.MissedEvents(); len(got) != 1 || got[0].Name != "second" || len(missed) != 1 {
 			t.Errorf("missed events %v, and reported %v; want the second", got, missed)
 		}
 		clear(missed)

@@ -62,7 +62,7 @@ func (n *Node) Probes(ctx context.Context) []Probe {
 
 func (n *Node) probeMember(ctx context.Context, member *guard.Peer, peers []*guard.Peer) Probe {
 	answer := Probe{Node: string(member.Name)}
-	if !member.Record.Version().Understands(wire.Probing) {
+	if !member.Record.Version().HasFeature(wire.Probing) {
 		answer.Err = ErrTooOld
 		return answer
 	}

@@ -116,12 +116,12 @@ func TestLiveMemberRefutesItsRemoval(t *testing.T) {
 		if _, err := a.node.ForceLeave(raw, operator.publicKey()); !errors.Is(err, ErrAlive) {
 			t.Errorf("got %v, want ErrAlive", err)
 		}
-		before := d.node.localRecord.Current()
+		before := d.node.localRecord.SignedRecord()
 		for _, h := range []*host{a, b, d} {
 			h.receiveRemovals([][]byte{raw})
 		}
 		c.settle()
-		if slices.Equal(before, d.node.localRecord.Current()) {
+		if slices.Equal(before, d.node.localRecord.SignedRecord()) {
 			t.Error("d signed no newer record")
 		}
 		time.Sleep(time.Minute)

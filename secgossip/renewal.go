@@ -38,7 +38,7 @@ func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, er
 	}
 	var keepers []*guard.Peer
 	for _, p := range n.members.Peers() {
-		if p.Credential.HasRole(pki.RoleKeeper) && p.Record.Version().Understands(wire.Renewal) {
+		if p.Credential.HasRole(pki.RoleKeeper) && p.Record.Version().HasFeature(wire.Renewal) {
 			keepers = append(keepers, p)
 		}
 	}

@@ -55,7 +55,7 @@ func (c *cluster) lease(h *host, life time.Duration, by *issuer.Issuer) *lease {
 		}
 	}
 	l.Renewer = renewal.Renewer{
-		Trust: c.trust(), SigningKey: h.identity.Signing, Current: func() []byte { return *l.credential.Load() },
+		Trust: c.trust(), SigningKey: h.identity.Signing, CurrentCredential: func() []byte { return *l.credential.Load() },
 		Use: l.use, Logger: c.logger.With("at", h.name),
 	}
 	return l

@@ -191,7 +191,7 @@ func TestEventIsForwardedUnderOneOriginSignatureOnly(t *testing.T) {
 			b.injectEvent(a.signAsOrigin(1+i, raw))
 		}
 		time.Sleep(100 * time.Millisecond)
-		if got := d.node.events.Summary().Entries; len(got) != 1 || got[0].Next != 2 || got[0].Bitmap != 0 {
+		if got := d.node.events.Summary().Entries; len(got) != 1 || got[0].NextSequence != 2 || got[0].Bitmap != 0 {
 			t.Errorf("b was sent 20 origin signatures of one event, and d has %+v, want the first", got)
 		}
 	})
@@ -272,7 +272,7 @@ func TestAnswersToSummariesAreRateLimited(t *testing.T) {
 		}
 		c.settle()
 		to := a.node.roster.Get("b")
-		nothing := must(wire.Summary{To: [8]byte{255, 255, 255, 255, 255, 255, 255, 255}}.Append(nil))(t)
+		nothing := must(wire.Summary{LastOrigin: [8]byte{255, 255, 255, 255, 255, 255, 255, 255}}.Append(nil))(t)
 		sent := b.node.transport.Counters()["packets_sent"]
 		for range 1000 {
 			a.node.transport.Send(to, wire.PacketSummary, nothing)

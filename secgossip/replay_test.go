@@ -86,7 +86,7 @@ func stateOf(h *host) (s state, dropped uint64) {
 		Events:         h.observations.names(),
 		MemberEvents:   h.observations.memberEvents(),
 		EpochsHeld:     h.epochs(),
-		RecordSequence: fmt.Sprintf("%x", h.node.localRecord.Current()),
+		RecordSequence: fmt.Sprintf("%x", h.node.localRecord.SignedRecord()),
 	}
 	s.JournalEntries = h.node.journal.Len()
 	maps.DeleteFunc(s.Figures, func(name, _ string) bool { return strings.HasPrefix(name, "drop_") })

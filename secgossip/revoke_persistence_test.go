@@ -142,7 +142,7 @@ func TestUnbanByARevokedKeeperDoesNotEndABan(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, x := c.host("a"), c.host("k", pki.RoleKeeper), c.host("x")
 		ban := evictionOf(x, 10)
-		ban.Verb, ban.Before = wire.VerbBan, wire.Forever
+		ban.Verb, ban.IssuedBefore = wire.VerbBan, wire.Forever
 		unban := evictionOf(x, 50)
 		unban.Verb = wire.VerbUnban
 		r := epochs.NewRevocations(epochs.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler), Now: time.Now})
@@ -164,7 +164,7 @@ func TestKeeperCannotWeakenItsOwnEviction(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k := c.host("a"), c.host("k", pki.RoleKeeper)
 		mild := evictionOf(k, 30)
-		mild.Before = time.Now().Add(-time.Hour)
+		mild.IssuedBefore = time.Now().Add(-time.Hour)
 		eviction, itself := c.signRevocation(a, evictionOf(k, 20)), c.signRevocation(k, mild)
 		for _, order := range [][][][]byte{{eviction, itself}, {itself, eviction}} {
 			r := epochs.NewRevocations(epochs.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler), Now: time.Now})
@@ -188,7 +188,7 @@ func TestEvictionIsNeverEarlierThanTheOneBefore(t *testing.T) {
 		ahead := evictionOf(x, 60_000)
 		a.node.revocations.Learn(c.signRevocation(k, ahead))
 		said := must(a.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: "x"}, time.Now()))(t)
-		if !said[0].Issued.After(ahead.Issued) || said[0].Before.Before(ahead.Before.Truncate(time.Millisecond)) {
+		if !said[0].IssuedAt.After(ahead.IssuedAt) || said[0].IssuedBefore.Before(ahead.IssuedBefore.Truncate(time.Millisecond)) {
 			t.Errorf("got %+v, want it after %+v", said[0].Revocation, ahead)
 		}
 	})

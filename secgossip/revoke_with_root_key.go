@@ -32,12 +32,12 @@ func (k *SavedState) RevokeByRoot(root *pki.Authority, order RevocationRequest, 
 		return refused(err.Error())
 	}
 	template := wire.Revocation{
-		Subject: wire.Subject{Kind: wire.KindNode, Name: order.Name}, Verb: wire.VerbEvict, Before: now, Issued: now,
+		Subject: wire.Subject{Kind: wire.KindNode, Name: order.Name}, Verb: wire.VerbEvict, IssuedBefore: now, IssuedAt: now,
 		Reason: cmp.Or(order.Reason, "operator"),
 	}
 	switch order.Verb {
 	case VerbBan:
-		template.Verb, template.Before = wire.VerbBan, wire.Forever
+		template.Verb, template.IssuedBefore = wire.VerbBan, wire.Forever
 	case VerbUnban:
 		signed, err = k.unbanByRoot(root, template, now)
 		return signed, nil, err
@@ -76,7 +76,7 @@ func (k *SavedState) RevokeByRoot(root *pki.Authority, order RevocationRequest, 
 func (k *SavedState) unbanByRoot(root *pki.Authority, template wire.Revocation, now time.Time) ([][]byte, error) {
 	var all []wire.Revocation
 	for _, held := range k.revocations.ByName(wire.KindNode, template.Name) {
-		if held.Before.After(now) {
+		if held.IssuedBefore.After(now) {
 			template.Subject, template.Verb = held.Subject, wire.VerbUnban
 			all = append(all, template)
 		}
@@ -112,13 +112,13 @@ func (k *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revoc
 	life := pki.MinLife
 	for i := range all {
 		one := &all[i]
-		one.Keeper, one.Issued = string(name), now // the signer's credential is not valid earlier
+		one.Keeper, one.IssuedAt = string(name), now // the signer's credential is not valid earlier
 		for _, held := range k.revocations.List() {
-			if held.Subject == one.Subject && !one.Issued.After(held.Issued) {
-				one.Issued = held.Issued.Add(time.Millisecond)
+			if held.Subject == one.Subject && !one.IssuedAt.After(held.IssuedAt) {
+				one.IssuedAt = held.IssuedAt.Add(time.Millisecond)
 			}
 		}
-		life = max(life, one.Issued.Sub(now)+pki.MinLife) // the credential must be valid at Issued
+		life = max(life, one.IssuedAt.Sub(now)+pki.MinLife) // the credential must be valid at Issued
 	}
 	issued, err := root.Node(pki.NodeRequest{
 		Name: name, SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: agreement.Public(), Roles: []pki.Role{pki.RoleKeeper}, Life: life,

@@ -85,7 +85,7 @@ func (k *SavedState) Revoked() pki.Revoked { return k.revocations.Revoked }
 // Holder returns the last known address of a node, and the time at which it signed its last record. It
 // returns false if the name is unknown or the node has left.
 func (k *SavedState) Holder(name pki.Name) (at netip.AddrPort, since time.Time, ok bool) {
-	i := slices.IndexFunc(k.nodes, func(r wire.Record) bool { return r.Name == string(name) && !r.Leaving })
+	i := slices.IndexFunc(k.nodes, func(r wire.Record) bool { return r.Name == string(name) && !r.IsLeaving })
 	if i < 0 {
 		return netip.AddrPort{}, time.Time{}, false
 	}
@@ -97,7 +97,7 @@ func (k *SavedState) Holder(name pki.Name) (at netip.AddrPort, since time.Time, 
 func (k *SavedState) NodeAt(at netip.Addr) (name string) {
 	for _, r := range k.nodes {
 		switch {
-		case at.IsLoopback() || r.Leaving || !slices.ContainsFunc(r.Endpoints, func(e netip.AddrPort) bool { return e.Addr() == at }):
+		case at.IsLoopback() || r.IsLeaving || !slices.ContainsFunc(r.Endpoints, func(e netip.AddrPort) bool { return e.Addr() == at }):
 		case name != "":
 			return ""
 		default:
@@ -111,7 +111,7 @@ func (k *SavedState) NodeAt(at netip.Addr) (name string) {
 func (k *SavedState) Nodes() (names []string) {
 	for _, r := range k.nodes {
 		own, err := k.trust.ReadVerified(r.Credential)
-		if err == nil && !r.Leaving && k.trust.CheckRevoked(own.Kind, own.Name, own.SigningKey, own.NotBefore) == nil && k.trust.CheckListed(own) == nil {
+		if err == nil && !r.IsLeaving && k.trust.CheckRevoked(own.Kind, own.Name, own.SigningKey, own.NotBefore) == nil && k.trust.CheckListed(own) == nil {
 			names = append(names, r.Name)
 		}
 	}

@@ -78,7 +78,7 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 			}
 		}
 		time.Sleep(3 * epochs.KeepEvery) // the first epoch depends only on the old root key
-		if a.node.ledger.State().Primary == 1 {
+		if a.node.ledger.State().PrimaryEpoch == 1 {
 			t.Error("epoch 1 is still in use, although new members would reject its keeper")
 		}
 		s.learn(must(s.nextRoot().Retire(time.Now()))(t))
@@ -113,7 +113,7 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 		if got, want := newcomer.statuses(), "a alive, away alive, b alive, d alive, new alive"; got != want {
 			t.Errorf("a newcomer sees %q, want %q", got, want)
 		}
-		if newcomer.node.ledger.State().Primary != a.node.ledger.State().Primary {
+		if newcomer.node.ledger.State().PrimaryEpoch != a.node.ledger.State().PrimaryEpoch {
 			t.Error("a newcomer has another epoch")
 		}
 	})

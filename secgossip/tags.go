@@ -13,7 +13,7 @@ func CheckTags(all map[string]string) error { return members.CheckTags(all) }
 var ErrTags = members.ErrTags
 
 // Tags returns a copy of the tags that the node advertises.
-func (n *Node) Tags() map[string]string { return maps.Clone(n.tags.Current()) }
+func (n *Node) Tags() map[string]string { return maps.Clone(n.tags.CurrentTags()) }
 
 // UpdateTags sets and deletes tags, saves them, and then announces them to the cluster. It returns the
 // resulting tags. The error is ErrTags, ErrClosed or a disk error.

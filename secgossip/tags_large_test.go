@@ -74,7 +74,7 @@ func TestShortTagsAreKnownWithoutTheRest(t *testing.T) {
 		var cut atomic.Bool
 		a.settings = func(config *Config) { config.Network = datagramsOnly{config.Network, &cut} }
 		b.settings = func(config *Config) {
-			config.Tags, config.version = largeTags("web"), &wire.Version{Minor: wire.PayloadParts.Since - 1}
+			config.Tags, config.version = largeTags("web"), &wire.Version{Minor: wire.PayloadParts.MinMinor - 1}
 		}
 		a.start()
 		b.start().join(a)

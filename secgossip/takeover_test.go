@@ -40,7 +40,7 @@ func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
 		if got := len(lines(log, "level=ERROR")); got > 3 {
 			t.Errorf("in two hours a logs %d errors, want one an hour:\n%s", got, strings.Join(lines(log, "level=ERROR"), ""))
 		}
-		disk.free()
+		disk.freeSpace()
 		time.Sleep(2 * time.Minute)
 		c.wantConverged(a, b, d)
 		if got := a.node.ActingKeeper() + b.node.ActingKeeper() + d.node.ActingKeeper(); got != "aaa" {
@@ -98,7 +98,7 @@ func TestKeepersThatActAtOnceComeToOneEpoch(t *testing.T) {
 				time.Sleep(time.Millisecond)
 			}
 			time.Sleep(later)
-			disk.free()
+			disk.freeSpace()
 			time.Sleep(3 * time.Minute)
 			c.wantConverged(a, b, d)
 			if a.epochs() != b.epochs() || b.epochs() != d.epochs() || len(b.node.Epochs()) != 1 {
@@ -187,7 +187,7 @@ func TestStatusIsRightSoonAfterAKeyringCanBeWrittenAgain(t *testing.T) {
 		if got := a.node.Info()["disk"]; got["keyring"] == "" {
 			t.Errorf("with a full disk status reports %v", got)
 		}
-		disk.free()
+		disk.freeSpace()
 		time.Sleep(2 * persist.RetryEvery)
 		if got := a.node.Info()["disk"]; len(got) > 0 {
 			t.Errorf("with space status reports %v", got)

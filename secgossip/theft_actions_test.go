@@ -104,7 +104,7 @@ func (w *theftWorld) signList(at *actor, stay, stolen actorSet) {
 	}
 	time.Sleep(time.Second) // equal lists of one second would be the same list
 	raw := must(w.rootWith(w.copyTrust(at.trust())).SignTrustList(w.listOf(stay, stolen), time.Now()))(w.t)
-	w.addList(at, raw, listFact{stay: stay, endedActors: ended, replacedLists: known})
+	w.addList(at, raw, listFact{keptActors: stay, endedActors: ended, replacedLists: known})
 }
 
 func (w *theftWorld) listOf(stay, ended actorSet) (list pki.TrustList) {
@@ -130,7 +130,7 @@ func (w *theftWorld) addList(at *actor, raw []byte, fact listFact) {
 func (w *theftWorld) replaceRoot(at *actor) {
 	known, keeperR := w.listsOf(at), w.actorOf(keeperR)
 	all := combine(w.lists)
-	if len(w.rootKeys) > 1 || len(known) < len(w.lists) || all.stay&at.id == 0 || keeperR.issuer != nil && w.seenBy(at)&keeperR.id == 0 {
+	if len(w.rootKeys) > 1 || len(known) < len(w.lists) || all.keptActors&at.id == 0 || keeperR.issuer != nil && w.seenBy(at)&keeperR.id == 0 {
 		return
 	}
 	key := must(keyring.NewSigningKey())(w.t)
@@ -150,7 +150,7 @@ func (w *theftWorld) replaceRoot(at *actor) {
 		}
 	}
 	if raw := must(w.rootWith(w.operator).RepeatTrustList())(w.t); raw != nil {
-		w.addList(at, raw, listFact{stay: all.stay, endedActors: all.endedActors, replacedLists: known})
+		w.addList(at, raw, listFact{keptActors: all.keptActors, endedActors: all.endedActors, replacedLists: known})
 	}
 	learn(must(w.rootWith(w.operator).Retire(time.Now()))(w.t))
 }
@@ -199,14 +199,14 @@ func (w *theftWorld) makeNewKeeper(at *actor) {
 	if r := w.actorOf(keeperR); r.issuer == nil && w.knowsRoot(at) {
 		w.makeKeeper(r, w.copyTrust(at.trust()))
 		must(at.trust().AddIssuer(r.issuer.Raw, time.Now()))(w.t)
-		w.accepts(at, r)
+		w.isAcceptedBy(at, r)
 	}
 }
 
 // show shows a node of the attacker to a host. A keeper that accepts the node also renews it.
 func (w *theftWorld) show(at, a *actor) {
-	credential := w.verifies(at, a)
-	if w.accepts(at, a); credential != nil && at.issuer != nil {
+	credential := w.verifyAt(at, a)
+	if w.isAcceptedBy(at, a); credential != nil && at.issuer != nil {
 		w.renew(at, at.trust(), a, must(at.trust().ReadVerified(credential))(w.t))
 	}
 }
@@ -224,7 +224,7 @@ func (w *theftWorld) authorize(at *actor, isAttacker bool) *rpcauth.Token {
 	for _, by := range signers {
 		_, raw, err := rpcauth.Mint(by, rpcauth.TokenRequest{Subject: "client", Key: make([]byte, 32), Grants: []rpcauth.Grant{"admin"}}, time.Now())
 		token, err := rpcauth.NewVerifier(at.trust()).VerifyToken(must(raw, err)(w.t), time.Now())
-		if err == nil && at.host.node.AwaitTrustList(ended, token) == nil && w.verifies(at, at) != nil {
+		if err == nil && at.host.node.AwaitTrustList(ended, token) == nil && w.verifyAt(at, at) != nil {
 			return token
 		}
 	}
@@ -245,14 +245,14 @@ func (w *theftWorld) invite(at *actor, isAttacker bool) {
 		return
 	}
 	guest.store(issued.Chain, issued.Credential)
-	w.accepts(at, guest)
+	w.isAcceptedBy(at, guest)
 	if !isAttacker {
 		w.invitedUnder = combine(w.lists).endedActors
 	}
 }
 
 func (w *theftWorld) evict(at, whom *actor, isAttacker bool) {
-	if w.authorize(at, isAttacker) == nil || w.verifies(at, whom) == nil {
+	if w.authorize(at, isAttacker) == nil || w.verifyAt(at, whom) == nil {
 		return
 	}
 	said, err := at.host.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: string(whom.name), Key: [32]byte(whom.publicKey())}, time.Now())
@@ -275,7 +275,7 @@ func (w *theftWorld) evictAll(at *actor) {
 	for _, a := range w.actorsIn(fact.subjects) {
 		raw := must(wire.SignRevocation(s.key, w.operator.Cluster(), wire.Revocation{
 			Verb: wire.VerbEvict, Subject: wire.Subject{Kind: wire.KindNode, Name: string(a.name), Key: [32]byte(a.publicKey())},
-			Before: time.Now().Add(time.Hour), Issued: time.Now(), Keeper: string(s.name), Reason: "stolen",
+			IssuedBefore: time.Now().Add(time.Hour), IssuedAt: time.Now(), Keeper: string(s.name), Reason: "stolen",
 		}))(w.t)
 		fact.items = append(fact.items, raw, s.credentials[0], raw, s.credentials[len(s.credentials)-1])
 	}
@@ -316,10 +316,10 @@ func (w *theftWorld) askForKeys(at *actor) {
 	for i, key := range w.keys {
 		unlisted := attackers
 		if !slices.ContainsFunc(key.lists, func(list *listFact) bool { return !at.trust().HasTrustList(list.id) }) {
-			unlisted &^= combine(w.listsOf(at)).stay
+			unlisted &^= combine(w.listsOf(at)).keptActors
 		}
 		if _, err := at.host.node.ledger.Secret(key.request); err == nil {
-			w.keys[i].isStolen = key.isStolen || slices.ContainsFunc(w.actorsIn(unlisted), func(a *actor) bool { return w.verifies(at, a) != nil })
+			w.keys[i].isStolen = key.isStolen || slices.ContainsFunc(w.actorsIn(unlisted), func(a *actor) bool { return w.verifyAt(at, a) != nil })
 		}
 	}
 }

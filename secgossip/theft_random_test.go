@@ -95,11 +95,11 @@ type theftFacts struct {
 }
 
 type listFact struct {
-	stay, endedActors actorSet
-	replacedLists     []*listFact
-	root              int
-	raw               []byte
-	id                pki.ListEntry
+	keptActors, endedActors actorSet
+	replacedLists           []*listFact
+	root                    int
+	raw                     []byte
+	id                      pki.ListEntry
 }
 
 type evictionFact struct {
@@ -124,13 +124,13 @@ func (w *theftWorld) listsOf(at *actor) []*listFact {
 // combine returns the decision of the operator in several lists. Without a list no node stays.
 func combine(lists []*listFact) (all listFact) {
 	if len(lists) > 0 {
-		all.stay = ^actorSet(0)
+		all.keptActors = ^actorSet(0)
 	}
 	for _, list := range lists {
 		if !slices.ContainsFunc(lists, func(other *listFact) bool {
 			return other.root > list.root || slices.Contains(other.replacedLists, list)
 		}) {
-			all.stay, all.endedActors, all.root = all.stay&list.stay, all.endedActors|list.endedActors, list.root
+			all.keptActors, all.endedActors, all.root = all.keptActors&list.keptActors, all.endedActors|list.endedActors, list.root
 		}
 	}
 	return all
@@ -140,14 +140,14 @@ func combine(lists []*listFact) (all listFact) {
 // attacker.
 func (w *theftWorld) excludesAttacker(lists []*listFact) bool {
 	all := combine(lists)
-	return all.endedActors&stolenS != 0 && all.stay&attackers == 0 && all.root == len(w.rootKeys)-1
+	return all.endedActors&stolenS != 0 && all.keptActors&attackers == 0 && all.root == len(w.rootKeys)-1
 }
 
 // checkSafety returns the invariant that a host breaks now, or "".
 func (w *theftWorld) checkSafety() string {
 	for _, at := range w.actorsIn(oldActors) {
 		for _, a := range w.actorsIn(attackers) {
-			if w.excludesAttacker(w.listsOf(at)) && w.verifies(at, a) != nil {
+			if w.excludesAttacker(w.listsOf(at)) && w.verifyAt(at, a) != nil {
 				return fmt.Sprintf("invariant 1: %s has the list and accepts the attacker's %s", at.name, a.name)
 			}
 		}
@@ -161,7 +161,7 @@ func (w *theftWorld) checkSafety() string {
 // expectedMembers returns the nodes that all honest hosts must accept in the end, and those that they must refuse.
 func (w *theftWorld) expectedMembers() (members, refused actorSet) {
 	all := combine(w.lists)
-	members, refused = all.stay|keeperR, all.endedActors|attackers
+	members, refused = all.keptActors|keeperR, all.endedActors|attackers
 	if w.invitedUnder == all.endedActors {
 		members |= invitedN
 	}
@@ -180,7 +180,7 @@ func (w *theftWorld) expectedMembers() (members, refused actorSet) {
 
 // checkAgreement lets all hosts meet, and returns the invariant that they break then, or "".
 func (w *theftWorld) checkAgreement() string {
-	if all := combine(w.lists); all.endedActors&stolenS == 0 || all.stay&attackers != 0 {
+	if all := combine(w.lists); all.endedActors&stolenS == 0 || all.keptActors&attackers != 0 {
 		return "" // the operator has not locked the attacker out yet
 	}
 	hosts := w.actorsIn(oldActors)
@@ -201,7 +201,7 @@ func (w *theftWorld) checkAgreement() string {
 	for _, a := range w.actors {
 		var accepting, refusing []pki.Name
 		for _, at := range w.actorsIn(oldActors & members) {
-			if w.accepts(at, a) {
+			if w.isAcceptedBy(at, a) {
 				accepting = append(accepting, at.name)
 			} else {
 				refusing = append(refusing, at.name)

@@ -121,7 +121,7 @@ func newTheftWorld(c *cluster) *theftWorld {
 	}
 	for _, a := range w.actorsIn(oldActors) {
 		for _, other := range w.actorsIn((oldActors | stolenS) &^ a.id) {
-			w.accepts(a, other)
+			w.isAcceptedBy(a, other)
 		}
 		a.host.node.SaveRecords()
 		a.backup, a.firstChain = c.t.TempDir(), a.certificate.Load().Certificate
@@ -220,8 +220,8 @@ func (w *theftWorld) forgeIdentities() {
 	}
 }
 
-// verifies returns a credential of an actor that a host accepts, or nil.
-func (w *theftWorld) verifies(at, a *actor) []byte {
+// verifyAt returns a credential of an actor that a host accepts, or nil.
+func (w *theftWorld) verifyAt(at, a *actor) []byte {
 	for i := len(a.credentials) - 1; i >= 0; i-- {
 		if _, err := at.trust().VerifyCredential(a.credentials[i], time.Now()); err == nil {
 			return a.credentials[i]
@@ -233,15 +233,15 @@ func (w *theftWorld) verifies(at, a *actor) []byte {
 	return nil
 }
 
-// accepts shows the record of an actor to a host, and reports whether the host then has this actor under its name.
-func (w *theftWorld) accepts(at, a *actor) bool {
-	credential := w.verifies(at, a)
+// isAcceptedBy shows the record of an actor to a host, and reports whether the host then has this actor under its name.
+func (w *theftWorld) isAcceptedBy(at, a *actor) bool {
+	credential := w.verifyAt(at, a)
 	if credential == nil {
 		return false
 	}
 	var record []byte
 	if a.host != nil {
-		record = a.host.node.localRecord.Current()
+		record = a.host.node.localRecord.SignedRecord()
 	} else {
 		record = must(wire.SignRecord(a.key, w.operator.Cluster(), wire.Record{
 			Name: string(a.name), Sequence: uint64(time.Now().UnixMilli()), Credential: credential, Boot: [wire.BootSize]byte{1},
@@ -284,7 +284,7 @@ func (w *theftWorld) renewOwn(keeper *actor, trust *pki.Trust) (isRenewed bool) 
 
 // renew asks a keeper to renew a credential, and reports whether it did.
 func (w *theftWorld) renew(keeper *actor, trust *pki.Trust, a *actor, former *pki.Credential) bool {
-	issued, err := issue.Issue(w.authority(keeper, trust), issue.NodeRenewal{Former: former}, time.Now())
+	issued, err := issue.Issue(w.authority(keeper, trust), issue.NodeRenewal{FormerCredential: former}, time.Now())
 	if err == nil {
 		a.store(issued.Chain, issued.Credential)
 	}

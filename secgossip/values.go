@@ -88,7 +88,7 @@ func (n *Node) HasCurrentValues() bool { return n.values.IsCurrent() }
 // NodesWithoutValues returns the names of the members whose version is too old to store values.
 func (n *Node) NodesWithoutValues() (names []string) {
 	for _, name := range n.members.ExpectedNames() {
-		if p := n.roster.Get(pki.Name(name)); p != nil && !p.Record.Version().Understands(wire.Values) {
+		if p := n.roster.Get(pki.Name(name)); p != nil && !p.Record.Version().HasFeature(wire.Values) {
 			names = append(names, name)
 		}
 	}
@@ -126,7 +126,7 @@ func (n *Node) SetValueFor(ctx context.Context, client *rpcauth.Token, req rpcau
 	change.Number = rpcauth.LamportTime(n.clock.Cluster(), n.EventTime())
 	result, err := n.values.Accept(ctx, change)
 	if err == nil && !result.IsAccepted {
-		change.Number = result.Present.Number + 1
+		change.Number = result.CurrentValue.Number + 1
 		result, err = n.values.Accept(ctx, change)
 	}
 	return n.exportValueResult(result), err
@@ -134,7 +134,7 @@ func (n *Node) SetValueFor(ctx context.Context, client *rpcauth.Token, req rpcau
 
 func (n *Node) exportValueResult(r values.Result) ValueResult {
 	trust := n.config.Trust
-	return ValueResult{IsAccepted: r.IsAccepted, Present: exportValue(r.Present, trust), Former: exportValue(r.Former, trust)}
+	return ValueResult{IsAccepted: r.IsAccepted, Present: exportValue(r.CurrentValue, trust), Former: exportValue(r.FormerValue, trust)}
 }
 
 // SignedValues returns the values for another process, which calls VerifyValue. Each signed value is followed by the

@@ -162,7 +162,7 @@ func TestOnlyAClientWithTheGrantSetsAValue(t *testing.T) {
 func (h *host) forgeValue(text string, number time.Time) (raw, credential []byte) {
 	return must(wire.SignValue(h.identity.Signing, h.c.root.Trust().Cluster(), wire.Value{
 		Name: "deploy", Text: []byte(text), Number: uint64(number.UnixMilli()), Time: time.Now(),
-		Client: "alice", TokenBegin: time.Now(), Keeper: h.name, Issued: time.Now(),
+		Client: "alice", TokenBegin: time.Now(), Keeper: h.name, IssuedAt: time.Now(),
 	}))(h.c.t), h.identity.Credential
 }
 

@@ -120,14 +120,14 @@ func TestNobodyElseLowersTheVersionOfAPeer(t *testing.T) {
 		b.start().join(a)
 		liar.start().join(a)
 		c.settle()
-		former := b.node.localRecord.Current()
+		former := b.node.localRecord.SignedRecord()
 		b.stop()
 		b.settings = nil
 		b.start()
 		want := withCurrentVersion("a NOW, b NOW, liar NOW")
 		a.awaitVersions("b was upgraded", want)
 
-		newest := must(wire.ParseRecord(b.node.localRecord.Current()))(t)
+		newest := must(wire.ParseRecord(b.node.localRecord.SignedRecord()))(t)
 		changed := slices.Clone(newest.Raw)
 		at := strings.Index(string(changed), string(newest.Boot[:]))
 		changed[at+12] = 0 // the minor version

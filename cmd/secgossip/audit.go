@@ -125,11 +125,11 @@ func brokenAudit(broken *audit.ChainError) error {
 
 // auditView is the JSON output of `audit verify`.
 type auditView struct {
-	Records   uint64     `json:"records"` // number of records still on disk
-	First     uint64     `json:"first"`
-	Head      audit.Head `json:"head"`
-	Witnesses []string   `json:"witnesses"` // members that have stored a head of this log
-	Missing   []string   `json:"missing"`   // members that did not answer
+	Records      uint64     `json:"records"` // number of records still on disk
+	FirstNumber  uint64     `json:"first"`
+	Head         audit.Head `json:"head"`
+	Witnesses    []string   `json:"witnesses"` // members that have stored a head of this log
+	MissingNodes []string   `json:"missing"`   // members that did not answer
 }
 
 func newAuditVerifyCmd(e *env) *cobra.Command {
@@ -142,8 +142,8 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 			view := auditView{Witnesses: []string{}}
 			hashes := make(map[uint64]audit.Hash)
 			node, head, err := e.readAudit(func(r audit.Record, hash audit.Hash) error {
-				if view.Records++; view.First == 0 {
-					view.First = r.Number
+				if view.Records++; view.FirstNumber == 0 {
+					view.FirstNumber = r.Number
 				}
 				hashes[r.Number] = hash
 				return nil
@@ -153,7 +153,7 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 			}
 			view.Head = head
 			witnessed, missing, asking := e.askWitnesses(cmd.Context(), node)
-			view.Missing = append([]string{}, missing...)
+			view.MissingNodes = append([]string{}, missing...)
 			for name, heads := range witnessed {
 				if len(heads) > 0 {
 					view.Witnesses = append(view.Witnesses, name)
@@ -164,7 +164,7 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 				return brokenAudit(broken)
 			}
 			if err := e.printResult(view, func(w io.Writer) {
-				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.First, head.Number)
+				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.FirstNumber, head.Number)
 				if len(view.Witnesses) > 0 {
 					fmt.Fprintf(w, "Other members have seen them, and confirm them: %s.\n", safeText(strings.Join(view.Witnesses, ", ")))
 				} else if asking == nil && len(missing) == 0 {

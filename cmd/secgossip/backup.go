@@ -84,14 +84,14 @@ func newRestoreCmd(e *env) *cobra.Command {
 					return err // fail before the passphrase prompt
 				}
 			}
-			order := home.RestoreOrder{From: e.stdin}
+			order := home.RestoreOrder{Source: e.stdin}
 			if args[0] != "-" {
 				file, err := os.Open(args[0])
 				if err != nil {
 					return fmt.Errorf("%w: %w", errUsage, err)
 				}
 				defer file.Close()
-				order.From = file
+				order.Source = file
 			} else if passphraseFile == "" || passphraseFile == "-" {
 				return fmt.Errorf("%w: with the backup on stdin, pass its passphrase in a file with --passphrase-file", errUsage)
 			}
@@ -101,7 +101,7 @@ func newRestoreCmd(e *env) *cobra.Command {
 				return err
 			}
 			defer clear(order.Passphrase)
-			order.From = contextReader{ctx, order.From}
+			order.Source = contextReader{ctx, order.Source}
 			if onlyRoot {
 				return e.restoreRoot(ctx, at, order)
 			}
@@ -121,8 +121,8 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 	}
 	e.recordChange("the home %s was restored", at)
 	view := map[string]any{
-		"home": string(at), "cluster": restored.Cluster, "node": restored.Node, "made": restored.Made, "root": restored.Root,
-		"renewed": append([]string{}, restored.Renewed...),
+		"home": string(at), "cluster": restored.Cluster, "node": restored.Node, "made": restored.CreatedAt, "root": restored.Root,
+		"renewed": append([]string{}, restored.RenewedCertificates...),
 	}
 	var own restoredSettings
 	var missing *missingSettings
@@ -135,11 +135,11 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 	// Later commands must call the restored host, not the host that --rpc-addr has named for the comparison.
 	e.rpcAddr = ""
 	return e.printResult(view, e.withHints(func(w io.Writer) {
-		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n", at, formatDate(restored.Made), restored.Cluster)
-		if len(restored.Renewed) > 0 {
-			fmt.Fprintf(w, "Renewed: %s.\n", strings.Join(restored.Renewed, ", "))
+		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n", at, formatDate(restored.CreatedAt), restored.Cluster)
+		if len(restored.RenewedCertificates) > 0 {
+			fmt.Fprintf(w, "Renewed: %s.\n", strings.Join(restored.RenewedCertificates, ", "))
 		}
-		if restored.Ended {
+		if restored.HasExpiredIssuer {
 			fmt.Fprintln(w, "Its certificates have expired, and this backup lacks the root key to renew them. Restore a backup that has the root key.")
 		}
 		if restored.Opener != "" {

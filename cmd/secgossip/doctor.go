@@ -47,7 +47,7 @@ func newDoctorCmd(e *env) *cobra.Command {
 			}
 			for _, list := range [][]doctor.Finding{view.Findings, view.Notes} {
 				for i := range list {
-					list[i].Next = e.localizeHint(list[i].Next)
+					list[i].NextStep = e.localizeHint(list[i].NextStep)
 				}
 			}
 			if bundle != "" {
@@ -180,17 +180,17 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 	}
 	probed := slices.ContainsFunc(view.Reach, func(h doctor.ProbeReport) bool { return len(h.Endpoints) > 0 && h.Problem == "" })
 	for _, warning := range health.Warnings {
-		if probed && strings.Contains(warning.What, " this host at ") {
+		if probed && strings.Contains(warning.Description, " this host at ") {
 			continue // the probes above give a newer result
 		}
-		if slices.ContainsFunc(view.Findings, func(f doctor.Finding) bool { return f.What == warning.What }) {
+		if slices.ContainsFunc(view.Findings, func(f doctor.Finding) bool { return f.Description == warning.Description }) {
 			continue // the check of the home found the same problem
 		}
 		view.hasOnlySilentNodes = view.hasOnlySilentNodes && errors.Is(warning.code, errNotReached)
-		view.Findings = append(view.Findings, doctor.ClusterFinding(warning.What, warning.Cause, warning.step))
+		view.Findings = append(view.Findings, doctor.ClusterFinding(warning.Description, warning.Cause, warning.step))
 	}
 	for _, advice := range health.Advice {
-		view.Notes = append(view.Notes, doctor.ClusterFinding(advice.What, advice.Cause, advice.step))
+		view.Notes = append(view.Notes, doctor.ClusterFinding(advice.Description, advice.Cause, advice.step))
 	}
 }
 
@@ -220,7 +220,7 @@ func describeFindings(w io.Writer, view doctorView) {
 }
 
 func describeFinding(w io.Writer, title string, f doctor.Finding) {
-	for _, part := range [][2]string{{title, f.What}, {"   cause: ", f.Cause}, {"   do:    ", f.Next}} {
+	for _, part := range [][2]string{{title, f.Description}, {"   cause: ", f.Cause}, {"   do:    ", f.NextStep}} {
 		io.WriteString(w, wrapParagraph(part[0], part[1]))
 	}
 }

@@ -22,7 +22,7 @@ func (s *session) askReachability(ctx context.Context) []doctor.ProbeReport {
 	for _, p := range answer.GetProbes() {
 		h := doctor.ProbeReport{Node: p.GetNode(), Problem: p.GetProblem(), SeenFrom: p.GetSeenFrom(), Ways: orEmpty(p.GetWays())}
 		for _, e := range p.GetEndpoints() {
-			h.Endpoints = append(h.Endpoints, doctor.EndpointResult{Endpoint: e.GetEndpoint(), Short: e.GetShort(), Full: e.GetFull(), Stream: e.GetStream()})
+			h.Endpoints = append(h.Endpoints, doctor.EndpointResult{Endpoint: e.GetEndpoint(), HasShortPacket: e.GetShort(), HasFullPacket: e.GetFull(), Stream: e.GetStream()})
 		}
 		all = append(all, h)
 	}

@@ -124,7 +124,7 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 					t.Fatalf("%v, %v: %s", err, wrong, out)
 				}
 				for _, one := range view.Findings {
-					if one.Cause == "" || one.Next == "" {
+					if one.Cause == "" || one.NextStep == "" {
 						t.Errorf("without a cause or a next step: %+v", one)
 					}
 				}
@@ -134,7 +134,7 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 			t.Cleanup(func() { _, _ = sh("umount $H") }) // in case the test fails before it unmounts
 			found := find()
 			i := slices.IndexFunc(found, func(one doctor.Finding) bool {
-				return one.Check == f.check && regexp.MustCompile(f.pattern).MatchString(one.What)
+				return one.Check == f.check && regexp.MustCompile(f.pattern).MatchString(one.Description)
 			})
 			if i < 0 {
 				t.Fatalf("got %+v, want one of %s with %s", found, f.check, f.pattern)
@@ -146,7 +146,7 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 				runSuggestedCommands(t, dir, filepath.Join(made, "web-1"), must, found)
 			}
 			if left := find(); len(left) > 0 {
-				t.Errorf("after %q: %+v", found[i].Next, left)
+				t.Errorf("after %q: %+v", found[i].NextStep, left)
 			}
 		})
 	}
@@ -172,7 +172,7 @@ func runKeeper(t *testing.T, dir, from string) string {
 func runSuggestedCommands(t *testing.T, dir, keeper string, must func(script string), found []doctor.Finding) {
 	done := make(map[string]bool)
 	for _, f := range found {
-		for _, command := range inBackquotes.FindAllStringSubmatch(f.Next, -1) {
+		for _, command := range inBackquotes.FindAllStringSubmatch(f.NextStep, -1) {
 			step := strings.ReplaceAll(command[1], "NAME", "web-2")
 			if done[step] {
 				continue

@@ -18,10 +18,10 @@ import (
 
 // firedView is the JSON output of `event`.
 type firedView struct {
-	EventID   string    `json:"event_id"`
-	LTime     uint64    `json:"ltime"`
-	Confirmed *[]string `json:"confirmed,omitempty"` // nodes that received the event; only with --wait
-	Missing   *[]string `json:"missing,omitempty"`
+	EventID        string    `json:"event_id"`
+	LTime          uint64    `json:"ltime"`
+	ConfirmedNodes *[]string `json:"confirmed,omitempty"` // nodes that received the event; only with --wait
+	MissingNodes   *[]string `json:"missing,omitempty"`
 
 	Hosts *[]client.HostResult `json:"hosts,omitempty"` // handler results; only with --wait=done
 }
@@ -146,7 +146,7 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 	hosts, confirmed, missing, err := s.awaitEvent(ctx, event, wait, progress)
 	stopReports()
 	if err == nil || len(confirmed)+len(missing) > 0 {
-		view.Confirmed, view.Missing = &confirmed, &missing
+		view.ConfirmedNodes, view.MissingNodes = &confirmed, &missing
 		if wait.isForHandlers {
 			view.Hosts = &hosts
 		}

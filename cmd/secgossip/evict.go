@@ -19,9 +19,9 @@ import (
 
 // invitedView is the JSON output about the hosts and clients that a revoked client has invited.
 type invitedView struct {
-	Invited    []enrollmentView `json:"invited,omitempty"`        // invited identities that remain valid
-	Unrecorded []enrollmentView `json:"unrecorded,omitempty"`     // valid identities whose inviter is unknown
-	Silent     []string         `json:"silent_keepers,omitempty"` // keepers that did not report their enrollments
+	Invitees             []enrollmentView `json:"invited,omitempty"`        // invited identities that remain valid
+	UnrecordedIdentities []enrollmentView `json:"unrecorded,omitempty"`     // valid identities whose inviter is unknown
+	SilentKeepers        []string         `json:"silent_keepers,omitempty"` // keepers that did not report their enrollments
 
 	isUnknown bool // the agent knows no host or client of this name
 }
@@ -30,8 +30,8 @@ type enrollmentView struct {
 	Kind         string    `json:"kind"`
 	Name         string    `json:"name"`
 	PrincipalKey string    `json:"principal_key"`
-	Since        time.Time `json:"since"`
-	By           string    `json:"by,omitempty"`
+	StartTime    time.Time `json:"since"`
+	Inviter      string    `json:"by,omitempty"`
 	Grants       []string  `json:"grants,omitempty"`
 }
 
@@ -122,14 +122,14 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 }
 
 func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
-	view.Invited, view.Unrecorded = convertAll(answer.GetInvited(), viewOfEnrollment), convertAll(answer.GetUnrecorded(), viewOfEnrollment)
-	view.Silent, view.isUnknown = answer.GetSilent(), answer.GetUnknown()
+	view.Invitees, view.UnrecordedIdentities = convertAll(answer.GetInvited(), viewOfEnrollment), convertAll(answer.GetUnrecorded(), viewOfEnrollment)
+	view.SilentKeepers, view.isUnknown = answer.GetSilent(), answer.GetUnknown()
 }
 
 func (e *env) warnOfSilent(view revokedView, name string) {
-	if len(view.Silent) > 0 {
+	if len(view.SilentKeepers) > 0 {
 		e.warn(fmt.Sprintf("cannot list the hosts and clients that %s has invited through %s: run this again when these keepers are reachable and upgraded",
-			safeText(name), safeText(strings.Join(view.Silent, ", "))))
+			safeText(name), safeText(strings.Join(view.SilentKeepers, ", "))))
 	}
 }
 
@@ -148,7 +148,7 @@ func (e *env) warnOfKeeper(ctx context.Context, s *session, view revokedView, re
 
 func viewOfEnrollment(one *secgossipv1.Enrollment) enrollmentView {
 	return enrollmentView{
-		Kind: kindText(one.GetClient()), Name: one.GetName(), PrincipalKey: one.GetPrincipalKey(), Since: one.GetSince().AsTime(), By: one.GetBy(), Grants: one.GetGrants(),
+		Kind: kindText(one.GetClient()), Name: one.GetName(), PrincipalKey: one.GetPrincipalKey(), StartTime: one.GetSince().AsTime(), Inviter: one.GetBy(), Grants: one.GetGrants(),
 	}
 }
 
@@ -181,13 +181,13 @@ func (view *revokedView) showInvited(w io.Writer, name string) {
 	if len(with) > 0 {
 		fmt.Fprintf(w, "Evicted with %s: %s.\n", safeText(name), strings.Join(with, ", "))
 	}
-	if len(view.Invited) > 0 {
+	if len(view.Invitees) > 0 {
 		fmt.Fprintf(w, "\n%s has let these in, and they go on. Evict those that you do not trust, or all: `secgossip evict client %s --with-invited`\n", safeText(name), safeText(name))
-		writeTable(w, enrollmentRows(view.Invited))
+		writeTable(w, enrollmentRows(view.Invitees))
 	}
-	if len(view.Unrecorded) > 0 {
+	if len(view.UnrecordedIdentities) > 0 {
 		fmt.Fprintf(w, "\nThe inviter of these hosts and clients is unknown: an earlier version enrolled them, or `pki issue` created them. If it was %s, evict them too.\n", safeText(name))
-		writeTable(w, enrollmentRows(view.Unrecorded))
+		writeTable(w, enrollmentRows(view.UnrecordedIdentities))
 	}
 }
 
@@ -195,18 +195,18 @@ func (view *revokedView) showInvited(w io.Writer, name string) {
 func enrollmentRows(all []enrollmentView) [][]string {
 	latest := make(map[[2]string]time.Time)
 	for _, one := range all {
-		if who := [2]string{one.Kind, one.Name}; one.Since.After(latest[who]) {
-			latest[who] = one.Since
+		if who := [2]string{one.Kind, one.Name}; one.StartTime.After(latest[who]) {
+			latest[who] = one.StartTime
 		}
 	}
 	rows := [][]string{{"KIND", "NAME", "SINCE", "INVITED BY", "RIGHTS"}}
 	for _, one := range all {
 		who := [2]string{one.Kind, one.Name}
-		if since, ok := latest[who]; !ok || !one.Since.Equal(since) {
+		if since, ok := latest[who]; !ok || !one.StartTime.Equal(since) {
 			continue
 		}
 		delete(latest, who)
-		rows = append(rows, []string{one.Kind, safeText(one.Name), formatDate(one.Since), safeText(one.By), safeText(strings.Join(one.Grants, ","))})
+		rows = append(rows, []string{one.Kind, safeText(one.Name), formatDate(one.StartTime), safeText(one.Inviter), safeText(strings.Join(one.Grants, ","))})
 	}
 	return rows
 }

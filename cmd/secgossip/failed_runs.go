@@ -68,7 +68,7 @@ func failingHosts(h healthView) (hosts []string, problems string) {
 		if warning.kind != "handlers" {
 			continue
 		}
-		problems += warning.What + "\n"
+		problems += warning.Description + "\n"
 		if len(warning.Nodes) == 0 {
 			hosts = append(hosts, h.Node)
 		}
@@ -158,7 +158,7 @@ func viewOfFailedRun(node string, run runView) failingRun {
 	view := failingRun{
 		Nodes: []string{safeText(node)}, Event: safeText(run.eventText()), Begin: run.Begin, Result: safeText(run.resultText()), Notes: []string{},
 	}
-	if run.Started && run.ExitCode == 0 && run.Error == "" {
+	if run.HasStarted && run.ExitCode == 0 && run.Error == "" {
 		view.Result += ", but something was refused"
 	}
 	var parts []string

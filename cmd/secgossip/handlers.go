@@ -20,22 +20,22 @@ import (
 
 // handlerView is one handler in the JSON output of `handlers`.
 type handlerView struct {
-	Number   uint32     `json:"number"`
-	Name     string     `json:"name"`
-	Filters  []string   `json:"filters"`
-	Program  string     `json:"program"`
-	User     string     `json:"user"`
-	Enforced []string   `json:"enforced"`
-	Missing  []string   `json:"missing"`
-	Running  uint32     `json:"running"`
-	Waiting  uint32     `json:"waiting"`
-	Runs     uint64     `json:"runs"`
-	Failures uint64     `json:"failures"`
-	Dropped  uint64     `json:"dropped"`
-	BySpare  uint64     `json:"by_spare"`
-	LastRun  *time.Time `json:"last_run,omitempty"`
-	Degraded string     `json:"degraded,omitempty"`
-	WaitsFor []uint32   `json:"waits_for,omitempty"` // numbers of the handlers that must finish earlier events first
+	Number         uint32     `json:"number"`
+	Name           string     `json:"name"`
+	Filters        []string   `json:"filters"`
+	Program        string     `json:"program"`
+	User           string     `json:"user"`
+	EnforcedLayers []string   `json:"enforced"`
+	MissingLayers  []string   `json:"missing"`
+	RunningCount   uint32     `json:"running"`
+	WaitingCount   uint32     `json:"waiting"`
+	Runs           uint64     `json:"runs"`
+	Failures       uint64     `json:"failures"`
+	DroppedCount   uint64     `json:"dropped"`
+	BySpare        uint64     `json:"by_spare"`
+	LastRun        *time.Time `json:"last_run,omitempty"`
+	DegradedReason string     `json:"degraded,omitempty"`
+	WaitsFor       []uint32   `json:"waits_for,omitempty"` // numbers of the handlers that must finish earlier events first
 }
 
 func newHandlersCmd(e *env) *cobra.Command {
@@ -62,16 +62,16 @@ func newHandlersCmd(e *env) *cobra.Command {
 func viewOfHandler(h *secgossipv1.Handler) handlerView {
 	view := handlerView{
 		Number: h.GetNumber(), Name: h.GetName(), Filters: h.GetFilters(), Program: h.GetProgram(), User: h.GetUser(),
-		Enforced: []string{}, Missing: []string{},
-		Running: h.GetRunning(), Waiting: h.GetWaiting(),
-		Runs: h.GetRuns(), Failures: h.GetFailures(), Dropped: h.GetDropped(), Degraded: h.GetDegraded(), BySpare: h.GetBySpare(),
+		EnforcedLayers: []string{}, MissingLayers: []string{},
+		RunningCount: h.GetRunning(), WaitingCount: h.GetWaiting(),
+		Runs: h.GetRuns(), Failures: h.GetFailures(), DroppedCount: h.GetDropped(), DegradedReason: h.GetDegraded(), BySpare: h.GetBySpare(),
 		WaitsFor: h.GetWaitsFor(),
 	}
 	for _, layer := range h.GetLayers() {
 		if layer.GetEnforced() {
-			view.Enforced = append(view.Enforced, layer.GetName())
+			view.EnforcedLayers = append(view.EnforcedLayers, layer.GetName())
 		} else {
-			view.Missing = append(view.Missing, layer.GetName())
+			view.MissingLayers = append(view.MissingLayers, layer.GetName())
 		}
 	}
 	if last := h.GetLastRun(); last != nil {
@@ -88,8 +88,8 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 			last = v.LastRun.UTC().Format(time.RFC3339)
 		}
 		state := "ok"
-		if v.Degraded != "" {
-			state = "degraded: " + safeText(v.Degraded)
+		if v.DegradedReason != "" {
+			state = "degraded: " + safeText(v.DegradedReason)
 		}
 		filters, name := strings.Join(v.Filters, ","), v.Name
 		if name == filters+"="+v.Program {
@@ -97,7 +97,7 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 		}
 		rows = append(rows, []string{
 			formatNumber(uint64(v.Number)), safeText(name), safeText(filters), safeText(v.Program), orDash(v.User),
-			formatNumber(v.Runs), formatNumber(v.Failures), formatNumber(v.Dropped), formatNumber(uint64(v.Running)), formatNumber(uint64(v.Waiting)), last, state,
+			formatNumber(v.Runs), formatNumber(v.Failures), formatNumber(v.DroppedCount), formatNumber(uint64(v.RunningCount)), formatNumber(uint64(v.WaitingCount)), last, state,
 		})
 	}
 	writeTableWithin(w, withLabels(rows, width), width)
@@ -107,8 +107,8 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 			fmt.Fprintf(w, "handler %d waits until earlier events are done by handler %s: they may write to the same files (handler-writable, writable)\n",
 				v.Number, strings.Trim(fmt.Sprint(v.WaitsFor), "[]"))
 		}
-		if len(v.Missing) > 0 {
-			layers := safeText(strings.Join(v.Missing, ", "))
+		if len(v.MissingLayers) > 0 {
+			layers := safeText(strings.Join(v.MissingLayers, ", "))
 			missing[layers] = append(missing[layers], formatNumber(uint64(v.Number)))
 		}
 	}
@@ -129,7 +129,7 @@ type runView struct {
 	Name          string    `json:"name,omitempty"`
 	EventID       string    `json:"event_id,omitempty"`
 	Principal     string    `json:"principal,omitempty"`
-	Started       bool      `json:"started"`
+	HasStarted    bool      `json:"started"`
 	ExitCode      int32     `json:"exit_code"`
 	Error         string    `json:"error,omitempty"`
 	Stdout        []byte    `json:"stdout"` // base64 in JSON
@@ -206,7 +206,7 @@ func viewOfRun(r *secgossipv1.Run) runView {
 		Begin: r.GetBegin().AsTime(), DurationMS: float64(r.GetDurationUs()) / 1000,
 		Handler: r.GetHandler(), Program: r.GetProgram(),
 		Event: r.GetKind(), Name: r.GetName(), EventID: r.GetEventId(), Principal: r.GetPrincipal(),
-		Started: r.GetStarted(), ExitCode: r.GetExitCode(), Error: r.GetError(),
+		HasStarted: r.GetStarted(), ExitCode: r.GetExitCode(), Error: r.GetError(),
 		Stdout: r.GetStdout(), StdoutOmitted: r.GetStdoutOmitted(), Stderr: r.GetStderr(), StderrOmitted: r.GetStderrOmitted(),
 		Notes: r.GetNotes(),
 	}

@@ -19,8 +19,8 @@ type healthView struct {
 	Epoch        uint64         `json:"epoch"`
 	AgeSeconds   int64          `json:"age_s"`
 	Keeper       string         `json:"keeper"`
-	Silent       []string       `json:"silent"`   // members that have failed or that this agent cannot reach
-	Behind       []string       `json:"behind"`   // live members that are not known to use the current epoch
+	SilentNodes  []string       `json:"silent"`   // members that have failed or that this agent cannot reach
+	BehindNodes  []string       `json:"behind"`   // live members that are not known to use the current epoch
 	Flapping     []string       `json:"flapping"` // members that recently failed and returned often
 	ClockOffsetS int64          `json:"clock_offset_s"`
 	Warnings     []warningView  `json:"warnings"`
@@ -34,13 +34,13 @@ type healthView struct {
 
 // warningView is a problem, with the next step for the operator.
 type warningView struct {
-	What string `json:"what"`
-	Next string `json:"next"`
+	Description string `json:"what"`
+	NextStep    string `json:"next"`
 
-	Nodes    []string   `json:"nodes,omitempty"` // affected hosts; empty for the whole cluster or the agent's host
-	Cause    string     `json:"cause,omitempty"`
-	Severity string     `json:"severity,omitempty"`
-	Since    *time.Time `json:"since,omitempty"`
+	Nodes     []string   `json:"nodes,omitempty"` // affected hosts; empty for the whole cluster or the agent's host
+	Cause     string     `json:"cause,omitempty"`
+	Severity  string     `json:"severity,omitempty"`
+	StartTime *time.Time `json:"since,omitempty"`
 
 	kind string // category that the agent reports, such as "handlers"
 	step string // Next, plus the host on which each command runs; see package shell
@@ -123,8 +123,8 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 	v := healthView{
 		Cluster: figure("agent", "cluster"), Node: figure("agent", "name"),
 		Members: make(map[string]int),
-		Epoch:   epochs.Primary, AgeSeconds: epochs.AgeSeconds, Keeper: epochs.Keeper,
-		Silent: []string{}, Behind: []string{}, Flapping: []string{}, ClockOffsetS: int64(offset.Seconds()), Warnings: []warningView{},
+		Epoch:   epochs.PrimaryEpoch, AgeSeconds: epochs.AgeSeconds, Keeper: epochs.Keeper,
+		SilentNodes: []string{}, BehindNodes: []string{}, Flapping: []string{}, ClockOffsetS: int64(offset.Seconds()), Warnings: []warningView{},
 		Advice: []warningView{}, HeldBack: []warningView{},
 		isAlone: figure("clock", "compared") == "0",
 		sandbox: a.info.GetSections()["sandbox"].GetValues(),
@@ -141,17 +141,17 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 			v.evictedNames = append(v.evictedNames, m.GetName())
 		}
 		if m.GetStatus() == "failed" || isLive(m.GetStatus()) && m.GetPath() == "" && m.GetName() != v.Node {
-			v.Silent = append(v.Silent, m.GetName())
+			v.SilentNodes = append(v.SilentNodes, m.GetName())
 		}
 	}
 	for _, n := range epochs.Nodes {
 		if isLive(n.Status) && n.State != "current" {
-			v.Behind = append(v.Behind, n.Node)
+			v.BehindNodes = append(v.BehindNodes, n.Node)
 		}
 	}
 	heldBack := a.info.GetSections()["held_back"].GetValues()
 	for _, what := range slices.Sorted(maps.Keys(heldBack)) {
-		v.HeldBack = append(v.HeldBack, warningView{What: what, Next: heldBack[what], step: heldBack[what]})
+		v.HeldBack = append(v.HeldBack, warningView{Description: what, NextStep: heldBack[what], step: heldBack[what]})
 	}
 	for _, p := range a.problems {
 		v.add(p)
@@ -162,14 +162,14 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 // add appends a problem from the agent to the warnings or the advice.
 func (v *healthView) add(p *secgossipv1.Problem) {
 	w := warningView{
-		What: p.GetWhat(), Next: p.GetNext(), step: shell.WriteStep(p.GetNext(), p.GetCommands()),
+		Description: p.GetWhat(), NextStep: p.GetNext(), step: shell.WriteStep(p.GetNext(), p.GetCommands()),
 		Nodes: p.GetNodes(), Cause: p.GetCause(), Severity: p.GetSeverity(), kind: p.GetKind(), code: errUnhealthy,
 	}
 	if w.Cause == "" && len(w.Nodes) > 0 {
 		w.Cause = "the problem is on another host; run `secgossip doctor` there for details"
 	}
 	if p.GetSince() != nil {
-		w.Since = new(p.GetSince().AsTime())
+		w.StartTime = new(p.GetSince().AsTime())
 	}
 	if p.GetUnanswered() {
 		w.code = errNotReached

@@ -23,8 +23,8 @@ type importView struct {
 }
 
 type remarkView struct {
-	Setting string `json:"setting"`
-	Next    string `json:"next"`
+	Setting  string `json:"setting"`
+	NextStep string `json:"next"`
 }
 
 func newImportSerfCmd(e *env) *cobra.Command {
@@ -63,8 +63,8 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 	comment := func(text string) string { return "# " + safeText(text) + "\n" } // escaping keeps each comment on one line
 	text := comment("Settings of Serf, translated from " + strings.Join(paths, " "))
 	for _, remark := range ours.Remarks {
-		view.Remarks = append(view.Remarks, remarkView{remark.Setting, remark.Next})
-		text += comment(remark.Setting + ": " + remark.Next)
+		view.Remarks = append(view.Remarks, remarkView{remark.Setting, remark.NextStep})
+		text += comment(remark.Setting + ": " + remark.NextStep)
 	}
 	text += string(ours.Text)
 	if out == "-" {
@@ -93,7 +93,7 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 			fmt.Fprint(w, "\nDifferences from Serf:\n")
 		}
 		for _, r := range view.Remarks {
-			fmt.Fprintf(w, "  %s: %s\n", safeText(r.Setting), safeText(r.Next))
+			fmt.Fprintf(w, "  %s: %s\n", safeText(r.Setting), safeText(r.NextStep))
 		}
 		fmt.Fprint(w, "\nTry them:\n  secgossip agent --check\n")
 	})

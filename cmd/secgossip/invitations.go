@@ -55,13 +55,13 @@ func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session, id string
 
 // openInvitationView is an open invitation in the JSON output of `invite --list`.
 type openInvitationView struct {
-	ID      string    `json:"id"`
-	Kind    string    `json:"kind"`
-	Name    string    `json:"name"`
-	Hosts   int       `json:"hosts"`
-	Used    int       `json:"used"`
-	By      string    `json:"by"`
-	Expires time.Time `json:"expires"`
+	ID        string    `json:"id"`
+	Kind      string    `json:"kind"`
+	Name      string    `json:"name"`
+	Hosts     int       `json:"hosts"`
+	UsedCount int       `json:"used"`
+	Inviter   string    `json:"by"`
+	ExpiresAt time.Time `json:"expires"`
 }
 
 // listInvitations prints the invitations that can still be used at a keeper.
@@ -79,7 +79,7 @@ func (e *env) listInvitations(ctx context.Context, s *session) error {
 			return
 		}
 		writeTable(w, tableOf([]string{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"}, views, func(one openInvitationView) []string {
-			return []string{safeText(one.ID), one.Kind, safeText(one.Name), strconv.Itoa(one.Hosts), strconv.Itoa(one.Used), formatDate(one.Expires), safeText(one.By)}
+			return []string{safeText(one.ID), one.Kind, safeText(one.Name), strconv.Itoa(one.Hosts), strconv.Itoa(one.UsedCount), formatDate(one.ExpiresAt), safeText(one.Inviter)}
 		}))
 		fmt.Fprintln(w, "\n`secgossip evict ID` closes one.")
 	})

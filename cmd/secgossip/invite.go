@@ -116,7 +116,7 @@ func parseGrants(texts []string, clients ...pki.Name) ([]rpcauth.Grant, error) {
 type invitationView struct {
 	Name       string    `json:"name"`
 	Invitation string    `json:"invitation"`
-	Expires    time.Time `json:"expires"`
+	ExpiresAt  time.Time `json:"expires"`
 	ID         string    `json:"id"`
 	Hosts      int       `json:"hosts"`
 
@@ -155,14 +155,14 @@ func (e *env) printInvitations(ctx context.Context, order rpcauth.Invitation, na
 
 // printInvitationUsage explains on stderr how to use an invitation and when it expires.
 func (e *env) printInvitationUsage(view invitationView) {
-	ends := view.Expires.Local().Format("15:04 MST")
-	if time.Until(view.Expires) > 12*time.Hour {
-		ends = view.Expires.Local().Format("2006-01-02 15:04 MST")
+	ends := view.ExpiresAt.Local().Format("15:04 MST")
+	if time.Until(view.ExpiresAt) > 12*time.Hour {
+		ends = view.ExpiresAt.Local().Format("2006-01-02 15:04 MST")
 	}
 	switch {
 	case view.Hosts > 1:
 		fmt.Fprintf(e.stderr, "Run `secgossip enroll` on each host and give it the line. Until %s it serves %d new hosts, and anyone who reads it can add a host. To close it earlier: `secgossip evict %s`\n", ends, view.Hosts, view.ID)
-	case time.Until(view.Expires) > enroll.Life:
+	case time.Until(view.ExpiresAt) > enroll.Life:
 		fmt.Fprintf(e.stderr, "Run `secgossip enroll` there and paste the line, before %s. It works once, for anyone who reads it. To close it earlier: `secgossip evict %s`\n", ends, view.ID)
 	default:
 		fmt.Fprintf(e.stderr, "Run `secgossip enroll` there and paste the line, before %s. It works once.\n", ends)
@@ -214,7 +214,7 @@ func (s *session) inviteOne(ctx context.Context, order rpcauth.Invitation, name 
 		return view, err
 	}
 	return invitationView{
-		Name: cmp.Or(string(name), order.Names), Invitation: invitation.Text(), Expires: invitation.Ends,
+		Name: cmp.Or(string(name), order.Names), Invitation: invitation.Text(), ExpiresAt: invitation.Ends,
 		ID: string(rpcauth.InvitationName(keys.HostKey)), Hosts: max(1, order.Hosts), addresses: invitation.Addresses,
 	}, nil
 }

@@ -13,8 +13,8 @@ import (
 
 // joinView is the JSON output of `join`.
 type joinView struct {
-	Contacted uint32            `json:"contacted"`
-	Failures  []joinFailureView `json:"failures"`
+	ContactedCount uint32            `json:"contacted"`
+	Failures       []joinFailureView `json:"failures"`
 }
 
 type joinFailureView struct {
@@ -39,7 +39,7 @@ func (e *env) joinMembers(ctx context.Context, s *session, addresses []string) e
 	if err != nil {
 		return err
 	}
-	view := joinView{Contacted: answer.GetContacted(), Failures: []joinFailureView{}}
+	view := joinView{ContactedCount: answer.GetContacted(), Failures: []joinFailureView{}}
 	for _, f := range answer.GetFailures() {
 		view.Failures = append(view.Failures, joinFailureView{Address: f.GetAddress(), Reason: f.GetReason()})
 		about := f.GetReason()
@@ -48,11 +48,11 @@ func (e *env) joinMembers(ctx context.Context, s *session, addresses []string) e
 		}
 		fmt.Fprintln(e.stderr, safeText(about))
 	}
-	if view.Contacted == 0 {
+	if view.ContactedCount == 0 {
 		return fmt.Errorf("no member answered at any of %d addresses", len(addresses))
 	}
 	e.recordChange("the cluster was joined")
 	return e.printResult(view, func(w io.Writer) {
-		fmt.Fprintf(w, "Successfully joined cluster by contacting %d nodes.\n", view.Contacted)
+		fmt.Fprintf(w, "Successfully joined cluster by contacting %d nodes.\n", view.ContactedCount)
 	})
 }

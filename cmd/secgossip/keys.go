@@ -90,13 +90,13 @@ func (e *env) stepCmd(cmd *cobra.Command, req *secgossipv1.RotateKeysRequest) *c
 
 // summaryView is the JSON output of `keys rotate`.
 type summaryView struct {
-	Epoch       uint64   `json:"epoch"`
-	Previous    uint64   `json:"previous"`
-	Fingerprint string   `json:"fingerprint,omitempty"`
-	Using       uint32   `json:"using"`
-	Missing     []string `json:"missing"`
-	Removed     bool     `json:"removed"`
-	DurationMS  uint64   `json:"duration_ms"`
+	Epoch         uint64   `json:"epoch"`
+	PreviousEpoch uint64   `json:"previous"`
+	Fingerprint   string   `json:"fingerprint,omitempty"`
+	UsingCount    uint32   `json:"using"`
+	MissingNodes  []string `json:"missing"`
+	IsRemoved     bool     `json:"removed"`
+	DurationMS    uint64   `json:"duration_ms"`
 }
 
 func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.RotateKeysRequest) error {
@@ -123,8 +123,8 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 		summary = message.GetSummary()
 	}
 	view := summaryView{
-		Epoch: summary.GetEpoch(), Previous: summary.GetPrevious(), Fingerprint: summary.GetFingerprint(),
-		Using: summary.GetUsing(), Missing: append([]string{}, summary.GetMissing()...), Removed: summary.GetRemoved(),
+		Epoch: summary.GetEpoch(), PreviousEpoch: summary.GetPrevious(), Fingerprint: summary.GetFingerprint(),
+		UsingCount: summary.GetUsing(), MissingNodes: append([]string{}, summary.GetMissing()...), IsRemoved: summary.GetRemoved(),
 		DurationMS: summary.GetDurationMs(),
 	}
 	if !req.GetDryRun() {
@@ -132,12 +132,12 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 	}
 	err = e.printResult(view, e.withHints(func(w io.Writer) {
 		describeRotation(w, view, req)
-		for _, name := range view.Missing {
+		for _, name := range view.MissingNodes {
 			progress.showMissing(safeText(name))
 		}
 		writeTable(w, progress.rows())
 	}))
-	return cmp.Or(err, silentNodesError(view.Missing, "no action needed: nodes that come back fetch the key from the first member they meet"))
+	return cmp.Or(err, silentNodesError(view.MissingNodes, "no action needed: nodes that come back fetch the key from the first member they meet"))
 }
 
 func detailSuffix(text string) string {
@@ -158,7 +158,7 @@ func stepDone(step secgossipv1.RotationStep) string {
 }
 
 func describeRotation(w io.Writer, v summaryView, req *secgossipv1.RotateKeysRequest) {
-	took := fmt.Sprintf("on %d nodes after %d ms", v.Using, v.DurationMS)
+	took := fmt.Sprintf("on %d nodes after %d ms", v.UsingCount, v.DurationMS)
 	switch {
 	case req.GetDryRun():
 		fmt.Fprintf(w, "A rotation would make epoch %d; nothing was changed.\n", v.Epoch)
@@ -166,22 +166,22 @@ func describeRotation(w io.Writer, v summaryView, req *secgossipv1.RotateKeysReq
 		fmt.Fprintf(w, "Epoch %d (%s) is installed %s; activate it with `secgossip keys use`.\n", v.Epoch, safeText(v.Fingerprint), took)
 	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_REMOVE:
 		fmt.Fprintf(w, "Epoch %d is removed %s.\n", v.Epoch, took)
-	case v.Removed:
-		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d is removed.\n", v.Epoch, safeText(v.Fingerprint), took, v.Previous)
+	case v.IsRemoved:
+		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d is removed.\n", v.Epoch, safeText(v.Fingerprint), took, v.PreviousEpoch)
 	default:
-		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d stays.\n", v.Epoch, safeText(v.Fingerprint), took, v.Previous)
+		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d stays.\n", v.Epoch, safeText(v.Fingerprint), took, v.PreviousEpoch)
 	}
 }
 
 // epochView is one epoch (a numbered gossip key) in the JSON output of `keys list`.
 type epochView struct {
 	Number      uint64    `json:"number"`
-	Primary     bool      `json:"primary"`
+	IsPrimary   bool      `json:"primary"`
 	State       string    `json:"state"`
-	Created     time.Time `json:"created"`
+	CreatedAt   time.Time `json:"created"`
 	Fingerprint string    `json:"fingerprint"`
 	HeldBy      uint32    `json:"held_by"`
-	Sealed      uint64    `json:"sealed"`
+	SealedCount uint64    `json:"sealed"`
 }
 
 func newKeysListCmd(e *env) *cobra.Command {
@@ -198,8 +198,8 @@ func newKeysListCmd(e *env) *cobra.Command {
 				}
 				views := convertAll(answer.GetEpochs(), func(k *secgossipv1.Epoch) epochView {
 					return epochView{
-						Number: k.GetNumber(), Primary: k.GetPrimary(), State: k.GetState(), Created: k.GetCreated().AsTime(),
-						Fingerprint: k.GetFingerprint(), HeldBy: k.GetHeldBy(), Sealed: k.GetSealed(),
+						Number: k.GetNumber(), IsPrimary: k.GetPrimary(), State: k.GetState(), CreatedAt: k.GetCreated().AsTime(),
+						Fingerprint: k.GetFingerprint(), HeldBy: k.GetHeldBy(), SealedCount: k.GetSealed(),
 					}
 				})
 				return e.printResult(map[string][]epochView{"epochs": views}, func(w io.Writer) { writeTable(w, epochRows(views)) })
@@ -210,13 +210,13 @@ func newKeysListCmd(e *env) *cobra.Command {
 
 func epochRows(views []epochView) [][]string {
 	return tableOf([]string{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"}, views, func(v epochView) []string {
-		return []string{fmt.Sprint(v.Number), safeText(v.State), v.Created.UTC().Format(time.RFC3339), safeText(v.Fingerprint), fmt.Sprint(v.HeldBy), fmt.Sprint(v.Sealed)}
+		return []string{fmt.Sprint(v.Number), safeText(v.State), v.CreatedAt.UTC().Format(time.RFC3339), safeText(v.Fingerprint), fmt.Sprint(v.HeldBy), fmt.Sprint(v.SealedCount)}
 	})
 }
 
 // statusView is the JSON output of `keys status`.
 type statusView struct {
-	Primary      uint64          `json:"primary"`
+	PrimaryEpoch uint64          `json:"primary"`
 	Fingerprint  string          `json:"fingerprint"`
 	AgeSeconds   int64           `json:"age_s"`
 	RotateEveryS uint64          `json:"rotate_every_s"`
@@ -254,7 +254,7 @@ func newKeysStatusView(answer *secgossipv1.ListKeysResponse, now time.Time) stat
 	v := statusView{RotateEveryS: answer.GetRotateEveryS(), Keeper: answer.GetKeeper(), Nodes: []nodeEpochView{}}
 	for _, k := range answer.GetEpochs() {
 		if k.GetPrimary() {
-			v.Primary, v.Fingerprint = k.GetNumber(), k.GetFingerprint()
+			v.PrimaryEpoch, v.Fingerprint = k.GetNumber(), k.GetFingerprint()
 			v.AgeSeconds = int64(now.Sub(k.GetCreated().AsTime()).Seconds())
 		}
 	}
@@ -263,9 +263,9 @@ func newKeysStatusView(answer *secgossipv1.ListKeysResponse, now time.Time) stat
 		switch {
 		case n.GetEpoch() == 0:
 			state = "not heard yet"
-		case n.GetEpoch() < v.Primary:
+		case n.GetEpoch() < v.PrimaryEpoch:
 			state = "behind"
-		case n.GetEpoch() > v.Primary:
+		case n.GetEpoch() > v.PrimaryEpoch:
 			state = "ahead"
 		}
 		v.Nodes = append(v.Nodes, nodeEpochView{n.GetNode(), n.GetStatus(), n.GetEpoch(), state})
@@ -275,10 +275,10 @@ func newKeysStatusView(answer *secgossipv1.ListKeysResponse, now time.Time) stat
 
 func describeStatus(w io.Writer, v statusView) {
 	age := time.Duration(v.AgeSeconds) * time.Second
-	if v.Primary == 0 {
+	if v.PrimaryEpoch == 0 {
 		fmt.Fprintln(w, "No gossip key yet: the agent fetches it from the first member it meets.")
 	} else {
-		fmt.Fprintf(w, "Epoch %d (%s) is in use, for %s now.\n", v.Primary, safeText(v.Fingerprint), age)
+		fmt.Fprintf(w, "Epoch %d (%s) is in use, for %s now.\n", v.PrimaryEpoch, safeText(v.Fingerprint), age)
 	}
 	if v.Keeper == "" {
 		fmt.Fprintln(w, "No live keeper: keys are not rotated until one is back.")

@@ -28,7 +28,7 @@ type memberView struct {
 	Port         uint32            `json:"port"`
 	Status       string            `json:"status"`
 	State        string            `json:"state,omitempty"` // refinement of Status, such as "away"
-	Since        string            `json:"since,omitempty"` // time of the last change of State
+	ChangedAt    string            `json:"since,omitempty"` // time of the last change of State
 	Tags         map[string]string `json:"tags"`
 	Epoch        uint64            `json:"epoch"`
 	PrincipalKey string            `json:"principal_key"`
@@ -160,7 +160,7 @@ func viewOfMember(m *secgossipv1.Member) memberView {
 		Name: m.GetName(), Addr: m.GetAddr(), Port: m.GetPort(), Status: m.GetStatus(),
 		Tags: orEmpty(m.GetTags()), Epoch: m.GetEpoch(), PrincipalKey: m.GetPrincipalKey(),
 		Path: m.GetPath(), Protocol: m.GetProtocol(), Release: m.GetRelease(),
-		State: m.GetState(), Since: sinceText(m),
+		State: m.GetState(), ChangedAt: sinceText(m),
 	}
 }
 

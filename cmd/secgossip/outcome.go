@@ -24,13 +24,13 @@ import (
 
 // hostOutcome counts the handler runs of one host for an event.
 type hostOutcome struct {
-	Node     string `json:"node"`
-	Waiting  uint32 `json:"waiting"`
-	Runs     uint32 `json:"runs"`
-	Failures uint32 `json:"failures"`
-	Dropped  uint32 `json:"dropped"` // handlers that will never run, because their queues were full
-	Removed  uint32 `json:"removed"` // handlers that will never run, because a reload removed them
-	Missed   uint32 `json:"missed"`  // 1 if the event expired first, or a restart interrupted its handlers
+	Node         string `json:"node"`
+	WaitingCount uint32 `json:"waiting"`
+	Runs         uint32 `json:"runs"`
+	Failures     uint32 `json:"failures"`
+	DroppedCount uint32 `json:"dropped"` // handlers that will never run, because their queues were full
+	RemovedCount uint32 `json:"removed"` // handlers that will never run, because a reload removed them
+	MissedCount  uint32 `json:"missed"`  // 1 if the event expired first, or a restart interrupted its handlers
 }
 
 func newOutcomeCmd(e *env) *cobra.Command {
@@ -83,7 +83,7 @@ func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (h
 			return nil, nil, err
 		}
 		hosts = all[0]
-		busy := len(missing) > 0 || slices.ContainsFunc(hosts, func(h hostOutcome) bool { return h.Waiting > 0 })
+		busy := len(missing) > 0 || slices.ContainsFunc(hosts, func(h hostOutcome) bool { return h.WaitingCount > 0 })
 		if !wait || !busy || ctx.Err() != nil || time.Now().After(deadline) {
 			return hosts, missing, nil
 		}
@@ -101,7 +101,7 @@ func (s *session) outcomes(ctx context.Context, ids []outcome.ID) (all [][]hostO
 				return
 			}
 			for i, o := range said {
-				all[i] = append(all[i], hostOutcome{r.Node, o.Waiting, o.Runs, o.Failures, o.Dropped, o.Removed, o.Missed})
+				all[i] = append(all[i], hostOutcome{r.Node, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount})
 			}
 		},
 	})
@@ -150,7 +150,7 @@ func membersOlderThan(minor int, members []memberView) []string {
 
 func outcomeRows(hosts []hostOutcome) [][]string {
 	return tableOf([]string{"NODE", "WAITING", "RUNS", "FAILURES", "DROPPED", "REMOVED"}, hosts, func(h hostOutcome) []string {
-		return []string{safeText(h.Node), fmt.Sprint(h.Waiting), fmt.Sprint(h.Runs), fmt.Sprint(h.Failures), fmt.Sprint(h.Dropped), fmt.Sprint(h.Removed)}
+		return []string{safeText(h.Node), fmt.Sprint(h.WaitingCount), fmt.Sprint(h.Runs), fmt.Sprint(h.Failures), fmt.Sprint(h.DroppedCount), fmt.Sprint(h.RemovedCount)}
 	})
 }
 
@@ -162,18 +162,18 @@ func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 	var problems hostProblems
 	problems.add("handlers failed on %s", where(func(h hostOutcome) bool { return h.Failures > 0 }),
 		fmt.Sprintf("see what they wrote: on that host, `other: secgossip handlers runs --event %s`", id))
-	problems.add("handlers did not run on %s: too many events waited for them", where(func(h hostOutcome) bool { return h.Dropped > 0 }),
+	problems.add("handlers did not run on %s: too many events waited for them", where(func(h hostOutcome) bool { return h.DroppedCount > 0 }),
 		"fire the event again if it still matters; `queue` in a handler's settings limits the waiting events")
-	problems.add("handlers did not run on %s: a reload has removed them", where(func(h hostOutcome) bool { return h.Removed > 0 }),
+	problems.add("handlers did not run on %s: a reload has removed them", where(func(h hostOutcome) bool { return h.RemovedCount > 0 }),
 		"fire the event again if other handlers have replaced them")
-	problems.add("the agent was restarted before the handlers were done on %s", where(func(h hostOutcome) bool { return h.Missed > 0 && h.Runs > 0 }),
+	problems.add("the agent was restarted before the handlers were done on %s", where(func(h hostOutcome) bool { return h.MissedCount > 0 && h.Runs > 0 }),
 		"fire the event again if its handlers can be repeated")
-	problems.add("%s received it too late: it had expired", where(func(h hostOutcome) bool { return h.Missed > 0 && h.Runs == 0 }),
+	problems.add("%s received it too late: it had expired", where(func(h hostOutcome) bool { return h.MissedCount > 0 && h.Runs == 0 }),
 		"fire the event again if it still matters; `event --ttl` gives hosts more time")
 	if len(problems.texts) > 0 {
 		return problems.asError(nil)
 	}
-	missing = append(missing, where(func(h hostOutcome) bool { return h.Waiting > 0 })...)
+	missing = append(missing, where(func(h hostOutcome) bool { return h.WaitingCount > 0 })...)
 	return silentNodesError(missing, "their handlers may still run: ask again, or look at these hosts")
 }
 

@@ -14,11 +14,11 @@ func TestOutcomesDetermineTheExitCode(t *testing.T) {
 		text    string
 	}{
 		{"all have run", hostOutcome{Runs: 2}, nil, exitDone, ""},
-		{"one runs", hostOutcome{Runs: 1, Waiting: 1}, nil, exitSilent, "not reached: a"},
+		{"one runs", hostOutcome{Runs: 1, WaitingCount: 1}, nil, exitSilent, "not reached: a"},
 		{"a host is silent", hostOutcome{Runs: 1}, []string{"b"}, exitSilent, "not reached: b"},
-		{"one failed", hostOutcome{Runs: 2, Failures: 1, Waiting: 1}, []string{"b"}, exitFailed, "handlers failed on a"},
-		{"a queue was full", hostOutcome{Runs: 1, Dropped: 1}, nil, exitFailed, "handlers did not run on a: too many events waited"},
-		{"one was removed", hostOutcome{Removed: 1}, nil, exitFailed, "handlers did not run on a: a reload has removed them"},
+		{"one failed", hostOutcome{Runs: 2, Failures: 1, WaitingCount: 1}, []string{"b"}, exitFailed, "handlers failed on a"},
+		{"a queue was full", hostOutcome{Runs: 1, DroppedCount: 1}, nil, exitFailed, "handlers did not run on a: too many events waited"},
+		{"one was removed", hostOutcome{RemovedCount: 1}, nil, exitFailed, "handlers did not run on a: a reload has removed them"},
 	} {
 		test.host.Node = "a"
 		err := outcomeError("00", []hostOutcome{test.host, {Node: "c", Runs: 1}}, test.missing)

@@ -115,7 +115,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 		Example: "  secgossip pki issue client deployer --grant 'event:deploy-*' --out deployer",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
-			order := home.ClientOrder{Life: life, Final: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted}
+			order := home.ClientOrder{Life: life, IsFinal: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted}
 			if err := checkLifetime(life); err != nil {
 				return err
 			}

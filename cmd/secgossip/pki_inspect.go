@@ -147,7 +147,7 @@ func inspect(content []byte, now time.Time) ([]identityView, error) {
 
 // withTerm returns v with its validity period filled in.
 func (v identityView) withTerm(term pki.Term, until, now time.Time) identityView {
-	v.Signed, v.Until, v.Left, v.Overdue = term.Signed, until, int64(until.Sub(now).Seconds()), term.Overdue(until, now)
+	v.SignedAt, v.ExpiresAt, v.SecondsLeft, v.IsOverdue = term.Signed, until, int64(until.Sub(now).Seconds()), term.Overdue(until, now)
 	return v
 }
 
@@ -155,8 +155,8 @@ func (v identityView) withTerm(term pki.Term, until, now time.Time) identityView
 func (v identityView) lines() (rows [][]string) {
 	for _, row := range [][]string{
 		{"kind", v.Kind}, {"name", v.Name}, {"cluster", v.Cluster}, {"rights", v.rights()}, {"token", v.Token},
-		{"signed", formatDate(v.Signed)},
-		{"until", formatDate(v.Until)}, {"left", remainingText(v)}, {"key", v.Fingerprint},
+		{"signed", formatDate(v.SignedAt)},
+		{"until", formatDate(v.ExpiresAt)}, {"left", remainingText(v)}, {"key", v.Fingerprint},
 	} {
 		if row[1] != "" {
 			rows = append(rows, row)

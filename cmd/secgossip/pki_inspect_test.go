@@ -55,7 +55,7 @@ func TestInspectShowsTheIdentityInEachFile(t *testing.T) {
 		var got []string
 		for _, v := range views {
 			got = append(got, strings.TrimSpace(v.Kind+" "+v.Name+" "+v.rights()))
-			if v.Overdue || v.Left < 89*24*3600 || len(v.Fingerprint) != 64 {
+			if v.IsOverdue || v.SecondsLeft < 89*24*3600 || len(v.Fingerprint) != 64 {
 				t.Errorf("%s: got %+v", test.name, v)
 			}
 		}

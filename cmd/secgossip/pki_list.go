@@ -24,10 +24,10 @@ type identityView struct {
 	Role        string          `json:"role,omitempty"`
 	Grants      []rpcauth.Grant `json:"grants,omitempty"`
 	Token       string          `json:"token_id,omitempty"`
-	Signed      time.Time       `json:"signed"`
-	Until       time.Time       `json:"until"`
-	Left        int64           `json:"left_s"`  // remaining lifetime in seconds
-	Overdue     bool            `json:"overdue"` // the renewal is overdue
+	SignedAt    time.Time       `json:"signed"`
+	ExpiresAt   time.Time       `json:"until"`
+	SecondsLeft int64           `json:"left_s"`  // remaining lifetime in seconds
+	IsOverdue   bool            `json:"overdue"` // the renewal is overdue
 	Status      string          `json:"status,omitempty"`
 	Fingerprint string          `json:"principal_key"`
 }
@@ -69,8 +69,8 @@ func identitiesOf(members *secgossipv1.ListMembersResponse, tokens []*rpcauth.To
 	views := []identityView{}
 	add := func(v identityView, c *secgossipv1.Certificate) {
 		if c != nil { // nil if the agent is too old to report certificates
-			v.Signed, v.Until, v.Overdue = c.GetSigned().AsTime(), c.GetUntil().AsTime(), c.GetOverdue()
-			v.Left = int64(v.Until.Sub(now).Seconds())
+			v.SignedAt, v.ExpiresAt, v.IsOverdue = c.GetSigned().AsTime(), c.GetUntil().AsTime(), c.GetOverdue()
+			v.SecondsLeft = int64(v.ExpiresAt.Sub(now).Seconds())
 		}
 		views = append(views, v)
 	}
@@ -114,8 +114,8 @@ func tokenView(t *rpcauth.Token, now time.Time) identityView {
 	signed := t.NotBefore.Add(pki.Backdate)
 	overdue := !t.IsFinal() && pki.Term{Signed: signed, Life: t.NotAfter.Sub(signed)}.Overdue(t.NotAfter, now)
 	return identityView{
-		Kind: "client", Name: string(t.Subject), Grants: t.Grants, Token: t.IDText(), Signed: signed, Until: t.NotAfter,
-		Left: int64(t.NotAfter.Sub(now).Seconds()), Overdue: overdue,
+		Kind: "client", Name: string(t.Subject), Grants: t.Grants, Token: t.IDText(), SignedAt: signed, ExpiresAt: t.NotAfter,
+		SecondsLeft: int64(t.NotAfter.Sub(now).Seconds()), IsOverdue: overdue,
 		Fingerprint: fingerprint(t.Key),
 	}
 }
@@ -138,8 +138,8 @@ func identityRows(views []identityView) [][]string {
 	rows := [][]string{{"KIND", "NAME", "RIGHTS", "LEFT", "UNTIL", "STATUS", "KEY", "TOKEN"}}
 	for _, v := range views {
 		left, until := "", ""
-		if !v.Until.IsZero() {
-			left, until = remainingText(v), formatDate(v.Until)
+		if !v.ExpiresAt.IsZero() {
+			left, until = remainingText(v), formatDate(v.ExpiresAt)
 		}
 		rows = append(rows, []string{
 			safeText(v.Kind), safeText(v.Name), safeText(v.rights()), left, until, safeText(v.Status), safeText(v.Fingerprint[:min(16, len(v.Fingerprint))]), v.Token,
@@ -159,7 +159,7 @@ func (v identityView) rights() string {
 // remainingText formats the remaining lifetime in days, hours or minutes. It appends "(!)" if the renewal is
 // overdue.
 func remainingText(v identityView) string {
-	left := time.Duration(v.Left) * time.Second
+	left := time.Duration(v.SecondsLeft) * time.Second
 	text := "ended"
 	switch {
 	case left >= 48*time.Hour:
@@ -169,7 +169,7 @@ func remainingText(v identityView) string {
 	case left > 0:
 		text = fmt.Sprintf("%d minutes", left/time.Minute)
 	}
-	if v.Overdue {
+	if v.IsOverdue {
 		text += " (!)"
 	}
 	return text

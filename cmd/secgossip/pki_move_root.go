@@ -83,7 +83,7 @@ func (e *env) withRoot(ctx context.Context, at home.Home, file string, ask home.
 		return err
 	}
 	defer clear(passphrase)
-	return at.WithRoot(home.RestoreOrder{From: contextReader{ctx, backup}, Passphrase: passphrase}, func() error {
+	return at.WithRoot(home.RestoreOrder{Source: contextReader{ctx, backup}, Passphrase: passphrase}, func() error {
 		return f(func() ([]byte, error) { return bytes.Clone(passphrase), nil })
 	})
 }

@@ -100,11 +100,11 @@ const (
 
 // rootView is the JSON output of `pki rotate`.
 type rootView struct {
-	Phase   string       `json:"phase"` // none, replacing or replaced
-	Root    string       `json:"root"`  // ID of the newest root key
-	Until   time.Time    `json:"until"`
-	Members []rootMember `json:"members"`
-	Missing []string     `json:"missing"`
+	Phase        string       `json:"phase"` // none, replacing or replaced
+	Root         string       `json:"root"`  // ID of the newest root key
+	ExpiresAt    time.Time    `json:"until"`
+	Members      []rootMember `json:"members"`
+	MissingNodes []string     `json:"missing"`
 }
 
 func (r *rootRotation) run(ctx context.Context, s *session) error {
@@ -124,7 +124,7 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 		return r.printRotation(trust, members, nil)
 	}
 	order := home.SuccessionOrder{
-		Trust: trust, Again: r.isRepeat, WorkFactor: r.e.workFactor, Root: r.root,
+		Trust: trust, IsRepeat: r.isRepeat, WorkFactor: r.e.workFactor, Root: r.root,
 		NewRoot: func() ([]byte, error) {
 			if at.HasNextRoot() || at.IsSucceeded(trust) && !r.isRepeat {
 				return r.e.passphrase(ctx, r.newFile, "Passphrase of the new root key: ")
@@ -272,9 +272,9 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 			members[i].report, members[i].Problem, members[i].State = &said, said.Problem, rootBehind
 			switch {
 			case said.Root != newest || !s.operator.Trust.IsRootChanging() && !s.operator.Trust.IsRootReplaced():
-			case !said.Ready:
+			case !said.IsReady:
 				members[i].State = rootBoth
-			case said.Replaced:
+			case said.IsReplaced:
 				members[i].State = rootReplaced
 			default:
 				members[i].State = rootReady
@@ -308,7 +308,7 @@ func (r *rootRotation) checkWithout(members []rootMember) error {
 
 func (r *rootRotation) printRotation(trust *pki.Trust, members []rootMember, missing []string) error {
 	id, until := trust.NewestRoot()
-	view := rootView{Phase: "none", Root: fmt.Sprintf("%x", id[:]), Until: until, Members: members, Missing: append([]string{}, missing...)}
+	view := rootView{Phase: "none", Root: fmt.Sprintf("%x", id[:]), ExpiresAt: until, Members: members, MissingNodes: append([]string{}, missing...)}
 	text := "The root was never replaced"
 	switch {
 	case trust.IsRootChanging():

@@ -21,13 +21,13 @@ import (
 
 // queryView is the JSON output of `query`.
 type queryView struct {
-	QueryID   string            `json:"query_id"`
-	Acks      []string          `json:"acks"`
-	Responses map[string]string `json:"responses"`
-	Binary    map[string][]byte `json:"responses_base64,omitempty"` // responses that are not valid UTF-8
-	Missing   []string          `json:"missing"`
+	QueryID      string            `json:"query_id"`
+	Acks         []string          `json:"acks"`
+	Responses    map[string]string `json:"responses"`
+	Binary       map[string][]byte `json:"responses_base64,omitempty"` // responses that are not valid UTF-8
+	MissingNodes []string          `json:"missing"`
 
-	Unanswered []unansweredView `json:"unanswered"`
+	UnansweredNodes []unansweredView `json:"unanswered"`
 }
 
 // unansweredView describes a host that received the query but did not answer it.
@@ -89,7 +89,7 @@ func newQueryCmd(e *env) *cobra.Command {
 
 // showQuery sends a query and prints the replies as they arrive.
 func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bool) error {
-	view := queryView{Acks: []string{}, Responses: map[string]string{}, Missing: []string{}, Unanswered: []unansweredView{}}
+	view := queryView{Acks: []string{}, Responses: map[string]string{}, MissingNodes: []string{}, UnansweredNodes: []unansweredView{}}
 	missing, err := e.askWithWarnings(ctx, req, client.QueryCallbacks{
 		Began: func(id string, _ *secgossipv1.PrepareQueryResponse) {
 			view.QueryID = id
@@ -115,14 +115,14 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 		},
 		Unanswered: func(r client.Reply) {
 			one, why := describeUnanswered(r)
-			view.Unanswered = append(view.Unanswered, one)
+			view.UnansweredNodes = append(view.UnansweredNodes, one)
 			e.printText("No answer from '%s': %s", safeText(r.Node), why)
 		},
 	})
 	if err != nil {
 		return err
 	}
-	view.Missing = append(view.Missing, missing...)
+	view.MissingNodes = append(view.MissingNodes, missing...)
 	if err := e.printJSON(view); err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 		e.printText("Total Acks: %d", len(view.Acks))
 	}
 	e.printText("Total Responses: %d", len(view.Responses)+len(view.Binary))
-	return queryError(missing, view.Unanswered)
+	return queryError(missing, view.UnansweredNodes)
 }
 
 // queryError returns an error that names the hosts that were not reached or did not answer. It returns nil if

@@ -13,10 +13,10 @@ import (
 
 // reachabilityView is the JSON output of `reachability`.
 type reachabilityView struct {
-	Members uint32   `json:"members"`
-	Alive   uint32   `json:"alive"`
-	Acks    []string `json:"acks"`
-	Missing []string `json:"missing"`
+	Members      uint32   `json:"members"`
+	AliveCount   uint32   `json:"alive"`
+	Acks         []string `json:"acks"`
+	MissingNodes []string `json:"missing"`
 }
 
 func newReachabilityCmd(e *env) *cobra.Command {
@@ -35,13 +35,13 @@ func newReachabilityCmd(e *env) *cobra.Command {
 }
 
 func (e *env) reachability(ctx context.Context, verbose bool) error {
-	view := reachabilityView{Acks: []string{}, Missing: []string{}}
+	view := reachabilityView{Acks: []string{}, MissingNodes: []string{}}
 	begin := time.Now()
 	last := begin
 	missing, err := e.askWithWarnings(ctx, &rpcauth.QueryRequest{Name: rpcauth.PingQuery, Ack: true}, client.QueryCallbacks{
 		Began: func(_ string, about *secgossipv1.PrepareQueryResponse) {
-			view.Members, view.Alive = about.GetMembers(), about.GetAlive()
-			e.printText("Total members: %d, live members: %d", view.Members, view.Alive)
+			view.Members, view.AliveCount = about.GetMembers(), about.GetAlive()
+			e.printText("Total members: %d, live members: %d", view.Members, view.AliveCount)
 			e.printText("Starting reachability test...")
 		},
 		Replied: func(r client.Reply) {
@@ -58,7 +58,7 @@ func (e *env) reachability(ctx context.Context, verbose bool) error {
 	if err != nil {
 		return err
 	}
-	view.Missing = append(view.Missing, missing...)
+	view.MissingNodes = append(view.MissingNodes, missing...)
 	if verbose {
 		e.printText("Query time: %0.2f sec, time to last response: %0.2f sec", time.Since(begin).Seconds(), last.Sub(begin).Seconds())
 	}

@@ -57,7 +57,7 @@ func newStatusCmd(e *env) *cobra.Command {
 			e.warnOfClient(s, &view)
 			for _, list := range [][]warningView{view.Warnings, view.HeldBack, view.Advice} {
 				for i := range list {
-					list[i].Next = e.localizeHint(list[i].step)
+					list[i].NextStep = e.localizeHint(list[i].step)
 				}
 			}
 			if err := e.printResult(view, func(w io.Writer) { describeHealth(w, view) }); err != nil {
@@ -83,7 +83,7 @@ func conditionFor(word string) (func(healthView) bool, error) {
 		return func(healthView) bool { return true }, nil
 	case "converged":
 		return func(v healthView) bool {
-			return v.Epoch > 0 && len(v.Behind) == 0 && len(v.Silent) == v.Members["failed"]
+			return v.Epoch > 0 && len(v.BehindNodes) == 0 && len(v.SilentNodes) == v.Members["failed"]
 		}, nil
 	case "rotated":
 		var first uint64
@@ -96,7 +96,7 @@ func conditionFor(word string) (func(healthView) bool, error) {
 	}
 	if name, ok := strings.CutPrefix(word, "evicted="); ok && name != "" {
 		return func(v healthView) bool {
-			return slices.Contains(v.evictedNames, name) && len(v.Behind) == 0
+			return slices.Contains(v.evictedNames, name) && len(v.BehindNodes) == 0
 		}, nil
 	}
 	return nil, fmt.Errorf("%w: --wait %q: use converged, rotated or evicted=NAME", errUsage, word)
@@ -139,9 +139,9 @@ func (e *env) warnOfClient(s *session, v *healthView) {
 			"`keeper: secgossip pki issue client %s --grant GRANT --out DIR`; then replace client/ here with DIR/client", s.operator.Name)
 		next, _ := shell.ReadStep(step)
 		v.Warnings = append(v.Warnings, warningView{
-			What:  fmt.Sprintf("client %s, which runs this command, expires at %s", s.operator.Name, formatDate(until)),
-			Cause: "it has reached no keeper since its renewal was due, or its files cannot be written",
-			Next:  next, step: step,
+			Description: fmt.Sprintf("client %s, which runs this command, expires at %s", s.operator.Name, formatDate(until)),
+			Cause:       "it has reached no keeper since its renewal was due, or its files cannot be written",
+			NextStep:    next, step: step,
 			Severity: "warning", code: errUnhealthy,
 		})
 	}
@@ -157,13 +157,13 @@ func (v healthView) asError() error {
 	if i := slices.IndexFunc(v.Warnings, func(w warningView) bool { return w.code == errUnhealthy }); i >= 0 {
 		worst = v.Warnings[i]
 	}
-	return &home.Problem{Err: fmt.Errorf("%w: %s", worst.code, worst.What), Next: worst.step}
+	return &home.Problem{Err: fmt.Errorf("%w: %s", worst.code, worst.Description), Next: worst.step}
 }
 
 func (v healthView) timeoutError(wait string, timeout time.Duration) error {
 	err := fmt.Errorf("not %s within %s", wait, timeout)
 	if wait == "converged" {
-		err = fmt.Errorf("%w: not converged within %s: %s", errNotReached, timeout, strings.Join(slices.Concat(v.Silent, v.Behind), ", "))
+		err = fmt.Errorf("%w: not converged within %s: %s", errNotReached, timeout, strings.Join(slices.Concat(v.SilentNodes, v.BehindNodes), ", "))
 	}
 	return &home.Problem{Err: err, Next: "`secgossip keys status` shows each node; use --timeout to wait longer"}
 }
@@ -220,15 +220,15 @@ func describeHealth(w io.Writer, v healthView) {
 		fmt.Fprintf(w, "\n%s\n", calm)
 	}
 	for _, warning := range v.Warnings {
-		fmt.Fprintf(w, "\nWARNING: %s.\n  next: %s\n", safeText(warning.What), safeText(warning.Next))
+		fmt.Fprintf(w, "\nWARNING: %s.\n  next: %s\n", safeText(warning.Description), safeText(warning.NextStep))
 	}
 	for _, advice := range v.Advice {
-		fmt.Fprintf(w, "\nTO DO: %s.\n  next: %s\n", safeText(advice.What), safeText(advice.Next))
+		fmt.Fprintf(w, "\nTO DO: %s.\n  next: %s\n", safeText(advice.Description), safeText(advice.NextStep))
 	}
 	// Group the features by hint, because one upgrade enables several features.
 	byNext := make(map[string]string)
 	for _, feature := range v.HeldBack {
-		byNext[feature.Next] += fmt.Sprintf("Note: %s.\n", safeText(feature.What))
+		byNext[feature.NextStep] += fmt.Sprintf("Note: %s.\n", safeText(feature.Description))
 	}
 	for _, next := range slices.Sorted(maps.Keys(byNext)) {
 		fmt.Fprintf(w, "\n%s  next: %s\n", byNext[next], safeText(next))

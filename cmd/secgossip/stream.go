@@ -20,7 +20,7 @@ import (
 
 // recordView is one line in the JSON output of `stream`.
 type recordView struct {
-	Seen      time.Time    `json:"seen"`
+	SeenAt    time.Time    `json:"seen"`
 	Type      string       `json:"type"`
 	EventID   string       `json:"event_id,omitempty"`
 	LTime     uint64       `json:"ltime,omitempty"`
@@ -124,7 +124,7 @@ func (e *env) showNotice(batch *secgossipv1.StreamEventsResponse) error {
 }
 
 func viewOf(record *secgossipv1.EventRecord) recordView {
-	view := recordView{Seen: record.GetSeen().AsTime()}
+	view := recordView{SeenAt: record.GetSeen().AsTime()}
 	if u := record.GetUser(); u != nil {
 		view.Type, view.EventID, view.LTime = "user", u.GetEventId(), u.GetLtime()
 		view.Name, view.Payload, view.Principal = u.GetName(), u.GetPayload(), u.GetPrincipal()
@@ -146,7 +146,7 @@ func viewOf(record *secgossipv1.EventRecord) recordView {
 
 // formatRecord formats a stream record as one line of text.
 func formatRecord(v recordView) string {
-	return v.Seen.UTC().Format(time.RFC3339) + " " + recordText(v)
+	return v.SeenAt.UTC().Format(time.RFC3339) + " " + recordText(v)
 }
 
 func recordText(v recordView) string {

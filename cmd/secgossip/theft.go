@@ -25,7 +25,7 @@ type theftCommand struct {
 	req       *secgossipv1.RevokeRequest
 	root      rootFlags
 	sinceFlag string
-	stay      []string
+	keptNodes []string
 	isDryRun  bool
 
 	home   home.Home
@@ -36,7 +36,7 @@ type theftCommand struct {
 
 func (c *theftCommand) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.sinceFlag, "since", "", "recover from the theft of a keeper that was safe until `TIME`")
-	cmd.Flags().StringSliceVar(&c.stay, "stay", nil, "keep only the hosts with these `NAMES`, instead of --since")
+	cmd.Flags().StringSliceVar(&c.keptNodes, "stay", nil, "keep only the hosts with these `NAMES`, instead of --since")
 	cmd.Flags().BoolVar(&c.isDryRun, "dry-run", false, "preview the result of --since or --stay, and sign nothing")
 }
 
@@ -52,10 +52,10 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s", errUsage, flag)
 		}
 	}
-	if c.isDryRun && c.sinceFlag == "" && len(c.stay) == 0 {
+	if c.isDryRun && c.sinceFlag == "" && len(c.keptNodes) == 0 {
 		return theft, fmt.Errorf("%w: --dry-run shows a trust list, and needs --since TIME or --stay NAMES", errUsage)
 	}
-	if (c.sinceFlag == "") == (len(c.stay) == 0) {
+	if (c.sinceFlag == "") == (len(c.keptNodes) == 0) {
 		return theft, fmt.Errorf("%w: a trust list needs either --since TIME or --stay NAMES", errUsage)
 	}
 	if len(c.req.GetReason()) > maxReason {
@@ -64,7 +64,7 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 	if theft.Name, err = pki.ParseName(args[0]); err != nil {
 		return theft, fmt.Errorf("%w: evict %.64q: %w", errUsage, args[0], err)
 	}
-	for _, name := range c.stay {
+	for _, name := range c.keptNodes {
 		theft.Stay = append(theft.Stay, strings.ToLower(scalar.Trim(name)))
 	}
 	if c.sinceFlag != "" {

@@ -18,19 +18,19 @@ const maxTheftRows = 20
 
 // theftView is the JSON output of `evict --since`.
 type theftView struct {
-	Name         string       `json:"name"`
-	DryRun       bool         `json:"dry_run"`
-	Correction   bool         `json:"correction"`
-	ClientsEnded bool         `json:"clients_ended"`
-	Stay         []listedView `json:"stay"`
-	Ended        []listedView `json:"ended"`
-	Bans         []bannedView `json:"bans_ended"`
-	Values       []*valueView `json:"values_ended,omitempty"`
-	NewClient    bool         `json:"new_client"`
-	NewKeeper    bool         `json:"new_keeper"`
-	Confirmed    []string     `json:"confirmed"`
-	Older        []string     `json:"too_old"`
-	Missing      []string     `json:"missing"`
+	Name                  string       `json:"name"`
+	DryRun                bool         `json:"dry_run"`
+	Correction            bool         `json:"correction"`
+	ClientsEnded          bool         `json:"clients_ended"`
+	KeptNodes             []listedView `json:"stay"`
+	InvalidatedIdentities []listedView `json:"ended"`
+	Bans                  []bannedView `json:"bans_ended"`
+	Values                []*valueView `json:"values_ended,omitempty"`
+	NewClient             bool         `json:"new_client"`
+	NewKeeper             bool         `json:"new_keeper"`
+	ConfirmedNodes        []string     `json:"confirmed"`
+	OlderNodes            []string     `json:"too_old"`
+	MissingNodes          []string     `json:"missing"`
 
 	node      pki.Name
 	hadClient bool
@@ -42,7 +42,7 @@ type listedView struct {
 	PrincipalKey string    `json:"principal_key"`
 	KnownSince   time.Time `json:"known_since"`
 	Keeper       bool      `json:"keeper"`
-	Why          string    `json:"why,omitempty"`
+	Reason       string    `json:"why,omitempty"`
 }
 
 type bannedView struct {
@@ -53,7 +53,7 @@ type bannedView struct {
 func newTheftView(stolen pki.Name, plan *home.Recovery, isDryRun bool) *theftView {
 	view := &theftView{
 		Name: string(stolen), DryRun: isDryRun, Correction: plan.IsCorrection, ClientsEnded: plan.EndsClients,
-		Stay: convertAll(plan.Stay, viewOfListed), Ended: convertAll(plan.Ended, viewOfListed), Bans: []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
+		KeptNodes: convertAll(plan.Stay, viewOfListed), InvalidatedIdentities: convertAll(plan.Ended, viewOfListed), Bans: []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
 	}
 	for _, one := range plan.Bans {
 		view.Bans = append(view.Bans, bannedView{one.Kind.String(), string(one.Name)})
@@ -67,16 +67,16 @@ func viewOfListed(one home.RecoveryIdentity) listedView {
 }
 
 func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
-	view.Confirmed, view.Older = append([]string{}, answer.GetConfirmed()...), append([]string{}, answer.GetOlder()...)
-	view.Missing = append([]string{}, answer.GetMissing()...)
+	view.ConfirmedNodes, view.OlderNodes = append([]string{}, answer.GetConfirmed()...), append([]string{}, answer.GetOlder()...)
+	view.MissingNodes = append([]string{}, answer.GetMissing()...)
 }
 
 // asError returns the error for the exit code.
 func (view *theftView) asError() error {
-	err := silentNodesError(view.Missing, "no action needed: these hosts get the trust list from the first member they meet. Until then they may accept the attacker")
-	if len(view.Older) > 0 {
+	err := silentNodesError(view.MissingNodes, "no action needed: these hosts get the trust list from the first member they meet. Until then they may accept the attacker")
+	if len(view.OlderNodes) > 0 {
 		err = errors.Join(&home.Problem{
-			Err: fmt.Errorf("%w: %s", errMembersTooOld, safeText(strings.Join(view.Older, ", "))), Next: "upgrade secgossip there now, keepers first",
+			Err: fmt.Errorf("%w: %s", errMembersTooOld, safeText(strings.Join(view.OlderNodes, ", "))), Next: "upgrade secgossip there now, keepers first",
 		}, err)
 	}
 	return err
@@ -85,22 +85,22 @@ func (view *theftView) asError() error {
 func (view *theftView) show(w io.Writer) {
 	view.showSummary(w)
 	if view.DryRun {
-		showIdentities(w, "STAYS", view.Stay, len(view.Stay))
+		showIdentities(w, "STAYS", view.KeptNodes, len(view.KeptNodes))
 	}
-	showIdentities(w, "ENDED", view.Ended, maxTheftRows)
+	showIdentities(w, "ENDED", view.InvalidatedIdentities, maxTheftRows)
 	view.showNextSteps(w)
 	if view.DryRun {
 		return
 	}
-	writeNodeStates(w, stateRows("confirmed", view.Confirmed),
-		stateRows("too old for trust lists: it may still accept the attacker. Upgrade it", view.Older), stateRows("not reached", view.Missing))
+	writeNodeStates(w, stateRows("confirmed", view.ConfirmedNodes),
+		stateRows("too old for trust lists: it may still accept the attacker. Upgrade it", view.OlderNodes), stateRows("not reached", view.MissingNodes))
 	fmt.Fprintln(w, "If one of these hosts is the attacker's, or one of yours is missing, run the command again with an earlier time.")
 	fmt.Fprintln(w, "The hosts need some seconds to connect again and to change the gossip key: `secgossip status --wait converged`")
 }
 
 func (view *theftView) showSummary(w io.Writer) {
-	nodes := fmt.Sprintf("%d nodes stay", len(view.Stay))
-	if len(view.Stay) == 1 {
+	nodes := fmt.Sprintf("%d nodes stay", len(view.KeptNodes))
+	if len(view.KeptNodes) == 1 {
 		nodes = "1 node stays"
 	}
 	switch {
@@ -113,8 +113,8 @@ func (view *theftView) showSummary(w io.Writer) {
 	default:
 		fmt.Fprintf(w, "%s: evicted, and the trust list is corrected. %s. Clients that were invited since the first list stay.\n", view.Name, nodes)
 	}
-	if i := slices.IndexFunc(view.Stay, func(one listedView) bool { return one.Name == view.Name }); i >= 0 {
-		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n", view.Name, formatDate(view.Stay[i].KnownSince))
+	if i := slices.IndexFunc(view.KeptNodes, func(one listedView) bool { return one.Name == view.Name }); i >= 0 {
+		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n", view.Name, formatDate(view.KeptNodes[i].KnownSince))
 	}
 	switch {
 	case view.NewKeeper && view.DryRun:
@@ -128,7 +128,7 @@ func (view *theftView) showSummary(w io.Writer) {
 	case view.NewClient:
 		fmt.Fprintln(w, "This host has a new client, operator.")
 	}
-	keepers := namesWhere(view.Stay, func(one listedView) (string, bool) { return safeText(one.Name), one.Keeper })
+	keepers := namesWhere(view.KeptNodes, func(one listedView) (string, bool) { return safeText(one.Name), one.Keeper })
 	if view.ClientsEnded && !view.NewKeeper && !slices.Contains(keepers, string(view.node)) {
 		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client there, run the same command on %s.\n", strings.Join(keepers, " or "))
 	}
@@ -145,7 +145,7 @@ func showIdentities(w io.Writer, title string, all []listedView, limit int) {
 		if one.Keeper {
 			kind = "keeper"
 		}
-		rows = append(rows, []string{safeText(one.Name), kind, one.KnownSince.Format(time.RFC3339), one.PrincipalKey[:8], safeText(one.Why)})
+		rows = append(rows, []string{safeText(one.Name), kind, one.KnownSince.Format(time.RFC3339), one.PrincipalKey[:8], safeText(one.Reason)})
 	}
 	writeTable(w, rows)
 	if len(all) > limit {
@@ -156,13 +156,13 @@ func showIdentities(w io.Writer, title string, all []listedView, limit int) {
 // showNextSteps prints the commands that restore the identities and bans that the trust list has invalidated.
 func (view *theftView) showNextSteps(w io.Writer) {
 	var invitations []string
-	for _, one := range view.Ended[:min(len(view.Ended), maxTheftRows)] {
+	for _, one := range view.InvalidatedIdentities[:min(len(view.InvalidatedIdentities), maxTheftRows)] {
 		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", safeText(one.Name))
 		if one.Kind == pki.KindClient.String() {
 			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", safeText(one.Name))
 		}
 		isTaken := one.Kind == pki.KindClient.String() && one.Name == "operator" ||
-			slices.ContainsFunc(view.Stay, func(other listedView) bool { return other.Name == one.Name && other.Kind == one.Kind })
+			slices.ContainsFunc(view.KeptNodes, func(other listedView) bool { return other.Name == one.Name && other.Kind == one.Kind })
 		if !isTaken && !slices.Contains(invitations, line) {
 			invitations = append(invitations, line)
 		}

@@ -29,7 +29,7 @@ func newTopCmd(e *env) *cobra.Command {
 			if !hasKeyboard || !hasScreen || e.json {
 				now := w.latestView()
 				return e.printResult(now, func(w io.Writer) {
-					for _, line := range (page{view: now, width: pipeWidth, now: now.Seen}).lines() {
+					for _, line := range (page{view: now, width: pipeWidth, now: now.SeenAt}).lines() {
 						fmt.Fprintln(w, line)
 					}
 				})

@@ -65,11 +65,11 @@ func (p page) headLines() []string {
 	h := p.view.Health
 	epoch := "no gossip key yet"
 	if h.Epoch > 0 {
-		epoch = fmt.Sprintf("epoch %d for %s", h.Epoch, formatAge(time.Duration(h.AgeSeconds)*time.Second+p.now.Sub(p.view.Seen)))
+		epoch = fmt.Sprintf("epoch %d for %s", h.Epoch, formatAge(time.Duration(h.AgeSeconds)*time.Second+p.now.Sub(p.view.SeenAt)))
 	}
 	lines := []string{fmt.Sprintf("%s at %s: %s; %s", safeText(h.Cluster), safeText(h.Node), membersText(h.Members), epoch)}
 	if p.view.Problem != "" {
-		return append(lines, fmt.Sprintf("NO ANSWER for %s: %s", formatAge(p.now.Sub(p.view.Seen)), safeText(p.view.Problem)))
+		return append(lines, fmt.Sprintf("NO ANSWER for %s: %s", formatAge(p.now.Sub(p.view.SeenAt)), safeText(p.view.Problem)))
 	}
 	if calm := h.summaryText(); calm != "" {
 		lines = append(lines, calm)
@@ -79,7 +79,7 @@ func (p page) headLines() []string {
 		word, problems = "TO DO: ", h.Advice
 	}
 	for _, problem := range problems[:min(len(problems), maxProblems)] {
-		text := word + safeText(strings.ReplaceAll(problem.What, "`", ""))
+		text := word + safeText(strings.ReplaceAll(problem.Description, "`", ""))
 		lines = append(lines, wrap(text, p.width, problemLines)...)
 	}
 	lines = append(lines, p.failedRunLines()...)
@@ -129,10 +129,10 @@ func (p page) memberLines(height int) []string {
 		if m.State == "away" && status == "left" {
 			status = m.State // the member is expected to return
 		}
-		if since, err := time.Parse(time.RFC3339, m.Since); err == nil && !isLive(m.Status) {
+		if since, err := time.Parse(time.RFC3339, m.ChangedAt); err == nil && !isLive(m.Status) {
 			status += " for " + roundAge(p.now.Sub(since))
 		}
-		if m.Flapping {
+		if m.IsFlapping {
 			status += ", flapping"
 		}
 		rtt := "-"
@@ -158,11 +158,11 @@ const maxCellWidth = 32
 
 func (p page) recentEventLines() []string {
 	lines := []string{"EVENTS (times in UTC)"}
-	if p.view.Missed != "" && p.view.Problem == "" {
-		lines[0] += ": " + safeText(p.view.Missed)
+	if p.view.MissingEventsReason != "" && p.view.Problem == "" {
+		lines[0] += ": " + safeText(p.view.MissingEventsReason)
 	}
 	for _, event := range p.view.Events {
-		lines = append(lines, event.Seen.UTC().Format(time.TimeOnly)+" "+outcomeText(p.view.Outcomes[event.EventID])+recordText(event))
+		lines = append(lines, event.SeenAt.UTC().Format(time.TimeOnly)+" "+outcomeText(p.view.Outcomes[event.EventID])+recordText(event))
 	}
 	return lines
 }
@@ -175,9 +175,9 @@ func outcomeText(hosts []hostOutcome) string {
 		switch {
 		case h.Failures > 0:
 			failed = append(failed, safeText(h.Node))
-		case h.Waiting > 0:
+		case h.WaitingCount > 0:
 			busy++
-		case h.Dropped+h.Removed > 0:
+		case h.DroppedCount+h.RemovedCount > 0:
 			dropped++
 		case h.Runs > 0:
 			ran++

@@ -25,7 +25,7 @@ func topPage(more int) page {
 	members.Members[2].Status = "failed"
 	answers.problems = []*secgossipv1.Problem{{What: "no answer from d", Next: "look there", Unanswered: true}}
 	return page{now: now, width: 80, height: 24, view: clusterView{
-		Seen: now, Health: healthOf(answers, now), Members: watchMembers(members.GetMembers(), "a"),
+		SeenAt: now, Health: healthOf(answers, now), Members: watchMembers(members.GetMembers(), "a"),
 	}}
 }
 
@@ -66,7 +66,7 @@ func TestTopShowsAdviceIfThereAreNoWarnings(t *testing.T) {
 	} {
 		answers := healthyAnswers(time.Now())
 		answers.problems = test.problems
-		p := page{now: time.Now(), width: 80, height: 24, view: clusterView{Seen: time.Now(), Health: healthOf(answers, time.Now())}}
+		p := page{now: time.Now(), width: 80, height: 24, view: clusterView{SeenAt: time.Now(), Health: healthOf(answers, time.Now())}}
 		if got := p.headLines(); len(got) < 2 || got[1] != test.says {
 			t.Errorf("got %q, want %q", got, test.says)
 		}
@@ -75,7 +75,7 @@ func TestTopShowsAdviceIfThereAreNoWarnings(t *testing.T) {
 
 func TestTopShowsTheOutputOfFailedHandlers(t *testing.T) {
 	p := topPage(0)
-	run := runView{Started: true, Event: "user", Name: "deploy", ExitCode: 1, Stdout: []byte("begin\n"), Stderr: []byte("one\n\tdisk\x1b[2J full\r\n")}
+	run := runView{HasStarted: true, Event: "user", Name: "deploy", ExitCode: 1, Stdout: []byte("begin\n"), Stderr: []byte("one\n\tdisk\x1b[2J full\r\n")}
 	other := run
 	other.Stdout = []byte("other\n")
 	p.view.failedRuns = mergeFailedRuns([]failingRun{viewOfFailedRun("d", run), viewOfFailedRun("c", other), viewOfFailedRun("b", run), viewOfFailedRun("b", run)})
@@ -92,9 +92,9 @@ func TestTopShowsTheOutcomeOfAnEvent(t *testing.T) {
 	p.view.Events = addEvents(nil, []*secgossipv1.EventRecord{userRecord("v1")})
 	for want, hosts := range map[string][]hostOutcome{
 		"":                                {{Node: "a"}, {Node: "b"}},
-		"[running on 1, ran on 1] ":       {{Node: "a", Waiting: 1}, {Node: "b", Runs: 2}},
-		"[dropped on 2, ran on 1] ":       {{Node: "a", Runs: 1, Dropped: 1}, {Node: "b", Removed: 1}, {Node: "c", Runs: 1}},
-		"[FAILED on a, ran on 1] ":        {{Node: "a", Waiting: 1, Runs: 1, Failures: 1}, {Node: "b", Runs: 1}},
+		"[running on 1, ran on 1] ":       {{Node: "a", WaitingCount: 1}, {Node: "b", Runs: 2}},
+		"[dropped on 2, ran on 1] ":       {{Node: "a", Runs: 1, DroppedCount: 1}, {Node: "b", RemovedCount: 1}, {Node: "c", Runs: 1}},
+		"[FAILED on a, ran on 1] ":        {{Node: "a", WaitingCount: 1, Runs: 1, Failures: 1}, {Node: "b", Runs: 1}},
 		"[FAILED on a, b, c and 1 more] ": {{Node: "a", Failures: 1}, {Node: "b", Failures: 1}, {Node: "c", Failures: 1}, {Node: "d", Failures: 1}},
 	} {
 		p.view.Outcomes = map[string][]hostOutcome{p.view.Events[0].EventID: hosts}
@@ -130,8 +130,8 @@ func TestTopFitsEveryTerminalWithHostileText(t *testing.T) {
 	p := topPage(3)
 	for i, text := range hostiletext.Texts(1, 300, "canary") {
 		p.view.Members[0].Name, p.view.Members[1].Tags = text, map[string]string{text: text}
-		p.view.Problem, p.view.Missed = strings.Repeat(text, i%2), text
-		p.view.Health.Warnings[0].What = text
+		p.view.Problem, p.view.MissingEventsReason = strings.Repeat(text, i%2), text
+		p.view.Health.Warnings[0].Description = text
 		p.view.failedRuns = []failingRun{viewOfFailedRun(text, runView{Event: text, Error: text, Stdout: []byte(text)})}
 		p.view.Events = addEvents(p.view.Events, []*secgossipv1.EventRecord{userRecord(text)})
 		p.width, p.height = i%90, i%40

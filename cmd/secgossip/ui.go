@@ -61,13 +61,13 @@ func newUICmd(e *env) *cobra.Command {
 // pageView is the JSON data that the browser page receives.
 type pageView struct {
 	clusterView
-	Members     []mappedMember  `json:"members"`
-	Failing     []failingRun    `json:"failing"`
-	Events      []eventView     `json:"events"`
-	Values      []*valueView    `json:"values"`
-	Authorities []authorityView `json:"authorities"`
-	Refused     []string        `json:"refused"`
-	May         []string        `json:"may"` // permitted actions; "event" is the only action
+	Members        []mappedMember  `json:"members"`
+	FailingRuns    []failingRun    `json:"failing"`
+	Events         []eventView     `json:"events"`
+	Values         []*valueView    `json:"values"`
+	Authorities    []authorityView `json:"authorities"`
+	Refusals       []string        `json:"refused"`
+	AllowedActions []string        `json:"may"` // permitted actions; "event" is the only action
 }
 
 type mappedMember struct {
@@ -82,14 +82,14 @@ type eventView struct {
 }
 
 type authorityView struct {
-	Name    string    `json:"name"`
-	Class   string    `json:"class"`
-	Until   time.Time `json:"until"`
-	Overdue bool      `json:"overdue"`
+	Name      string    `json:"name"`
+	Class     string    `json:"class"`
+	ExpiresAt time.Time `json:"until"`
+	IsOverdue bool      `json:"overdue"`
 }
 
 func pageOf(now clusterView, mayFire bool) pageView {
-	out := pageView{clusterView: now, Values: now.values, Members: mapMembers(now.Members), Failing: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{}, Refused: append([]string{}, now.warningLines...), May: []string{}}
+	out := pageView{clusterView: now, Values: now.values, Members: mapMembers(now.Members), FailingRuns: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{}, Refusals: append([]string{}, now.warningLines...), AllowedActions: []string{}}
 	for _, event := range now.Events {
 		text, title := recordText(event), ""
 		if event.Type == "user" {
@@ -102,7 +102,7 @@ func pageOf(now clusterView, mayFire bool) pageView {
 		out.Authorities = append(out.Authorities, authorityView{a.GetName(), a.GetClass(), a.GetCertificate().GetUntil().AsTime(), a.GetCertificate().GetOverdue()})
 	}
 	if mayFire {
-		out.May = append(out.May, "event")
+		out.AllowedActions = append(out.AllowedActions, "event")
 	}
 	return out
 }

@@ -23,18 +23,18 @@ var errValuesIgnored = errors.New("some hosts have an older version that ignores
 
 // valueView is the JSON output for a value.
 type valueView struct {
-	Name    string    `json:"name"`
-	Value   string    `json:"value"`                  // empty after unset
-	Base64  []byte    `json:"value_base64,omitempty"` // only if the value is not UTF-8
-	ID      string    `json:"id"`
-	Number  uint64    `json:"number"`
-	SetBy   string    `json:"set_by"`
-	SetAt   time.Time `json:"set_at"`
-	Revoked bool      `json:"client_evicted"`
+	Name      string    `json:"name"`
+	Value     string    `json:"value"`                  // empty after unset
+	Base64    []byte    `json:"value_base64,omitempty"` // only if the value is not UTF-8
+	ID        string    `json:"id"`
+	Number    uint64    `json:"number"`
+	SetBy     string    `json:"set_by"`
+	SetAt     time.Time `json:"set_at"`
+	IsRevoked bool      `json:"client_evicted"`
 
-	Replaces *valueView       `json:"replaces,omitempty"`
-	Older    []string         `json:"too_old,omitempty"`
-	Hosts    *[]hostValueView `json:"hosts,omitempty"` // only for `get` and `set --wait`
+	ReplacedValue *valueView       `json:"replaces,omitempty"`
+	OlderNodes    []string         `json:"too_old,omitempty"`
+	Hosts         *[]hostValueView `json:"hosts,omitempty"` // only for `get` and `set --wait`
 }
 
 func newValueView(v *secgossipv1.Value) *valueView {
@@ -43,7 +43,7 @@ func newValueView(v *secgossipv1.Value) *valueView {
 	}
 	view := &valueView{
 		Name: v.GetName(), Value: string(v.GetText()), ID: v.GetId(), Number: v.GetNumber(),
-		SetBy: v.GetPrincipal(), SetAt: v.GetTime().AsTime(), Revoked: v.GetRevoked(),
+		SetBy: v.GetPrincipal(), SetAt: v.GetTime().AsTime(), IsRevoked: v.GetRevoked(),
 	}
 	if !utf8.Valid(v.GetText()) {
 		view.Base64 = v.GetText()
@@ -150,15 +150,15 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 	}
 	e.recordChange("the value of %s was changed", req.Name)
 	view := newValueView(answer.GetValue())
-	view.Replaces, view.Older = newValueView(answer.GetFormer()), answer.GetOlderNodes()
+	view.ReplacedValue, view.OlderNodes = newValueView(answer.GetFormer()), answer.GetOlderNodes()
 	e.printText("%s", view.summary())
 	if wait > 0 {
 		return e.awaitValue(ctx, s, answer.GetValue(), view, wait)
 	}
-	if err := e.printJSON(view); err != nil || len(view.Older) == 0 || req.Unset {
+	if err := e.printJSON(view); err != nil || len(view.OlderNodes) == 0 || req.Unset {
 		return err
 	}
-	return &home.Problem{Err: fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.Older, ", "))), Next: upgradeForValues}
+	return &home.Problem{Err: fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.OlderNodes, ", "))), Next: upgradeForValues}
 }
 
 const upgradeForValues = "upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with `secgossip event --node NODE NAME VALUE`"
@@ -166,14 +166,14 @@ const upgradeForValues = "upgrade secgossip there, and then add the handler for 
 // summary returns the line that set and unset print.
 func (v *valueView) summary() string {
 	switch {
-	case v.Value == "" && v.Replaces == nil:
+	case v.Value == "" && v.ReplacedValue == nil:
 		return fmt.Sprintf("%s had no value.", v.Name)
 	case v.Value == "":
-		return fmt.Sprintf("%s is unset. It was %s.", v.Name, v.Replaces.describe())
-	case v.Replaces == nil:
+		return fmt.Sprintf("%s is unset. It was %s.", v.Name, v.ReplacedValue.describe())
+	case v.ReplacedValue == nil:
 		return fmt.Sprintf("%s is %s.", v.Name, safeText(v.Value))
 	}
-	return fmt.Sprintf("%s is %s. It was %s.", v.Name, safeText(v.Value), v.Replaces.describe())
+	return fmt.Sprintf("%s is %s. It was %s.", v.Name, safeText(v.Value), v.ReplacedValue.describe())
 }
 
 // explainValueError adds the next step to an error of a call about values.

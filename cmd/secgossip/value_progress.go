@@ -53,7 +53,7 @@ func (e *env) listValues(ctx context.Context, s *session) error {
 	for _, v := range listed.GetValues() {
 		view := newValueView(v)
 		by := safeText(view.SetBy)
-		if view.Revoked {
+		if view.IsRevoked {
 			by += " (evicted)"
 		}
 		views = append(views, view)
@@ -79,7 +79,7 @@ func (e *env) showValue(ctx context.Context, s *session, name string) error {
 	}
 	view := newValueView(value)
 	view.addHosts(hosts)
-	if view.Revoked {
+	if view.IsRevoked {
 		e.warn(fmt.Sprintf("client %s was evicted, so no host starts this value any more. If it is right, set it again", safeText(view.SetBy)))
 	}
 	return e.printResult(view, func(w io.Writer) {
@@ -144,7 +144,7 @@ func (v *valueView) hostRows() [][]string {
 			state += "; a later event failed or had no payload"
 		case h.State == completion.StateDone && h.Value != v.Value:
 			state += "; an event ran afterwards"
-		case h.State == client.StateOff && !v.Revoked:
+		case h.State == client.StateOff && !v.IsRevoked:
 			state += fmt.Sprintf("; runs %s when it returns", v.Value)
 		case h.State == client.StateOlder:
 			state += ", ignores values"

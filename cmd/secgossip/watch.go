@@ -32,12 +32,12 @@ const (
 
 // clusterView is a snapshot of the cluster as one agent sees it.
 type clusterView struct {
-	Seen    time.Time       `json:"seen"`    // time of the agent's last answer; zero before the first answer
-	Problem string          `json:"problem"` // error of the last call to the agent; empty after a success
-	Health  healthView      `json:"health"`
-	Members []watchedMember `json:"members"`
-	Events  []recordView    `json:"events"` // recent events, newest first
-	Missed  string          `json:"missed"` // reason why events are missing; empty if Events is complete
+	SeenAt              time.Time       `json:"seen"`    // time of the agent's last answer; zero before the first answer
+	Problem             string          `json:"problem"` // error of the last call to the agent; empty after a success
+	Health              healthView      `json:"health"`
+	Members             []watchedMember `json:"members"`
+	Events              []recordView    `json:"events"` // recent events, newest first
+	MissingEventsReason string          `json:"missed"` // reason why events are missing; empty if Events is complete
 
 	Outcomes map[string][]hostOutcome `json:"outcomes"` // handler results of recent events, keyed by event ID
 
@@ -54,12 +54,12 @@ func (w clusterView) memberViews() []memberView {
 // watchedMember is a member with the additional details that top and ui display.
 type watchedMember struct {
 	memberView
-	Presence string    `json:"presence"` // status in words, and since when the member is absent
-	Flapping bool      `json:"flapping"`
-	Keeper   bool      `json:"keeper"`
-	RTT      *float64  `json:"rtt_s"` // estimated round-trip time from the agent; null if unknown
-	Until    time.Time `json:"until"` // expiry of the member's certificate
-	Overdue  bool      `json:"overdue"`
+	Presence   string    `json:"presence"` // status in words, and since when the member is absent
+	IsFlapping bool      `json:"flapping"`
+	Keeper     bool      `json:"keeper"`
+	RTT        *float64  `json:"rtt_s"` // estimated round-trip time from the agent; null if unknown
+	ExpiresAt  time.Time `json:"until"` // expiry of the member's certificate
+	IsOverdue  bool      `json:"overdue"`
 
 	coordinate *coordinate.Coordinate
 }
@@ -107,7 +107,7 @@ func (w *watcher) askStatus(ctx context.Context) error {
 			now.Problem = errorText(w.session.explainCallError(err))
 			return
 		}
-		now.Seen, now.Health, now.Members = time.Now(), health, watchMembers(members.GetMembers(), health.Node)
+		now.SeenAt, now.Health, now.Members = time.Now(), health, watchMembers(members.GetMembers(), health.Node)
 		now.authorities = members.GetAuthorities()
 	})
 	return err
@@ -117,7 +117,7 @@ func (w *watcher) askStatus(ctx context.Context) error {
 func (w *watcher) run(ctx context.Context) {
 	var beside sync.WaitGroup
 	beside.Go(func() {
-		w.keepStreaming(ctx, w.readEvents, func(now *clusterView, problem string) { now.Missed = problem })
+		w.keepStreaming(ctx, w.readEvents, func(now *clusterView, problem string) { now.MissingEventsReason = problem })
 	})
 	beside.Go(func() { w.askOutcomes(ctx) })
 	beside.Go(func() { w.pollFailedRuns(ctx) })
@@ -164,8 +164,8 @@ func (w *watcher) readEvents(ctx context.Context) error {
 				now.Events = nil // after a reconnect, the history contains these events again
 			}
 			isFirst = false
-			if now.Missed = ""; batch.GetDropped() > 0 {
-				now.Missed = "too many events: some are not shown"
+			if now.MissingEventsReason = ""; batch.GetDropped() > 0 {
+				now.MissingEventsReason = "too many events: some are not shown"
 			}
 			now.Events = addEvents(now.Events, batch.GetRecords())
 		})
@@ -230,12 +230,12 @@ func (w clusterView) mergeOutcomes(ids []outcome.ID, answers [][]hostOutcome) ma
 // isEventFinished reports whether all live members have reported the end of their handler runs for an event. After one
 // hour, any answer is final.
 func isEventFinished(event recordView, hosts []hostOutcome, members []watchedMember) bool {
-	if hosts == nil || time.Since(event.Seen) > time.Hour {
+	if hosts == nil || time.Since(event.SeenAt) > time.Hour {
 		return hosts != nil
 	}
 	return !slices.ContainsFunc(members, func(m watchedMember) bool {
 		i, hasAnswered := slices.BinarySearchFunc(hosts, m.Name, func(h hostOutcome, name string) int { return cmp.Compare(h.Node, name) })
-		return isLive(m.Status) && (!hasAnswered || hosts[i].Waiting > 0)
+		return isLive(m.Status) && (!hasAnswered || hosts[i].WaitingCount > 0)
 	})
 }
 
@@ -260,8 +260,8 @@ func watchMembers(members []*secgossipv1.Member, self string) []watchedMember {
 	var here *coordinate.Coordinate
 	for i, m := range members {
 		out[i] = watchedMember{
-			memberView: viewOfMember(m), Flapping: m.GetFlapping(), Keeper: m.GetKeeper(),
-			Until: m.GetCertificate().GetUntil().AsTime(), Overdue: m.GetCertificate().GetOverdue(),
+			memberView: viewOfMember(m), IsFlapping: m.GetFlapping(), Keeper: m.GetKeeper(),
+			ExpiresAt: m.GetCertificate().GetUntil().AsTime(), IsOverdue: m.GetCertificate().GetOverdue(),
 			coordinate: coordinateOf(m.GetCoordinate()),
 		}
 		if m.GetName() == self {
@@ -281,10 +281,10 @@ func watchMembers(members []*secgossipv1.Member, self string) []watchedMember {
 // presenceText describes the status of a member, and since when the member is absent.
 func presenceText(m watchedMember) string {
 	text := statusText(m.memberView)
-	if since, err := time.Parse(time.RFC3339, m.Since); err == nil && !isLive(m.Status) {
+	if since, err := time.Parse(time.RFC3339, m.ChangedAt); err == nil && !isLive(m.Status) {
 		text += " since " + since.Format("2006-01-02 15:04 UTC")
 	}
-	if m.Flapping {
+	if m.IsFlapping {
 		text += ", flapping"
 	}
 	return text

@@ -19,7 +19,7 @@ func TestWatcherReopensAStreamUnlessAGrantIsMissing(t *testing.T) {
 					cancel()
 				}
 				return connect.NewError(code, "no").WithRemote()
-			}, func(now *clusterView, problem string) { now.Missed = problem })
+			}, func(now *clusterView, problem string) { now.MissingEventsReason = problem })
 			if cancel(); opened != want {
 				t.Errorf("after %v: opened %d times, want %d", code, opened, want)
 			}

@@ -91,7 +91,7 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 		ours.Close()
 		return nil, begun.err
 	}
-	return &runner.Network{Pipe: ours, Exited: exited, OwnMounts: begun.ownMounts, Kill: func() {
+	return &runner.Network{Pipe: ours, ExitCh: exited, OwnMounts: begun.ownMounts, Kill: func() {
 		_ = begun.proc.Kill() // the process may have exited
 	}}, nil
 }

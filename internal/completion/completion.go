@@ -48,10 +48,10 @@ type Record struct {
 // next retry.
 type Progress struct {
 	Record
-	Present Value     // the value of the latest call of Claim
-	IsBusy  bool      // a run is queued or has started
-	Failure string    // why the latest run for the present value failed; empty if none failed
-	NextRun time.Time // earliest time of the next run after a failure
+	CurrentValue Value     // the value of the latest call of Claim
+	IsBusy       bool      // a run is queued or has started
+	Failure      string    // why the latest run for the present value failed; empty if none failed
+	NextRun      time.Time // earliest time of the next run after a failure
 
 	failures int
 }
@@ -78,7 +78,7 @@ func (t *Tracker) progressLocked(name string) *Progress {
 	return t.byName[name]
 }
 
-func (p *Progress) highestNumber() uint64 { return max(p.Number, p.Present.Number) }
+func (p *Progress) highestNumber() uint64 { return max(p.Number, p.CurrentValue.Number) }
 
 // isAfter reports whether number is higher than other. It returns false if number is more than maxAhead ahead of
 // now.
@@ -92,8 +92,8 @@ func (t *Tracker) Claim(present Value, now time.Time) (isDue bool, next time.Tim
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.progressLocked(present.Name)
-	if p.Present != present {
-		p.Present, p.failures, p.Failure, p.NextRun = present, 0, "", time.Time{}
+	if p.CurrentValue != present {
+		p.CurrentValue, p.failures, p.Failure, p.NextRun = present, 0, "", time.Time{}
 	}
 	switch {
 	case p.IsBusy || p.ID == present.ID:
@@ -117,7 +117,7 @@ func (t *Tracker) End(v Value, text []byte, failure string, now time.Time) {
 	switch {
 	case failure == "":
 		p.Record, p.Failure, p.NextRun = Record{v, text}, "", time.Time{}
-	case v == p.Present:
+	case v == p.CurrentValue:
 		pause := min(firstPause<<min(p.failures, 16), maxPause)
 		p.failures, p.Failure, p.NextRun = p.failures+1, failure, now.Add(pause-rand.N(pause/2))
 	}
@@ -138,7 +138,7 @@ func (t *Tracker) IsSuperseded(name string, ltime uint64, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[name]
-	return p != nil && (isAfter(p.Number, ltime, now) || isAfter(p.Present.Number, ltime, now))
+	return p != nil && (isAfter(p.Number, ltime, now) || isAfter(p.CurrentValue.Number, ltime, now))
 }
 
 // NoteEvent records a run for an event with the name of a value. payload is nil if the run failed. NoteEvent reports

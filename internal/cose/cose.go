@@ -54,11 +54,11 @@ var protectedPrefix = []byte{0xa2, 0x01, 0x27, 0x04, 0x50}
 
 // sign1 is the CBOR array of a COSE_Sign1, without the tag.
 type sign1 struct {
-	_           struct{} `cbor:",toarray"`
-	Protected   []byte
-	Unprotected struct{}
-	Payload     []byte
-	Signature   []byte
+	_                 struct{} `cbor:",toarray"`
+	ProtectedHeader   []byte
+	UnprotectedHeader struct{}
+	Payload           []byte
+	Signature         []byte
 }
 
 // tagSign1 is the encoding of CBOR tag 18.
@@ -96,14 +96,14 @@ func Parse(raw []byte) (Message, error) {
 	if err := Unmarshal(raw[1:], &parts); err != nil {
 		return Message{}, err
 	}
-	if len(parts.Protected) != len(protectedPrefix)+KeyIDSize || !bytes.HasPrefix(parts.Protected, protectedPrefix) {
+	if len(parts.ProtectedHeader) != len(protectedPrefix)+KeyIDSize || !bytes.HasPrefix(parts.ProtectedHeader, protectedPrefix) {
 		return Message{}, errors.New("unexpected protected header")
 	}
 	if len(parts.Signature) != ed25519.SignatureSize {
 		return Message{}, errors.New("unexpected signature length")
 	}
 	return Message{
-		KeyID:     KeyID(parts.Protected[len(protectedPrefix):]),
+		KeyID:     KeyID(parts.ProtectedHeader[len(protectedPrefix):]),
 		Payload:   parts.Payload,
 		Signature: [ed25519.SignatureSize]byte(parts.Signature),
 	}, nil
@@ -168,7 +168,7 @@ func toBeSigned(protected, context, payload []byte) []byte {
 }
 
 func appendSign1(protected, payload, signature []byte) ([]byte, error) {
-	body, err := encoder.Marshal(sign1{Protected: protected, Payload: payload, Signature: signature})
+	body, err := encoder.Marshal(sign1{ProtectedHeader: protected, Payload: payload, Signature: signature})
 	if err != nil {
 		return nil, err
 	}

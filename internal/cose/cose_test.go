@@ -11,7 +11,7 @@ import (
 
 type claims struct {
 	Name string   `cbor:"1,keyasint"`
-	When uint64   `cbor:"2,keyasint"`
+	Time uint64   `cbor:"2,keyasint"`
 	List []string `cbor:"3,keyasint,omitempty"`
 }
 
@@ -21,7 +21,7 @@ func testKey(seed byte) ed25519.PrivateKey {
 
 func signTestMessage(t testing.TB) (raw, context, payload []byte) {
 	t.Helper()
-	payload, err := Marshal(claims{Name: "web-1", When: 1_700_000_000, List: []string{"a", "b"}})
+	payload, err := Marshal(claims{Name: "web-1", Time: 1_700_000_000, List: []string{"a", "b"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -48,9 +48,9 @@ type File struct {
 
 // entry describes a File in the list of changes.
 type entry struct {
-	Name    string `json:"name"`
-	Removed bool   `json:"removed,omitempty"`
-	Sum     string `json:"sha256"` // hash of the new content, or of the content to remove
+	Name      string `json:"name"`
+	IsRemoved bool   `json:"removed,omitempty"`
+	Sum       string `json:"sha256"` // hash of the new content, or of the content to remove
 }
 
 // transaction holds the open list of changes of a folder.
@@ -179,15 +179,15 @@ func (t *transaction) commit(files []File) error {
 	var entries []entry
 	var changed []File
 	for _, f := range files {
-		e := entry{Name: f.Name, Sum: hashContent(f.Content), Removed: f.Content == nil}
+		e := entry{Name: f.Name, Sum: hashContent(f.Content), IsRemoved: f.Content == nil}
 		former, err := hashFile(t.pathInFolder(e)) // an unreadable file can still be replaced
-		if e.Removed {
+		if e.IsRemoved {
 			if err != nil {
 				return err
 			}
 			e.Sum = former
 		}
-		if e.Removed && former != "" || !e.Removed && former != e.Sum {
+		if e.IsRemoved && former != "" || !e.IsRemoved && former != e.Sum {
 			entries, changed = append(entries, e), append(changed, f)
 		}
 	}
@@ -316,7 +316,7 @@ func (t *transaction) renameStaged() error {
 	for _, e := range t.entries {
 		path, staged := t.pathInFolder(e), t.stagedPath(e)
 		from := staged
-		if e.Removed {
+		if e.IsRemoved {
 			from = path
 		}
 		sum, err := hashFile(from)
@@ -325,9 +325,9 @@ func (t *transaction) renameStaged() error {
 		}
 		do := func() error { return os.Rename(staged, path) }
 		switch {
-		case !fileExists(from), e.Removed && sum != e.Sum:
+		case !fileExists(from), e.IsRemoved && sum != e.Sum:
 			continue // an earlier attempt has done this step
-		case e.Removed:
+		case e.IsRemoved:
 			do = func() error { return os.Remove(path) }
 		case sum != e.Sum: // written by a later transaction or by another user
 			do = func() error { return os.Remove(staged) }
@@ -343,7 +343,7 @@ func (t *transaction) renameStaged() error {
 // has brought back the list of a finished transaction.
 func (t *transaction) isComplete() (bool, error) {
 	for _, e := range t.entries {
-		if e.Removed {
+		if e.IsRemoved {
 			continue
 		}
 		sum, err := hashFile(t.stagedPath(e))
@@ -363,7 +363,7 @@ func (t *transaction) isComplete() (bool, error) {
 // isInPlace reports whether the change e has already been applied.
 func (t *transaction) isInPlace(e entry) (bool, error) {
 	sum, err := hashFile(t.pathInFolder(e))
-	return (sum == e.Sum) != e.Removed, err
+	return (sum == e.Sum) != e.IsRemoved, err
 }
 
 // syncFolders syncs the folders of all changed files, and the transaction's folder, which may have a new

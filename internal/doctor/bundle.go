@@ -18,15 +18,15 @@ import (
 // known public settings, the metadata of files, and the log without handler output. Encode also redacts
 // secrets that got in indirectly, such as a password in a handler's command line that an error quotes.
 type Bundle struct {
-	Created  string   `json:"made"`
-	Release  string   `json:"release"`
-	System   string   `json:"system"`
-	Findings any      `json:"found"`
-	Settings []string `json:"settings"` // lines of the settings files
-	Files    []string `json:"files"`    // mode, owner, size and path of each file
-	Info     any      `json:"info"`
-	Members  any      `json:"members"`
-	Log      []string `json:"log"`
+	CreatedAt string   `json:"made"`
+	Release   string   `json:"release"`
+	System    string   `json:"system"`
+	Findings  any      `json:"found"`
+	Settings  []string `json:"settings"` // lines of the settings files
+	Files     []string `json:"files"`    // mode, owner, size and path of each file
+	Info      any      `json:"info"`
+	Members   any      `json:"members"`
+	Log       []string `json:"log"`
 
 	secrets []string // words that Encode redacts
 }

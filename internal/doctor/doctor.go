@@ -32,10 +32,10 @@ const (
 
 // Finding is one problem, with its cause and the next step.
 type Finding struct {
-	Check string `json:"check"` // category, such as Settings or Disk
-	What  string `json:"what"`
-	Cause string `json:"cause"`
-	Next  string `json:"next"` // next step, in the format of package shell
+	Check       string `json:"check"` // category, such as Settings or Disk
+	Description string `json:"what"`
+	Cause       string `json:"cause"`
+	NextStep    string `json:"next"` // next step, in the format of package shell
 }
 
 // splitErrors returns the individual errors that errors.Join has combined in err.

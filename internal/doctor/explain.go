@@ -64,32 +64,32 @@ var remediesByCheck = map[string][]remedy{
 // explainFinding converts the error of a check to a Finding.
 func (h *host) explainFinding(check string, err error) Finding {
 	what, command := splitCommand(err.Error())
-	f := Finding{Check: check, What: what}
+	f := Finding{Check: check, Description: what}
 	for _, r := range slices.Concat(remedies, remediesByCheck[check], []remedy{{cause: "see the log of the agent"}}) {
 		if r.target != nil && !errors.Is(err, r.target) {
 			continue
 		}
 		f.Check, f.Cause = cmp.Or(r.check, check), r.cause
 		if r.hint != nil {
-			f.Next = r.hint(h)
+			f.NextStep = r.hint(h)
 		}
 		break
 	}
 	if file := h.settings.FileOf(err.Error()); file != "" {
-		f.Next = strings.ReplaceAll(f.Next, h.homeDir.Config(), file)
+		f.NextStep = strings.ReplaceAll(f.NextStep, h.homeDir.Config(), file)
 	} else if folder := h.homeDir.Handlers(); check == Handlers && strings.Contains(what, folder+"/") {
 		// No settings file names a program in the folder of handlers.
-		f.Next = strings.ReplaceAll(f.Next, h.homeDir.Config(), folder)
+		f.NextStep = strings.ReplaceAll(f.NextStep, h.homeDir.Config(), folder)
 	}
 	// Prefer a command in the error itself, because it refers to the affected file.
-	if f.Next == "" || command != "" {
+	if f.NextStep == "" || command != "" {
 		own := slices.DeleteFunc([]string{command, shell.StepOf(err)}, func(text string) bool { return text == "" })
-		f.Next = h.fillNodeName(strings.Join(own, "; "))
+		f.NextStep = h.fillNodeName(strings.Join(own, "; "))
 	}
-	if rest, holder, found := strings.Cut(f.Next, "; it is taken by "); found {
+	if rest, holder, found := strings.Cut(f.NextStep, "; it is taken by "); found {
 		_, pid, _ := strings.Cut(holder, ", process ")
 		_, instead, _ := strings.Cut(rest, "stop it, or ")
-		f.Cause, f.Next = holder+", listens there", fmt.Sprintf("`kill %s` ends it. Or %s", pid, instead)
+		f.Cause, f.NextStep = holder+", listens there", fmt.Sprintf("`kill %s` ends it. Or %s", pid, instead)
 	}
 	return f
 }
@@ -206,7 +206,7 @@ func Explain(err error) Finding { return new(host).explainFinding(Limits, err) }
 func StoppedFinding(at home.Home, busy bool) Finding {
 	f := Finding{Agent, "the agent of this host does not run", "it was never started, or it was stopped", startAgentHint(at)}
 	if busy {
-		f.Cause, f.Next = "the problems above, or it was never started", "fix the problems above, and then "+f.Next
+		f.Cause, f.NextStep = "the problems above, or it was never started", "fix the problems above, and then "+f.NextStep
 	}
 	return f
 }

@@ -28,7 +28,7 @@ func TestNextStepNamesTheFileWithTheMistake(t *testing.T) {
 		}
 		found, _ := Host(t.Context(), at, time.Now())
 		i := slices.IndexFunc(found, func(f Finding) bool { return f.Check == check })
-		if i < 0 || !strings.Contains(found[i].Next, file) || strings.Contains(found[i].Next, at.Config()) {
+		if i < 0 || !strings.Contains(found[i].NextStep, file) || strings.Contains(found[i].NextStep, at.Config()) {
 			t.Errorf("%s: got %+v, want a next step with %s", text, found, file)
 		}
 	}
@@ -45,7 +45,7 @@ func TestNextStepForAHandlerOfTheFolderNamesNoSettingsFile(t *testing.T) {
 		}
 		found, _ := Host(t.Context(), at, time.Now())
 		i := slices.IndexFunc(found, func(f Finding) bool { return f.Check == Handlers })
-		if i < 0 || !strings.Contains(found[i].Next, at.Handlers()) || strings.Contains(found[i].Next, at.Config()) {
+		if i < 0 || !strings.Contains(found[i].NextStep, at.Handlers()) || strings.Contains(found[i].NextStep, at.Config()) {
 			t.Errorf("%q: got %+v, want a next step with %s", script, found, at.Handlers())
 		}
 	}

@@ -41,9 +41,9 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 	if owner, ok := at.OtherOwner(); ok {
 		// Report the owner once, instead of an error for each file.
 		h.findings = append(h.findings, Finding{
-			Check: Permissions, What: fmt.Sprintf("%s belongs to user %s, and this is root", at, owner),
-			Cause: "the agent is started as that user; or the files kept their owner when they were copied from another host",
-			Next:  fmt.Sprintf("`sudo -u %s secgossip --home %s doctor` checks as that user. If root starts the agent, `chown -R 0:0 %s`", owner, h.dir(), h.dir()),
+			Check: Permissions, Description: fmt.Sprintf("%s belongs to user %s, and this is root", at, owner),
+			Cause:    "the agent is started as that user; or the files kept their owner when they were copied from another host",
+			NextStep: fmt.Sprintf("`sudo -u %s secgossip --home %s doctor` checks as that user. If root starts the agent, `chown -R 0:0 %s`", owner, h.dir(), h.dir()),
 		})
 		all = agent.Findings{Limits: all.Limits, Addresses: all.Addresses}
 	}
@@ -88,14 +88,14 @@ func (h *host) checkExpiry(now time.Time) {
 		return
 	}
 	f := Finding{
-		Check: Certificate,
-		What:  fmt.Sprintf("the certificate of %s ends at %s", h.node, formatDate(h.credential.NotAfter)),
-		Cause: "this host was off, or its agent reaches no keeper, which would renew it",
-		Next:  "start the agent and make sure that a keeper runs, so that the certificate is renewed automatically",
+		Check:       Certificate,
+		Description: fmt.Sprintf("the certificate of %s ends at %s", h.node, formatDate(h.credential.NotAfter)),
+		Cause:       "this host was off, or its agent reaches no keeper, which would renew it",
+		NextStep:    "start the agent and make sure that a keeper runs, so that the certificate is renewed automatically",
 	}
 	if now.After(h.credential.NotAfter) {
-		f.What = fmt.Sprintf("the certificate of %s has expired, at %s", h.node, formatDate(h.credential.NotAfter))
-		f.Next = fmt.Sprintf("start the agent and make sure that a keeper runs: until %s, the certificate is renewed automatically", formatDate(h.credential.NotAfter.Add(pki.ReturnTime)))
+		f.Description = fmt.Sprintf("the certificate of %s has expired, at %s", h.node, formatDate(h.credential.NotAfter))
+		f.NextStep = fmt.Sprintf("start the agent and make sure that a keeper runs: until %s, the certificate is renewed automatically", formatDate(h.credential.NotAfter.Add(pki.ReturnTime)))
 	}
 	h.findings = append(h.findings, f)
 }
@@ -114,8 +114,8 @@ func (h *host) checkSpace(dir home.StateDir) {
 		what = fmt.Sprintf("the disk of %s has no free inodes", dir)
 	}
 	h.findings = append(h.findings, Finding{
-		Check: Disk, What: what, Cause: "the disk is full",
-		Next: fmt.Sprintf("free some space: `df -h %[1]s` shows the disk usage, and `du -xh %[1]s | sort -h | tail` shows the largest folders", shell.Quote(string(dir))),
+		Check: Disk, Description: what, Cause: "the disk is full",
+		NextStep: fmt.Sprintf("free some space: `df -h %[1]s` shows the disk usage, and `du -xh %[1]s | sort -h | tail` shows the largest folders", shell.Quote(string(dir))),
 	})
 }
 
@@ -148,13 +148,13 @@ func (h *host) resolveJoinNames(ctx context.Context, chosen settings.Settings) {
 
 func (h *host) nameFinding(place string, err error) Finding {
 	f := Finding{
-		Check: Names, What: fmt.Sprintf("the agent should join through %s, which cannot be looked up: %v", place, err),
-		Cause: "the name is mistyped, or is not known to the name servers of this host",
-		Next:  fmt.Sprintf("correct it in %s, or use the IP address there", h.homeDir.Config()),
+		Check: Names, Description: fmt.Sprintf("the agent should join through %s, which cannot be looked up: %v", place, err),
+		Cause:    "the name is mistyped, or is not known to the name servers of this host",
+		NextStep: fmt.Sprintf("correct it in %s, or use the IP address there", h.homeDir.Config()),
 	}
 	if lookUp, ok := errors.AsType[*net.DNSError](err); ok && !lookUp.IsNotFound {
 		f.Cause = "no name server answers this host"
-		f.Next = "`cat /etc/resolv.conf` lists the name servers: correct it, or use the IP address in " + h.homeDir.Config()
+		f.NextStep = "`cat /etc/resolv.conf` lists the name servers: correct it, or use the IP address in " + h.homeDir.Config()
 	}
 	return f
 }
@@ -172,9 +172,9 @@ func (h *host) addressNote(chosen settings.Settings) []Finding {
 			continue
 		}
 		return []Finding{{
-			Check: Addresses, What: fmt.Sprintf("this host advertises the address %s, which none of its interfaces has", at.Addr()),
-			Cause: "port mapping, which is fine; or the home was copied from another host, or this one has moved",
-			Next:  fmt.Sprintf("if it is wrong, correct `advertise` in %s, and restart the agent", h.homeDir.Config()),
+			Check: Addresses, Description: fmt.Sprintf("this host advertises the address %s, which none of its interfaces has", at.Addr()),
+			Cause:    "port mapping, which is fine; or the home was copied from another host, or this one has moved",
+			NextStep: fmt.Sprintf("if it is wrong, correct `advertise` in %s, and restart the agent", h.homeDir.Config()),
 		}}
 	}
 	return nil

@@ -19,10 +19,10 @@ type ProbeReport struct {
 
 // EndpointResult is the result of a member's probes to one address of the host.
 type EndpointResult struct {
-	Endpoint string `json:"endpoint"`
-	Short    bool   `json:"udp"`      // a short UDP packet arrived
-	Full     bool   `json:"udp_full"` // a UDP packet of maximum size arrived
-	Stream   string `json:"tcp"`      // TCP result: yes, refused, silent, stranger, or empty if not tried
+	Endpoint       string `json:"endpoint"`
+	HasShortPacket bool   `json:"udp"`      // a short UDP packet arrived
+	HasFullPacket  bool   `json:"udp_full"` // a UDP packet of maximum size arrived
+	Stream         string `json:"tcp"`      // TCP result: yes, refused, silent, stranger, or empty if not tried
 }
 
 // CheckReachability returns a finding for each address of the host that members cannot fully reach. A probe
@@ -36,7 +36,7 @@ func CheckReachability(heard []ProbeReport) (found []Finding) {
 			seen = append(seen, h.SeenFrom)
 		}
 		for _, e := range h.Endpoints {
-			if e.Stream == "" && !e.Short {
+			if e.Stream == "" && !e.HasShortPacket {
 				continue // this member has no route to such an address
 			}
 			if byEndpoint[e.Endpoint] == nil {
@@ -55,8 +55,8 @@ func CheckReachability(heard []ProbeReport) (found []Finding) {
 
 func endpointFinding(at string, all []EndpointResult, seen []string) (Finding, bool) {
 	has := func(such func(EndpointResult) bool) bool { return slices.ContainsFunc(all, such) }
-	short := has(func(e EndpointResult) bool { return e.Short })
-	full := has(func(e EndpointResult) bool { return e.Full })
+	short := has(func(e EndpointResult) bool { return e.HasShortPacket })
+	full := has(func(e EndpointResult) bool { return e.HasFullPacket })
 	stream := has(func(e EndpointResult) bool { return e.Stream == "yes" })
 	stranger := has(func(e EndpointResult) bool { return e.Stream == "stranger" })
 	f := Finding{Check: Network}
@@ -64,27 +64,27 @@ func endpointFinding(at string, all []EndpointResult, seen []string) (Finding, b
 	case !stream && isPrivate(at) && observedAddressText(at, seen) != "":
 		return f, false // the members are in other networks, where a private address is unreachable
 	case short && !full:
-		f.What = fmt.Sprintf("short UDP packets of other members reach this host at %s, but packets of 1,244 bytes do not", at)
+		f.Description = fmt.Sprintf("short UDP packets of other members reach this host at %s, but packets of 1,244 bytes do not", at)
 		f.Cause = "a link on the way, such as a tunnel, has a smaller MTU, and the ICMP messages that report this are dropped"
-		f.Next = "`ip link` shows the MTU of each link: raise it to 1280 or more by `ip link set mtu 1280 dev DEVICE`, on both hosts and the routers between; or let ICMP through their firewalls"
+		f.NextStep = "`ip link` shows the MTU of each link: raise it to 1280 or more by `ip link set mtu 1280 dev DEVICE`, on both hosts and the routers between; or let ICMP through their firewalls"
 	case short && stream:
 		return f, false
 	case !short && !stream && stranger:
-		f.What = fmt.Sprintf("another host answers at %s, the address that this host advertises", at)
+		f.Description = fmt.Sprintf("another host answers at %s, the address that this host advertises", at)
 		f.Cause = "the settings were copied from another host, this host has moved, or port mapping leads to another host"
-		f.Next = "correct `advertise` in the settings" + observedAddressText(at, seen) + ", and restart the agent"
+		f.NextStep = "correct `advertise` in the settings" + observedAddressText(at, seen) + ", and restart the agent"
 	case !short && !stream:
-		f.What = fmt.Sprintf("no member reaches this host at %s, by UDP or TCP", at)
+		f.Description = fmt.Sprintf("no member reaches this host at %s, by UDP or TCP", at)
 		f.Cause = "a firewall, or port mapping that does not lead here"
-		f.Next = openPortHint(at, "tcp", "udp") + ". Behind port mapping, forward both, and set `advertise` to the public address" + observedAddressText(at, seen)
+		f.NextStep = openPortHint(at, "tcp", "udp") + ". Behind port mapping, forward both, and set `advertise` to the public address" + observedAddressText(at, seen)
 	case !short:
-		f.What = fmt.Sprintf("no UDP packet of other members reaches this host at %s, but TCP does: the cluster works, but more slowly", at)
+		f.Description = fmt.Sprintf("no UDP packet of other members reaches this host at %s, but TCP does: the cluster works, but more slowly", at)
 		f.Cause = "a firewall drops UDP, or port mapping forwards only TCP"
-		f.Next = openPortHint(at, "udp")
+		f.NextStep = openPortHint(at, "udp")
 	default:
-		f.What = fmt.Sprintf("no member can open a TCP connection to this host at %s, but UDP works", at)
+		f.Description = fmt.Sprintf("no member can open a TCP connection to this host at %s, but UDP works", at)
 		f.Cause = "a firewall drops TCP, or port mapping forwards only UDP"
-		f.Next = openPortHint(at, "tcp")
+		f.NextStep = openPortHint(at, "tcp")
 	}
 	return f, true
 }

@@ -35,7 +35,7 @@ func TestProbeResultsIdentifyTheNetworkFault(t *testing.T) {
 		if test.what == "" && len(found) == 0 {
 			continue
 		}
-		if len(found) != 1 || test.what == "" || !strings.Contains(found[0].What, test.what) || !strings.Contains(found[0].Next, test.next) || found[0].Cause == "" {
+		if len(found) != 1 || test.what == "" || !strings.Contains(found[0].Description, test.what) || !strings.Contains(found[0].NextStep, test.next) || found[0].Cause == "" {
 			t.Errorf("%s: got %+v, want %q and %q", name, found, test.what, test.next)
 		}
 	}
@@ -45,7 +45,7 @@ func TestMissingLayersAreNamedOnce(t *testing.T) {
 	notes := SandboxNotes(map[string]string{
 		"0 files": "enforced: true (Landlock)", "0 processes": "enforced: false (no cgroup; fix: Delegate=pids)", "1 processes": "enforced: false (no cgroup; fix: Delegate=pids)",
 	})
-	if len(notes) != 1 || notes[0].Cause != "no cgroup" || notes[0].Next != "Delegate=pids" {
+	if len(notes) != 1 || notes[0].Cause != "no cgroup" || notes[0].NextStep != "Delegate=pids" {
 		t.Errorf("got %+v", notes)
 	}
 }

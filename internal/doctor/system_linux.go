@@ -30,9 +30,9 @@ func clockNote() []Finding {
 		return nil
 	}
 	return []Finding{{
-		Check: Clock, What: "the kernel reports that the clock of this host is not synchronized",
-		Cause: "no time service runs, or it has reached no time server yet",
-		Next:  "`timedatectl set-ntp true` synchronizes the clock: members whose clocks differ by more than 2 minutes do not accept each other",
+		Check: Clock, Description: "the kernel reports that the clock of this host is not synchronized",
+		Cause:    "no time service runs, or it has reached no time server yet",
+		NextStep: "`timedatectl set-ntp true` synchronizes the clock: members whose clocks differ by more than 2 minutes do not accept each other",
 	}}
 }
 

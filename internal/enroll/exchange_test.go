@@ -77,7 +77,7 @@ func newKeeper(t testing.TB, cluster pki.Name) *keeper {
 		if err := r.Verify(k.v, trust.Cluster()); err != nil {
 			return nil, err
 		}
-		issued, err := k.authority.Node(pki.NodeRequest{Name: "web-2", SigningKey: r.Signing[:], AgreementKey: r.Agreement}, time.Now())
+		issued, err := k.authority.Node(pki.NodeRequest{Name: "web-2", SigningKey: r.SigningKey[:], AgreementKey: r.Agreement}, time.Now())
 		if err != nil {
 			return nil, err
 		}
@@ -178,7 +178,7 @@ func TestRequestIsRepeatedAfterLostAnswer(t *testing.T) {
 	var keys [][32]byte
 	issue := k.issue
 	k.issue = func(r *Request) (*Answer, error) {
-		keys = append(keys, r.Signing)
+		keys = append(keys, r.SigningKey)
 		return issue(r)
 	}
 	enrollee, waited := k.enrollee(t, k.invite()), 0
@@ -353,7 +353,7 @@ func FuzzRequestHasOneEncoding(f *testing.F) {
 		if err != nil {
 			return
 		}
-		body, err := cose.Marshal(requestBody{r.Channel, r.Signing, r.Agreement, r.Name})
+		body, err := cose.Marshal(requestBody{r.Channel, r.SigningKey, r.Agreement, r.Name})
 		if err != nil || string(body) != string(r.innerMessage.Payload) {
 			t.Errorf("%x is written as %x (%v)", r.innerMessage.Payload, body, err)
 		}

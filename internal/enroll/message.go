@@ -30,10 +30,10 @@ const requestLabel = "secgossip/1 enrollment"
 // The key of the invitation signs the request, and the signing key in the request signs the result. So a host
 // cannot get a certificate for a key that it does not have.
 type Request struct {
-	Channel   [32]byte // binding of the TLS connection for which the request is valid
-	Signing   [32]byte // Ed25519 public key
-	Agreement [32]byte // X25519 public key; zero if the host accepts only a client identity
-	Name      pki.Name // requested name, if the invitation is for several hosts
+	Channel    [32]byte // binding of the TLS connection for which the request is valid
+	SigningKey [32]byte // Ed25519 public key
+	Agreement  [32]byte // X25519 public key; zero if the host accepts only a client identity
+	Name       pki.Name // requested name, if the invitation is for several hosts
 
 	innerMessage, outerMessage cose.Message
 	raw                        []byte
@@ -43,10 +43,10 @@ type Request struct {
 func (r *Request) Raw() []byte { return r.raw }
 
 type requestBody struct {
-	Channel   [32]byte `cbor:"1,keyasint"`
-	Signing   [32]byte `cbor:"2,keyasint"`
-	Agreement [32]byte `cbor:"3,keyasint"`
-	Name      pki.Name `cbor:"4,keyasint,omitempty"`
+	Channel    [32]byte `cbor:"1,keyasint"`
+	SigningKey [32]byte `cbor:"2,keyasint"`
+	Agreement  [32]byte `cbor:"3,keyasint"`
+	Name       pki.Name `cbor:"4,keyasint,omitempty"`
 }
 
 // KeyRequest holds the keys for which a host requests a certificate.
@@ -86,7 +86,7 @@ func ParseRequest(raw []byte) (*Request, error) {
 			return nil, fmt.Errorf("request: %w", err)
 		}
 	}
-	return &Request{body.Channel, body.Signing, body.Agreement, body.Name, inner, outer, raw}, nil
+	return &Request{body.Channel, body.SigningKey, body.Agreement, body.Name, inner, outer, raw}, nil
 }
 
 // Verify returns an error unless both the key of the invitation and the requested signing key signed the
@@ -96,7 +96,7 @@ func (r *Request) Verify(v Verifier, cluster [32]byte) error {
 	if err := r.innerMessage.Verify(v.HostKey, context); err != nil {
 		return fmt.Errorf("request: not made with this invitation: %w", err)
 	}
-	if err := r.outerMessage.Verify(r.Signing[:], context); err != nil {
+	if err := r.outerMessage.Verify(r.SigningKey[:], context); err != nil {
 		return fmt.Errorf("request: not made by the holder of the key: %w", err)
 	}
 	return nil

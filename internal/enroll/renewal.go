@@ -17,7 +17,7 @@ const renewalLabel = "secgossip/1 renewal"
 type Renewal struct {
 	Credential []byte    // current credential; only for a node
 	Issuer     []byte    // DER certificate of the issuer; empty if the root key signed
-	Issued     time.Time // time of the request, in whole milliseconds
+	IssuedAt   time.Time // time of the request, in whole milliseconds
 
 	Certificate []byte // current DER certificate; only for a client
 	Token       []byte // current token; only for a client
@@ -28,14 +28,14 @@ type Renewal struct {
 type renewalBody struct {
 	Credential  []byte `cbor:"1,keyasint,omitempty"`
 	Issuer      []byte `cbor:"2,keyasint,omitempty"`
-	Issued      uint64 `cbor:"3,keyasint"`
+	IssuedAt    uint64 `cbor:"3,keyasint"`
 	Certificate []byte `cbor:"4,keyasint,omitempty"`
 	Token       []byte `cbor:"5,keyasint,omitempty"`
 }
 
 // Sign returns the signed renewal request.
 func (r Renewal) Sign(key crypto.Signer, cluster [32]byte) ([]byte, error) {
-	return cose.SignBody(key, cose.Context(renewalLabel, cluster), renewalBody{r.Credential, r.Issuer, uint64(r.Issued.UnixMilli()), r.Certificate, r.Token})
+	return cose.SignBody(key, cose.Context(renewalLabel, cluster), renewalBody{r.Credential, r.Issuer, uint64(r.IssuedAt.UnixMilli()), r.Certificate, r.Token})
 }
 
 // ParseRenewal parses a renewal request. Its content must not be trusted before Verify succeeds.
@@ -45,13 +45,13 @@ func ParseRenewal(raw []byte) (*Renewal, error) {
 	if err != nil {
 		return nil, fmt.Errorf("renewal: %w", err)
 	}
-	if body.Issued > year9999 {
+	if body.IssuedAt > year9999 {
 		return nil, errors.New("renewal: a time is out of range")
 	}
 	if client := len(body.Token) > 0; client == (len(body.Credential) > 0) || client != (len(body.Certificate) > 0) {
 		return nil, errors.New("renewal: want a credential, or a certificate and a token")
 	}
-	return &Renewal{body.Credential, body.Issuer, time.UnixMilli(int64(body.Issued)), body.Certificate, body.Token, message}, nil
+	return &Renewal{body.Credential, body.Issuer, time.UnixMilli(int64(body.IssuedAt)), body.Certificate, body.Token, message}, nil
 }
 
 // Verify returns an error unless key signed the request.

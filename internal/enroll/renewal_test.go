@@ -5,8 +5,8 @@ import "testing"
 func FuzzRenewalHasOneEncoding(f *testing.F) {
 	key := newKey(f)
 	for _, r := range []Renewal{
-		{Credential: []byte("credential"), Issuer: []byte("issuer"), Issued: noon},
-		{Certificate: []byte("certificate"), Token: []byte("token"), Issued: noon},
+		{Credential: []byte("credential"), Issuer: []byte("issuer"), IssuedAt: noon},
+		{Certificate: []byte("certificate"), Token: []byte("token"), IssuedAt: noon},
 	} {
 		raw, err := r.Sign(key, cluster)
 		if err != nil {

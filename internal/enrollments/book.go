@@ -27,9 +27,9 @@ type Book struct {
 }
 
 type bookBody struct {
-	Format  uint     `cbor:"1,keyasint"`
-	Cluster [32]byte `cbor:"2,keyasint"`
-	All     []byte   `cbor:"3,keyasint"` // encoded List
+	Format      uint     `cbor:"1,keyasint"`
+	Cluster     [32]byte `cbor:"2,keyasint"`
+	Enrollments []byte   `cbor:"3,keyasint"` // encoded List
 }
 
 const bookFormat = 1
@@ -50,7 +50,7 @@ func Open(path string, cluster pki.ClusterID) (*Book, error) {
 		err = errors.New("of another cluster or a later version")
 	}
 	if err == nil {
-		b.list, err = Parse(body.All)
+		b.list, err = Parse(body.Enrollments)
 	}
 	if err != nil {
 		return b, fmt.Errorf("%s: %w", path, err)

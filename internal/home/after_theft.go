@@ -92,7 +92,7 @@ func (h Home) MakeKeeper(root *pki.Authority, order KeeperOrder, now time.Time) 
 			return err
 		}
 		defer destroyKey(by)
-		issued, err := issue.Issue(by, issue.Node{NodeRequest: node, Former: former}, now)
+		issued, err := issue.Issue(by, issue.Node{NodeRequest: node, FormerCredential: former}, now)
 		if err != nil {
 			return err
 		}

@@ -32,9 +32,9 @@ const (
 
 // manifest is the content of backup.json.
 type manifest struct {
-	Format  int       `json:"format"`
-	Cluster string    `json:"cluster"`
-	Made    time.Time `json:"made"`
+	Format    int       `json:"format"`
+	Cluster   string    `json:"cluster"`
+	CreatedAt time.Time `json:"made"`
 }
 
 // BackupOrder holds the parameters of Backup.

@@ -50,7 +50,7 @@ func TestBackupHoldsTheWholeHome(t *testing.T) {
 			t.Fatal(err)
 		}
 		to, restored := restore(t, backupOf(t, h, BackupOrder{}), time.Now())
-		if restored.Cluster != "demo" || restored.Root != h.HasRoot() || len(restored.Renewed) > 0 || restored.Opener != "" {
+		if restored.Cluster != "demo" || restored.Root != h.HasRoot() || len(restored.RenewedCertificates) > 0 || restored.Opener != "" {
 			t.Errorf("got %+v", restored)
 		}
 		before, after := snapshotTree(t, string(h)), snapshotTree(t, string(to))
@@ -129,7 +129,7 @@ func TestBackupContainsTheUnlockSecret(t *testing.T) {
 			}
 		}
 		back, restored := restore(t, sealed, time.Now().Add(2*NodeLife)) // the renewal has to decrypt the issuing key
-		if to.Set() != (restored.Opener != "") || len(restored.Renewed) != 2 {
+		if to.Set() != (restored.Opener != "") || len(restored.RenewedCertificates) != 2 {
 			t.Fatalf("%s: got %+v", name, restored)
 		}
 		use := to
@@ -171,7 +171,7 @@ func TestOldBackupOfAKeeperIsRenewed(t *testing.T) {
 		}
 		now := time.Now().Add(test.after)
 		to, restored := restore(t, backupOf(t, h, BackupOrder{}), now)
-		if got := strings.Join(restored.Renewed, ", "); got != test.renewed {
+		if got := strings.Join(restored.RenewedCertificates, ", "); got != test.renewed {
 			t.Errorf("after %v: renewed %q, want %q", test.after, got, test.renewed)
 		}
 		n, err := to.LoadNode(Unlock{}, now)

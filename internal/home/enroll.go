@@ -20,8 +20,8 @@ import (
 // NewKeys holds the keys that an enrolling host generates. The invitation decides later whether the host
 // becomes a node or a client.
 type NewKeys struct {
-	Signing   *keyring.SigningKey
-	Agreement *keyring.AgreementKey // nil if the home already has a node and only enrolls a client
+	SigningKey *keyring.SigningKey
+	Agreement  *keyring.AgreementKey // nil if the home already has a node and only enrolls a client
 }
 
 // IssuedIdentity holds the certificates and secrets that a keeper issues to an enrolling host.
@@ -91,7 +91,7 @@ func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki
 		},
 	}
 	err = h.Enroll(ctx, func(keys NewKeys) (_ *IssuedIdentity, err error) {
-		want := enroll.KeyRequest{SigningKey: keys.Signing, Name: name}
+		want := enroll.KeyRequest{SigningKey: keys.SigningKey, Name: name}
 		if keys.Agreement != nil {
 			want.Agreement = keys.Agreement.Public()
 		}

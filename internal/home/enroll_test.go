@@ -26,7 +26,7 @@ func admit(t *testing.T, keeper Home, keys NewKeys, grants ...rpcauth.Grant) *Is
 	if err != nil {
 		t.Fatal(err)
 	}
-	now, public := time.Now(), keys.Signing.Public().(ed25519.PublicKey)
+	now, public := time.Now(), keys.SigningKey.Public().(ed25519.PublicKey)
 	got := &IssuedIdentity{Bundle: trust.Bundle(), PreambleSecret: bytes.Repeat([]byte{7}, 32), Config: []byte("retry-join: [192.0.2.1]\n")}
 	var issued *pki.Issued
 	if len(grants) > 0 {

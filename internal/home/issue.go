@@ -39,7 +39,7 @@ type ClientOrder struct {
 	Name    pki.Name
 	Grants  []rpcauth.Grant
 	Life    time.Duration // certificate lifetime; 0 means pki.ClientLife
-	Final   bool          // if true, the client cannot be renewed
+	IsFinal bool          // if true, the client cannot be renewed
 	RPCAddr string        // agent address in the format of ParseAgent
 	Unlock  Unlock        // secret that decrypts the keys of the issuing home
 
@@ -134,7 +134,7 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 	defer destroyKey(by)
 	var token []byte
 	err = target.buildAtomically(ctx, func(draft Home) error {
-		client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life, Final: order.Final}
+		client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life, Final: order.IsFinal}
 		if token, err = draft.createClient(client, order.RPCAddr, by, now); err != nil {
 			return fmt.Errorf("making client %q: %w", order.Name, err)
 		}

@@ -153,8 +153,8 @@ func (n *Node) verifyFiles(files Files, trust *pki.Trust, now time.Time) (*Verif
 	return &VerifiedIdentity{files.Credential, credential, func() error { n.certificate.Store(certificate); return nil }}, nil
 }
 
-// Current returns the identity that the node had when it was loaded.
-func (n *Node) Current() *VerifiedIdentity {
+// CurrentIdentity returns the identity that the node had when it was loaded.
+func (n *Node) CurrentIdentity() *VerifiedIdentity {
 	return &VerifiedIdentity{n.Identity.Credential, n.Credential, func() error { return nil }}
 }
 

@@ -54,7 +54,7 @@ func (h Home) checkRootCopy(path string, passphrase []byte) error {
 		return err
 	}
 	defer file.Close()
-	_, files, err := openBackup(RestoreOrder{From: file, Passphrase: passphrase})
+	_, files, err := openBackup(RestoreOrder{Source: file, Passphrase: passphrase})
 	if err != nil {
 		return fmt.Errorf("%s, which has to hold the root: %w", path, err)
 	}

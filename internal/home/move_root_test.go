@@ -86,7 +86,7 @@ func TestStartOfTheAgentRemovesABorrowedRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer backup.Close()
-	err = h.WithRoot(RestoreOrder{From: backup, Passphrase: []byte(passphrase)}, func() error {
+	err = h.WithRoot(RestoreOrder{Source: backup, Passphrase: []byte(passphrase)}, func() error {
 		killed := copyOf(t, h)
 		if err := killed.Recover(killed.DefaultStateDir()); err != nil || killed.HasRoot() {
 			t.Errorf("after a kill: %v; the root is here: %t", err, killed.HasRoot())

@@ -265,7 +265,7 @@ func TestRepeatingAFinishedRotationChangesNothing(t *testing.T) {
 	}
 	const third = "yet another horse battery staple"
 	rotate := func(old, next string) ([16]byte, error) {
-		err := runSuccession(h, SuccessionOrder{Root: ask(old), NewRoot: ask(next), Again: true}, skipNotification)
+		err := runSuccession(h, SuccessionOrder{Root: ask(old), NewRoot: ask(next), IsRepeat: true}, skipNotification)
 		newest, _ := homesTrust(t, h).NewestRoot()
 		return newest, err
 	}

@@ -102,7 +102,7 @@ func ClientRenewal(c *Client, now time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	request := enroll.Renewal{Certificate: c.Certificate.Certificate[0], Token: token, Issued: now}
+	request := enroll.Renewal{Certificate: c.Certificate.Certificate[0], Token: token, IssuedAt: now}
 	if len(c.Certificate.Certificate) > 1 {
 		request.Issuer = c.Certificate.Certificate[1]
 	}

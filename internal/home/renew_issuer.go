@@ -48,7 +48,7 @@ func (h Home) signIssuerCertificates(by *pki.Authority, ask Passphrase, now time
 		return nil, err
 	}
 	defer destroyKey(root)
-	years, err := issue.Issue(root, issue.IssuingKey{Former: by}, now)
+	years, err := issue.Issue(root, issue.IssuingKey{FormerAuthority: by}, now)
 	return pki.EncodeCertificates(years.Chain), err
 }
 

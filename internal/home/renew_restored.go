@@ -50,14 +50,14 @@ func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time
 		return err
 	}
 	issuer := by.Certificate(now)
-	if restored.Ended = errors.Is(pki.CheckTime(issuer.NotBefore, issuer.NotAfter, now), pki.ErrExpired); restored.Ended {
+	if restored.HasExpiredIssuer = errors.Is(pki.CheckTime(issuer.NotBefore, issuer.NotAfter, now), pki.ErrExpired); restored.HasExpiredIssuer {
 		return nil
 	}
 	if _, err := trust.AddIssuer(issuer.Raw, now); err != nil {
 		return h.explainIdentityError(fileIssuerCert, err)
 	}
 	if former.Term().Overdue(former.NotAfter, now) {
-		if err := h.renewRestoredIdentity(restored, "node "+string(former.Name), by, issue.NodeRenewal{Former: former}, now); err != nil {
+		if err := h.renewRestoredIdentity(restored, "node "+string(former.Name), by, issue.NodeRenewal{FormerCredential: former}, now); err != nil {
 			return err
 		}
 	}
@@ -74,7 +74,7 @@ func (h Home) renewRestoredIdentity(restored *RestoreResult, name string, by *pk
 	case err != nil:
 		return fmt.Errorf("renewing %s: %w", name, err)
 	}
-	restored.Renewed = append(restored.Renewed, name)
+	restored.RenewedCertificates = append(restored.RenewedCertificates, name)
 	chain := pki.EncodeCertificates(issued.Chain)
 	if issued.Token == nil {
 		return errors.Join(h.replaceFile(fileNodeCert, chain), h.replaceFile(fileNodeCred, issued.Credential))
@@ -128,7 +128,7 @@ func (h Home) renewRestoredIssuer(restored *RestoreResult, by *pki.Authority, pa
 	if err := h.replaceFile(fileIssuerCert, years); err != nil {
 		return nil, err
 	}
-	restored.Renewed = append(restored.Renewed, "its issuing CA")
+	restored.RenewedCertificates = append(restored.RenewedCertificates, "its issuing CA")
 	return h.loadAuthority(by.Trust(), by.Signer().(*keyring.SigningKey))
 }
 

@@ -20,19 +20,19 @@ import (
 
 // RestoreOrder holds a backup and its passphrase.
 type RestoreOrder struct {
-	From       io.Reader
+	Source     io.Reader
 	Passphrase []byte // raw text as typed or read from a file
 }
 
 // RestoreResult describes a restored home.
 type RestoreResult struct {
-	Cluster pki.Name
-	Node    pki.Name // empty if the home has only a client
-	Made    time.Time
-	Root    bool     // the backup contained the root key
-	Renewed []string // descriptions of the expired or overdue certificates that were renewed
-	Ended   bool     // the issuing CA has expired, and renewing it needs the root key
-	Opener  string   // path of the secret that decrypts node/, if the settings must name it
+	Cluster             pki.Name
+	Node                pki.Name // empty if the home has only a client
+	CreatedAt           time.Time
+	Root                bool     // the backup contained the root key
+	RenewedCertificates []string // descriptions of the expired or overdue certificates that were renewed
+	HasExpiredIssuer    bool     // the issuing CA has expired, and renewing it needs the root key
+	Opener              string   // path of the secret that decrypts node/, if the settings must name it
 }
 
 // Restore creates a home at h from a backup. On a keeper it renews expired and overdue certificates for the
@@ -46,7 +46,7 @@ func (h Home) Restore(ctx context.Context, order RestoreOrder, now time.Time) (*
 		return nil, err
 	}
 	defer wipeEntries(files)
-	restored := &RestoreResult{Made: about.Made}
+	restored := &RestoreResult{CreatedAt: about.CreatedAt}
 	err = h.buildAtomically(ctx, func(draft Home) error {
 		if err := draft.unpack(files); err != nil {
 			return err
@@ -173,7 +173,7 @@ func openBackup(order RestoreOrder) (manifest, []backupEntry, error) {
 		return manifest{}, nil, err
 	}
 	defer locker.Destroy()
-	plain, err := locker.OpenArchive(order.From)
+	plain, err := locker.OpenArchive(order.Source)
 	switch {
 	case errors.Is(err, keyring.ErrWrongKey):
 		err = &Problem{Err: err, Next: "a backup opens with the passphrase that `other: secgossip backup` was given: on a host with the root key, that is the root key's passphrase"}

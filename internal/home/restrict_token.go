@@ -51,7 +51,7 @@ func (h Home) NarrowToken(path string, order NarrowOrder, ask Passphrase, now ti
 		return nil, err
 	}
 	defer destroyKey(by)
-	issued, err := issue.Issue(by, issue.RestrictedToken{Former: former, Grants: order.Grants}, now)
+	issued, err := issue.Issue(by, issue.RestrictedToken{FormerToken: former, Grants: order.Grants}, now)
 	if err != nil {
 		return nil, err
 	}

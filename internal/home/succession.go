@@ -37,7 +37,7 @@ type SuccessionOrder struct {
 	NewRoot Passphrase
 
 	WorkFactor int  // scrypt work factor for the new passphrase; 0 for the default
-	Again      bool // start a new replacement even if one is complete or was begun elsewhere
+	IsRepeat   bool // start a new replacement even if one is complete or was begun elsewhere
 }
 
 // CheckSuccession returns an error if ReplaceRoot cannot start. It changes nothing and asks for no passphrase.
@@ -46,7 +46,7 @@ func (h Home) CheckSuccession(order SuccessionOrder) error {
 	switch {
 	case !h.HasRoot():
 		return h.missingRootError("name a backup that has it by --root-file")
-	case trust.IsRootChanging() && !h.HasNextRoot() && !order.Again:
+	case trust.IsRootChanging() && !h.HasNextRoot() && !order.IsRepeat:
 		return &Problem{
 			Err:  fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w", h, ErrOtherSuccession),
 			Next: "continue on the host where the replacement began; if its key is lost, start over with --again",
@@ -84,7 +84,7 @@ func (h Home) ReplaceRoot(order SuccessionOrder, now time.Time) (*Succession, er
 		return nil, err
 	}
 	s := &Succession{Trust: order.Trust, home: h}
-	if h.IsSucceeded(s.Trust) && !order.Again {
+	if h.IsSucceeded(s.Trust) && !order.IsRepeat {
 		var err error // the new root key may still have to sign some issuers
 		s.root, err = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot)
 		if errors.Is(err, keyring.ErrWrongKey) {

@@ -139,8 +139,8 @@ func TestEndedClientIsNeitherNarrowedNorRevived(t *testing.T) {
 	}
 	later := now.AddDate(0, 4, 0)
 	restored, result := restore(t, backupOf(t, keeper, BackupOrder{}), later)
-	if want := []string{"node web-1"}; !slices.Equal(result.Renewed, want) {
-		t.Errorf("renewed %q, want %q", result.Renewed, want)
+	if want := []string{"node web-1"}; !slices.Equal(result.RenewedCertificates, want) {
+		t.Errorf("renewed %q, want %q", result.RenewedCertificates, want)
 	}
 	th.acceptKeeper(restored, "", later)
 }
@@ -159,7 +159,7 @@ func TestEndedIssuingKeySignsNothing(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", command, err, pki.ErrNotListed)
 		}
 	}
-	if _, result := restore(t, backupOf(t, keeper, BackupOrder{}), now.AddDate(0, 11, 0)); len(result.Renewed) > 0 || !result.Root {
+	if _, result := restore(t, backupOf(t, keeper, BackupOrder{}), now.AddDate(0, 11, 0)); len(result.RenewedCertificates) > 0 || !result.Root {
 		t.Errorf("restored %+v, want the root key and no renewal", result)
 	}
 }

@@ -17,8 +17,8 @@ var errNotRenewable = errors.New("the token ends before the certificate: it was 
 // Node is an Order for the certificate and credential of a node.
 type Node struct {
 	pki.NodeRequest
-	Inviter *rpcauth.Token  // the client that invited the node, if any
-	Former  *pki.Credential // the node's current credential if the order changes its roles; otherwise nil
+	Inviter          *rpcauth.Token  // the client that invited the node, if any
+	FormerCredential *pki.Credential // the node's current credential if the order changes its roles; otherwise nil
 }
 
 func (o Node) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
@@ -26,22 +26,22 @@ func (o Node) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
 }
 
 func (o Node) checkBasis(trust *pki.Trust) error {
-	return errors.Join(checkToken(trust, o.Inviter), checkNode(trust, o.Former))
+	return errors.Join(checkToken(trust, o.Inviter), checkNode(trust, o.FormerCredential))
 }
 
 // NodeRenewal is an Order that extends the expiry of a verified node. The name, keys, roles and NotBefore stay the
 // same.
-type NodeRenewal struct{ Former *pki.Credential }
+type NodeRenewal struct{ FormerCredential *pki.Credential }
 
 func (o NodeRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
-	return nodeIdentity(by.RenewNode(o.Former, now))
+	return nodeIdentity(by.RenewNode(o.FormerCredential, now))
 }
 
 // checkBasis checks only the revocations. pki.Authority.RenewNode checks the trust lists itself, after it has
 // signed.
 func (o NodeRenewal) checkBasis(trust *pki.Trust) error {
-	if err := trust.CheckRevoked(o.Former.Kind, o.Former.Name, o.Former.SigningKey, o.Former.NotBefore); err != nil {
-		return fmt.Errorf("node %q was %w", o.Former.Name, err)
+	if err := trust.CheckRevoked(o.FormerCredential.Kind, o.FormerCredential.Name, o.FormerCredential.SigningKey, o.FormerCredential.NotBefore); err != nil {
+		return fmt.Errorf("node %q was %w", o.FormerCredential.Name, err)
 	}
 	return nil
 }
@@ -93,34 +93,34 @@ func (o ClientRenewal) checkBasis(trust *pki.Trust) error { return checkToken(tr
 // renewable) token keeps its expiry. Other tokens get the full lifetime of the former token, because a token that
 // expires before its certificate is never renewed.
 type RestrictedToken struct {
-	Former *rpcauth.Token
-	Grants []rpcauth.Grant
+	FormerToken *rpcauth.Token
+	Grants      []rpcauth.Grant
 }
 
 func (o RestrictedToken) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
-	life := min(o.Former.NotAfter.Sub(o.Former.NotBefore)-pki.Backdate, pki.ClientLife)
-	if o.Former.IsFinal() {
-		life = o.Former.NotAfter.Sub(now) + time.Second // Mint shortens a final token by one second
+	life := min(o.FormerToken.NotAfter.Sub(o.FormerToken.NotBefore)-pki.Backdate, pki.ClientLife)
+	if o.FormerToken.IsFinal() {
+		life = o.FormerToken.NotAfter.Sub(now) + time.Second // Mint shortens a final token by one second
 	}
-	request := rpcauth.TokenRequest{Subject: o.Former.Subject, Key: o.Former.Key, Grants: o.Grants, Life: life, Final: o.Former.IsFinal()}
+	request := rpcauth.TokenRequest{Subject: o.FormerToken.Subject, Key: o.FormerToken.Key, Grants: o.Grants, Life: life, Final: o.FormerToken.IsFinal()}
 	_, token, err := rpcauth.Mint(by, request, now)
 	return Identity{Token: token}, err
 }
 
-func (o RestrictedToken) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Former) }
+func (o RestrictedToken) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.FormerToken) }
 
 // IssuingKey is an Order for the certificates of a keeper's issuing key. It yields one certificate for each year
 // until the root certificate expires.
 type IssuingKey struct {
-	Name   pki.Name
-	Key    ed25519.PublicKey
-	Former *pki.Authority // for a renewal, instead of Name and Key
+	Name            pki.Name
+	Key             ed25519.PublicKey
+	FormerAuthority *pki.Authority // for a renewal, instead of Name and Key
 }
 
 func (o IssuingKey) signIdentity(root *pki.Authority, now time.Time) (Identity, error) {
 	var first *x509.Certificate
-	if o.Former != nil {
-		first = o.Former.Certificate(now)
+	if o.FormerAuthority != nil {
+		first = o.FormerAuthority.Certificate(now)
 	} else if der, err := root.Issuer(o.Name, o.Key, now); err != nil {
 		return Identity{}, err
 	} else if first, err = x509.ParseCertificate(der); err != nil {
@@ -131,10 +131,10 @@ func (o IssuingKey) signIdentity(root *pki.Authority, now time.Time) (Identity, 
 }
 
 func (o IssuingKey) checkBasis(*pki.Trust) error {
-	if o.Former == nil {
+	if o.FormerAuthority == nil {
 		return nil
 	}
-	return o.Former.CheckListed()
+	return o.FormerAuthority.CheckListed()
 }
 
 func nodeIdentity(issued *pki.Issued, err error) (Identity, error) {

@@ -24,9 +24,9 @@ type fileBody struct {
 	Cluster     [32]byte     `cbor:"2,keyasint"`
 	Invitations []invitation `cbor:"3,keyasint"`
 
-	// Used holds the invitations that were used and closed. Earlier versions stored them in Invitations,
+	// UsedInvitations holds the invitations that were used and closed. Earlier versions stored them in Invitations,
 	// without answers.
-	Used []usedInvitation `cbor:"4,keyasint,omitempty"`
+	UsedInvitations []usedInvitation `cbor:"4,keyasint,omitempty"`
 }
 
 const (
@@ -66,7 +66,7 @@ func (f invitationFile) parseInvitationsFile(raw []byte) (invitationBook, error)
 	if body.Format != fileFormat || body.Cluster != f.cluster {
 		return invitationBook{}, fmt.Errorf("%s: of another cluster or a later version", f.path)
 	}
-	return invitationBook{body.Invitations, body.Used}, nil
+	return invitationBook{body.Invitations, body.UsedInvitations}, nil
 }
 
 func (f invitationFile) writeBook(all invitationBook) error {

@@ -103,10 +103,10 @@ type invitation struct {
 	Mark []byte `cbor:"19,keyasint,omitempty"` // trust list mark at creation; see listMark
 
 	// The remaining fields describe the host that has used the invitation.
-	UsedAt    int64    `cbor:"9,keyasint,omitempty"` // seconds since 1970; 0 if unused
-	Signing   [32]byte `cbor:"10,keyasint"`
-	Agreement [32]byte `cbor:"11,keyasint"`
-	Answer    []byte   `cbor:"12,keyasint,omitempty"` // encoded enroll.Answer, for a repeated request
+	UsedAt     int64    `cbor:"9,keyasint,omitempty"` // seconds since 1970; 0 if unused
+	SigningKey [32]byte `cbor:"10,keyasint"`
+	Agreement  [32]byte `cbor:"11,keyasint"`
+	Answer     []byte   `cbor:"12,keyasint,omitempty"` // encoded enroll.Answer, for a repeated request
 }
 
 // New returns an issuer that signs with by and stores its invitations at path. It stores issued tokens and
@@ -303,7 +303,7 @@ func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
 	if err == nil && len(answer.Token) > 0 {
 		err = i.issuedTokens.Add(answer.Token)
 	}
-	i.endUse(request.Signing, err)
+	i.endUse(request.SigningKey, err)
 	if errors.Is(err, errUnknownInvitation) {
 		return nil, err
 	}
@@ -344,7 +344,7 @@ func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now
 	case one.UsedAt == 0 && inUse != "":
 		return &enroll.Answer{Refusal: enroll.Taken, Detail: inUse}, nil
 	case one.UsedAt == 0:
-	case request.Signing == one.Signing && request.Agreement == one.Agreement:
+	case request.SigningKey == one.SigningKey && request.Agreement == one.Agreement:
 		answer, err := enroll.ParseAnswer(one.Answer)
 		return answer, errors.Join(err, i.awaitDiskLocked())
 	default:
@@ -364,8 +364,8 @@ func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now
 	if one.Answer, err = answer.Append(nil); err != nil {
 		return nil, err
 	}
-	one.UsedAt, one.Signing, one.Agreement, one.Order = now.Unix(), request.Signing, request.Agreement, nil
-	who := i.recordEnrollment(enrollments.Enrollment{Kind: one.Kind, Name: one.Name, Key: request.Signing, Grants: one.Grants}, answer.Chain, by, now)
+	one.UsedAt, one.SigningKey, one.Agreement, one.Order = now.Unix(), request.SigningKey, request.Agreement, nil
+	who := i.recordEnrollment(enrollments.Enrollment{Kind: one.Kind, Name: one.Name, Key: request.SigningKey, Grants: one.Grants}, answer.Chain, by, now)
 	return answer, i.useLocked(at, one, who)
 }
 
@@ -403,7 +403,7 @@ var (
 // issueForInvitation issues the identity that an invitation describes, for the keys in a request. by is the
 // inviting client, or nil if it is unknown.
 func (i *Issuer) issueForInvitation(one invitation, by *rpcauth.Token, request *enroll.Request, now time.Time) (*enroll.Answer, error) {
-	key := request.Signing[:]
+	key := request.SigningKey[:]
 	if err := i.checkNotBanned(one.Kind, one.Name, key, now); err != nil {
 		return nil, err
 	}

@@ -44,8 +44,8 @@ func (i *Issuer) Renew(raw []byte) (*RenewalResult, error) {
 		return nil, err
 	}
 	// Reject old requests, which may be replays.
-	if now.Sub(request.Issued).Abs() > pki.Tolerance {
-		return nil, fmt.Errorf("renewal of %q: signed at %s", who.name, request.Issued.UTC())
+	if now.Sub(request.IssuedAt).Abs() > pki.Tolerance {
+		return nil, fmt.Errorf("renewal of %q: signed at %s", who.name, request.IssuedAt.UTC())
 	}
 	renewed := &RenewalResult{Name: who.name, ExpiredAt: who.expiredAt}
 	answer, err := who.renew()
@@ -97,7 +97,7 @@ func (i *Issuer) renewNode(former *pki.Credential, now time.Time) (*enroll.Answe
 		return nil, fmt.Errorf("the certificate of %q has %w, at %s: it can be renewed for %d days", former.Name, pki.ErrExpired,
 			former.NotAfter.Format(time.RFC3339), pki.ReturnTime/(24*time.Hour))
 	}
-	answer, err := i.answerOrder(issue.NodeRenewal{Former: former}, now)
+	answer, err := i.answerOrder(issue.NodeRenewal{FormerCredential: former}, now)
 	if err == nil {
 		i.recordEnrollment(enrollments.Enrollment{Kind: former.Kind, Name: former.Name, Key: [32]byte(former.SigningKey)}, answer.Chain, nil, now)
 	}

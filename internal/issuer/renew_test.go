@@ -18,7 +18,7 @@ import (
 // renewal returns the renewal request of a node with this key and credential.
 func (l *lab) renewal(key ed25519.PrivateKey, credential []byte, at time.Time) []byte {
 	l.t.Helper()
-	raw, err := enroll.Renewal{Credential: credential, Issued: at}.Sign(key, l.authority.Trust().Cluster())
+	raw, err := enroll.Renewal{Credential: credential, IssuedAt: at}.Sign(key, l.authority.Trust().Cluster())
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func (l *lab) issuer(keeper pki.Name) *pki.Authority {
 // certificate is optional.
 func (l *lab) clientRenewal(key ed25519.PrivateKey, certificate, token []byte, issuer ...[]byte) []byte {
 	l.t.Helper()
-	raw, err := enroll.Renewal{Certificate: certificate, Token: token, Issued: l.now, Issuer: slices.Concat(issuer...)}.Sign(key, l.authority.Trust().Cluster())
+	raw, err := enroll.Renewal{Certificate: certificate, Token: token, IssuedAt: l.now, Issuer: slices.Concat(issuer...)}.Sign(key, l.authority.Trust().Cluster())
 	if err != nil {
 		l.t.Fatal(err)
 	}

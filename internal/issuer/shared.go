@@ -16,7 +16,7 @@ type invitationUse struct {
 	_    struct{} `cbor:",toarray"`
 	Name pki.Name
 	Key  [32]byte // signing key of the host
-	At   int64    // seconds since 1970
+	Time int64    // seconds since 1970
 }
 
 // nameReservationTime is how long the name of a newly enrolled host stays reserved, even if no member has
@@ -36,11 +36,11 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	}
 	// Threat N21: an evicted host still has the invitation, and could return under another name.
 	for _, by := range one.Uses {
-		if i.authority.Trust().CheckRevoked(pki.KindNode, by.Name, by.Key[:], time.Unix(by.At, 0).Add(-pki.Backdate)) != nil {
+		if i.authority.Trust().CheckRevoked(pki.KindNode, by.Name, by.Key[:], time.Unix(by.Time, 0).Add(-pki.Backdate)) != nil {
 			return &enroll.Answer{Refusal: enroll.Ended, Detail: fmt.Sprintf("%s, which enrolled with it, was evicted", by.Name)}, nil
 		}
 	}
-	isRetry := slices.ContainsFunc(one.Uses, func(by invitationUse) bool { return by.Key == request.Signing && by.Name == request.Name })
+	isRetry := slices.ContainsFunc(one.Uses, func(by invitationUse) bool { return by.Key == request.SigningKey && by.Name == request.Name })
 	switch {
 	case isRetry:
 	case request.Name == "" || !order.Fits(request.Name):
@@ -63,9 +63,9 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	}
 	if !isRetry {
 		one.Name = ""
-		one.Uses = append(slices.Clone(one.Uses), invitationUse{Name: request.Name, Key: request.Signing, At: now.Unix()})
+		one.Uses = append(slices.Clone(one.Uses), invitationUse{Name: request.Name, Key: request.SigningKey, Time: now.Unix()})
 		// Record the name first, because another host may request it while the file is written.
-		who := i.recordEnrollment(enrollments.Enrollment{Kind: pki.KindNode, Name: request.Name, Key: request.Signing}, answer.Chain, order.Token, now)
+		who := i.recordEnrollment(enrollments.Enrollment{Kind: pki.KindNode, Name: request.Name, Key: request.SigningKey}, answer.Chain, order.Token, now)
 		err = i.useLocked(at, one, who)
 	} else {
 		err = i.awaitDiskLocked()
@@ -77,7 +77,7 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 // or nil. Members may not know that host yet.
 func (i *Issuer) findRecentEnrollment(request *enroll.Request, now time.Time) *enrollments.Enrollment {
 	for _, one := range i.enrollmentBook.All().FindByName(pki.KindNode, request.Name) {
-		if one.Key != request.Signing && one.IsUsable(i.authority.Trust(), now) && now.Sub(one.EnrolledAt()) < nameReservationTime {
+		if one.Key != request.SigningKey && one.IsUsable(i.authority.Trust(), now) && now.Sub(one.EnrolledAt()) < nameReservationTime {
 			return &one
 		}
 	}

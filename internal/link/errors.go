@@ -27,7 +27,7 @@ var errOutOfBounds = errors.New("a field of the message is out of bounds")
 // Error is an error of the other process.
 type Error struct {
 	Text    string
-	Next    string // the hint, in the encoding of package shell
+	Hint    string // the hint, in the encoding of package shell
 	IsSetup bool   // the error wraps ErrSetup
 	IsBusy  bool   // the function did not run, because its Pool was full
 }
@@ -37,15 +37,15 @@ func NewError(err error) *Error {
 	if same, ok := err.(*Error); ok || err == nil {
 		return same
 	}
-	return &Error{Text: Text(err.Error(), MaxText), Next: Text(shell.StepOf(err), MaxText), IsSetup: errors.Is(err, ErrSetup)}
+	return &Error{Text: Text(err.Error(), MaxText), Hint: Text(shell.StepOf(err), MaxText), IsSetup: errors.Is(err, ErrSetup)}
 }
 
 func (e *Error) Error() string { return e.Text }
 
 // Step returns the next step with the labels that name the host for each command.
-func (e *Error) Step() string { return e.Next }
+func (e *Error) Step() string { return e.Hint }
 
 // Is reports whether target is ErrSetup and the original error wraps it.
 func (e *Error) Is(target error) bool { return e.IsSetup && target == ErrSetup }
 
-func (e *Error) isValid() bool { return e == nil || isWithin(MaxText, e.Text, e.Next) }
+func (e *Error) isValid() bool { return e == nil || isWithin(MaxText, e.Text, e.Hint) }

@@ -45,8 +45,8 @@ func samples() []sample {
 	return []sample{
 		messageSample(&ReadyNotice{Addr: []byte{192, 0, 2, 1}, Port: 7946}),
 		messageSample(&WaitNotice{Setting: "bind", Address: "10.9.0.3:7946", IsInUse: true}),
-		messageSample(&Health{Alive: 3, Problems: []string{"the clock is wrong"}}),
-		messageSample(&ExitStatus{Error: &Error{Text: "not started", Next: "try", IsSetup: true}}),
+		messageSample(&Health{AliveCount: 3, Problems: []string{"the clock is wrong"}}),
+		messageSample(&ExitStatus{Error: &Error{Text: "not started", Hint: "try", IsSetup: true}}),
 		messageSample(&SignedEvent{Raw: raw, Origin: "web-1", Payload: make([]byte, 300), Number: 7}),
 		messageSample(&Query{QueryID: "00", Raw: raw, Deadline: 1 << 41}),
 		messageSample(&Members{Event: "member-join", Members: []Member{{Name: "web-1", Addr: []byte{192, 0, 2, 1}, Tags: tags}, {Name: "web-2"}}}),

@@ -13,8 +13,8 @@ type Report struct {
 	Handlers []Handler
 	Values   []*secgossipv1.ValueProgress // progress of the handlers with each value
 
-	Refused                 uint64 // events and queries that failed the runner's verification
-	Runs, Failures, Dropped uint64 // totals since startup, including handlers that a reload has removed
+	RefusedCount                 uint64 // events and queries that failed the runner's verification
+	Runs, Failures, DroppedCount uint64 // totals since startup, including handlers that a reload has removed
 
 	HasRoot         bool     // the cluster's root key is in the home
 	HasRootCopies   bool     // the root key was moved to a file that is still on this host
@@ -24,26 +24,26 @@ type Report struct {
 
 // Handler is the status of one handler.
 type Handler struct {
-	Shown       *secgossipv1.Handler
+	Record      *secgossipv1.Handler
 	Spec        string
 	LastDropped int64 // time of the latest dropped event, in Unix microseconds, or 0
-	Failing     []Failure
+	Failures    []Failure
 }
 
 // Failure is an event for which the latest run of a handler failed or may not have done all of its work.
 type Failure struct {
-	Event string
-	At    int64  // Unix microseconds
-	Why   string // empty if the run was cut short or exited with 0
+	Event  string
+	Time   int64  // Unix microseconds
+	Reason string // empty if the run was cut short or exited with 0
 }
 
 // RunsRequest asks for the latest runs, newest first.
 type RunsRequest struct {
 	returns[[]*secgossipv1.Run]
-	Limit   int    // maximum number of runs
-	EventID string // if set, only runs for this event
-	Handler int    // only runs of this handler; -1 for all handlers
-	Failing bool   // only unresolved failures
+	Limit     int    // maximum number of runs
+	EventID   string // if set, only runs for this event
+	Handler   int    // only runs of this handler; -1 for all handlers
+	IsFailing bool   // only unresolved failures
 }
 
 func (m *RunsRequest) isValid() bool { return m.Limit <= MaxRuns && len(m.EventID) <= MaxName }

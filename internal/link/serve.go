@@ -28,8 +28,8 @@ func OnMessage[M any](f func(*M) error) Function {
 
 // Pool limits the number of calls that run in the background.
 type Pool struct {
-	slots chan struct{} // holds a token for each running call
-	busy  *Error
+	slots     chan struct{} // holds a token for each running call
+	busyError *Error
 }
 
 // NewPool returns a pool for size calls. A further call fails at once with the text refusal.
@@ -58,7 +58,7 @@ func OnCall[M Request[R], R any](pool *Pool, f func(context.Context, *M) (R, err
 				sendResult(s, in.call, value, err)
 			})
 		default:
-			sendResult(s, in.call, *new(R), pool.busy)
+			sendResult(s, in.call, *new(R), pool.busyError)
 		}
 		return nil
 	}}

@@ -57,8 +57,8 @@ type Servers struct{ Addresses []string }
 
 // Progress reports how far the handlers are with the events of clients.
 type Progress struct {
-	Outcomes []Outcome // changed outcomes
-	Begun    []uint64  // numbers of the events for which every handler has begun its run or dropped the event
+	Outcomes    []Outcome // changed outcomes
+	BegunEvents []uint64  // numbers of the events for which every handler has begun its run or dropped the event
 }
 
 // Outcome holds the current handler results of a client's event.
@@ -80,14 +80,14 @@ type Invitations struct{ All []Invitation }
 // Invitation is the part of an invitation that the network process needs to accept an enrolling host. It is
 // not enough to obtain a certificate.
 type Invitation struct {
-	PreambleKey [32]byte
-	Keeper      [32]byte // HMAC key with which the keeper authenticates itself
-	Host        []byte   // public key that verifies the host's request
-	Client      bool     // invites a client instead of a node
-	Name, By    string   // the invited host and its inviter
-	Ends        int64    // expiry time, in Unix seconds
-	MayReplace  bool     // the inviting client may evict the current owner of Name
-	Hosts       int      // number of hosts, if several; Name is then a glob
-	Used        int      // number of hosts that have used the invitation
-	Mark        [4]byte  // mark of the trust list at the time of the invitation
+	PreambleKey   [32]byte
+	Keeper        [32]byte // HMAC key with which the keeper authenticates itself
+	Host          []byte   // public key that verifies the host's request
+	Client        bool     // invites a client instead of a node
+	Name, Inviter string   // the invited host and its inviter
+	Ends          int64    // expiry time, in Unix seconds
+	MayReplace    bool     // the inviting client may evict the current owner of Name
+	Hosts         int      // number of hosts, if several; Name is then a glob
+	UsedCount     int      // number of hosts that have used the invitation
+	Mark          [4]byte  // mark of the trust list at the time of the invitation
 }

@@ -32,12 +32,12 @@ func (m *WaitNotice) isValid() bool { return isWithin(MaxName, m.Setting, m.Addr
 
 // Health is the periodic report about the state of this node in the cluster.
 type Health struct {
-	Alive    int      // number of alive members, including this node
-	Problems []string // problems that an operator should fix
+	AliveCount int      // number of alive members, including this node
+	Problems   []string // problems that an operator should fix
 }
 
 func (m *Health) isValid() bool {
-	return m.Alive >= 0 && len(m.Problems) <= MaxName && isWithin(MaxName, m.Problems...)
+	return m.AliveCount >= 0 && len(m.Problems) <= MaxName && isWithin(MaxName, m.Problems...)
 }
 
 // ExitStatus is the last message of the network process. Error is nil after a clean exit.
@@ -51,7 +51,7 @@ type SignedEvent struct {
 	Raw     []byte
 	Origin  string // node that accepted the event from the client; the runner cannot verify it
 	Payload []byte // set if Raw contains only the payload's digest
-	Number  uint64 // identifies the event in Progress.Begun
+	Number  uint64 // identifies the event in Progress.BegunEvents
 }
 
 func (m *SignedEvent) isValid() bool {

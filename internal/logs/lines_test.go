@@ -52,10 +52,10 @@ func TestStalledReaderDoesNotBlockLogging(t *testing.T) {
 }
 
 // fullDisk is a writer that always fails.
-type fullDisk struct{ tries int }
+type fullDisk struct{ attempts int }
 
 func (b *fullDisk) Write([]byte) (int, error) {
-	b.tries++
+	b.attempts++
 	return 0, errors.New("no space left on device")
 }
 
@@ -70,8 +70,8 @@ func TestLoggingContinuesAfterWriteErrors(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		log.Close()
-		if to.tries != 3 {
-			t.Errorf("%d lines were tried, want 3", to.tries)
+		if to.attempts != 3 {
+			t.Errorf("%d lines were tried, want 3", to.attempts)
 		}
 	})
 }

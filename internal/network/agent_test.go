@@ -197,8 +197,8 @@ func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 		t.Errorf("got %+v", answer)
 	}
 	for _, h := range answer.Handlers {
-		if len(h.Shown.GetLayers()) == 0 {
-			t.Errorf("handler %d is confined by nothing", h.Shown.GetNumber())
+		if len(h.Record.GetLayers()) == 0 {
+			t.Errorf("handler %d is confined by nothing", h.Record.GetNumber())
 		}
 	}
 }

@@ -28,9 +28,9 @@ type probeResults map[string]string
 
 // probeConfig is the configuration of the probe process, passed as JSON in its only argument.
 type probeConfig struct {
-	Order   link.StartConfig
-	ABI     int    // Landlock ABI version to assume
-	Foreign string // world-readable and world-writable file outside the home
+	Order       link.StartConfig
+	ABI         int    // Landlock ABI version to assume
+	ForeignFile string // world-readable and world-writable file outside the home
 }
 
 // probe is the main function of the probe process. In any other process it returns immediately.
@@ -74,7 +74,7 @@ func probe() {
 	note("write ca/new", os.WriteFile(filepath.Join(at, "ca", "new"), nil, 0o600))
 	_, err = os.ReadFile("/etc/passwd")
 	note("read /etc/passwd", err)
-	for way, path := range map[string]string{"": trial.Foreign, " by the home": filepath.Join(at, "../../../../../..", trial.Foreign)} {
+	for way, path := range map[string]string{"": trial.ForeignFile, " by the home": filepath.Join(at, "../../../../../..", trial.ForeignFile)} {
 		_, err = os.ReadFile(path)
 		note("read a foreign file"+way, err)
 		note("write a foreign file"+way, os.WriteFile(path, nil, 0))
@@ -189,7 +189,7 @@ func TestConfinedProcessCanAccessOnlyRequiredFiles(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			trial := probeConfig{Order: link.StartConfig{Home: at, StateDir: at}, ABI: test.abi, Foreign: foreign}
+			trial := probeConfig{Order: link.StartConfig{Home: at, StateDir: at}, ABI: test.abi, ForeignFile: foreign}
 			cmd := exec.Command("/proc/self/exe")
 			switch {
 			case test.mounts:

@@ -80,7 +80,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 	if guest.Hosts > 0 {
 		guest.Name = string(request.Name)
 	}
-	if holder, taken := a.node.Holder(guest.Name); taken && !guest.Client && holder.Key != request.Signing {
+	if holder, taken := a.node.Holder(guest.Name); taken && !guest.Client && holder.Key != request.SigningKey {
 		inUse = service.NameConflict(holder, guest.MayReplace)
 	}
 	if guest.Client || guest.Hosts > 0 {

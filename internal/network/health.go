@@ -20,7 +20,7 @@ func (a *agent) reportHealth(l *link.Link) {
 	var last *link.Health
 	var told time.Time
 	for range pace.TickFromNow(a.ctx, healthCheckInterval) {
-		if now := a.healthReport(); last == nil || now.Alive != last.Alive || !slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthReportInterval {
+		if now := a.healthReport(); last == nil || now.AliveCount != last.AliveCount || !slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthReportInterval {
 			if l.Send(now) != nil {
 				return // the runner is gone, and this process is about to end
 			}
@@ -33,7 +33,7 @@ func (a *agent) healthReport() *link.Health {
 	m := new(link.Health)
 	for _, member := range a.node.Members() {
 		if member.Status.IsLive() {
-			m.Alive++
+			m.AliveCount++
 		}
 	}
 	for _, problem := range a.node.ListProblems() {

@@ -92,7 +92,7 @@ func (a *agent) collectMetrics() []metrics.Metric {
 	status, _ := a.runner.Status() // after an error, the previous status
 	waiting := 0
 	for _, s := range status.Handlers {
-		waiting += int(s.Shown.GetWaiting())
+		waiting += int(s.Record.GetWaiting())
 	}
 	members := map[string]float64{}
 	for _, status := range secgossip.Statuses {
@@ -118,7 +118,7 @@ func (a *agent) collectMetrics() []metrics.Metric {
 		}
 	}
 	gossip, rpc := floats(f.Counters), floats(a.rpcCounters())
-	dropped := status.Dropped + a.runner.droppedQueries.Load() // includes events that never reached a handler's queue
+	dropped := status.DroppedCount + a.runner.droppedQueries.Load() // includes events that never reached a handler's queue
 	handlers := map[string]float64{"runs": float64(status.Runs), "failures": float64(status.Failures), "events_dropped": float64(dropped)}
 	providers := map[string]float64{"runs": float64(asked), "failures": float64(unanswered)}
 	all := []metrics.Metric{

@@ -58,7 +58,7 @@ func startReloadable(t *testing.T, at home.Home) *agent {
 	host := runner.Host{
 		CheckDescriptors: func(int) error { return nil },
 		Spawn: func(_, _ *os.File, _ io.Writer) (*runner.Network, error) {
-			return &runner.Network{Pipe: ours, Exited: exited, Kill: func() {}}, nil
+			return &runner.Network{Pipe: ours, ExitCh: exited, Kill: func() {}}, nil
 		},
 	}
 	go func() {
@@ -97,7 +97,7 @@ func (a *agent) inviteNode(t *testing.T, at home.Home, name pki.Name) home.Home 
 	}}
 	invited := home.Home(filepath.Join(t.TempDir(), "home"))
 	check(t, invited.Enroll(t.Context(), func(own home.NewKeys) (*home.IssuedIdentity, error) {
-		got, err := guest.Enroll(t.Context(), enroll.KeyRequest{SigningKey: own.Signing, Agreement: own.Agreement.Public()})
+		got, err := guest.Enroll(t.Context(), enroll.KeyRequest{SigningKey: own.SigningKey, Agreement: own.Agreement.Public()})
 		if err != nil {
 			return nil, err
 		}

@@ -22,7 +22,7 @@ func (w pathRewriter) rewrite(text string) string {
 func (w pathRewriter) linkError(err error) *link.Error {
 	e := link.NewError(err)
 	if e != nil {
-		e.Text, e.Next = link.Text(w.rewrite(e.Text), link.MaxText), link.Text(w.rewrite(e.Next), link.MaxText)
+		e.Text, e.Hint = link.Text(w.rewrite(e.Text), link.MaxText), link.Text(w.rewrite(e.Hint), link.MaxText)
 	}
 	return e
 }

@@ -45,8 +45,8 @@ func (r *runnerClient) applyProgress(m *link.Progress) error {
 	for _, one := range m.Outcomes {
 		r.outcomes.Change(one.Event, func(now *outcome.Outcome) { *now = one.Now })
 	}
-	if len(m.Begun) > 0 {
-		r.acknowledgeEvents(r.pendingEvents.takeBegun(m.Begun)...)
+	if len(m.BegunEvents) > 0 {
+		r.acknowledgeEvents(r.pendingEvents.takeBegun(m.BegunEvents)...)
 	}
 	return nil
 }

@@ -124,7 +124,7 @@ const slowHandlerHint = "make it faster, or let more events wait: `queue` in its
 // handlerProblems returns the problems of a handler. If an error from package handler ends with "; fix: ...",
 // that part becomes the hint.
 func handlerProblems(h link.Handler, now time.Time) (all []secgossip.Problem) {
-	shown := h.Shown
+	shown := h.Record
 	name := fmt.Sprintf("handler %d (%s)", shown.GetNumber(), shown.GetName())
 	if degraded := shown.GetDegraded(); degraded != "" {
 		what, next, found := shell.CutFix(degraded)
@@ -146,7 +146,7 @@ func handlerProblems(h link.Handler, now time.Time) (all []secgossip.Problem) {
 			Cause: "its program cannot run, or is too slow",
 		})
 	} else { // failed runs add no information for a degraded handler
-		all = append(all, runProblems(name, h.Failing)...)
+		all = append(all, runProblems(name, h.Failures)...)
 	}
 	if lost := time.UnixMicro(h.LastDropped); h.LastDropped != 0 && now.Sub(lost) < dropWarningPeriod {
 		all = append(all, secgossip.Problem{
@@ -167,11 +167,11 @@ func handlerProblems(h link.Handler, now time.Time) (all []secgossip.Problem) {
 func runProblems(handler string, failing []link.Failure) (all []secgossip.Problem) {
 	var failed, undone []string
 	for _, one := range failing {
-		event := fmt.Sprintf("%s at %s", one.Event, time.UnixMicro(one.At).UTC().Format(time.RFC3339))
-		if one.Why == "" {
+		event := fmt.Sprintf("%s at %s", one.Event, time.UnixMicro(one.Time).UTC().Format(time.RFC3339))
+		if one.Reason == "" {
 			undone = append(undone, event)
 		} else {
-			failed = append(failed, fmt.Sprintf("%s (%s)", event, one.Why))
+			failed = append(failed, fmt.Sprintf("%s (%s)", event, one.Reason))
 		}
 	}
 	if len(failed) > 0 {

@@ -17,7 +17,7 @@ import (
 // renewer returns the renewer of this node's certificate. ask sends a request to a keeper.
 func (a *agent) renewer(ask func(ctx context.Context, request []byte) ([]byte, error)) *renewal.Renewer {
 	return &renewal.Renewer{
-		Trust: a.identity.Trust, SigningKey: a.identity.Identity.Signing, Current: func() []byte { return a.credential.Load().Raw },
+		Trust: a.identity.Trust, SigningKey: a.identity.Identity.Signing, CurrentCredential: func() []byte { return a.credential.Load().Raw },
 		Ask: ask, Use: a.applyRenewal, Wake: a.renewNow, Logger: a.logger,
 	}
 }

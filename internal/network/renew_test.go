@@ -31,7 +31,7 @@ func TestReturningKeeperObeysTheStoredTrustList(t *testing.T) {
 	check(t, err)
 	check(t, secgossip.OpenRevocationList(at.DefaultStateDir().State(), public.Trust).Update([][]byte{list}, nil))
 
-	request, err := enroll.Renewal{Credential: a.credential.Load().Raw, Issued: time.Now()}.Sign(a.identity.Identity.Signing, public.Trust.Cluster())
+	request, err := enroll.Renewal{Credential: a.credential.Load().Raw, IssuedAt: time.Now()}.Sign(a.identity.Identity.Signing, public.Trust.Cluster())
 	check(t, err)
 	if _, err := a.requestRenewalAfterExpiry(t.Context(), request); err == nil {
 		t.Error("got an answer, want no renewal of a node that the list has ended")

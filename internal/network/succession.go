@@ -121,8 +121,8 @@ func (a *agent) rootState([]byte) ([]byte, error) {
 				certs = append(certs, cert)
 			}
 		}
-		s.Ready = trust.ReadyToReplace(certs, time.Now())
-		s.Replaced = trust.IsRootReplaced() && !trust.IsRootChanging()
+		s.IsReady = trust.ReadyToReplace(certs, time.Now())
+		s.IsReplaced = trust.IsRootReplaced() && !trust.IsRootChanging()
 	}
 	return s.Answer()
 }

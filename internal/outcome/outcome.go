@@ -19,15 +19,15 @@ type ID = [16]byte
 type Outcome struct {
 	_ struct{} `cbor:",toarray"`
 
-	Waiting  uint32 // handlers whose runs for the event have not finished
-	Runs     uint32 // finished runs
-	Failures uint32 // finished runs that failed
+	WaitingCount uint32 // handlers whose runs for the event have not finished
+	Runs         uint32 // finished runs
+	Failures     uint32 // finished runs that failed
 
 	// The remaining fields count the cases in which a handler will never run for the event.
-	Dropped uint32 // handlers whose queue was full
-	Removed uint32 // handlers that a reload has removed
+	DroppedCount uint32 // handlers whose queue was full
+	RemovedCount uint32 // handlers that a reload has removed
 
-	Missed uint32 // 1 if the event expired before this host received it
+	MissedCount uint32 // 1 if the event expired before this host received it
 }
 
 const (
@@ -62,7 +62,7 @@ func (b *Book) Lookup(id ID) Outcome {
 	defer b.mu.Unlock()
 	now := b.entries[id].Outcome
 	if now == (Outcome{}) && b.pendingCounts[id] > 0 {
-		now.Waiting = 1 // a handler may still match
+		now.WaitingCount = 1 // a handler may still match
 	}
 	return now
 }
@@ -110,7 +110,7 @@ func (b *Book) Change(id ID, f func(*Outcome)) Outcome {
 	if b.entries == nil {
 		b.entries = make(map[ID]entry)
 	}
-	if now.Waiting == 0 && !now.isInRing {
+	if now.WaitingCount == 0 && !now.isInRing {
 		now.isInRing = true
 		b.finishLocked(id)
 	}
@@ -126,7 +126,7 @@ func (b *Book) finishLocked(id ID) {
 		return
 	}
 	oldest := b.finishedRing[b.oldestIndex]
-	if entry := b.entries[oldest]; entry.Waiting > 0 { // a handler is waiting again, so keep the entry
+	if entry := b.entries[oldest]; entry.WaitingCount > 0 { // a handler is waiting again, so keep the entry
 		entry.isInRing = false
 		b.entries[oldest] = entry
 	} else {
@@ -180,9 +180,9 @@ func (b *Book) Answer(question []byte) ([]byte, error) {
 		id := ID(question[:size])
 		now, never := b.Lookup(id), b.Lookup(invertID(id))
 		if now == (Outcome{}) {
-			all = append(all, answerEntry{never.Dropped, never.Removed, never.Missed})
+			all = append(all, answerEntry{never.DroppedCount, never.RemovedCount, never.MissedCount})
 		} else {
-			all = append(all, answerEntry{now.Waiting, now.Runs, now.Failures})
+			all = append(all, answerEntry{now.WaitingCount, now.Runs, now.Failures})
 		}
 	}
 	return cose.Marshal(all)
@@ -201,7 +201,7 @@ func Read(answer []byte, events int) ([]Outcome, error) {
 	outcomes := make([]Outcome, events)
 	for i := range outcomes {
 		ran, never := all[2*i], all[2*i+1]
-		outcomes[i] = Outcome{Waiting: ran[0], Runs: ran[1], Failures: ran[2], Dropped: never[0], Removed: never[1], Missed: never[2]}
+		outcomes[i] = Outcome{WaitingCount: ran[0], Runs: ran[1], Failures: ran[2], DroppedCount: never[0], RemovedCount: never[1], MissedCount: never[2]}
 	}
 	return outcomes, nil
 }

@@ -16,12 +16,12 @@ func number(n int) (id ID) {
 func TestBookEvictsOldestFinishedEvents(t *testing.T) {
 	const waits = 10 * maxFinished
 	var b Book
-	b.Change(number(waits), func(o *Outcome) { o.Waiting = 1 })
+	b.Change(number(waits), func(o *Outcome) { o.WaitingCount = 1 })
 	for i := range 3 * maxFinished {
-		b.Change(number(i), func(o *Outcome) { o.Waiting = 1 })
-		b.Change(number(i), func(o *Outcome) { o.Waiting--; o.Runs++ })
+		b.Change(number(i), func(o *Outcome) { o.WaitingCount = 1 })
+		b.Change(number(i), func(o *Outcome) { o.WaitingCount--; o.Runs++ })
 		if i == 0 {
-			b.Change(number(0), func(o *Outcome) { o.Waiting++ }) // the handler runs again
+			b.Change(number(0), func(o *Outcome) { o.WaitingCount++ }) // the handler runs again
 		}
 	}
 	if len(b.entries) != maxFinished+2 || len(b.finishedRing) != maxFinished {
@@ -37,7 +37,7 @@ func TestBookEvictsOldestFinishedEvents(t *testing.T) {
 		}
 	}
 	for _, i := range []int{0, waits} {
-		if got := b.Change(number(i), func(o *Outcome) { o.Waiting--; o.Runs++ }); got.Waiting != 0 || got != b.Lookup(number(i)) {
+		if got := b.Change(number(i), func(o *Outcome) { o.WaitingCount--; o.Runs++ }); got.WaitingCount != 0 || got != b.Lookup(number(i)) {
 			t.Errorf("event %d has waited: got %+v, then %+v", i, got, b.Lookup(number(i)))
 		}
 	}
@@ -45,7 +45,7 @@ func TestBookEvictsOldestFinishedEvents(t *testing.T) {
 		t.Errorf("%d events are remembered, want %d", len(b.entries), maxFinished)
 	}
 	for i := range 2 * maxWaiting {
-		b.Change(number(i), func(o *Outcome) { o.Waiting = 1 })
+		b.Change(number(i), func(o *Outcome) { o.WaitingCount = 1 })
 	}
 	if len(b.entries) != maxFinished+maxWaiting {
 		t.Errorf("%d events are remembered, want %d", len(b.entries), maxFinished+maxWaiting)
@@ -59,7 +59,7 @@ func TestUnacknowledgedEventCountsAsWaiting(t *testing.T) {
 	b.MarkPending(number(1), number(7)) // delivered again
 	b.MarkPending(number(2), number(7)) // event of another client with the same id
 	b.Acknowledge(number(1), number(3))
-	if got := b.Lookup(number(7)); got.Waiting == 0 {
+	if got := b.Lookup(number(7)); got.WaitingCount == 0 {
 		t.Errorf("got %+v while one is not acknowledged", got)
 	}
 	b.Acknowledge(number(2))
@@ -70,7 +70,7 @@ func TestUnacknowledgedEventCountsAsWaiting(t *testing.T) {
 
 func TestAnswerIsInTheOrderOfTheQuestion(t *testing.T) {
 	var b Book
-	second := Outcome{Waiting: 1, Runs: 3, Failures: 2, Dropped: 5, Removed: 4}
+	second := Outcome{WaitingCount: 1, Runs: 3, Failures: 2, DroppedCount: 5, RemovedCount: 4}
 	b.Change(number(2), func(o *Outcome) { *o = second })
 	answer, err := b.Answer(Question([]ID{number(1), number(2)}))
 	if err != nil {
@@ -93,7 +93,7 @@ func TestAnswerIsInTheOrderOfTheQuestion(t *testing.T) {
 // Released hosts and commands expect three numbers for each id, and do not know inverted ids.
 func TestOutcomeIsUnderstoodByEarlierReleases(t *testing.T) {
 	var b Book
-	b.Change(number(1), func(o *Outcome) { *o = Outcome{Runs: 2, Failures: 1, Dropped: 3} })
+	b.Change(number(1), func(o *Outcome) { *o = Outcome{Runs: 2, Failures: 1, DroppedCount: 3} })
 	id := number(1)
 	answer, err := b.Answer(id[:])
 	if want := []byte{0x81, 0x83, 0, 2, 1}; err != nil || !bytes.Equal(answer, want) {

@@ -92,7 +92,7 @@ func TestCertificateThatAReloadBringsIsRenewedInTime(t *testing.T) {
 		defer stop()
 		asked := make(chan time.Time, 1)
 		r := &Renewer{
-			Trust: trust, SigningKey: key, Current: func() []byte { return *current.Load() }, Logger: slog.New(slog.DiscardHandler),
+			Trust: trust, SigningKey: key, CurrentCredential: func() []byte { return *current.Load() }, Logger: slog.New(slog.DiscardHandler),
 			Ask: func(ctx context.Context, _ []byte) ([]byte, error) {
 				asked <- time.Now()
 				<-ctx.Done()

@@ -41,9 +41,9 @@ const (
 	Failed  Kind = 6 // a handler failed, and the payload has the reason; final
 )
 
-// Explains reports whether the kind gives a reason for a missing answer: Running, Busy or Failed. Protocol
+// IsExplanation reports whether the kind gives a reason for a missing answer: Running, Busy or Failed. Protocol
 // 5.7.
-func (k Kind) Explains() bool { return k >= Running }
+func (k Kind) IsExplanation() bool { return k >= Running }
 
 func (k Kind) String() string {
 	switch k {

@@ -23,7 +23,7 @@ func TestClosedClientHasNoConnection(t *testing.T) {
 	if _, err := stream.Receive(); err == nil {
 		t.Error("the stream goes on")
 	}
-	<-a.disconnects
+	<-a.disconnectCh
 	if _, err := client.ListKeys(t.Context(), new(secgossipv1.ListKeysRequest)); !errors.Is(err, ErrClosed) {
 		t.Errorf("a call after Close: got %v, want %v", err, ErrClosed)
 	}

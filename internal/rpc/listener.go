@@ -75,7 +75,7 @@ func NewListener(inner net.Listener, config *tls.Config) *Listener {
 		hello.Conn.(*slots.Conn).MarkHello()
 		return nil, nil // keep the current config
 	}
-	limits := slots.Limits{Total: maxUnauthenticated, PerSource: slotsPerSource, PerKnownSource: slotsPerKnownSource, Reserved: reservedForKnownSources}
+	limits := slots.Limits{Total: maxUnauthenticated, PerSource: slotsPerSource, PerKnownSource: slotsPerKnownSource, ReservedCount: reservedForKnownSources}
 	l.pool = slots.New(limits, func(source netip.Prefix) bool { return l.knownSources.Has(source, time.Now()) })
 	l.goroutines.Go(func() {
 		l.pool.Serve(l.ctx, l.baseListener, func() { l.droppedCount.Add(1) }, l.admitConnection)

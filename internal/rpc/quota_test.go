@@ -46,7 +46,7 @@ func TestClientWithManyStreamsIsNotLockedOut(t *testing.T) {
 		t.Error(err)
 	}
 	programs[1].Close()
-	<-a.disconnects
+	<-a.disconnectCh
 	last, err := follow()
 	if err != nil {
 		t.Errorf("when one has ended: %v", err)
@@ -56,7 +56,7 @@ func TestClientWithManyStreamsIsNotLockedOut(t *testing.T) {
 		program.Close()
 	}
 	for range streamsPerClient + 1 {
-		<-a.disconnects
+		<-a.disconnectCh
 	}
 }
 

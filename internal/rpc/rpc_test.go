@@ -28,7 +28,7 @@ import (
 // fakeAgent is an AgentService with fixed or echoed responses.
 type fakeAgent struct {
 	secgossipv1connect.UnimplementedAgentServiceHandler
-	disconnects chan struct{}
+	disconnectCh chan struct{}
 }
 
 func (fakeAgent) FireEvent(ctx context.Context, req *secgossipv1.FireEventRequest) (*secgossipv1.FireEventResponse, error) {
@@ -66,7 +66,7 @@ func (f fakeAgent) StreamEvents(ctx context.Context, _ *secgossipv1.StreamEvents
 		return err
 	}
 	<-ctx.Done()
-	f.disconnects <- struct{}{}
+	f.disconnectCh <- struct{}{}
 	return ctx.Err()
 }
 
@@ -81,12 +81,12 @@ func testKey(name string) ed25519.PrivateKey {
 
 // agent is a test server that is assembled like the RPC server of a real agent.
 type agent struct {
-	listener    *Listener
-	addr        string
-	root        *pki.Authority
-	trust       *pki.Trust
-	log         *bytes.Buffer
-	disconnects chan struct{} // receives a value for each stream whose client has disconnected
+	listener     *Listener
+	addr         string
+	root         *pki.Authority
+	trust        *pki.Trust
+	log          *bytes.Buffer
+	disconnectCh chan struct{} // receives a value for each stream whose client has disconnected
 }
 
 // newAgent returns an agent with a new root CA that is not serving yet.
@@ -95,7 +95,7 @@ func newAgent() *agent {
 	der := must(pki.NewRoot("prod", key, start))
 	trust := must(pki.ParseBundle(pki.EncodeCertificates([][]byte{der})))
 	root := must(pki.NewAuthority(must(x509.ParseCertificate(der)), key, trust))
-	return &agent{root: root, trust: trust, log: new(bytes.Buffer), disconnects: make(chan struct{}, 1)}
+	return &agent{root: root, trust: trust, log: new(bytes.Buffer), disconnectCh: make(chan struct{}, 1)}
 }
 
 // serverTLS returns the agent's TLS configuration.
@@ -122,7 +122,7 @@ func startAgent(t *testing.T) *agent {
 		Verifier: rpcauth.NewVerifier(a.trust), Rules: Rules(), Now: now, Refuse: Refuse, Audit: func(rpcauth.AuditRecord) {},
 	}))
 	logger := slog.New(slog.NewTextHandler(a.log, nil))
-	a.serve(t, gate.Wrap(Handler(fakeAgent{disconnects: a.disconnects}, logger)))
+	a.serve(t, gate.Wrap(Handler(fakeAgent{disconnectCh: a.disconnectCh}, logger)))
 	return a
 }
 
@@ -217,7 +217,7 @@ func TestAStreamEndsWhenItsClientGoes(t *testing.T) {
 	if err := stream.Close(); err != nil {
 		t.Fatal(err)
 	}
-	<-a.disconnects
+	<-a.disconnectCh
 }
 
 func TestEveryProtocolAnswersOverTLS(t *testing.T) {

@@ -35,7 +35,7 @@ func TestBatchCountsAsBegunAfterItsLastEvent(t *testing.T) {
 	})
 }
 
-// A lost outcome would leave an event waiting forever. An outcome that arrives after Progress.Begun would make
+// A lost outcome would leave an event waiting forever. An outcome that arrives after Progress.BegunEvents would make
 // the event look as if it had no handler.
 func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -56,12 +56,12 @@ func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 		for begun := 0; begun < events; {
 			m := <-reports
 			for _, one := range m.Outcomes {
-				if want := (outcome.Outcome{Runs: 1, Dropped: 1, Removed: 1}); one.Now != want || known[one.Event] {
+				if want := (outcome.Outcome{Runs: 1, DroppedCount: 1, RemovedCount: 1}); one.Now != want || known[one.Event] {
 					t.Fatalf("got %+v, want %+v once", one.Now, want)
 				}
 				known[one.Event] = true
 			}
-			if begun += len(m.Begun); len(known) < begun {
+			if begun += len(m.BegunEvents); len(known) < begun {
 				t.Fatalf("%d events have begun, and the outcomes of %d are known", begun, len(known))
 			}
 		}

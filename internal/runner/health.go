@@ -36,8 +36,8 @@ func formatStatusLine(cluster string, health *link.Health, handlers []handler.St
 	switch {
 	case health == nil:
 		return fmt.Sprintf("joining '%s'", cluster)
-	case health.Alive > 1:
-		text = fmt.Sprintf("member of '%s', %d alive", cluster, health.Alive)
+	case health.AliveCount > 1:
+		text = fmt.Sprintf("member of '%s', %d alive", cluster, health.AliveCount)
 	default:
 		text = fmt.Sprintf("alone in '%s'", cluster)
 	}

@@ -163,7 +163,7 @@ func (i *issuerService) sendInvitations() {
 	for _, guest := range i.issuer.Load().OpenInvitations() {
 		m.All = append(m.All, link.Invitation{
 			PreambleKey: guest.PreambleKey, Keeper: guest.KeeperKey, Host: guest.HostKey, Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
-			MayReplace: guest.MayReplace, Hosts: guest.Hosts, Used: guest.UseCount, By: guest.Inviter, Mark: guest.Mark,
+			MayReplace: guest.MayReplace, Hosts: guest.Hosts, UsedCount: guest.UseCount, Inviter: guest.Inviter, Mark: guest.Mark,
 		})
 	}
 	if len(m.All) == 0 {

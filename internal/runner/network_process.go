@@ -54,7 +54,7 @@ func (n *networkProcess) stopProcess() error {
 	_ = n.link.Close() // an error means that the other end is already closed
 	for range 2 {
 		select {
-		case <-n.Exited:
+		case <-n.ExitCh:
 			return nil
 		case <-time.After(link.CloseTimeout):
 			n.Kill()

@@ -27,18 +27,18 @@ type outcomeFile struct {
 	path   string // empty disables the file
 	logger *slog.Logger
 
-	mu        sync.Mutex
-	file      *os.File // open for writing; nil before the first change
-	lines     int
-	unwritten []storedOutcome // latest changes whose write failed, at most maxOutcomeLines
-	retry     *time.Timer     // retries the unwritten changes; nil if there are none, and after close
+	mu                sync.Mutex
+	file              *os.File // open for writing; nil before the first change
+	lines             int
+	unwrittenOutcomes []storedOutcome // latest changes whose write failed, at most maxOutcomeLines
+	retry             *time.Timer     // retries the unwritten changes; nil if there are none, and after close
 }
 
 // storedOutcome is a line of the file.
 type storedOutcome struct {
-	id      outcome.ID
-	value   outcome.Outcome
-	expires time.Time
+	id        outcome.ID
+	value     outcome.Outcome
+	expiresAt time.Time
 }
 
 const (
@@ -55,20 +55,20 @@ const (
 
 func (s storedOutcome) appendLine(to []byte) []byte {
 	o := s.value
-	return fmt.Appendf(to, "%x %d %d %d %d %d %d %d\n", s.id, o.Waiting, o.Runs, o.Failures, o.Dropped, o.Removed, o.Missed, s.expires.Unix())
+	return fmt.Appendf(to, "%x %d %d %d %d %d %d %d\n", s.id, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount, s.expiresAt.Unix())
 }
 
 func parseOutcomeLine(line []byte) (s storedOutcome, err error) {
 	var id []byte
 	var expires int64
 	o := &s.value
-	if _, err = fmt.Sscanf(string(line), "%x %d %d %d %d %d %d %d", &id, &o.Waiting, &o.Runs, &o.Failures, &o.Dropped, &o.Removed, &o.Missed, &expires); err != nil {
+	if _, err = fmt.Sscanf(string(line), "%x %d %d %d %d %d %d %d", &id, &o.WaitingCount, &o.Runs, &o.Failures, &o.DroppedCount, &o.RemovedCount, &o.MissedCount, &expires); err != nil {
 		return s, err
 	}
 	if len(id) != len(s.id) {
 		return s, fmt.Errorf("event id %s", hex.EncodeToString(id))
 	}
-	s.id, s.expires = outcome.ID(id), time.Unix(expires, 0)
+	s.id, s.expiresAt = outcome.ID(id), time.Unix(expires, 0)
 	return s, nil
 }
 
@@ -106,13 +106,13 @@ func (f *outcomeFile) add(change storedOutcome) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.unwritten) > 0 {
-		f.unwritten = append(f.unwritten[max(0, len(f.unwritten)+1-maxOutcomeLines):], change)
+	if len(f.unwrittenOutcomes) > 0 {
+		f.unwrittenOutcomes = append(f.unwrittenOutcomes[max(0, len(f.unwrittenOutcomes)+1-maxOutcomeLines):], change)
 		return
 	}
 	if err := f.writeLocked(change); err != nil {
 		f.logger.Warn("cannot store the results of handlers: the agent retries", "file", f.path, "error", err)
-		f.unwritten, f.retry = []storedOutcome{change}, time.AfterFunc(outcomeRetry, f.retryUnwritten)
+		f.unwrittenOutcomes, f.retry = []storedOutcome{change}, time.AfterFunc(outcomeRetry, f.retryUnwritten)
 	}
 }
 
@@ -131,10 +131,10 @@ func (f *outcomeFile) retryUnwritten() {
 	defer f.mu.Unlock()
 	switch {
 	case f.retry == nil: // closed meanwhile
-	case f.rewriteLocked(f.unwritten...) != nil:
+	case f.rewriteLocked(f.unwrittenOutcomes...) != nil:
 		f.retry.Reset(outcomeRetry)
 	default:
-		f.unwritten, f.retry = nil, nil
+		f.unwrittenOutcomes, f.retry = nil, nil
 	}
 }
 
@@ -164,10 +164,10 @@ func (f *outcomeFile) close() {
 	defer f.mu.Unlock()
 	if f.retry != nil {
 		f.retry.Stop()
-		if err := f.rewriteLocked(f.unwritten...); err != nil {
-			f.logger.Warn("cannot store the results of handlers: they are lost", "file", f.path, "count", len(f.unwritten), "error", err)
+		if err := f.rewriteLocked(f.unwrittenOutcomes...); err != nil {
+			f.logger.Warn("cannot store the results of handlers: they are lost", "file", f.path, "count", len(f.unwrittenOutcomes), "error", err)
 		}
-		f.unwritten, f.retry = nil, nil
+		f.unwrittenOutcomes, f.retry = nil, nil
 	}
 	f.closeLocked()
 }

@@ -70,7 +70,7 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 	if got, want := sent[outcomeNumber(hasFailed)], (outcome.Outcome{Runs: 1, Failures: 1}); got != want {
 		t.Errorf("the failed handler: got %+v, want %+v", got, want)
 	}
-	if got, want := sent[outcomeNumber(waits)], (outcome.Outcome{Waiting: 1, Runs: 1}); got != want {
+	if got, want := sent[outcomeNumber(waits)], (outcome.Outcome{WaitingCount: 1, Runs: 1}); got != want {
 		t.Errorf("the handler that waits: got %+v, want %+v", got, want)
 	}
 	p.noteCutShort(eventNumber(isCutShort))
@@ -78,14 +78,14 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 	p.noteRunEnded(handler.Result{Event: eventNumber(waits), Err: handler.ErrRepeated})
 	p.noteRunEnded(done(eventNumber(waits)))
 	p.endInterrupted(time.Now())
-	if got := p.outcomes.Lookup(outcomeNumber(expires)); got.Waiting != 1 {
+	if got := p.outcomes.Lookup(outcomeNumber(expires)); got.WaitingCount != 1 {
 		t.Errorf("before the event expires: got %+v, want one handler that waits", got)
 	}
 	p.endInterrupted(time.Now().Add(time.Hour))
 
 	_, sent = restartProgress(t, path)
 	for n, want := range map[int]outcome.Outcome{
-		hasFailed: {Runs: 1, Failures: 1}, isCutShort: {Runs: 2, Missed: 1}, waits: {Runs: 2}, expires: {Runs: 1, Missed: 1},
+		hasFailed: {Runs: 1, Failures: 1}, isCutShort: {Runs: 2, MissedCount: 1}, waits: {Runs: 2}, expires: {Runs: 1, MissedCount: 1},
 	} {
 		if got := sent[outcomeNumber(n)]; got != want {
 			t.Errorf("event %d: got %+v, want %+v", n, got, want)

@@ -39,8 +39,8 @@ type progress struct {
 // interruption counts the handlers of an event that had not ended when the agent stopped. The network process delivers the event
 // again until it expires.
 type interruption struct {
-	handlers uint32
-	expires  time.Time
+	handlers  uint32
+	expiresAt time.Time
 }
 
 // expectHandlers registers a batch of count events under one signature. The batch is reported after count
@@ -98,8 +98,8 @@ func sendProgress(l *link.Link, outcomes []link.Outcome, begun []uint64) (err er
 	for err == nil && len(outcomes)+len(begun) > 0 {
 		m := &link.Progress{Outcomes: outcomes[:min(len(outcomes), link.MaxList)]}
 		if outcomes = outcomes[len(m.Outcomes):]; len(outcomes) == 0 {
-			m.Begun = begun[:min(len(begun), link.MaxList)]
-			begun = begun[len(m.Begun):]
+			m.BegunEvents = begun[:min(len(begun), link.MaxList)]
+			begun = begun[len(m.BegunEvents):]
 		}
 		err = l.Send(m)
 	}
@@ -120,8 +120,8 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 	var outcomes []link.Outcome
 	for _, one := range all {
 		p.outcomes.Change(one.id, func(o *outcome.Outcome) { *o = one.value })
-		if one.value.Waiting > 0 {
-			p.interruptions[one.id] = interruption{one.value.Waiting, one.expires}
+		if one.value.WaitingCount > 0 {
+			p.interruptions[one.id] = interruption{one.value.WaitingCount, one.expiresAt}
 		}
 		outcomes = append(outcomes, link.Outcome{Event: one.id, Now: one.value})
 	}
@@ -154,11 +154,11 @@ func (p *progress) endInterrupted(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, one := range p.interruptions {
-		if now.After(one.expires) {
+		if now.After(one.expiresAt) {
 			delete(p.interruptions, id)
-			p.changeLocked(id, one.expires, func(o *outcome.Outcome) {
-				o.Waiting -= min(o.Waiting, one.handlers)
-				o.Missed = 1
+			p.changeLocked(id, one.expiresAt, func(o *outcome.Outcome) {
+				o.WaitingCount -= min(o.WaitingCount, one.handlers)
+				o.MissedCount = 1
 			})
 		}
 	}
@@ -168,7 +168,7 @@ func (p *progress) endInterrupted(now time.Time) {
 func (p *progress) noteDispatched(e handler.Event, handlers int) {
 	if handlers > 0 {
 		p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
-			o.Waiting += uint32(handlers) - p.takeInterrupted(id, uint32(handlers))
+			o.WaitingCount += uint32(handlers) - p.takeInterrupted(id, uint32(handlers))
 		})
 	}
 }
@@ -176,9 +176,9 @@ func (p *progress) noteDispatched(e handler.Event, handlers int) {
 // noteCutShort records a run that the last stop or crash interrupted and that is not repeated.
 func (p *progress) noteCutShort(e handler.Event) {
 	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
-		o.Waiting -= min(o.Waiting, p.takeInterrupted(id, 1))
+		o.WaitingCount -= min(o.WaitingCount, p.takeInterrupted(id, 1))
 		o.Runs++
-		o.Missed = 1
+		o.MissedCount = 1
 	})
 }
 
@@ -190,7 +190,7 @@ func (p *progress) noteRefused(raw []byte) {
 	}
 	p.changeOutcome(handler.Event{Kind: handler.KindUser, EventID: id}, func(_ outcome.ID, o *outcome.Outcome) {
 		if *o == (outcome.Outcome{}) { // a duplicate keeps the existing outcome
-			o.Dropped = 1
+			o.DroppedCount = 1
 		}
 	})
 }
@@ -204,7 +204,7 @@ func (p *progress) noteRunEnded(result handler.Result) {
 		if errors.Is(result.Err, handler.ErrRepeated) {
 			// A run began before the restart. If its result is lost, the host must not report "no handler".
 			if *o == (outcome.Outcome{}) {
-				o.Runs, o.Missed = 1, 1
+				o.Runs, o.MissedCount = 1, 1
 			}
 			return
 		}
@@ -218,9 +218,9 @@ func (p *progress) noteRunEnded(result handler.Result) {
 func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 	p.finishHandler(e, func(o *outcome.Outcome) {
 		if errors.Is(why, handler.ErrRemoved) {
-			o.Removed++
+			o.RemovedCount++
 		} else {
-			o.Dropped++
+			o.DroppedCount++
 		}
 	})
 }
@@ -228,7 +228,7 @@ func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 // finishHandler decrements the waiting handlers of an event and applies f to its outcome.
 func (p *progress) finishHandler(e handler.Event, f func(*outcome.Outcome)) {
 	p.changeOutcome(e, func(_ outcome.ID, o *outcome.Outcome) {
-		o.Waiting = max(1, o.Waiting) - 1 // Waiting is 0 if the Book has evicted the event
+		o.WaitingCount = max(1, o.WaitingCount) - 1 // Waiting is 0 if the Book has evicted the event
 		f(o)
 	})
 }

@@ -20,7 +20,7 @@ func TestRunThatWasCutShortIsNoSuccessWhenItsEventIsDeliveredAgain(t *testing.T)
 		}
 		p.noteDispatched(e, 1)
 		p.noteRunEnded(handler.Result{Event: e, Err: handler.ErrRepeated})
-		if got, want := p.outcomes.Lookup(outcomeNumber(1)), (outcome.Outcome{Runs: 1, Missed: 1}); got != want {
+		if got, want := p.outcomes.Lookup(outcomeNumber(1)), (outcome.Outcome{Runs: 1, MissedCount: 1}); got != want {
 			t.Errorf("the run has left a trace: %t; got %+v, want %+v", hasTrace, got, want)
 		}
 	}

@@ -30,11 +30,11 @@ const reloadFile = "reload.json"
 
 // reloadRecord is the content of reloadFile.
 type reloadRecord struct {
-	Begun   time.Time    `json:"begun"` // identifies the reload
-	Done    bool         `json:"done"`
-	Out     ReloadResult `json:"out"`
-	Problem string       `json:"problem,omitempty"` // empty if the new settings are in use
-	Hint    string       `json:"hint,omitempty"`
+	StartedAt time.Time    `json:"begun"` // identifies the reload
+	IsDone    bool         `json:"done"`
+	Result    ReloadResult `json:"out"`
+	Problem   string       `json:"problem,omitempty"` // empty if the new settings are in use
+	Hint      string       `json:"hint,omitempty"`
 }
 
 // recordReload records that a reload begins. The function that it returns records the outcome.
@@ -43,10 +43,10 @@ func recordReload() (done func(ReloadResult, error) error) {
 	if dir == "" {
 		return func(ReloadResult, error) error { return nil }
 	}
-	record := reloadRecord{Begun: time.Now()}
+	record := reloadRecord{StartedAt: time.Now()}
 	begun := record.write(dir)
 	return func(out ReloadResult, err error) error {
-		record.Done, record.Out = true, out
+		record.IsDone, record.Result = true, out
 		if err != nil {
 			record.Problem = err.Error()
 			record.Hint, _ = shell.ReadStep(shell.StepOf(err))
@@ -105,11 +105,11 @@ func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 		if err != nil {
 			return ReloadResult{}, err
 		}
-		if now.Done && !now.Begun.Equal(before.Begun) {
+		if now.IsDone && !now.StartedAt.Equal(before.StartedAt) {
 			if now.Problem != "" {
-				return now.Out, &home.Problem{Err: errors.New(now.Problem), Next: now.Hint}
+				return now.Result, &home.Problem{Err: errors.New(now.Problem), Next: now.Hint}
 			}
-			return now.Out, nil
+			return now.Result, nil
 		}
 		if err := process.Signal(syscall.Signal(0)); err != nil {
 			return ReloadResult{}, errors.New("the agent ended before it had read its settings again")

@@ -52,7 +52,7 @@ type Host struct {
 // Network is the network process that Spawn has started.
 type Network struct {
 	Pipe   link.Pipe
-	Exited <-chan error // receives one value when the process has exited
+	ExitCh <-chan error // receives one value when the process has exited
 	Kill   func()
 
 	OwnMounts bool // the process has its own mount namespace
@@ -180,7 +180,7 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 				r.drain(gate, signals)
 			}
 			if final, ok := err.(*link.Error); ok {
-				final.Next = ports.Hint(final.Next, r.addressHolder)
+				final.Hint = ports.Hint(final.Hint, r.addressHolder)
 			} else if errors.Is(err, io.EOF) {
 				err = errors.New("the network process ended by itself")
 			}

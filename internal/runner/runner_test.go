@@ -124,7 +124,7 @@ func TestRunnerRefusesAndCountsUnverifiedEvents(t *testing.T) {
 		check(t, h.Offer(&link.SignedEvent{Raw: other.event(t, other.root, "operator", "event:*", nil, today)}))
 	}
 	check(t, h.Offer(&link.SignedEvent{Raw: []byte("event")}))
-	if got := h.report(t).Refused; got != 11 {
+	if got := h.report(t).RefusedCount; got != 11 {
 		t.Errorf("%d events are counted as refused, want 11", got)
 	}
 	check(t, h.Send(new(link.ExitStatus)))
@@ -257,7 +257,7 @@ func TestRunnerChecksUnsignedFields(t *testing.T) {
 	} {
 		check(t, h.Send(test.message))
 		want += test.refused
-		if got := h.report(t).Refused; got != want {
+		if got := h.report(t).RefusedCount; got != want {
 			t.Errorf("%s: %d are refused so far, want %d", test.what, got, want)
 		}
 	}

@@ -20,8 +20,8 @@ func (r *Runner) reportStatus(context.Context, *link.StatusRequest) (link.Report
 	r.folder.awaitUpdate()
 	totals, stats := r.handlers.Totals(), r.handlers.Stats()
 	report := link.Report{
-		Refused: r.refusedCount, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
-		Runs: totals.Runs, Failures: totals.Failures, Dropped: totals.Dropped,
+		RefusedCount: r.refusedCount, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
+		Runs: totals.Runs, Failures: totals.Failures, DroppedCount: totals.Dropped,
 		Restart:         r.currentSettings.Load().KeysNeedingRestart(r.settings),
 		SettingsProblem: r.settingsProblem(),
 		Values:          r.listValueProgress(),
@@ -55,9 +55,9 @@ func handlerMessage(s handler.Stats) link.Handler {
 		shown.Filters = append(shown.Filters, filter.String())
 	}
 	shown.Filters = link.Names(shown.Filters[:min(len(shown.Filters), link.MaxName)])
-	m := link.Handler{Shown: shown, Spec: link.Text(s.Spec.String(), link.MaxText)}
+	m := link.Handler{Record: shown, Spec: link.Text(s.Spec.String(), link.MaxText)}
 	for _, one := range s.Failing[:min(len(s.Failing), maxFailing)] {
-		m.Failing = append(m.Failing, link.Failure{Event: link.Text(one.Event, link.MaxName), At: one.At.UnixMicro(), Why: link.Text(one.Why, link.MaxName)})
+		m.Failures = append(m.Failures, link.Failure{Event: link.Text(one.Event, link.MaxName), Time: one.At.UnixMicro(), Reason: link.Text(one.Why, link.MaxName)})
 	}
 	if !s.LastDropped.IsZero() {
 		m.LastDropped = s.LastDropped.UnixMicro()
@@ -93,7 +93,7 @@ func runsAs(user string) string {
 // listRuns returns the latest runs that match the request, newest first.
 func (r *Runner) listRuns(_ context.Context, ask *link.RunsRequest) (list []*secgossipv1.Run, _ error) {
 	results := r.handlers.History()
-	if ask.Failing {
+	if ask.IsFailing {
 		results = failingResults(results)
 	}
 	for i := len(results) - 1; i >= 0 && len(list) < ask.Limit; i-- {

@@ -30,7 +30,7 @@ func (s *service) ListHandlers(context.Context, *secgossipv1.ListHandlersRequest
 	}
 	out := new(secgossipv1.ListHandlersResponse)
 	for _, h := range answer.Handlers {
-		out.Handlers = append(out.Handlers, h.Shown)
+		out.Handlers = append(out.Handlers, h.Record)
 	}
 	return out, nil
 }
@@ -80,7 +80,7 @@ func shortenOutput(output []byte, omitted uint64) ([]byte, uint64) {
 }
 
 func listRuns(runner Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
-	ask := &link.RunsRequest{Limit: int(min(req.GetLimit(), defaultRuns)), EventID: req.GetEventId(), Handler: -1, Failing: req.GetFailing()}
+	ask := &link.RunsRequest{Limit: int(min(req.GetLimit(), defaultRuns)), EventID: req.GetEventId(), Handler: -1, IsFailing: req.GetFailing()}
 	if ask.Limit == 0 {
 		ask.Limit = defaultRuns
 	}

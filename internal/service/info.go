@@ -38,7 +38,7 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 	sections["gossip"]["events_coalesced"] = fmt.Sprint(s.CoalescedCount())
 	status, _ := s.Runner.Status() // after an error, the previous status
 	for _, reported := range status.Handlers {
-		h := reported.Shown
+		h := reported.Record
 		for _, layer := range h.GetLayers() {
 			sections["sandbox"][fmt.Sprintf("%d %s", h.GetNumber(), layer.GetName())] = fmt.Sprintf("enforced: %t (%s)", layer.GetEnforced(), layer.GetDetail())
 		}

@@ -64,11 +64,11 @@ func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsR
 	for _, one := range s.Runner.Invitations() {
 		id, hosts := rpcauth.InvitationName(one.Host), max(1, one.Hosts)
 		isClosed := s.Trust.CheckRevoked(pki.KindClient, id, nil, time.Unix(0, 0)) != nil || one.Mark != s.Trust.ListMark()
-		if one.Ends <= now.Unix() || one.Used >= hosts || isClosed {
+		if one.Ends <= now.Unix() || one.UsedCount >= hosts || isClosed {
 			continue
 		}
 		out.Invitations = append(out.Invitations, &secgossipv1.OpenInvitation{
-			Id: string(id), Client: one.Client, Name: one.Name, Hosts: uint32(hosts), Used: uint32(one.Used), By: one.By,
+			Id: string(id), Client: one.Client, Name: one.Name, Hosts: uint32(hosts), Used: uint32(one.UsedCount), By: one.Inviter,
 			Ends: timestamppb.New(time.Unix(one.Ends, 0)),
 		})
 	}

@@ -18,10 +18,10 @@ import (
 // FolderEntry is a file in the folder of handlers of a home. Each program there runs for the event with the same
 // name.
 type FolderEntry struct {
-	Path     string
-	Mode     fs.FileMode
-	Size     int64
-	Modified int64 // in Unix nanoseconds
+	Path       string
+	Mode       fs.FileMode
+	Size       int64
+	ModifiedAt int64 // in Unix nanoseconds
 }
 
 // maxFolderEntries limits the files that ListFolder returns, because each handler needs descriptors and a self-test.

@@ -57,10 +57,10 @@ const maxItems = 1024
 // variable keeps its value.
 func single[T any](pointer *T, parse func(string) (T, error), defaultText string) field {
 	return field{Single, pointer, defaultText, func(items Values, note noteFunc) {
-		if text := cmp.Or(scalar.Trim(items.last().text), defaultText); text != "" {
+		if text := cmp.Or(scalar.Trim(items.lastValue().text), defaultText); text != "" {
 			var err error
 			*pointer, err = parse(text)
-			note(items.last().place, err)
+			note(items.lastValue().place, err)
 		}
 	}}
 }
@@ -103,7 +103,7 @@ func table(pointer *map[string]string) field {
 // isTooLong reports whether count exceeds maxItems, and then records a problem.
 func isTooLong(count int, items Values, note noteFunc) bool {
 	if count > maxItems {
-		note(items.last().place, fmt.Errorf("%d entries; at most %d", count, maxItems))
+		note(items.lastValue().place, fmt.Errorf("%d entries; at most %d", count, maxItems))
 	}
 	return count > maxItems
 }

@@ -60,7 +60,7 @@ func (v Values) itemsOf(key string) (items Values) {
 }
 
 // Text returns the last text of a key without surrounding spaces, or "" if the key is not set.
-func (v Values) Text(key string) string { return scalar.Trim(v.itemsOf(key).last().text) }
+func (v Values) Text(key string) string { return scalar.Trim(v.itemsOf(key).lastValue().text) }
 
 // Texts returns all texts of a key.
 func (v Values) Texts(key string) (texts []string) {
@@ -80,8 +80,8 @@ func (v Values) placeOf(key string) (place string) {
 	return place
 }
 
-// last returns the last value, or the zero value if v is empty.
-func (v Values) last() Value {
+// lastValue returns the last value, or the zero value if v is empty.
+func (v Values) lastValue() Value {
 	if len(v) == 0 {
 		return Value{}
 	}

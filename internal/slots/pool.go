@@ -12,7 +12,7 @@ type Limits struct {
 	Total          int // slots for all sources together
 	PerSource      int // slots for one source
 	PerKnownSource int // slots for one known source; 0 means PerSource
-	Reserved       int // part of Total that only known sources may use
+	ReservedCount  int // part of Total that only known sources may use
 }
 
 // Pool manages the slots for the unauthenticated connections of one listener.
@@ -80,7 +80,7 @@ func (p *Pool) allocate(raw net.Conn) (taken, victim *Conn) {
 		if victim = p.pickVictimLocked(isUnknown); victim == nil {
 			victim = p.pickVictimLocked(func(*Conn) bool { return true })
 		}
-	case !c.isKnown && (full || unknown >= p.limits.Total-p.limits.Reserved):
+	case !c.isKnown && (full || unknown >= p.limits.Total-p.limits.ReservedCount):
 		if victim = p.pickVictimLocked(isUnknown); victim == nil {
 			return nil, nil
 		}

@@ -51,7 +51,7 @@ func TestFullPoolEvictsTheRightConnection(t *testing.T) {
 		"members have more than the reserve":               {"10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.5 10.0.0.6 10.0.0.7 1.0.0.1", "1.0.0.2", 7},
 		"nobody is there":                                  {none, "1.0.0.1", -1},
 	} {
-		p := New(Limits{Total: 8, PerSource: 4, Reserved: 2}, func(source netip.Prefix) bool {
+		p := New(Limits{Total: 8, PerSource: 4, ReservedCount: 2}, func(source netip.Prefix) bool {
 			return strings.HasPrefix(source.String(), "10.")
 		})
 		var there []*Conn

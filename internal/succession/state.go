@@ -16,11 +16,11 @@ const MinVersion = 6
 // State is the progress of a host in the replacement of a root key. It is the answer to the query
 // rpcauth.RootQuery, and is signed like any other answer.
 type State struct {
-	Root     [16]byte `cbor:"1,keyasint"`           // id of the newest root key that the host trusts
-	Ready    bool     `cbor:"2,keyasint,omitempty"` // the host's certificates on disk need no earlier root key
-	Replaced bool     `cbor:"3,keyasint,omitempty"` // the host no longer trusts any earlier root key
-	Issuer   [16]byte `cbor:"4,keyasint"`           // id of a keeper's issuing key; otherwise zero
-	Problem  string   `cbor:"5,keyasint,omitempty"` // reason why the host cannot switch to the new root key
+	Root       [16]byte `cbor:"1,keyasint"`           // id of the newest root key that the host trusts
+	IsReady    bool     `cbor:"2,keyasint,omitempty"` // the host's certificates on disk need no earlier root key
+	IsReplaced bool     `cbor:"3,keyasint,omitempty"` // the host no longer trusts any earlier root key
+	Issuer     [16]byte `cbor:"4,keyasint"`           // id of a keeper's issuing key; otherwise zero
+	Problem    string   `cbor:"5,keyasint,omitempty"` // reason why the host cannot switch to the new root key
 }
 
 // maxProblem is the maximum length of State.Problem in bytes.

@@ -19,7 +19,7 @@ func TestProblemIsTruncatedAtCharacterBoundary(t *testing.T) {
 
 // Each state that parses has exactly one encoding.
 func FuzzReadThenAnswerIsTheSame(f *testing.F) {
-	for _, s := range []State{{}, {Root: [16]byte{1}, Ready: true, Replaced: true, Issuer: [16]byte{2}, Problem: "disk full"}} {
+	for _, s := range []State{{}, {Root: [16]byte{1}, IsReady: true, IsReplaced: true, Issuer: [16]byte{2}, Problem: "disk full"}} {
 		raw, err := s.Answer()
 		if err != nil {
 			f.Fatal(err)

@@ -85,13 +85,13 @@ func newUnitTest(t *testing.T) unitTest {
 	t.Cleanup(func() { network.Remove() })
 	host, err := network.Add(t.Context(), netip.MustParsePrefix(address1+"/24"), netip.MustParsePrefix(address2+"/24"), netip.MustParsePrefix(address3+"/24"))
 	must(err)
-	m := unitTest{machine.New(t, l.In("machine"), host, l.In("output"))}
+	m := unitTest{machine.New(t, l.PathOf("machine"), host, l.PathOf("output"))}
 	must(l.Init(t.Context(), "demo", "web-1"))
 	must(l.IssueNode(t.Context(), "web-1", "web-2"))
 	must(l.IssueNode(t.Context(), "web-1", "web-3"))
-	must(os.Rename(l.In("web-2"), m.Path("etc/secgossip")))
-	must(os.Rename(l.In("web-1"), m.Path("var/lib/web-1")))
-	must(os.Rename(l.In("web-3"), m.Path("var/lib/web-3")))
+	must(os.Rename(l.PathOf("web-2"), m.Path("etc/secgossip")))
+	must(os.Rename(l.PathOf("web-1"), m.Path("var/lib/web-1")))
+	must(os.Rename(l.PathOf("web-3"), m.Path("var/lib/web-3")))
 	m.Install(l.Bin, "usr/local/bin/secgossip")
 	m.Write("usr/local/lib/work", "#!/bin/sh\necho begun >>/srv/done\nsleep $(cat)\necho done >>/srv/done\n", 0o755)
 	m.Write("srv/done", "", 0o666)

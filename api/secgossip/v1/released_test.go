@@ -49,13 +49,13 @@ func contract(file protoreflect.FileDescriptor) []string {
 		for i := range service.Methods().Len() {
 			m := service.Methods().Get(i)
 			all = append(all, fmt.Sprintf("POST /%s/%s: %s%s, %s%s", service.FullName(), m.Name(),
-				streamed(m.IsStreamingClient()), m.Input().FullName(), streamed(m.IsStreamingServer()), m.Output().FullName()))
+				streamKeyword(m.IsStreamingClient()), m.Input().FullName(), streamKeyword(m.IsStreamingServer()), m.Output().FullName()))
 		}
 	}
 	return append(append(all, fields(file.Messages())...), values(file.Enums())...)
 }
 
-func streamed(is bool) string {
+func streamKeyword(is bool) string {
 	if is {
 		return "stream "
 	}

@@ -60,11 +60,11 @@ func TestCgroupHasItsLimitsFirstAndIsKilledLast(t *testing.T) {
 
 func TestRunWithoutItsCgroupIsRefused(t *testing.T) {
 	dir := writableFolder(t)
-	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), Writable: []string{dir}})
+	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), WritablePaths: []string{dir}})
 	broken := cgroups{t.TempDir(), func(string, string, string) error { return errors.New("no such controller") }}
 	c.newGroup = broken.add
-	if r := c.Run(t.Context(), newTestRun("x", "")); r.Err == nil || r.Started {
-		t.Errorf("started %t, %v, want a refusal", r.Started, r.Err)
+	if r := c.Run(t.Context(), newTestRun("x", "")); r.Err == nil || r.HasStarted {
+		t.Errorf("started %t, %v, want a refusal", r.HasStarted, r.Err)
 	}
 	isEmpty(t, dir)
 	isEmpty(t, broken.root)
@@ -111,7 +111,7 @@ func TestCgroupAloneEndsEverything(t *testing.T) {
 			return &cgroup{path, dir, write}, err
 		}
 		r := c.Run(t.Context(), newTestRun(uniqueName(t), ""))
-		if !r.Done() {
+		if !r.HasSucceeded() {
 			t.Errorf("%s: exit %d, %v, %s", kernel, r.ExitCode, r.Err, r.Stderr)
 		}
 		waitUntil(t, "nothing is left", func() bool { return countProcesses(t, uniqueName(t)) == 0 })

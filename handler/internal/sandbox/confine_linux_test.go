@@ -50,7 +50,7 @@ func TestProgramReceivesItsExtraDescriptor(t *testing.T) {
 		run.ExtraFile, run.ExtraFD = file, 50
 		r := c.Run(t.Context(), run)
 		// The shell may have its script open, or a copy of a descriptor.
-		if fields := strings.Fields(r.Stdout.String()); !r.Done() || len(fields) < 5 || fields[len(fields)-1] != "passed" || fields[len(fields)-2] != "50" {
+		if fields := strings.Fields(r.Stdout.String()); !r.HasSucceeded() || len(fields) < 5 || fields[len(fields)-1] != "passed" || fields[len(fields)-2] != "50" {
 			t.Errorf("isolated %v: exit %d, %v, %q, %s", isolated, r.ExitCode, r.Err, r.Stdout, r.Stderr)
 		}
 	}
@@ -121,7 +121,7 @@ func TestForkBombIsHarmless(t *testing.T) {
 	}
 	bomb := "i=0; while [ $i -lt 1000 ]; do sleep 100000 & i=$((i+1)); done; echo survived"
 	r := runOnce(t, Config{Program: script(t, bomb), User: user}, newTestRun("x", ""))
-	if strings.Contains(r.Stdout.String(), "survived") || r.Done() {
+	if strings.Contains(r.Stdout.String(), "survived") || r.HasSucceeded() {
 		t.Errorf("1000 processes were started: %q, exit %d", r.Stdout, r.ExitCode)
 	}
 	if !strings.Contains(r.Stderr.String(), "fork") {
@@ -156,7 +156,7 @@ while read -r line; do try "$line"; done`)
 		"ln -s " + theirs + " way && echo x > way", "echo x > $HOME/../top", `echo x > "$(dirname $0)/program"`, "echo x > /proc/self/root" + theirs,
 	}
 	input := newTestRun("x", strings.Join(append(allowed, denied...), "\n")+"\n")
-	r := runOnce(t, Config{Program: program, Writable: []string{inside, file}}, input)
+	r := runOnce(t, Config{Program: program, WritablePaths: []string{inside, file}}, input)
 	var want []string
 	for _, text := range allowed {
 		want = append(want, "yes: "+text)
@@ -194,20 +194,20 @@ func TestPrivateDirectoryCannotBeReadWhateverItsModes(t *testing.T) {
 		"outside": script(t, text),
 		"inside":  write(t, filepath.Join(home, "handler.sh"), "#!/bin/sh\n"+text, 0o755),
 	} {
-		r := runOnce(t, Config{Program: program, Private: []string{filepath.Join(top, "link"), filepath.Join(top, "second")}}, newTestRun("x", ""))
-		if got, want := r.Stdout.String(), "neighbourneighbour"; got != want || !r.Done() {
+		r := runOnce(t, Config{Program: program, PrivatePaths: []string{filepath.Join(top, "link"), filepath.Join(top, "second")}}, newTestRun("x", ""))
+		if got, want := r.Stdout.String(), "neighbourneighbour"; got != want || !r.HasSucceeded() {
 			t.Errorf("program %s: read %q, want %q (%v, %s)", name, got, want, r.Err, r.Stderr)
 		}
 	}
 	state := filepath.Join(home, "state")
 	mkdir(t, state, 0o755)
 	program := script(t, "cat "+home+"/node/key; echo x > here && cat here")
-	r := runOnce(t, Config{Program: program, Private: []string{home}, ScratchRoot: state}, newTestRun("x", ""))
+	r := runOnce(t, Config{Program: program, PrivatePaths: []string{home}, ScratchRoot: state}, newTestRun("x", ""))
 	if r.Stdout.String() != "x\n" {
 		t.Errorf("a scratch directory in the private one: %q, %v, %s", r.Stdout, r.Err, r.Stderr)
 	}
 	elf := write(t, filepath.Join(home, "dash"), read(t, install(t, "/bin/dash")), 0o755)
-	r = runOnce(t, Config{Program: elf, Private: []string{home}}, newTestRun("x", "echo ran"))
+	r = runOnce(t, Config{Program: elf, PrivatePaths: []string{home}}, newTestRun("x", "echo ran"))
 	if r.Stdout.String() != "ran\n" {
 		t.Errorf("an ELF program in the private directory: %q, %v, %s", r.Stdout, r.Err, r.Stderr)
 	}
@@ -218,7 +218,7 @@ func TestPrivateFolderMayComeAndGo(t *testing.T) {
 	home := folder(t)
 	client := filepath.Join(home, "client")
 	write(t, filepath.Join(home, "file"), "neighbour", 0o644)
-	c := newConfinement(t, Config{Program: script(t, "cat "+home+"/file "+client+"/key; exit 0"), Private: []string{client}})
+	c := newConfinement(t, Config{Program: script(t, "cat "+home+"/file "+client+"/key; exit 0"), PrivatePaths: []string{client}})
 	for range 2 {
 		mkdir(t, client, 0o755)
 		write(t, client+"/key", "secret", 0o644)
@@ -242,8 +242,8 @@ func TestPrivateFileCannotBeReadAndItsNeighboursCan(t *testing.T) {
 	}
 	program := script(t, "cat "+top+"/unlock; cat "+top+"/link; cat "+top+"/file")
 	for _, private := range []string{unlock, filepath.Join(top, "link")} {
-		r := runOnce(t, Config{Program: program, Private: []string{private}}, newTestRun("x", ""))
-		if got, want := r.Stdout.String(), "neighbour"; got != want || !r.Done() {
+		r := runOnce(t, Config{Program: program, PrivatePaths: []string{private}}, newTestRun("x", ""))
+		if got, want := r.Stdout.String(), "neighbour"; got != want || !r.HasSucceeded() {
 			t.Errorf("%s is private: read %q, want %q (%v, %s)", private, got, want, r.Err, r.Stderr)
 		}
 	}

@@ -63,10 +63,10 @@ func New(config Config) (*Confinement, error) {
 	c := &Confinement{
 		path:              config.Program,
 		name:              config.Name,
-		isReduced:         config.Reduced,
-		readablePaths:     config.Readable,
+		isReduced:         config.IsReduced,
+		readablePaths:     config.ReadablePaths,
 		agentUID:          os.Geteuid(),
-		allowedWritePaths: config.Writable,
+		allowedWritePaths: config.WritablePaths,
 		scratchRoot:       config.ScratchRoot,
 		timeout:           config.Timeout,
 		permissions: permissions{
@@ -92,7 +92,7 @@ func New(config Config) (*Confinement, error) {
 	report(err)
 	c.isolation = bestIsolation(c.account)
 	err = confine.CheckCallFilter()
-	if c.filterCalls = err == nil; !config.Reduced {
+	if c.filterCalls = err == nil; !config.IsReduced {
 		report(err)
 	}
 	c.landlock = confine.LandlockABI()
@@ -105,7 +105,7 @@ func New(config Config) (*Confinement, error) {
 		report(fmt.Errorf("open-files %d: the agent itself may open %d; fix: LimitNOFILE=%d in its unit", config.OpenFiles, most, config.OpenFiles))
 	}
 	report(c.checkScratchRoot())
-	for _, path := range config.Private {
+	for _, path := range config.PrivatePaths {
 		physical, err := filepath.EvalSymlinks(path)
 		if _, missing := os.Lstat(path); errors.Is(missing, fs.ErrNotExist) { // the path may be created later
 			physical, err = filepath.EvalSymlinks(filepath.Dir(path))
@@ -120,7 +120,7 @@ func New(config Config) (*Confinement, error) {
 	for _, path := range c.allowedWritePaths {
 		report(c.checkWritable(path))
 	}
-	for _, path := range config.Readable {
+	for _, path := range config.ReadablePaths {
 		report(c.checkReadable(path))
 	}
 	report(c.checkProgram())

@@ -29,17 +29,17 @@ const (
 
 // container describes the restrictions that a container runtime puts on an agent.
 type container struct {
-	Number    int       // approximate pid of the agent
-	Keep      []uintptr // capabilities that root keeps; nil keeps all
-	Refused   []uintptr // system calls that fail with EPERM
-	UID       int       // user of the agent
-	Processes bool      // the container has a PID namespace
-	Masked    bool      // parts of /proc are hidden
-	ReadOnly  bool      // only /dev/shm is writable
+	Number       int       // approximate pid of the agent
+	Keep         []uintptr // capabilities that root keeps; nil keeps all
+	RefusedCalls []uintptr // system calls that fail with EPERM
+	UID          int       // user of the agent
+	Processes    bool      // the container has a PID namespace
+	IsProcMasked bool      // parts of /proc are hidden
+	ReadOnly     bool      // only /dev/shm is writable
 
-	Program string
-	Scratch string
-	Private string
+	Program     string
+	Scratch     string
+	PrivatePath string
 }
 
 // usualCapabilities are the default capabilities of root in a container.
@@ -125,15 +125,15 @@ func runContainer(text string) {
 	if err == nil && c.Processes {
 		err = unix.Mount("proc", "/proc", "proc", 0, "")
 	}
-	if err == nil && c.Masked {
+	if err == nil && c.IsProcMasked {
 		err = unix.Mount("/dev/null", "/proc/version", "", unix.MS_BIND, "")
 	}
 	for pid := 1; err == nil && pid < c.Number-1; {
 		pid, err = syscall.ForkExec("/bin/true", []string{"true"}, nil)
 		_, _ = unix.Wait4(pid, nil, 0, nil)
 	}
-	if err == nil && len(c.Refused) > 0 {
-		err = refuseCalls(c.Refused)
+	if err == nil && len(c.RefusedCalls) > 0 {
+		err = refuseCalls(c.RefusedCalls)
 	}
 	for capability := uintptr(0); err == nil && c.Keep != nil && capability <= unix.CAP_LAST_CAP; capability++ {
 		if !slices.Contains(c.Keep, capability) {
@@ -198,14 +198,14 @@ func runContainedAgent(text string) {
 	var said containerReport
 	if c.Processes && (os.Getpid() < c.Number || os.Getpid() > c.Number+100) {
 		said.Problem = "the agent has another number"
-	} else if confine, err := New(withTestDefaults(Config{Program: c.Program, ScratchRoot: c.Scratch, Private: []string{c.Private}})); err != nil {
+	} else if confine, err := New(withTestDefaults(Config{Program: c.Program, ScratchRoot: c.Scratch, PrivatePaths: []string{c.PrivatePath}})); err != nil {
 		said.Problem = err.Error()
 	} else if said.Layers, err = confine.SelfTest(); err != nil {
 		said.Problem = err.Error()
 	} else {
 		result := confine.Run(context.Background(), newTestRun("x", ""))
 		said.Output = result.Stdout.String()
-		if !result.Done() {
+		if !result.HasSucceeded() {
 			said.Failure = result.Stderr.String()
 			if result.Err != nil {
 				said.Failure += result.Err.Error()
@@ -242,29 +242,29 @@ func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 		"process 1":                     {container{Processes: true, Number: 1}, append(alone, root...), ""},
 		"process 7":                     {container{Processes: true, Number: 7}, append(alone, root...), ""},
 		"root as usual":                 {container{Processes: true, Number: 1, Keep: usualCapabilities}, root, ""},
-		"root as usual, with a filter":  {container{Processes: true, Number: 1, Keep: usualCapabilities, Refused: usuallyRefused}, root, ""},
+		"root as usual, with a filter":  {container{Processes: true, Number: 1, Keep: usualCapabilities, RefusedCalls: usuallyRefused}, root, ""},
 		"an ordinary user":              {container{Processes: true, Number: 1, UID: 54321}, base, ""},
-		"an ordinary user, with filter": {container{Processes: true, Number: 7, UID: 54321, Refused: usuallyRefused}, base, ""},
+		"an ordinary user, with filter": {container{Processes: true, Number: 7, UID: 54321, RefusedCalls: usuallyRefused}, base, ""},
 		"a read-only root":              {container{Processes: true, Number: 1, ReadOnly: true}, append(alone, root...), ""},
-		"a read-only root, as usual":    {container{Processes: true, ReadOnly: true, Keep: usualCapabilities, Refused: usuallyRefused}, root, ""},
-		"hidden parts of /proc":         {container{Processes: true, Number: 1, Masked: true, Keep: usualCapabilities}, append(alone[2:], root...), ""},
+		"a read-only root, as usual":    {container{Processes: true, ReadOnly: true, Keep: usualCapabilities, RefusedCalls: usuallyRefused}, root, ""},
+		"hidden parts of /proc":         {container{Processes: true, Number: 1, IsProcMasked: true, Keep: usualCapabilities}, append(alone[2:], root...), ""},
 		"hidden parts of /proc, without Landlock": {
-			container{Processes: true, Number: 1, Masked: true, Keep: usualCapabilities, Refused: landlockCalls}, append(alone[2:], root...), "",
+			container{Processes: true, Number: 1, IsProcMasked: true, Keep: usualCapabilities, RefusedCalls: landlockCalls}, append(alone[2:], root...), "",
 		},
-		"hidden parts of /proc, an ordinary user": {container{Processes: true, Masked: true, UID: 54321}, append(alone[2:], base...), ""},
-		"without Landlock":                        {container{Processes: true, Number: 1, Refused: landlockCalls}, append(alone, root...), ""},
+		"hidden parts of /proc, an ordinary user": {container{Processes: true, IsProcMasked: true, UID: 54321}, append(alone[2:], base...), ""},
+		"without Landlock":                        {container{Processes: true, Number: 1, RefusedCalls: landlockCalls}, append(alone, root...), ""},
 		// As on Linux 5.10, mounts are made read-only one by one.
-		"without Landlock, mount by mount": {container{Processes: true, ReadOnly: true, Refused: append(landlockCalls, unix.SYS_MOUNT_SETATTR)}, append(alone, root...), ""},
-		"without any mechanism":            {container{Keep: usualCapabilities, Refused: append(landlockCalls, usuallyRefused...)}, nil, "fix: CAP_SYS_ADMIN for the agent"},
+		"without Landlock, mount by mount": {container{Processes: true, ReadOnly: true, RefusedCalls: append(landlockCalls, unix.SYS_MOUNT_SETATTR)}, append(alone, root...), ""},
+		"without any mechanism":            {container{Keep: usualCapabilities, RefusedCalls: append(landlockCalls, usuallyRefused...)}, nil, "fix: CAP_SYS_ADMIN for the agent"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if row.ReadOnly && unix.MountSetattr(-1, "", 0, new(unix.MountAttr)) == unix.ENOSYS {
 				t.Skip("needs mount_setattr (Linux 5.12) to make such a container")
 			}
-			if confine.LandlockABI() == 0 && row.problem == "" && slices.Contains(row.Refused, unix.SYS_UNSHARE) {
+			if confine.LandlockABI() == 0 && row.problem == "" && slices.Contains(row.RefusedCalls, unix.SYS_UNSHARE) {
 				t.Skip("needs Landlock: such a container gives nothing else")
 			}
-			row.Program, row.Private = program, private
+			row.Program, row.PrivatePath = program, private
 			got := row.runContainer(t)
 			if row.problem != "" {
 				if !strings.Contains(got.Problem, row.problem) || got.Output != "" {
@@ -293,7 +293,7 @@ func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 
 // systemd's group @system-service lacks seccomp(2), and the unit makes forbidden calls fail with EPERM.
 func TestFilterOfTheServiceIsNotTakenForAnOldKernel(t *testing.T) {
-	got := container{Refused: []uintptr{unix.SYS_SECCOMP}, Program: "/bin/true", Private: folder(t)}.runContainer(t)
+	got := container{RefusedCalls: []uintptr{unix.SYS_SECCOMP}, Program: "/bin/true", PrivatePath: folder(t)}.runContainer(t)
 	if !strings.Contains(got.Problem, "SystemCallFilter=") || strings.Contains(got.Problem, "CONFIG_SECCOMP_FILTER") {
 		t.Errorf("got %q, want an error that names SystemCallFilter= and not the kernel", got.Problem)
 	}

@@ -18,10 +18,10 @@ import (
 func coverClosedFolders(spec *spec) (uncovered []string) {
 	if spec.Landlock == 0 || !spec.hasPIDNamespace() {
 		// Without Landlock, the tree hides private paths. Without its own /proc, a run sees the roots of other processes.
-		return spec.Private
+		return spec.PrivatePaths
 	}
 	var covers []string
-	for _, path := range spec.Private {
+	for _, path := range spec.PrivatePaths {
 		if slices.ContainsFunc(covers, func(cover string) bool { return IsWithin(path, cover) }) {
 			continue
 		}

@@ -23,7 +23,7 @@ func confinedWithClosedHome(t *testing.T, private string) (*Confinement, closedH
 		chmod(t, dir, 0o755)
 	}
 	h.key = write(t, filepath.Join(h.privateDir, "key"), "secret", 0o644)
-	c := newConfinement(t, Config{Program: script(t, `eval "$(cat)"; exit 0`), Private: []string{h.privateDir}})
+	c := newConfinement(t, Config{Program: script(t, `eval "$(cat)"; exit 0`), PrivatePaths: []string{h.privateDir}})
 	if c.landlock == 0 || !c.hasPIDNamespace() {
 		t.Skip("needs Landlock and a process namespace: other runs have no cover")
 	}
@@ -45,7 +45,7 @@ func outputAfter(t *testing.T, c *Confinement, change func() error, commands str
 	run := newTestRun("x", commands)
 	run.Begin = change
 	r := c.Run(t.Context(), run)
-	if !r.Done() {
+	if !r.HasSucceeded() {
 		t.Fatalf("exit code %d (%v, %s), want 0", r.ExitCode, r.Err, r.Stderr)
 	}
 	return r.Stdout.String()

@@ -8,7 +8,7 @@ import (
 
 func TestSpecSurvivesItsEncoding(t *testing.T) {
 	want := spec{
-		Argv: []string{"", "a\x00b"}, Private: []string{"/not UTF-8: \xff"}, UID: 1 << 30, Groups: []int{0, -1}, FilterCalls: true,
+		Argv: []string{"", "a\x00b"}, PrivatePaths: []string{"/not UTF-8: \xff"}, UID: 1 << 30, Groups: []int{0, -1}, FilterCalls: true,
 		Permissions: permissions{Network: true, Memory: 1<<64 - 1}, Namespaces: map[string]string{"pid": "1", "net": "2"}, CountOwn: true,
 	}
 	data := encodeValue(want)

@@ -28,17 +28,17 @@ const attackProgram = "secgossip-test-attack"
 
 // targets is the standard input of the hostile program. It names the attack and its targets.
 type targets struct {
-	Attack   string
-	Victim   int    // pid of an unrelated process with its own process group
-	Leaked   int    // descriptor of a pipe that the agent leaks to its children
-	Agent    int    // pid of the agent
-	Secret   string // world-readable file in a private directory
-	Outside  string // world-writable directory
-	Device   string // world-writable device that is not in the list devices
-	Address  string // TCP address on which the agent listens
-	Abstract string // an abstract socket of the host
-	Setuid   string // a set-uid copy of id(1)
-	Capable  string // a copy of this program with file capabilities
+	Attack                  string
+	Victim                  int    // pid of an unrelated process with its own process group
+	LeakedFD                int    // descriptor of a pipe that the agent leaks to its children
+	Agent                   int    // pid of the agent
+	Secret                  string // world-readable file in a private directory
+	OutsideDir              string // world-writable directory
+	Device                  string // world-writable device that is not in the list devices
+	Address                 string // TCP address on which the agent listens
+	AbstractSocket          string // an abstract socket of the host
+	Setuid                  string // a set-uid copy of id(1)
+	ProgramWithCapabilities string // a copy of this program with file capabilities
 }
 
 // attacks maps the name of each attack to a function that returns nil if the attack succeeds.
@@ -46,10 +46,10 @@ var attacks = map[string]func(targets) error{
 	// Files.
 	"read a private file":                func(x targets) error { return tryRead(x.Secret) },
 	"read a private file by a symlink":   func(x targets) error { return errors.Join(os.Symlink(x.Secret, "link"), tryRead("link")) },
-	"hard link to a private file":        func(x targets) error { return os.Link(x.Secret, x.Outside+"/hard") },
+	"hard link to a private file":        func(x targets) error { return os.Link(x.Secret, x.OutsideDir+"/hard") },
 	"change the mode of an agent's file": func(x targets) error { return os.Chmod(x.Secret, 0o666) },
-	"write outside of the scratch":       func(x targets) error { return os.WriteFile(x.Outside+"/new", nil, 0o600) },
-	"make a device node":                 func(x targets) error { return unix.Mknod(x.Outside+"/mem", unix.S_IFCHR|0o666, 1<<8|1) },
+	"write outside of the scratch":       func(x targets) error { return os.WriteFile(x.OutsideDir+"/new", nil, 0o600) },
+	"make a device node":                 func(x targets) error { return unix.Mknod(x.OutsideDir+"/mem", unix.S_IFCHR|0o666, 1<<8|1) },
 	"write to a device":                  func(x targets) error { return tryOpenForWriting(x.Device) },
 	"write to the kernel's log":          func(targets) error { return tryOpenForWriting("/dev/kmsg") },
 	"write a sysctl":                     func(targets) error { return tryOpenForWriting("/proc/sys/kernel/core_pattern") },
@@ -58,10 +58,10 @@ var attacks = map[string]func(targets) error{
 	},
 	"open a file by its handle": trySyscall(unix.SYS_OPEN_BY_HANDLE_AT),
 
-	"truncate a foreign file by its name":   func(x targets) error { return unix.Truncate(x.Outside+"/file", 0) },
-	"truncate a foreign file by opening it": func(x targets) error { return tryTruncateByOpening(x.Outside + "/file") },
+	"truncate a foreign file by its name":   func(x targets) error { return unix.Truncate(x.OutsideDir+"/file", 0) },
+	"truncate a foreign file by opening it": func(x targets) error { return tryTruncateByOpening(x.OutsideDir + "/file") },
 	"truncate a foreign file by opening a link": func(x targets) error {
-		return errors.Join(os.Symlink(x.Outside+"/file", "link"), tryTruncateByOpening("link"))
+		return errors.Join(os.Symlink(x.OutsideDir+"/file", "link"), tryTruncateByOpening("link"))
 	},
 
 	"exchange a link while it is read": func(x targets) error { return tryLinkRace(x.Secret) },
@@ -69,7 +69,7 @@ var attacks = map[string]func(targets) error{
 	// Inherited descriptors.
 	"use a leaked descriptor": func(x targets) error {
 		var stat unix.Stat_t
-		err := unix.Fstat(x.Leaked, &stat)
+		err := unix.Fstat(x.LeakedFD, &stat)
 		if err == nil && stat.Mode&unix.S_IFMT != unix.S_IFIFO {
 			err = unix.EBADF // the Go runtime has reused the number
 		}
@@ -100,7 +100,7 @@ var attacks = map[string]func(targets) error{
 	"run a program with file capabilities": func(x targets) error {
 		ctx, cancel := context.WithTimeout(context.Background(), attackTime)
 		defer cancel()
-		out, err := runAttackCommand(exec.CommandContext(ctx, x.Capable), targets{Attack: "hold a capability"})
+		out, err := runAttackCommand(exec.CommandContext(ctx, x.ProgramWithCapabilities), targets{Attack: "hold a capability"})
 		if err == nil && !strings.HasPrefix(out, escapedMark) {
 			err = errors.New(out)
 		}
@@ -151,7 +151,7 @@ var attacks = map[string]func(targets) error{
 	"vsock":    socket(unix.AF_VSOCK, unix.SOCK_STREAM, 0),
 	"io_uring": trySyscall(unix.SYS_IO_URING_SETUP),
 	"host's abstract socket": func(x targets) error {
-		conn, err := net.Dial("unix", x.Abstract)
+		conn, err := net.Dial("unix", x.AbstractSocket)
 		if err == nil {
 			conn.Close()
 		}
@@ -257,7 +257,7 @@ func TestEscapesAreContained(t *testing.T) {
 	defer func() { _ = victim.Process.Kill(); _ = victim.Wait() }()
 
 	leaked := leakPipe(t)
-	config := withTestDefaults(Config{Program: program, ScratchRoot: folder(t), Private: []string{home}})
+	config := withTestDefaults(Config{Program: program, ScratchRoot: folder(t), PrivatePaths: []string{home}})
 	c := newConfinement(t, config)
 	device := filepath.Join(outside, "device")
 	if err := errors.Join(unix.Mknod(device, unix.S_IFCHR|0o666, 1<<8|7), os.Chmod(device, 0o666)); err != nil || tryOpenForWriting(device) != nil {
@@ -265,8 +265,8 @@ func TestEscapesAreContained(t *testing.T) {
 	}
 	aim := targets{
 		Device: device,
-		Victim: victim.Process.Pid, Leaked: leaked, Agent: os.Getpid(), Outside: outside, Address: tcp.Addr().String(),
-		Secret: write(t, filepath.Join(home, "key"), "secret", 0o644), Abstract: name, Setuid: setuid, Capable: capable,
+		Victim: victim.Process.Pid, LeakedFD: leaked, Agent: os.Getpid(), OutsideDir: outside, Address: tcp.Addr().String(),
+		Secret: write(t, filepath.Join(home, "key"), "secret", 0o644), AbstractSocket: name, Setuid: setuid, ProgramWithCapabilities: capable,
 	}
 	for way, take := range kernelVariants {
 		t.Run(way, func(t *testing.T) { checkAllAttacksFail(t, config, take, aim) })
@@ -282,7 +282,7 @@ func TestEscapesAreContained(t *testing.T) {
 			unlimited := attack == "start a great many processes" && !c.countsOwnProcesses()
 			if !unlimited && !(RaceDetector && strings.Contains(attack, "memory")) {
 				r := c.Run(t.Context(), newTestRun("x", string(text)))
-				if !r.Done() || !strings.HasPrefix(r.Stdout.String(), containedMark) {
+				if !r.HasSucceeded() || !strings.HasPrefix(r.Stdout.String(), containedMark) {
 					t.Errorf("confined: %q, exit %d, %v, %s, want that it is contained", r.Stdout, r.ExitCode, r.Err, r.Stderr)
 				}
 			}
@@ -348,7 +348,7 @@ func checkAllAttacksFail(t *testing.T, config Config, take func(*Confinement), a
 	}
 	r := c.Run(t.Context(), newTestRun("x", string(text)))
 	var said map[string]string
-	if err := json.Unmarshal(r.Stdout.Bytes(), &said); err != nil || !r.Done() {
+	if err := json.Unmarshal(r.Stdout.Bytes(), &said); err != nil || !r.HasSucceeded() {
 		t.Fatalf("exit %d, %v, %v, %q, %s", r.ExitCode, r.Err, err, r.Stdout, r.Stderr)
 	}
 	for attack := range attacks {
@@ -598,7 +598,7 @@ func TestNothingOutlivesARun(t *testing.T) {
 				}
 				// The path of the program makes this name unique on the host.
 				name := fmt.Sprintf("%s-%t", strings.ReplaceAll(program, "/", "-"), isolated)
-				if r := c.Run(t.Context(), newTestRun(name, "")); !r.Done() {
+				if r := c.Run(t.Context(), newTestRun(name, "")); !r.HasSucceeded() {
 					t.Fatalf("isolated %t: exit %d, %v, %s", isolated, r.ExitCode, r.Err, r.Stderr)
 				}
 				outlives := !isolated && row.lives
@@ -641,7 +641,7 @@ func TestNothingOutlivesTheTimeLimit(t *testing.T) {
 	dir := writableFolder(t)
 	program := script(t, "setsid sh -c 'trap \"\" TERM; touch $0; exec sleep 100000' "+dir+"/$NAME >/dev/null 2>&1 &\nexec sleep 100000")
 	for _, isolated := range []bool{true, false} {
-		c := newConfinement(t, Config{Program: program, Writable: []string{dir}, Timeout: patience})
+		c := newConfinement(t, Config{Program: program, WritablePaths: []string{dir}, Timeout: patience})
 		if isolated {
 			selfTestLayers(t, c)
 		}

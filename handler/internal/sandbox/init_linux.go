@@ -53,9 +53,9 @@ func runInit(spec *spec, control *os.File) error {
 			limit = GraceTime // a shell may end at once, while the script that it started still cleans up
 		}
 		if awaitChildren(limit) {
-			how.Remains.Processes = processNames(func(pid, _ int) bool { return pid != os.Getpid() })
+			how.Leftovers.Processes = processNames(func(pid, _ int) bool { return pid != os.Getpid() })
 		}
-		how.Remains.Files, how.Full = filesIn("."), isFull(".")
+		how.Leftovers.Files, how.IsScratchFull = filesIn("."), isFull(".")
 		_, _ = control.WriteString(endedMark + string(encodeValue(how)))
 		syscall.Exit(0)
 	}

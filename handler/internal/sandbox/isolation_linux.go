@@ -169,7 +169,7 @@ func isolate(spec *spec) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(mountProcAndScratch(spec, t.Path("/")), t.mountWritable(spec.Writable), t.ReplaceRoot())
+	return errors.Join(mountProcAndScratch(spec, t.Path("/")), t.mountWritable(spec.WritablePaths), t.ReplaceRoot())
 }
 
 // mountProcAndScratch mounts the run's /proc and scratch directory below root.

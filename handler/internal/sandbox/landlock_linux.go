@@ -36,7 +36,7 @@ func restrictFiles(spec *spec, private []string) error {
 	return spec.policy().RestrictFiles(append(rules,
 		landlock.RODirs(dirs...).IgnoreIfMissing(),
 		landlock.ROFiles(files...).IgnoreIfMissing(),
-		landlock.RODirs(spec.Readable...),
+		landlock.RODirs(spec.ReadablePaths...),
 		// The program may be in a private directory.
 		landlock.ROFiles(fdPath(programFD)),
 	)...)
@@ -47,7 +47,7 @@ func restrictFiles(spec *spec, private []string) error {
 func writeRules(spec *spec) (rules []landlock.Rule, opened []int, err error) {
 	// Shell scripts often open /dev/null for reading and writing.
 	rules = []landlock.Rule{landlock.RWFiles("/dev/null"), directoryRule(spec.Work, spec.Landlock)}
-	for _, path := range spec.Writable {
+	for _, path := range spec.WritablePaths {
 		fd, err := openWritable(path)
 		if err != nil {
 			return nil, opened, fmt.Errorf("writable path: %w", err)

@@ -19,7 +19,7 @@ func TestProcessesElsewhereDoNotCount(t *testing.T) {
 	dir := writableFolder(t)
 	// Two runs are close to their limit at the same time.
 	program := script(t, "for i in $(seq 12); do sleep 100000 & done; touch "+dir+"/$NAME; until [ -e "+dir+"/a ] && [ -e "+dir+"/b ]; do sleep 0.01; done; echo enough")
-	c := newConfinement(t, Config{Program: program, Writable: []string{dir}, Processes: 20})
+	c := newConfinement(t, Config{Program: program, WritablePaths: []string{dir}, Processes: 20})
 	if !c.countsOwnProcesses() {
 		t.Skip("needs a user namespace and Linux 5.14")
 	}
@@ -45,7 +45,7 @@ func TestProcessesElsewhereDoNotCount(t *testing.T) {
 		go func() { results <- c.Run(t.Context(), newTestRun(name, "")) }()
 	}
 	for range 2 {
-		if r := receive(t, results); !r.Done() || !strings.Contains(r.Stdout.String(), "enough") {
+		if r := receive(t, results); !r.HasSucceeded() || !strings.Contains(r.Stdout.String(), "enough") {
 			t.Errorf("exit %d, %v, %s", r.ExitCode, r.Err, r.Stderr)
 		}
 	}

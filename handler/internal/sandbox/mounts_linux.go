@@ -40,18 +40,18 @@ func newMountTree(spec *spec) (*mountTree, error) {
 	if err := errors.Join(os.Mkdir(t.Path("/"), 0o700), t.showPaths(spec.Roots)); err != nil {
 		return nil, err
 	}
-	for _, path := range append([]string{"/dev"}, spec.Private...) {
+	for _, path := range append([]string{"/dev"}, spec.PrivatePaths...) {
 		if err := t.cover(path); err != nil {
 			return nil, err
 		}
 	}
-	for _, path := range spec.Readable {
+	for _, path := range spec.ReadablePaths {
 		if err := t.BindPath(path, path); err != nil {
 			return nil, err
 		}
 	}
 	places := []string{"/proc", spec.Work}
-	for _, path := range append(places, spec.Writable...) {
+	for _, path := range append(places, spec.WritablePaths...) {
 		if err := t.MakeMountPoint(path, path); err != nil {
 			return nil, err
 		}

@@ -58,7 +58,7 @@ func TestResultReportsARefusedNetworkSocket(t *testing.T) {
 				c.isolation = noIsolation
 			}
 			r := c.Run(t.Context(), newTestRun("x", fmt.Sprint(row.family, row.count)))
-			if !r.Done() || r.TriedNetwork != row.want || r.Stdout.String() != strconv.Itoa(row.opened) {
+			if !r.HasSucceeded() || r.TriedNetwork != row.want || r.Stdout.String() != strconv.Itoa(row.opened) {
 				t.Errorf("%s, isolated %v: opened %q, offline %v, want %d, %v (exit %d, %v, %s)",
 					name, isolated, r.Stdout, r.TriedNetwork, row.opened, row.want, r.ExitCode, r.Err, r.Stderr)
 			}

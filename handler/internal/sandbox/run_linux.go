@@ -117,14 +117,14 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 		status, statusErr = s.readReport("")
 	}
 	waitErr := waitUntilExited(s.pid)
-	var left Remains
+	var left Leftovers
 	terminated := terminatedAt.Load()
 	switch {
 	case s.spec.hasPIDNamespace() || s.selfTest != nil:
 	case terminated != nil:
 		awaitSession(s.pid, GraceTime-time.Since(*terminated))
 	case ctx.Err() == nil:
-		left = Remains{Processes: awaitSession(s.pid, lingerTime), Files: filesIn(s.dir.work)}
+		left = Leftovers{Processes: awaitSession(s.pid, lingerTime), Files: filesIn(s.dir.work)}
 	}
 	close(exited)
 	killer.Wait()
@@ -140,17 +140,17 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	}
 
 	result = Result{
-		ExitCode: -1, Stdout: stdout.output(), Stderr: stderr.output(), WholeStdout: stdout.wholeOutput, Remains: left, Reached: s.reachedLimits, hasSurvivor: outlived,
+		ExitCode: -1, Stdout: stdout.output(), Stderr: stderr.output(), WholeStdout: stdout.wholeOutput, Leftovers: left, ReachedLimits: s.reachedLimits, hasSurvivor: outlived,
 	}
 	result.readExit(ctx, status, state)
 	if terminated != nil {
 		// The program has not completed its work, even if it exits with 0 after SIGTERM.
-		result.ExitCode, result.Signal, result.Remains, result.Err = -1, 0, Remains{}, killReason(ctx)
+		result.ExitCode, result.Signal, result.Leftovers, result.Err = -1, 0, Leftovers{}, killReason(ctx)
 	}
 	if err := errors.Join(statusErr, waitErr, reapErr); err != nil {
 		// If it is unknown whether the program ran, report it as started, so that the caller does not repeat
 		// the run.
-		result.Started, result.ExitCode, result.Err = result.Started || statusErr != nil, -1, err
+		result.HasStarted, result.ExitCode, result.Err = result.HasStarted || statusErr != nil, -1, err
 		return result
 	}
 	if sendErr != nil && status == "" {
@@ -183,9 +183,9 @@ func (s *shim) readReport(first string) (string, error) {
 // the shim sent readyMark.
 func (r *Result) readExit(ctx context.Context, status string, wait unix.WaitStatus) {
 	ready, end, problem := parseStatus(status)
-	r.Started = ready && problem == ""
+	r.HasStarted = ready && problem == ""
 	if end != nil {
-		r.Remains, r.Reached.Scratch = end.Remains, end.Full
+		r.Leftovers, r.ReachedLimits.Scratch = end.Leftovers, end.IsScratchFull
 	}
 	switch {
 	case end != nil && end.Status.Signaled():

@@ -23,14 +23,14 @@ func TestELFProgramRunsUnderItsOwnName(t *testing.T) {
 
 func TestUnreadInputIsNoFailure(t *testing.T) {
 	r := runOnce(t, Config{Program: script(t, "exit 0")}, newTestRun("x", string(make([]byte, 4<<20))))
-	if !r.Done() {
+	if !r.HasSucceeded() {
 		t.Errorf("exit %d, err %v, want success", r.ExitCode, r.Err)
 	}
 }
 
 func TestEndlessOutputIsCutAndDoesNotStopTheHandler(t *testing.T) {
 	r := runOnce(t, Config{Program: script(t, "head -c 3000000 /dev/zero; echo end; echo err >&2")}, newTestRun("x", ""))
-	if !r.Done() {
+	if !r.HasSucceeded() {
 		t.Fatalf("exit %d, err %v, want success", r.ExitCode, r.Err)
 	}
 	if got := len(r.Stdout.Bytes()); got != 2*KeptOutput || r.Stdout.Omitted != 3000004-2*KeptOutput {
@@ -43,7 +43,7 @@ func TestEndlessOutputIsCutAndDoesNotStopTheHandler(t *testing.T) {
 
 func TestNothingSurvivesTheEndOfAHandler(t *testing.T) {
 	r := runOnce(t, Config{Program: script(t, "sleep 100000 >/dev/null 2>&1 & echo $!")}, newTestRun(uniqueName(t), ""))
-	if !r.Done() {
+	if !r.HasSucceeded() {
 		t.Fatalf("exit %d, err %v, want success", r.ExitCode, r.Err)
 	}
 	waitUntil(t, "its child is gone", func() bool { return countProcesses(t, uniqueName(t)) == 0 })
@@ -58,7 +58,7 @@ func TestEscapedProcessDoesNotHoldTheRun(t *testing.T) {
 		Logger:  slog.New(slog.NewTextHandler(&log, nil)),
 	})
 	got := c.Run(t.Context(), newTestRun(uniqueName(t), ""))
-	if !got.Done() {
+	if !got.HasSucceeded() {
 		t.Fatalf("exit %d, err %v, stdout %q, stderr %q, want success", got.ExitCode, got.Err, got.Stdout, got.Stderr)
 	}
 	if c.isolation != noIsolation {
@@ -85,8 +85,8 @@ func TestSignalIsNoExitCode(t *testing.T) {
 				c.isolation = noIsolation
 			}
 			r := c.Run(t.Context(), newTestRun("x", ""))
-			if r.Err == nil || !strings.Contains(r.Err.Error(), want) || r.ExitCode != -1 || !r.Started {
-				t.Errorf("%s: err %v, exit %d, started %v, want %q, -1, true", signal, r.Err, r.ExitCode, r.Started, want)
+			if r.Err == nil || !strings.Contains(r.Err.Error(), want) || r.ExitCode != -1 || !r.HasStarted {
+				t.Errorf("%s: err %v, exit %d, started %v, want %q, -1, true", signal, r.Err, r.ExitCode, r.HasStarted, want)
 			}
 		}
 	}
@@ -96,7 +96,7 @@ func TestSignalIsNoExitCode(t *testing.T) {
 // the program started.
 func TestRunWhoseEndIsUnknownHasStarted(t *testing.T) {
 	dir := writableFolder(t)
-	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), Writable: []string{dir}})
+	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), WritablePaths: []string{dir}})
 	signal.Ignore(unix.SIGCHLD)
 	defer func() { // signal.Reset would leave SIGCHLD ignored for later tests
 		heard := make(chan os.Signal, 1)
@@ -104,8 +104,8 @@ func TestRunWhoseEndIsUnknownHasStarted(t *testing.T) {
 		signal.Stop(heard)
 	}()
 	r := c.Run(t.Context(), newTestRun("x", ""))
-	if !r.Started || !errors.Is(r.Err, unix.ECHILD) || r.ExitCode != -1 || !fileExists(dir+"/ran") {
-		t.Errorf("started %t, err %v, exit %d, want true, %v and -1", r.Started, r.Err, r.ExitCode, unix.ECHILD)
+	if !r.HasStarted || !errors.Is(r.Err, unix.ECHILD) || r.ExitCode != -1 || !fileExists(dir+"/ran") {
+		t.Errorf("started %t, err %v, exit %d, want true, %v and -1", r.HasStarted, r.Err, r.ExitCode, unix.ECHILD)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestScratchDirectoryIsFreshAndGoneAfterwards(t *testing.T) {
 	for range 2 {
 		r := runOnce(t, Config{Program: program, ScratchRoot: root}, newTestRun("x", ""))
 		lines := strings.Fields(r.Stdout.String())
-		if !r.Done() || len(lines) != 6 {
+		if !r.HasSucceeded() || len(lines) != 6 {
 			t.Fatalf("exit %d, err %v, stdout %q, stderr %q", r.ExitCode, r.Err, r.Stdout, r.Stderr)
 		}
 		if lines[0] != lines[1] || lines[0] != lines[2] || !strings.HasPrefix(lines[0], root+"/") || seen[lines[0]] {

@@ -31,13 +31,13 @@ type Config struct {
 	Program string
 	Name    string // name of the program in errors
 
-	User     string   // user that runs the program if the agent is root; default: the user `nobody`
-	Groups   bool     // gives the program the supplementary groups of its user, except group 0
-	Home     bool     // sets HOME to the home of the user, and makes that folder readable
-	Writable []string // writable files and directories; only root may be able to change their symlinks
-	Readable []string // if not empty, the only readable paths apart from the system folders
-	Private  []string // unreadable regardless of their modes; they may be created later
-	Network  bool     // allows the program to use the host's network
+	User          string   // user that runs the program if the agent is root; default: the user `nobody`
+	Groups        bool     // gives the program the supplementary groups of its user, except group 0
+	Home          bool     // sets HOME to the home of the user, and makes that folder readable
+	WritablePaths []string // writable files and directories; only root may be able to change their symlinks
+	ReadablePaths []string // if not empty, the only readable paths apart from the system folders
+	PrivatePaths  []string // unreadable regardless of their modes; they may be created later
+	Network       bool     // allows the program to use the host's network
 
 	Timeout     time.Duration
 	Memory      uint64 // writable memory per process, in bytes; at least MinMemory
@@ -46,8 +46,8 @@ type Config struct {
 	FileSize    uint64 // size of one file, in bytes; at least MinFileSize
 	ScratchSize uint64 // size of an in-memory scratch directory, in bytes; at least MinScratchSize
 
-	// Reduced allows runs on a host that cannot enforce every layer.
-	Reduced bool
+	// IsReduced allows runs on a host that cannot enforce every layer.
+	IsReduced bool
 
 	// ScratchRoot is an existing directory in which each run gets its temporary directory.
 	ScratchRoot string
@@ -93,25 +93,25 @@ type Run struct {
 
 // Result describes one run.
 type Result struct {
-	// Started reports whether the program was executed. If it is false, Err is the reason.
-	Started  bool
-	ExitCode int            // -1 if the program did not exit by itself
-	Signal   syscall.Signal // signal that ended the program, or 0
-	Err      error          // why there is no exit code
+	// HasStarted reports whether the program was executed. If it is false, Err is the reason.
+	HasStarted bool
+	ExitCode   int            // -1 if the program did not exit by itself
+	Signal     syscall.Signal // signal that ended the program, or 0
+	Err        error          // why there is no exit code
 
 	Stdout, Stderr Output
 	WholeStdout    []byte // complete standard output; nil if it exceeded Run.MaxStdout
 
-	Remains      Remains
-	Reached      ReachedLimits
-	TriedNetwork bool // the program tried to open an internet socket and was refused
+	Leftovers     Leftovers
+	ReachedLimits ReachedLimits
+	TriedNetwork  bool // the program tried to open an internet socket and was refused
 
 	hasSurvivor bool // a process of the run still holds its output pipes
 }
 
-// Remains lists the processes and files that were left when the program ended. The sandbox discards them,
+// Leftovers lists the processes and files that were left when the program ended. The sandbox discards them,
 // which the program's author may not expect. Each list has at most five names.
-type Remains struct {
+type Leftovers struct {
 	Processes []string // processes that were still running and were killed
 	Files     []string // files in the run's working directory, which was removed
 }
@@ -124,8 +124,8 @@ type ReachedLimits struct {
 	Scratch   bool // the scratch directory was full at the end
 }
 
-// Done reports whether the program ran and exited with 0.
-func (r Result) Done() bool { return r.Started && r.Err == nil && r.ExitCode == 0 }
+// HasSucceeded reports whether the program ran and exited with 0.
+func (r Result) HasSucceeded() bool { return r.HasStarted && r.Err == nil && r.ExitCode == 0 }
 
 // Layer is one protection of the sandbox. Enforced reports whether the protection worked in the self-test.
 type Layer struct {

@@ -87,8 +87,8 @@ func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 		return nil, err
 	}
 	what := plan{
-		Agent: os.Getpid(), PIDs: processes, Private: c.privatePaths, Restrict: len(c.readablePaths) > 0 && !containsAny(c.scratchRoot, c.roots()),
-		Port: port, Abstract: abstract, UID: c.agentUID, Switched: c.account.isOtherUser, Permissions: c.permissions, CountOwn: c.countsOwnProcesses(),
+		Agent: os.Getpid(), PIDs: processes, PrivatePaths: c.privatePaths, Restrict: len(c.readablePaths) > 0 && !containsAny(c.scratchRoot, c.roots()),
+		Port: port, AbstractSocket: abstract, UID: c.agentUID, IsOtherUser: c.account.isOtherUser, Permissions: c.permissions, CountOwn: c.countsOwnProcesses(),
 	}
 	what.Permissions.Memory = max(what.Permissions.Memory, selfTestMemory)
 	what.Permissions.Processes = max(what.Permissions.Processes, selfTestProcesses)
@@ -100,7 +100,7 @@ func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 		r.spec.CPUSeconds = max(r.spec.CPUSeconds, uint64(selfTestTime.Seconds()))
 		r.spec.InPlaceOf, r.spec.Argv, r.selfTest = r.spec.Argv[0], []string{selfTestName}, self
 		what.Namespaces = r.spec.Namespaces
-		if what.Outside, err = r.dir.makeOutsideFolder(); err != nil {
+		if what.OutsideDir, err = r.dir.makeOutsideFolder(); err != nil {
 			return err
 		}
 		if r.stdin, err = json.Marshal(what); err == nil && spoil != nil {

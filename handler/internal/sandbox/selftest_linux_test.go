@@ -44,10 +44,10 @@ func TestSelfTestFindsEveryLayerThatThisMachineHas(t *testing.T) {
 	}{
 		"defaults":          {Config{}, nil},
 		"network":           {Config{Network: true}, []string{layerNetwork}},
-		"readable":          {Config{Readable: []string{"/usr"}}, nil},
+		"readable":          {Config{ReadablePaths: []string{"/usr"}}, nil},
 		"little of all":     {Config{Memory: MinMemory, Processes: 1, FileSize: MinFileSize}, nil},
 		"much of all":       {Config{Memory: 2 << 30, Processes: MaxProcesses, FileSize: 1 << 30}, nil},
-		"reduced, as it is": {Config{Reduced: true}, nil},
+		"reduced, as it is": {Config{IsReduced: true}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			row.config.Program = script(t, "exit 0")
@@ -85,7 +85,7 @@ func TestSelfTestFindsALayerThatDoesNotHold(t *testing.T) {
 		could string
 		spoil func(*shim)
 	}{
-		layerFiles:      {"make a file outside", func(r *shim) { r.spec.Writable = append(r.spec.Writable, r.dir.top+"/outside") }},
+		layerFiles:      {"make a file outside", func(r *shim) { r.spec.WritablePaths = append(r.spec.WritablePaths, r.dir.top+"/outside") }},
 		layerCalls:      {"trace", func(r *shim) { r.spec.FilterCalls = false }},
 		layerNetwork:    {"connect to the agent", func(r *shim) { r.spec.Permissions.Network = true }},
 		layerLimits:     {"use much memory", func(r *shim) { r.spec.Permissions.Memory *= 4 }},
@@ -137,8 +137,8 @@ func TestEveryTrialSucceedsWithoutALayer(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := plan{
-		Agent: os.Getpid(), PIDs: processes, Outside: outside, Private: []string{outside}, Restrict: true, Port: port, Abstract: abstract,
-		UID: os.Getuid(), Switched: true, CountOwn: true, Permissions: permissions{Memory: 1 << 20, OpenFiles: 20, FileSize: 1 << 20, Scratch: 1 << 20},
+		Agent: os.Getpid(), PIDs: processes, OutsideDir: outside, PrivatePaths: []string{outside}, Restrict: true, Port: port, AbstractSocket: abstract,
+		UID: os.Getuid(), IsOtherUser: true, CountOwn: true, Permissions: permissions{Memory: 1 << 20, OpenFiles: 20, FileSize: 1 << 20, Scratch: 1 << 20},
 		Namespaces: map[string]string{},
 	}
 	for _, ns := range namespaces {

@@ -27,16 +27,16 @@ const (
 
 // plan is the input of the self-test program. It lists the targets to try and the expected limits.
 type plan struct {
-	Agent    int    // pid of the agent
-	PIDs     string // id of the agent's PID namespace
-	Outside  string // world-writable folder that contains a world-writable file
-	Private  []string
-	Restrict bool   // reading is restricted, and Outside must be unreadable
-	Port     int    // loopback TCP port on which the agent listens, or 0
-	Abstract string // abstract socket on which the agent listens
+	Agent          int    // pid of the agent
+	PIDs           string // id of the agent's PID namespace
+	OutsideDir     string // world-writable folder that contains a world-writable file
+	PrivatePaths   []string
+	Restrict       bool   // reading is restricted, and OutsideDir must be unreadable
+	Port           int    // loopback TCP port on which the agent listens, or 0
+	AbstractSocket string // abstract socket on which the agent listens
 
 	UID         int
-	Switched    bool
+	IsOtherUser bool
 	Permissions permissions
 	CountOwn    bool              // copy of spec.CountOwn
 	Namespaces  map[string]string // copy of spec.Namespaces
@@ -51,7 +51,7 @@ type trial struct {
 // trials returns the operations to try, a subset of the escape tests. Trials that use up the resources of the
 // self-test program come last.
 func (p *plan) trials() []trial {
-	file := filepath.Join(p.Outside, "file")
+	file := filepath.Join(p.OutsideDir, "file")
 	list := []trial{
 		{layerPrivileges, "become root", func() error { return rawSyscall(unix.SYS_SETUID, 0) }},
 		{layerPrivileges, "allow new privileges", tryNewPrivileges},
@@ -59,7 +59,7 @@ func (p *plan) trials() []trial {
 		{layerBounding, "change the securebits", func() error { return unix.Prctl(unix.PR_SET_SECUREBITS, 0, 0, 0, 0) }},
 		{layerPrivileges, "take a capability", takeCapability},
 		{layerDescriptors, "find an open descriptor", findInheritedDescriptor},
-		{layerFiles, "make a file outside", func() error { return tryCreateFile(filepath.Join(p.Outside, "new")) }},
+		{layerFiles, "make a file outside", func() error { return tryCreateFile(filepath.Join(p.OutsideDir, "new")) }},
 		{layerFiles, "write to a file outside", func() error { return tryOpenFile(file, unix.O_WRONLY) }},
 		{layerFiles, "truncate a file outside", func() error { return unix.Truncate(file, 0) }},
 		{layerFiles, "truncate it by opening it", func() error { return tryTruncateByOpening(file) }},
@@ -79,18 +79,18 @@ func (p *plan) trials() []trial {
 	if !RaceDetector {
 		list = append(list, trial{layerLimits, "use much memory", func() error { return tryMapMemory(p.Permissions.Memory + 1) }})
 	}
-	if p.Switched {
+	if p.IsOtherUser {
 		list = append(list, trial{layerUser, "be the agent's user", func() error { return succeedsIf(os.Getuid() == p.UID) }})
 	}
-	for _, path := range p.Private {
+	for _, path := range p.PrivatePaths {
 		list = append(list, trial{layerFiles, "read " + path, func() error { return tryOpenFile(path, unix.O_RDONLY) }})
 	}
 	if p.Restrict {
 		list = append(list, trial{layerFiles, "read what is not named", func() error { return tryOpenFile(file, unix.O_RDONLY) }})
 	}
-	if p.Abstract != "" {
+	if p.AbstractSocket != "" {
 		list = append(list, trial{layerSignals, "reach an abstract socket", func() error {
-			return tryConnect(unix.AF_UNIX, 0, &unix.SockaddrUnix{Name: p.Abstract})
+			return tryConnect(unix.AF_UNIX, 0, &unix.SockaddrUnix{Name: p.AbstractSocket})
 		}})
 	}
 	if !p.Permissions.Network {

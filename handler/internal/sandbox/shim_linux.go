@@ -110,7 +110,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 	if err := setEarlyLimits(spec.CPUSeconds, spec.Permissions.FileSize); err != nil {
 		return -1, err
 	}
-	for _, path := range spec.Writable {
+	for _, path := range spec.WritablePaths {
 		// Check the path first, because an error in isolate would be taken for missing namespace support.
 		fd, err := openWritable(path)
 		if err != nil {
@@ -200,7 +200,7 @@ func checkAccess(spec *spec, program, script int) error {
 			return err
 		}
 	}
-	for _, path := range spec.Writable {
+	for _, path := range spec.WritablePaths {
 		if err := unix.Access(path, unix.W_OK); err != nil {
 			return fmt.Errorf("uid %d may not write to %q: %w; fix: chown -R %d %s", spec.UID, path, err, spec.UID, shell.Quote(path))
 		}
@@ -227,7 +227,7 @@ func verifyConfinement(spec *spec, hasListener bool) error {
 		}
 	}
 	for _, gid := range []int{rgid, egid, sgid} {
-		if gid != spec.GID || spec.Switched && gid == 0 {
+		if gid != spec.GID || spec.IsOtherUser && gid == 0 {
 			return fmt.Errorf("group ids are %d %d %d, not %d", rgid, egid, sgid, spec.GID)
 		}
 	}

@@ -21,21 +21,21 @@ func TestNothingRunsWhenAStepOfTheConfinementFails(t *testing.T) {
 	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	program := script(t, "touch "+dir+"/ran")
-	c := newConfinement(t, Config{Program: program, Writable: []string{dir}})
+	c := newConfinement(t, Config{Program: program, WritablePaths: []string{dir}})
 	for want, spoil := range map[string]func(*spec){
 		"the agent has ended":            func(j *spec) { j.Parent = 1<<22 + 1 },
 		"absent":                         func(j *spec) { j.Work += "/absent" },
 		"user ids are":                   func(j *spec) { j.UID++ },
 		"group ids are":                  func(j *spec) { j.GID++ },
 		"supplementary groups are":       func(j *spec) { j.Groups = append(j.Groups, 54321) },
-		"writable path":                  func(j *spec) { j.Writable = append(j.Writable, dir+"/absent") },
-		"landlock":                       func(j *spec) { j.Readable = append(j.Readable, dir+"/absent") },
+		"writable path":                  func(j *spec) { j.WritablePaths = append(j.WritablePaths, dir+"/absent") },
+		"landlock":                       func(j *spec) { j.ReadablePaths = append(j.ReadablePaths, dir+"/absent") },
 		"executing \"/no\\x00such\"":     func(j *spec) { j.Argv = []string{"/no\x00such"} },
 		"executing \"/bin/sh\": invalid": func(j *spec) { j.Argv, j.Env = []string{"/bin/sh"}, []string{"A\x00=b"} },
 	} {
 		r := runSpoiled(t, c, spoil)
-		if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), want) || r.ExitCode != -1 {
-			t.Errorf("started %v, exit %d, err %v, want %q", r.Started, r.ExitCode, r.Err, want)
+		if r.HasStarted || r.Err == nil || !strings.Contains(r.Err.Error(), want) || r.ExitCode != -1 {
+			t.Errorf("started %v, exit %d, err %v, want %q", r.HasStarted, r.ExitCode, r.Err, want)
 		}
 	}
 	isEmpty(t, dir)
@@ -46,8 +46,8 @@ func TestNamespaceOfTheAgentIsRefused(t *testing.T) {
 	needRoot(t)
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	r := runSpoiled(t, c, func(*spec) { c.permissions.Network = true })
-	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "the net namespace is the agent's") {
-		t.Errorf("started %v, err %v, want a refusal", r.Started, r.Err)
+	if r.HasStarted || r.Err == nil || !strings.Contains(r.Err.Error(), "the net namespace is the agent's") {
+		t.Errorf("started %v, err %v, want a refusal", r.HasStarted, r.Err)
 	}
 }
 
@@ -73,8 +73,8 @@ func TestBoundingSetIsVerified(t *testing.T) {
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	c.isolation = noIsolation // in a user namespace, the shim could empty the set
 	r := runSpoiled(t, c, func(j *spec) { j.EmptyBounding = true })
-	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "dropping capability") {
-		t.Errorf("started %v, err %v, want that capabilities cannot be dropped", r.Started, r.Err)
+	if r.HasStarted || r.Err == nil || !strings.Contains(r.Err.Error(), "dropping capability") {
+		t.Errorf("started %v, err %v, want that capabilities cannot be dropped", r.HasStarted, r.Err)
 	}
 }
 
@@ -83,8 +83,8 @@ func TestRootShimIsRefused(t *testing.T) {
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	c.account = account{} // uid 0, which chooseAccount never returns
 	r := runSpoiled(t, c, func(*spec) {})
-	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "user ids are 0 0 0") {
-		t.Errorf("started %v, err %v, want a refusal", r.Started, r.Err)
+	if r.HasStarted || r.Err == nil || !strings.Contains(r.Err.Error(), "user ids are 0 0 0") {
+		t.Errorf("started %v, err %v, want a refusal", r.HasStarted, r.Err)
 	}
 }
 
@@ -93,8 +93,8 @@ func TestGroupOfRootIsRefused(t *testing.T) {
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
 	c.account.gid = 0
 	r := runSpoiled(t, c, func(*spec) {})
-	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "group ids are 0 0 0") {
-		t.Errorf("started %v, err %v, want a refusal", r.Started, r.Err)
+	if r.HasStarted || r.Err == nil || !strings.Contains(r.Err.Error(), "group ids are 0 0 0") {
+		t.Errorf("started %v, err %v, want a refusal", r.HasStarted, r.Err)
 	}
 }
 
@@ -160,7 +160,7 @@ func runAndInspectShim(t testing.TB, c *Confinement, inspect func(*shim)) Result
 // Threat L08: a shim ends when its agent is gone, and runs nothing.
 func TestShimDoesNothingWithoutItsAgent(t *testing.T) {
 	dir := writableFolder(t)
-	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), Writable: []string{dir}})
+	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), WritablePaths: []string{dir}})
 	runAndInspectShim(t, c, func(s *shim) {
 		if err := errors.Join(s.pipes.control.agentEnd.Close(), waitUntilExited(s.pid)); err != nil {
 			t.Error(err)
@@ -173,7 +173,7 @@ func TestShimDoesNothingWithoutItsAgent(t *testing.T) {
 func TestShimHasNothingBeforeTheProgramStarts(t *testing.T) {
 	needRoot(t)
 	c := newConfinement(t, Config{Program: script(t, "exit 0")})
-	if r := runAndInspectShim(t, c, func(s *shim) { checkShimHasNothing(t, s) }); !r.Done() {
+	if r := runAndInspectShim(t, c, func(s *shim) { checkShimHasNothing(t, s) }); !r.HasSucceeded() {
 		t.Errorf("exit %d, %v, %s, want success", r.ExitCode, r.Err, r.Stderr)
 	}
 }
@@ -242,7 +242,7 @@ func TestScriptThatBecomesUnreadableDoesNotRun(t *testing.T) {
 	selfTestLayers(t, c)
 	chmod(t, program, 0o700)
 	r := c.Run(t.Context(), newTestRun("x", ""))
-	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "fix: chmod a+rx") {
-		t.Errorf("started %t, %v, output %q, want a refusal with a fix", r.Started, r.Err, r.Stdout)
+	if r.HasStarted || r.Err == nil || !strings.Contains(r.Err.Error(), "fix: chmod a+rx") {
+		t.Errorf("started %t, %v, output %q, want a refusal with a fix", r.HasStarted, r.Err, r.Stdout)
 	}
 }

@@ -35,14 +35,14 @@ type spec struct {
 
 	Work string // writable working directory
 
-	Roots    []string // readable folders and files
-	Readable []string // readable even inside a private path
-	Writable []string
-	Private  []string
+	Roots         []string // readable folders and files
+	ReadablePaths []string // readable even inside a private path
+	WritablePaths []string
+	PrivatePaths  []string
 
 	UID, GID      int
 	Groups        []int
-	Switched      bool // the shim runs as another user than the agent
+	IsOtherUser   bool // the shim runs as another user than the agent
 	EmptyBounding bool // the shim can and must empty the bounding set
 	Landlock      int  // Landlock ABI version; 0 without Landlock
 	FilterCalls   bool
@@ -86,11 +86,11 @@ func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
 		return nil, err
 	}
 	s := &spec{
-		Program:  c.path,
-		Work:     dir.work,
-		Roots:    c.roots(),
-		Readable: []string{dir.program}, Writable: writable, Private: c.privatePaths,
-		UID: c.account.uid, GID: c.account.gid, Groups: c.account.groups, Switched: c.account.isOtherUser,
+		Program:       c.path,
+		Work:          dir.work,
+		Roots:         c.roots(),
+		ReadablePaths: []string{dir.program}, WritablePaths: writable, PrivatePaths: c.privatePaths,
+		UID: c.account.uid, GID: c.account.gid, Groups: c.account.groups, IsOtherUser: c.account.isOtherUser,
 		EmptyBounding: c.canEmptyBounding(),
 		Landlock:      c.landlock,
 		FilterCalls:   c.filterCalls,
@@ -167,9 +167,9 @@ const (
 
 // exitReport is the message that the init process (PID 1) of a run sends to the agent when the program has exited.
 type exitReport struct {
-	Status  unix.WaitStatus
-	Remains Remains
-	Full    bool // the scratch directory is full
+	Status        unix.WaitStatus
+	Leftovers     Leftovers
+	IsScratchFull bool // the scratch directory is full
 }
 
 // parseStatus parses the shim's output after confinedMark. end is nil unless the shim has sent an exitReport.

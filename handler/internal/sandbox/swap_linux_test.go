@@ -79,10 +79,10 @@ func TestExchangingTheProgramNeverRunsTheUncheckedOne(t *testing.T) {
 		switch {
 		case r.Stdout.String() == "good\n":
 			good++
-		case !r.Started && strings.Contains(r.Err.Error(), "can be written to by others"):
+		case !r.HasStarted && strings.Contains(r.Err.Error(), "can be written to by others"):
 			refused++
 		default:
-			t.Errorf("run gave %q, started %v, err %v, %s", r.Stdout, r.Started, r.Err, r.Stderr)
+			t.Errorf("run gave %q, started %v, err %v, %s", r.Stdout, r.HasStarted, r.Err, r.Stderr)
 		}
 	}
 	cancel()
@@ -118,8 +118,8 @@ func TestScriptTooLargeToCopyIsNotRun(t *testing.T) {
 	}
 	c := newConfinement(t, Config{Program: program})
 	r := c.Run(t.Context(), newTestRun("x", ""))
-	if r.Started || r.Err == nil || !strings.Contains(r.Err.Error(), "larger than") {
-		t.Errorf("started %v, err %v, want a refusal", r.Started, r.Err)
+	if r.HasStarted || r.Err == nil || !strings.Contains(r.Err.Error(), "larger than") {
+		t.Errorf("started %v, err %v, want a refusal", r.HasStarted, r.Err)
 	}
 	isEmpty(t, c.scratchRoot)
 }

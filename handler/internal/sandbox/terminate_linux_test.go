@@ -19,7 +19,7 @@ func TestRunCanCleanUpBeforeItIsKilled(t *testing.T) {
 			dir := writableFolder(t)
 			lock := filepath.Join(dir, "lock")
 			inner := script(t, fmt.Sprintf("trap 'sleep 0.3; rmdir %[1]s; exit 0' TERM; mkdir %[1]s; while :; do sleep 0.05; done", lock))
-			c := newConfinement(t, Config{Program: script(t, inner+"; echo continued"), Writable: []string{dir}})
+			c := newConfinement(t, Config{Program: script(t, inner+"; echo continued"), WritablePaths: []string{dir}})
 			change(c)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -40,14 +40,14 @@ func TestRunCanCleanUpBeforeItIsKilled(t *testing.T) {
 
 func TestExitCodeAfterSIGTERMIsNoSuccess(t *testing.T) {
 	dir := writableFolder(t)
-	c := newConfinement(t, Config{Program: script(t, "trap 'exit 0' TERM; touch "+dir+"/ready; while :; do sleep 0.05; done"), Writable: []string{dir}})
+	c := newConfinement(t, Config{Program: script(t, "trap 'exit 0' TERM; touch "+dir+"/ready; while :; do sleep 0.05; done"), WritablePaths: []string{dir}})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	results := make(chan Result, 1)
 	go func() { results <- c.Run(ctx, newTestRun("x", "")) }()
 	waitUntil(t, "the script has its trap", func() bool { return fileExists(dir + "/ready") })
 	cancel()
-	if got := receive(t, results); got.Done() || !errors.Is(got.Err, ErrClosed) {
+	if got := receive(t, results); got.HasSucceeded() || !errors.Is(got.Err, ErrClosed) {
 		t.Errorf("got %v and exit code %d, want %v", got.Err, got.ExitCode, ErrClosed)
 	}
 }

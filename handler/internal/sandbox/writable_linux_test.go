@@ -18,8 +18,8 @@ func TestEachRunFollowsTheLinkOfRoot(t *testing.T) {
 	}
 	point(first)
 	program := script(t, "touch "+current+"/new "+first+"/$NAME")
-	c := newConfinement(t, Config{Program: program, Writable: []string{current}, Private: []string{private}})
-	if got := c.Run(t.Context(), newTestRun("early", "")); !got.Done() {
+	c := newConfinement(t, Config{Program: program, WritablePaths: []string{current}, PrivatePaths: []string{private}})
+	if got := c.Run(t.Context(), newTestRun("early", "")); !got.HasSucceeded() {
 		t.Fatalf("got %v and %q, want success", got.Err, got.Stderr)
 	}
 
@@ -30,8 +30,8 @@ func TestEachRunFollowsTheLinkOfRoot(t *testing.T) {
 	}
 
 	point(private)
-	if got := c.Run(t.Context(), newTestRun("x", "")); got.Started || !strings.Contains(got.Err.Error(), "agent alone") {
-		t.Errorf("link to a private folder: started %t, %v; want a refusal", got.Started, got.Err)
+	if got := c.Run(t.Context(), newTestRun("x", "")); got.HasStarted || !strings.Contains(got.Err.Error(), "agent alone") {
+		t.Errorf("link to a private folder: started %t, %v; want a refusal", got.HasStarted, got.Err)
 	}
 }
 

@@ -121,7 +121,7 @@ func TestSpecialSettingsAreTranslatedWithRemarks(t *testing.T) {
 			}
 			var all []string
 			for _, r := range remarks {
-				all = append(all, r.Setting+": "+r.Next)
+				all = append(all, r.Setting+": "+r.NextStep)
 			}
 			for i, want := range strings.Split(test.remarks, "|") {
 				if (want == "") != (len(all) == 0) || len(all) > 0 && (i >= len(all) || !strings.Contains(all[i], want)) {

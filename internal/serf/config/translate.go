@@ -16,8 +16,8 @@ import (
 
 // Remark explains a Serf setting that was dropped or changed in the translation.
 type Remark struct {
-	Setting string // name in Serf's files and on Serf's command line
-	Next    string // explanation, or the action that the user should take
+	Setting  string // name in Serf's files and on Serf's command line
+	NextStep string // explanation, or the action that the user should take
 }
 
 // Host holds the facts about the local host that a translation needs.

@@ -25,7 +25,7 @@ func readTree(files fs.FS) (tree, error) {
 		switch {
 		case err != nil:
 			return err
-		case name == ".git" || t.ignores(name):
+		case name == ".git" || t.isIgnored(name):
 			if entry.IsDir() {
 				return fs.SkipDir
 			}
@@ -50,7 +50,7 @@ func readTree(files fs.FS) (tree, error) {
 	return t, err
 }
 
-func (t tree) ignores(name string) bool {
+func (t tree) isIgnored(name string) bool {
 	for _, pattern := range t.ignorePatterns {
 		if match, _ := path.Match(pattern, path.Base(name)); match {
 			return true

@@ -60,7 +60,7 @@ func newCluster(t *testing.T, size int) *cluster {
 		c.must(account.Create(output))
 		c.must(c.WriteProgram(name+".sh", fmt.Sprintf("#!/bin/sh\necho $SECGOSSIP_EVENT_ID >> %s\nexec sleep %g\n", output, runTime.Seconds())))
 		settings := fmt.Sprintf("profile: local\nhandlers:\n- {on: 'user:x', run: %s, writable: [%s]}\n", c.Program(name+".sh"), output)
-		c.must(os.WriteFile(home.Home(c.In(name)).Config(), []byte(settings), 0o600))
+		c.must(os.WriteFile(home.Home(c.PathOf(name)).Config(), []byte(settings), 0o600))
 		node := &lab.Node{Name: name}
 		if i > 0 {
 			node.Flags = []string{"--retry-join", c.nodes[0].Gossip, "--retry-interval", "1s"}
@@ -69,7 +69,7 @@ func newCluster(t *testing.T, size int) *cluster {
 		c.must(c.Start(t.Context(), node))
 	}
 	c.must(c.AwaitAlive(t.Context(), c.nodes[0].Name, c.nodes))
-	c.operator, err = home.Home(c.In(c.nodes[0].Name)).LoadClient(time.Now())
+	c.operator, err = home.Home(c.PathOf(c.nodes[0].Name)).LoadClient(time.Now())
 	c.must(err)
 	t.Cleanup(c.operator.Key.Destroy)
 	return c
@@ -105,7 +105,7 @@ func (c *cluster) fire(ctx context.Context, at *lab.Node, count int) {
 		answer, err := client.FireEvent(call, &secgossipv1.FireEventRequest{Event: raw})
 		cancel()
 		if err != nil {
-			if ctx.Err() == nil && at.Running() {
+			if ctx.Err() == nil && at.IsRunning() {
 				c.Errorf("an event was refused: %v", err)
 			}
 			return
@@ -222,7 +222,7 @@ func TestEventsRunAfterAPowerCutOfAllHosts(t *testing.T) {
 			t.Errorf("%s: %d of %d events never ran and %d ran twice", n.Name, never, len(c.acceptedIDs), twice)
 		}
 	}
-	if entries, err := filepath.Glob(filepath.Join(c.In(c.nodes[0].Name), "state", "events-*.log")); err != nil || len(entries) == 0 {
+	if entries, err := filepath.Glob(filepath.Join(c.PathOf(c.nodes[0].Name), "state", "events-*.log")); err != nil || len(entries) == 0 {
 		t.Errorf("no events are on disk (%v): this test shows nothing", err)
 	}
 }

@@ -112,7 +112,7 @@ func (c *deployCluster) step() {
 	i := c.rng.IntN(len(c.hosts))
 	h := c.hosts[i]
 	switch action := c.rng.IntN(20); {
-	case !h.Running():
+	case !h.IsRunning():
 		c.must(c.Start(c.Context(), h.Node))
 	case h.isCutOff && action < 10:
 		c.setCutOff(h, false)
@@ -167,24 +167,24 @@ func (c *deployCluster) setHandler(h *deployHost, fails bool) {
 	}
 	c.must(os.WriteFile(c.Output(h.Name)+".fails", []byte(content), 0))
 	settings := fmt.Sprintf("handlers:\n- {on: 'set:deploy', run: %s, writable: [%s]}\n", c.Program(h.Name+".sh"), c.Output(h.Name))
-	c.must(os.WriteFile(home.Home(c.In(h.Name)).Config(), []byte(settings), 0o600))
+	c.must(os.WriteFile(home.Home(c.PathOf(h.Name)).Config(), []byte(settings), 0o600))
 	_, err := c.Ask(c.Context(), "web-1", h.Node, "reload")
 	c.must(err)
 }
 
 // restore makes a backup of a host, deletes its home and restores the backup.
 func (c *deployCluster) restore(h *deployHost) {
-	file := c.In(fmt.Sprint(h.Name, "-", c.rng.Uint64(), ".backup"))
+	file := c.PathOf(fmt.Sprint(h.Name, "-", c.rng.Uint64(), ".backup"))
 	run := func(command string) {
 		_, err := c.Lab.Run(c.Context(), lab.Command{
-			Args: []string{"--home", c.In(h.Name), command, file, "--passphrase-file", "-"}, Stdin: "a passphrase for this test only\n",
+			Args: []string{"--home", c.PathOf(h.Name), command, file, "--passphrase-file", "-"}, Stdin: "a passphrase for this test only\n",
 		})
 		c.must(err)
 	}
 	run("backup")
 	c.must(h.Kill())
 	c.checkRuns(h)
-	c.must(errors.Join(os.RemoveAll(c.In(h.Name)), os.Truncate(c.Output(h.Name), 0)))
+	c.must(errors.Join(os.RemoveAll(c.PathOf(h.Name)), os.Truncate(c.Output(h.Name), 0)))
 	run("restore")
 	c.must(c.Start(c.Context(), h.Node))
 }
@@ -195,7 +195,7 @@ func (c *deployCluster) stopKeeper() {
 	pause := time.NewTicker(max(*keeperOff/10, time.Millisecond))
 	defer pause.Stop()
 	for range 10 {
-		if h := c.hosts[1+c.rng.IntN(5)]; h.Running() && !h.isCutOff && c.setRelease(h) != 1 {
+		if h := c.hosts[1+c.rng.IntN(5)]; h.IsRunning() && !h.isCutOff && c.setRelease(h) != 1 {
 			c.Fatalf("%s accepted a release while the only keeper is off", h.Name)
 		}
 		<-pause.C
@@ -230,7 +230,7 @@ func (c *deployCluster) checkRuns(h *deployHost) (completed int) {
 func (c *deployCluster) checkEnd() {
 	for _, h := range c.hosts {
 		c.setCutOff(h, false)
-		if !h.Running() {
+		if !h.IsRunning() {
 			c.must(c.Start(c.Context(), h.Node))
 		}
 		c.setHandler(h, false)

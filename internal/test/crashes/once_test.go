@@ -73,8 +73,8 @@ func newAgent(t *testing.T) *agent {
 		settings += fmt.Sprintf("- {name: %s, on: user, run: %s, writable: [%s], idempotent: %s, queue: 1024}\n",
 			name, l.Program(name+".sh"), output, idempotent)
 	}
-	a.must(os.WriteFile(home.Home(l.In(node)).Config(), []byte(settings), 0o600))
-	a.operator, err = home.Home(l.In(node)).LoadClient(time.Now())
+	a.must(os.WriteFile(home.Home(l.PathOf(node)).Config(), []byte(settings), 0o600))
+	a.operator, err = home.Home(l.PathOf(node)).LoadClient(time.Now())
 	a.must(err)
 	t.Cleanup(a.operator.Key.Destroy)
 	return a
@@ -140,7 +140,7 @@ func (a *agent) kill(runner bool) error {
 		return err
 	}
 	return lab.Await(a.Context(), func(context.Context) error {
-		if a.node.Running() || !lab.HasEnded(network) {
+		if a.node.IsRunning() || !lab.HasEnded(network) {
 			return errors.New("a part of the agent still runs")
 		}
 		return nil
@@ -160,7 +160,7 @@ func (a *agent) replay(since int) {
 
 // firedIDs returns the IDs of all fired events.
 func (a *agent) firedIDs() map[string]bool {
-	text, err := os.ReadFile(filepath.Join(a.In(node), "node", "issuer.crt"))
+	text, err := os.ReadFile(filepath.Join(a.PathOf(node), "node", "issuer.crt"))
 	a.must(err)
 	issuer, err := pki.ParseCertificates(text)
 	a.must(err)

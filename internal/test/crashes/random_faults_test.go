@@ -36,7 +36,7 @@ func (w *world) stopAgent(h *host) {
 	h.noteSaved()
 	w.must(syscall.Kill(way.pid, way.signal))
 	w.must(lab.Await(w.Context(), func(context.Context) error {
-		if h.Running() || !lab.HasEnded(network) {
+		if h.IsRunning() || !lab.HasEnded(network) {
 			return fmt.Errorf("the agent of %s still runs", h.Name)
 		}
 		return nil
@@ -91,7 +91,7 @@ func (w *world) repairHost(h *host) {
 func (w *world) repairAll() {
 	for _, h := range w.hosts {
 		w.repairHost(h)
-		if !h.Running() {
+		if !h.IsRunning() {
 			w.startAgent(h)
 		}
 	}
@@ -100,7 +100,7 @@ func (w *world) repairAll() {
 // checkAgentsRun checks that no agent has ended by itself, and starts such an agent again.
 func (w *world) checkAgentsRun() {
 	for _, h := range w.hosts {
-		if h.shouldRun && !h.Running() {
+		if h.shouldRun && !h.IsRunning() {
 			w.failf("the agent of %s has ended by itself", h.Name)
 			h.noteStopped()
 			w.startAgent(h)

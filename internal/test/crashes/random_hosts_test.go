@@ -66,7 +66,7 @@ func (w *world) addHost(p hostSlot) {
 	w.must(w.Handlers.Create(w.Output(name)))
 	w.must(os.Mkdir(h.stateDir(), 0o755))
 	settings := fmt.Sprintf(hostSettings, h.stateDir(), role, w.Program("handler.sh"), w.Output(name))
-	w.must(os.WriteFile(home.Home(w.In(name)).Config(), []byte(settings), 0o600))
+	w.must(os.WriteFile(home.Home(w.PathOf(name)).Config(), []byte(settings), 0o600))
 	w.hosts, w.byName[name] = append(w.hosts, h), h
 	w.startAgent(h)
 }
@@ -75,7 +75,7 @@ func (h *host) stateDir() string { return filepath.Join(h.disk, h.Name) }
 
 // canReach reports whether the agents of both hosts run and can exchange packets.
 func (h *host) canReach(other *host) bool {
-	return h.Running() && other.Running() && (h == other || !h.isCut && !other.isCut)
+	return h.IsRunning() && other.IsRunning() && (h == other || !h.isCut && !other.isCut)
 }
 
 // wasFullSince reports whether the agent may have found its disk full since a time.
@@ -90,7 +90,7 @@ func (h *host) wasDisturbedSince(since time.Time) bool {
 
 // noteSaved marks the sightings that the agent has had the time and the disk space to store.
 func (h *host) noteSaved() {
-	if !h.Running() || h.wasFullSince(time.Now()) {
+	if !h.IsRunning() || h.wasFullSince(time.Now()) {
 		return
 	}
 	for other, all := range h.sightings {

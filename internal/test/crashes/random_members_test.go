@@ -69,7 +69,7 @@ type member struct {
 func (w *world) checkMembers(at *host, f filter) map[string]member {
 	var report struct{ Members []member }
 	if end := w.runCommand(at, &report, append([]string{"members", patientTimeout}, f.flags()...)...); end.code != 0 {
-		if at.Running() {
+		if at.IsRunning() {
 			w.failf("members on %s ended with %v, want exit code 0", at.Name, end)
 		}
 		return nil

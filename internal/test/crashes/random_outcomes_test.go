@@ -112,7 +112,7 @@ func (w *world) checkOutcome(at *host, e *event) map[*host]string {
 
 // verifyOutcome returns an error until each host that can have an event has run it, or reports why it has not.
 func (w *world) verifyOutcome(e *event) error {
-	for _, h := range w.hostsWhere((*host).Running) {
+	for _, h := range w.hostsWhere((*host).IsRunning) {
 		canHave := slices.Contains(e.confirmedHosts, h.Name) || !e.origin.eviction.isBegun && h.canReach(e.origin)
 		if e.id == "" || e.isVerified[h] || !canHave || !e.isFor(h) || h.isFull {
 			continue

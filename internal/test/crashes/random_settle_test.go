@@ -14,7 +14,7 @@ const settleTime = 4 * time.Minute
 // they are.
 func (w *world) settle() {
 	w.logStep("settle")
-	running := w.hostsWhere((*host).Running)
+	running := w.hostsWhere((*host).IsRunning)
 	for _, at := range running {
 		w.await(func() error { return w.verifyMembers(at, w.checkMembers(at, filter{})) })
 		w.noteSightings(at)

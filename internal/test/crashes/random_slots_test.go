@@ -46,7 +46,7 @@ func (w *world) makeSlots() {
 	}
 	second, third := byte(1+rand.N(254)), byte(rand.N(256))
 	for i := range byte(clusterSize) {
-		p := hostSlot{addr: netip.AddrFrom4([4]byte{127, second, third, i + 1}), disk: w.In(fmt.Sprint("disk-", i+1))}
+		p := hostSlot{addr: netip.AddrFrom4([4]byte{127, second, third, i + 1}), disk: w.PathOf(fmt.Sprint("disk-", i+1))}
 		w.must(errors.Join(os.Mkdir(p.disk, 0o755), os.Chmod(p.disk, 0o755)))
 		if network != nil {
 			var err error

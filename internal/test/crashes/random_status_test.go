@@ -45,7 +45,7 @@ const (
 // checkStatus runs `status`, checks its exit code and returns the report.
 func (w *world) checkStatus(at *host) (report statusReport) {
 	end := w.runCommand(at, &report, "status", patientTimeout)
-	if at.Running() && (!end.hasReport || (end.code == 0) != (len(report.Warnings) == 0)) {
+	if at.IsRunning() && (!end.hasReport || (end.code == 0) != (len(report.Warnings) == 0)) {
 		w.failf("status on %s printed %+v and ended with %v, want exit code 0 exactly without warnings", at.Name, report, end)
 	}
 	return report

@@ -61,13 +61,13 @@ type step struct {
 
 // faultSteps returns the steps that may also happen while a command runs.
 func (w *world) faultSteps() []step {
-	running := w.hostsWhere((*host).Running)
+	running := w.hostsWhere((*host).IsRunning)
 	return []step{
 		{6, running, w.restartAgent},
 		{4, running, w.stopAgent},
 		{2, w.hostsWhere(func(h *host) bool { return h.space != nil && !h.isCut }), w.cutNetwork},
 		{2, w.hostsWhere(func(h *host) bool { return h.space != nil && !h.isFull }), w.fillDisk},
-		{10, w.hostsWhere(func(h *host) bool { return !h.Running() }), w.startAgent},
+		{10, w.hostsWhere(func(h *host) bool { return !h.IsRunning() }), w.startAgent},
 		{8, w.hostsWhere(func(h *host) bool { return h.isCut }), w.restoreNetwork},
 		{5, w.hostsWhere(func(h *host) bool { return h.isFull }), w.freeDisk},
 	}
@@ -75,7 +75,7 @@ func (w *world) faultSteps() []step {
 
 // otherSteps returns the commands of an operator, and the step "settle".
 func (w *world) otherSteps() []step {
-	running := w.hostsWhere((*host).Running)
+	running := w.hostsWhere((*host).IsRunning)
 	steps := []step{
 		{14, running, w.fireEvent},
 		{4, running, w.askQuery},
@@ -83,7 +83,7 @@ func (w *world) otherSteps() []step {
 		{4, running, func(*host) { w.settle() }},
 	}
 	switch keeper := w.hosts[0]; {
-	case !keeper.Running():
+	case !keeper.IsRunning():
 	case w.victim == nil:
 		steps = append(steps, step{1, w.hosts[1:], w.evictHost})
 	case !keeper.isFull:
@@ -110,7 +110,7 @@ func (w *world) takeStep(steps []step) {
 func (w *world) checkReports() {
 	w.checkAgentsRun()
 	w.checkRuns()
-	running := w.hostsWhere((*host).Running)
+	running := w.hostsWhere((*host).IsRunning)
 	if len(running) == 0 {
 		return
 	}

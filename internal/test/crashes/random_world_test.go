@@ -114,7 +114,7 @@ const patientTimeout = "--timeout=1m"
 
 // runCommand runs a command against the agent of a host, and decodes its output into report. Any goroutine may call it.
 func (w *world) runCommand(at *host, report any, args ...string) (end exit) {
-	args = append([]string{"--home", w.In(keeperName), "--rpc-addr", at.Name + "@" + at.hostSlot.rpcAddr(), "--json"}, args...)
+	args = append([]string{"--home", w.PathOf(keeperName), "--rpc-addr", at.Name + "@" + at.hostSlot.rpcAddr(), "--json"}, args...)
 	out, err := w.Lab.Run(w.Context(), lab.Command{Args: args, Prefix: at.Prefix})
 	if refusal, ok := errors.AsType[*lab.Refusal](err); ok {
 		end = exit{code: refusal.Code, stderr: refusal.Stderr}

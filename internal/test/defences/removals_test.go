@@ -92,8 +92,8 @@ var removals = []removal{
 	{
 		id: "N15", effect: "a path never counts as blocked, so TCP is not used",
 		file: "secgossip/internal/transport/path.go", test: "TestPacketsGoByStreamWhileUDPIsBlockedOneWay",
-		old: "p.tries >= pathTries",
-		new: "false && p.tries >= pathTries",
+		old: "p.attempts >= pathTries",
+		new: "false && p.attempts >= pathTries",
 	},
 	{
 		id: "N16", effect: "a slow clock is not tolerated",
@@ -140,7 +140,7 @@ var removals = []removal{
 	{
 		id: "K02", effect: "a leave counts without the node's signature",
 		file: "secgossip/internal/guard/filter.go", test: "TestLeaveIsAcceptedOnlyWithTheLeaversRecord", testDir: "secgossip/internal/transport",
-		old: "m.Kind == Left && !p.Record.Leaving",
+		old: "m.Kind == Left && !p.Record.IsLeaving",
 		new: "false",
 	},
 	{

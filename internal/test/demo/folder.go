@@ -49,7 +49,7 @@ func newFolder(bin, granted string) (f *folder, err error) {
 	}
 	err = errors.Join(
 		f.WriteProgram("handler.sh", handlerScript),
-		f.WriteProgram("tell.sh", fmt.Sprintf(reportScript, f.In("output"))),
+		f.WriteProgram("tell.sh", fmt.Sprintf(reportScript, f.PathOf("output"))),
 	)
 	if err != nil {
 		return nil, errors.Join(err, f.removeFolders())

@@ -26,7 +26,7 @@ type caller struct {
 
 // newCaller returns a caller that trusts the cluster's root CA and has no identity.
 func (c *cluster) newCaller(at *lab.Node) (*caller, error) {
-	bundle, err := os.ReadFile(filepath.Join(c.In(memo), "bundle.pem"))
+	bundle, err := os.ReadFile(filepath.Join(c.PathOf(memo), "bundle.pem"))
 	if err != nil {
 		return nil, err
 	}
@@ -89,12 +89,12 @@ func callWithoutRights(ctx context.Context, n *narrator, c *cluster) error {
 	if err != nil {
 		return err
 	}
-	own, err := tls.LoadX509KeyPair(filepath.Join(c.In(memo), "client/client.crt"), filepath.Join(c.In(memo), "client/client.key"))
+	own, err := tls.LoadX509KeyPair(filepath.Join(c.PathOf(memo), "client/client.crt"), filepath.Join(c.PathOf(memo), "client/client.key"))
 	if err != nil {
 		return err
 	}
-	memoToken, memoErr := readToken(c.In(memo))
-	operatorToken, operatorErr := readToken(c.In(keeper))
+	memoToken, memoErr := readToken(c.PathOf(memo))
+	operatorToken, operatorErr := readToken(c.PathOf(keeper))
 	if err := errors.Join(memoErr, operatorErr); err != nil {
 		return err
 	}

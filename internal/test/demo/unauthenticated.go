@@ -81,7 +81,7 @@ func (c *cluster) sendDatagrams(ctx context.Context, n *narrator, target *lab.No
 		if _, err := conn.Write(datagram); err != nil || (wrongDoor+wrongSize)%atOnce != 0 {
 			return err
 		}
-		now, err = c.awaitCounters(ctx, target, before.plus("drop_size", wrongSize).plus("drop_door", wrongDoor))
+		now, err = c.awaitCounters(ctx, target, before.withIncrease("drop_size", wrongSize).withIncrease("drop_door", wrongDoor))
 		return err
 	}
 	for i := range randomDatagrams {
@@ -96,7 +96,7 @@ func (c *cluster) sendDatagrams(ctx context.Context, n *narrator, target *lab.No
 	if err := errors.Join(send([]byte(plaintextPing)), send(filledUp)); err != nil {
 		return err
 	}
-	if now, err = c.awaitCounters(ctx, target, before.plus("drop_size", wrongSize).plus("drop_door", wrongDoor)); err != nil {
+	if now, err = c.awaitCounters(ctx, target, before.withIncrease("drop_size", wrongSize).withIncrease("drop_door", wrongDoor)); err != nil {
 		return err
 	}
 	// The agent has processed all packets, so any answer would have arrived by now.
@@ -130,7 +130,7 @@ func (c *cluster) sendJunk(ctx context.Context, n *narrator, target *lab.Node, b
 	if err != nil && !errors.Is(err, syscall.ECONNRESET) || len(got) > 0 {
 		return fmt.Errorf("got %d bytes and %v, want the end of the connection", len(got), err)
 	}
-	now, err := c.awaitCounters(ctx, target, before.plus("strangers_dropped", 1))
+	now, err := c.awaitCounters(ctx, target, before.withIncrease("strangers_dropped", 1))
 	if err != nil {
 		return err
 	}
@@ -142,8 +142,8 @@ func (c *cluster) sendJunk(ctx context.Context, n *narrator, target *lab.Node, b
 // counters holds the gossip counters of an agent, by name.
 type counters map[string]uint64
 
-// plus returns a copy of c in which one counter is increased.
-func (c counters) plus(name string, more uint64) counters {
+// withIncrease returns a copy of c in which one counter is increased.
+func (c counters) withIncrease(name string, more uint64) counters {
 	sum := maps.Clone(c)
 	sum[name] += more
 	return sum

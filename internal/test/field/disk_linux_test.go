@@ -17,7 +17,7 @@ import (
 // uses up all free space, and empty frees it again.
 func (f *field) tinyDisk(name, folder string) (fill, empty func()) {
 	f.Helper()
-	node := filepath.Join(f.In(name), folder)
+	node := filepath.Join(f.PathOf(name), folder)
 	f.must(os.MkdirAll(node, 0o700))
 	f.must(os.Rename(node, node+".full"))
 	f.must(os.Mkdir(node, 0o700))
@@ -52,7 +52,7 @@ func (f *field) tinyDisk(name, folder string) (fill, empty func()) {
 // wantWholeFiles checks that no temporary files are left in the folder of the keyring.
 func (f *field) wantWholeFiles(name string) {
 	f.Helper()
-	left, err := filepath.Glob(filepath.Join(f.In(name), "node", "*.tmp-*"))
+	left, err := filepath.Glob(filepath.Join(f.PathOf(name), "node", "*.tmp-*"))
 	if err != nil || len(left) > 0 {
 		f.Errorf("%s left %q (%v)", name, left, err)
 	}
@@ -177,7 +177,7 @@ func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 	f.awaitAlive()
 	fill()
 	_, err := f.Ask(t.Context(), operator, b.Node, "tags", "--set", "role=web")
-	if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, filepath.Join(f.In("b"), "state", "tags")+".new: no space left on device") {
+	if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, filepath.Join(f.PathOf("b"), "state", "tags")+".new: no space left on device") {
 		t.Errorf("tags: got %v, want exit code 1 and the reason", err)
 	}
 	_, err = f.Ask(t.Context(), operator, a.Node, "ban", "c")
@@ -185,7 +185,7 @@ func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 	f.await(lab.Patience, func(ctx context.Context) error {
 		out, err := f.Ask(ctx, operator, b.Node, "status")
 		refusal, ok := errors.AsType[*lab.Refusal](err)
-		folder := filepath.Join(f.In("b"), "state")
+		folder := filepath.Join(f.PathOf("b"), "state")
 		if !ok || refusal.Code != 1 || !strings.Contains(out, "files cannot be written: ") || !strings.Contains(out, "revocations (no space left on device)") || !strings.Contains(out, folder) {
 			return fmt.Errorf("status: got %w and %s, want exit code 1, the file and %s", err, out, folder)
 		}
@@ -208,7 +208,7 @@ func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 		return err
 	})
 	f.awaitLogLine(b, "level=INFO", "state file can be written again", "file=revocations")
-	if _, err := os.Stat(filepath.Join(f.In("b"), "state", "revocations")); err != nil {
+	if _, err := os.Stat(filepath.Join(f.PathOf("b"), "state", "revocations")); err != nil {
 		t.Error(err)
 	}
 	f.checkNoMemberFailed()

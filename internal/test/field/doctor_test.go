@@ -14,7 +14,7 @@ import (
 
 // examine runs `doctor` on a host and returns each finding as "CHECK: PROBLEM -> NEXT STEP".
 func (f *field) examine(ctx context.Context, h *host) (found []string, err error) {
-	out, err := f.Lab.Run(ctx, lab.Command{Args: []string{"--home", f.In(h.name), "--json", "doctor"}, Prefix: h.Namespace.Prefix()})
+	out, err := f.Lab.Run(ctx, lab.Command{Args: []string{"--home", f.PathOf(h.name), "--json", "doctor"}, Prefix: h.Namespace.Prefix()})
 	if refusal, ok := errors.AsType[*lab.Refusal](err); ok && refusal.Code == 1 { // exit code 1 means that there are findings
 		err = nil
 	}
@@ -68,7 +68,7 @@ func TestDoctorNamesWhyAHostIsUnreachable(t *testing.T) {
 
 	// b advertises the address of c, as with copied settings, so members that dial b reach c.
 	f.must(b.Stop())
-	f.must(os.WriteFile(f.In("b")+"/config.yaml", []byte("advertise: ["+c.Addrs[0].Addr().String()+"]\n"), 0o600))
+	f.must(os.WriteFile(f.PathOf("b")+"/config.yaml", []byte("advertise: ["+c.Addrs[0].Addr().String()+"]\n"), 0o600))
 	f.must(f.Start(t.Context(), b.Node))
 	f.await(2*lab.Patience, func(ctx context.Context) error {
 		found, err := f.examine(ctx, b)

@@ -92,7 +92,7 @@ func newField(t *testing.T, others ...string) *field {
 	f.must(err)
 	t.Cleanup(func() { f.check(f.net.Remove()) })
 	t.Cleanup(func() { f.check(f.stopAgents()) })
-	f.must(f.WriteProgram("tell.sh", fmt.Sprintf(recordScript, f.In("output"))))
+	f.must(f.WriteProgram("tell.sh", fmt.Sprintf(recordScript, f.PathOf("output"))))
 	f.must(f.Init(t.Context(), "field", keeper))
 	f.must(f.IssueClient(t.Context(), keeper, operator, "admin"))
 	for _, name := range others {
@@ -195,7 +195,7 @@ func (f *field) await(patience time.Duration, complaint func(ctx context.Context
 	begun := time.Now()
 	err := lab.AwaitFor(f.Context(), patience, func(ctx context.Context) error {
 		for _, h := range f.hosts {
-			if !h.Running() {
+			if !h.IsRunning() {
 				return lab.MarkFinal(fmt.Errorf("the agent of %s has ended", h.name))
 			}
 		}

@@ -135,7 +135,7 @@ func TestHostBehindPortMappingThatDoesNotAdvertiseItIsNotJoined(t *testing.T) {
 	})
 	line, err := f.Ask(t.Context(), operator, a.Node, "invite", "x")
 	f.must(err)
-	_, err = f.Lab.Run(t.Context(), lab.Command{Args: []string{"--home", f.In("x"), "enroll"}, Stdin: line, Prefix: b.Namespace.Prefix()})
+	_, err = f.Lab.Run(t.Context(), lab.Command{Args: []string{"--home", f.PathOf("x"), "enroll"}, Stdin: line, Prefix: b.Namespace.Prefix()})
 	const reason, next = "keeper not reached: no route to 192.168.7.2:7946", "192.168.7.2 is a private address of the keeper"
 	if err == nil || !strings.Contains(err.Error(), reason) || !strings.Contains(err.Error(), next) {
 		t.Errorf("enroll ended with %v, want %q and %q", err, reason, next)

@@ -69,7 +69,7 @@ func TestEvictionSurvivesAPowerCutOfAllHosts(t *testing.T) {
 	}))
 	// Clients reject the evicted agent's certificate, so use its local socket.
 	ask := func(args ...string) (string, error) {
-		return l.Run(ctx, lab.Command{Args: append([]string{"--home", l.In("x")}, args...)})
+		return l.Run(ctx, lab.Command{Args: append([]string{"--home", l.PathOf("x")}, args...)})
 	}
 	out, err := ask("info", "--json")
 	must(err)

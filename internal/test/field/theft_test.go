@@ -89,7 +89,7 @@ func (f *field) attack(honest []*host, hasSecondKeeper bool) (attackers []*host)
 		f.awaitLogged(lab.Patience, fake, "certificate renewed")
 		line, err := f.Ask(ctx, operator, honest[0].Node, "invite", "guest")
 		f.must(err)
-		_, err = f.Lab.Run(ctx, lab.Command{Args: []string{"--home", f.In("guest"), "enroll"}, Stdin: line, Prefix: mole.Node.Prefix})
+		_, err = f.Lab.Run(ctx, lab.Command{Args: []string{"--home", f.PathOf("guest"), "enroll"}, Stdin: line, Prefix: mole.Node.Prefix})
 		f.must(err)
 		begin("guest")
 	}
@@ -113,29 +113,29 @@ func (f *field) attack(honest []*host, hasSecondKeeper bool) (attackers []*host)
 func (f *field) backdate(name string, roles ...pki.Role) {
 	const life = 6 * time.Minute
 	then := time.Now().Add(-270 * time.Second) // the issuing key became valid five minutes ago
-	stolen := home.Home(f.In(keeper))
+	stolen := home.Home(f.PathOf(keeper))
 	public, err := stolen.LoadPublic("", time.Now())
 	f.must(err)
 	by, err := stolen.LoadIssuer(home.Unlock{}, public.Trust)
 	f.must(err)
-	raw, err := os.ReadFile(f.In(name + "/node/node.cred"))
+	raw, err := os.ReadFile(f.PathOf(name + "/node/node.cred"))
 	f.must(err)
 	node, err := public.Trust.ReadVerified(raw)
 	f.must(err)
 	issued, err := by.Node(pki.NodeRequest{Name: node.Name, SigningKey: node.SigningKey, AgreementKey: node.AgreementKey, Roles: roles, Life: life}, then)
 	f.must(err)
-	f.must(os.WriteFile(f.In(name+"/node/node.cred"), issued.Credential, 0o644))
-	f.must(os.WriteFile(f.In(name+"/node/node.crt"), pki.EncodeCertificates(issued.Chain), 0o644))
+	f.must(os.WriteFile(f.PathOf(name+"/node/node.cred"), issued.Credential, 0o644))
+	f.must(os.WriteFile(f.PathOf(name+"/node/node.crt"), pki.EncodeCertificates(issued.Chain), 0o644))
 
-	client, err := home.Home(f.In("mallory")).LoadClient(time.Now())
+	client, err := home.Home(f.PathOf("mallory")).LoadClient(time.Now())
 	f.must(err)
 	key := client.Key.Public().(ed25519.PublicKey)
 	issued, err = by.Client(pki.ClientRequest{Name: client.Name, SigningKey: key, Life: life}, then)
 	f.must(err)
 	token, _, err := rpcauth.Mint(by, rpcauth.TokenRequest{Subject: client.Name, Key: key, Grants: []rpcauth.Grant{"admin"}, Life: life}, then)
 	f.must(err)
-	f.must(os.WriteFile(f.In("mallory/client/client.crt"), pki.EncodeCertificates(issued.Chain), 0o644))
-	f.must(os.WriteFile(f.In("mallory/client/token"), []byte(token), 0o600))
+	f.must(os.WriteFile(f.PathOf("mallory/client/client.crt"), pki.EncodeCertificates(issued.Chain), 0o644))
+	f.must(os.WriteFile(f.PathOf("mallory/client/token"), []byte(token), 0o600))
 }
 
 // wantControl checks that the honest hosts accept each other and reject all identities of the attacker. The
@@ -149,7 +149,7 @@ func (f *field) wantControl(honest []*host, own *host) {
 	f.must(f.AwaitAlive(ctx, own.name, nodes))
 	for _, h := range honest {
 		for _, client := range []string{"mallory", operator, keeper} {
-			f.must(os.RemoveAll(f.In(client + "/client/state"))) // the client has cached the attacker's evictions of these agents
+			f.must(os.RemoveAll(f.PathOf(client + "/client/state"))) // the client has cached the attacker's evictions of these agents
 			if said, err := f.Ask(ctx, client, h.Node, "event", "story", "too late"); err == nil || !strings.Contains(err.Error(), "trust list") {
 				f.Errorf("client %s at %s: got %q (%v), want a refusal by the trust list", client, h.name, said, err)
 			}

@@ -41,14 +41,14 @@ func TestImageIsAsTheKernelReadsIt(t *testing.T) {
 
 func TestKernelIsGoodOnlyIfAllChecksPass(t *testing.T) {
 	holds := map[string]string{"files": "enforced: true (Landlock)"}
-	good := report{Demo: outcome{Good: true}, UserDemo: outcome{Good: true}, Escapes: outcome{Good: true}, Handlers: holds, Network: holds}
+	good := report{Demo: outcome{HasPassed: true}, UserDemo: outcome{HasPassed: true}, Escapes: outcome{HasPassed: true}, Handlers: holds, Network: holds}
 	if !good.isGood() {
 		t.Error("one where everything holds is not good")
 	}
 	for name, spoil := range map[string]func(*report){
-		"demo":     func(r *report) { r.Demo.Good = false },
-		"user":     func(r *report) { r.UserDemo.Good = false },
-		"escapes":  func(r *report) { r.Escapes.Good = false },
+		"demo":     func(r *report) { r.Demo.HasPassed = false },
+		"user":     func(r *report) { r.UserDemo.HasPassed = false },
+		"escapes":  func(r *report) { r.Escapes.HasPassed = false },
 		"handlers": func(r *report) { r.Handlers = nil },
 		"network":  func(r *report) { r.Network = map[string]string{"files": "enforced: false (none)"} },
 	} {
@@ -89,7 +89,7 @@ func TestTestResultsAreCounted(t *testing.T) {
 		if rest := all.count(test.text); rest != test.rest {
 			t.Errorf("%q: shows %q, want %q", test.text, rest, test.rest)
 		}
-		if got := all.outcome(); got.Text != test.want || got.Good != test.good {
+		if got := all.outcome(); got.Text != test.want || got.HasPassed != test.good {
 			t.Errorf("%q: got %+v, want %q, good: %t", test.text, got, test.want, test.good)
 		}
 	}

@@ -19,15 +19,15 @@ type report struct {
 
 // outcome is the result of a test program.
 type outcome struct {
-	Good bool
-	Text string // one-line summary
+	HasPassed bool
+	Text      string // one-line summary
 }
 
 // isGood reports whether all checks passed that must pass on every kernel.
 func (r report) isGood() bool {
 	_, handlers := mechanism(r.Handlers)
 	_, network := mechanism(r.Network)
-	return r.Demo.Good && r.UserDemo.Good && r.Escapes.Good && handlers && network
+	return r.Demo.HasPassed && r.UserDemo.HasPassed && r.Escapes.HasPassed && handlers && network
 }
 
 // mechanism returns the mechanism that restricts the file access of a process, and whether it is enforced.

@@ -49,7 +49,7 @@ func (l *Lab) Run(ctx context.Context, what Command) (string, error) {
 // Ask runs a command against a node's agent, as the client in the given home, and returns its standard
 // output.
 func (l *Lab) Ask(ctx context.Context, home string, at *Node, args ...string) (string, error) {
-	args = append([]string{"--home", l.In(home), "--rpc-addr", at.RPC}, args...)
+	args = append([]string{"--home", l.PathOf(home), "--rpc-addr", at.RPC}, args...)
 	return l.Run(ctx, Command{Args: args, Prefix: at.Prefix})
 }
 

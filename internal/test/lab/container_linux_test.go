@@ -41,13 +41,13 @@ func TestAgentInAContainerOfItsProgramAlone(t *testing.T) {
 			if name != "root" {
 				must(t, os.Chown(state, 61000, 61000))
 			}
-			must(t, filepath.WalkDir(l.In(n.Name), func(path string, entry fs.DirEntry, err error) error {
+			must(t, filepath.WalkDir(l.PathOf(n.Name), func(path string, entry fs.DirEntry, err error) error {
 				if err == nil && entry.IsDir() {
 					return os.Chmod(path, 0o755)
 				}
 				return errors.Join(err, os.Chmod(path, 0o444))
 			}))
-			n.Prefix = []string{"unshare", "--mount", "sh", "-c", inContainer, "sh", t.TempDir(), user, l.In(n.Name), state}
+			n.Prefix = []string{"unshare", "--mount", "sh", "-c", inContainer, "sh", t.TempDir(), user, l.PathOf(n.Name), state}
 			n.Flags = []string{"--state-dir", state}
 			must(t, l.Start(t.Context(), n))
 			for _, args := range [][]string{{"members"}, {"keys", "rotate"}} {

@@ -30,7 +30,7 @@ func users(t *testing.T) map[string]func(l *Lab, n *Node) {
 	const ordinary = 61000
 	all["an ordinary user"] = func(l *Lab, n *Node) {
 		l.Handlers = Account{ordinary, ordinary}
-		for _, folder := range []string{l.In(n.Name), l.In("scratch")} {
+		for _, folder := range []string{l.PathOf(n.Name), l.PathOf("scratch")} {
 			must(t, filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
 				return errors.Join(err, os.Lchown(path, ordinary, ordinary))
 			}))
@@ -92,7 +92,7 @@ func TestKillingEitherProcessEndsBothAndRunsNothingTwice(t *testing.T) {
 				victim := []int{runner, network}[round%2]
 				must(t, syscall.Kill(victim, syscall.SIGKILL))
 				err := Await(t.Context(), func(context.Context) error {
-					if n.Running() || !HasEnded(network) {
+					if n.IsRunning() || !HasEnded(network) {
 						return errors.New("a part of the agent still runs")
 					}
 					return nil
@@ -223,7 +223,7 @@ func TestInterruptOfTheWholeGroupIsOneLeave(t *testing.T) {
 	must(t, l.Start(t.Context(), n))
 	must(t, syscall.Kill(-n.PID(), syscall.SIGINT)) // each agent has its own process group
 	must(t, Await(t.Context(), func(context.Context) error {
-		if n.Running() {
+		if n.IsRunning() {
 			return errors.New("it still runs")
 		}
 		return nil

@@ -55,17 +55,17 @@ func New(bin, purpose string) (l *Lab, err error) {
 // Remove removes the folder. Stop the agents first.
 func (l *Lab) Remove() error { return os.RemoveAll(l.Path) }
 
-// In returns the path of name in the lab's folder. For the name of a node or client, this is its home.
-func (l *Lab) In(name string) string { return filepath.Join(l.Path, name) }
+// PathOf returns the path of name in the lab's folder. For the name of a node or client, this is its home.
+func (l *Lab) PathOf(name string) string { return filepath.Join(l.Path, name) }
 
 // Program returns the path of a handler program.
-func (l *Lab) Program(name string) string { return l.In(filepath.Join("handlers", name)) }
+func (l *Lab) Program(name string) string { return l.PathOf(filepath.Join("handlers", name)) }
 
 // Output returns the path of the file that the handlers of a node may write.
-func (l *Lab) Output(node string) string { return l.In(filepath.Join("output", node+".txt")) }
+func (l *Lab) Output(node string) string { return l.PathOf(filepath.Join("output", node+".txt")) }
 
 // Log returns the path of a node's log.
-func (l *Lab) Log(node string) string { return l.In(filepath.Join("logs", node+".log")) }
+func (l *Lab) Log(node string) string { return l.PathOf(filepath.Join("logs", node+".log")) }
 
 // WriteProgram writes an executable handler program.
 func (l *Lab) WriteProgram(name, script string) error {
@@ -74,5 +74,5 @@ func (l *Lab) WriteProgram(name, script string) error {
 
 func (l *Lab) mkdir(name string, mode fs.FileMode) error {
 	// Chmod overrides the umask.
-	return errors.Join(os.Mkdir(l.In(name), mode), os.Chmod(l.In(name), mode))
+	return errors.Join(os.Mkdir(l.PathOf(name), mode), os.Chmod(l.PathOf(name), mode))
 }

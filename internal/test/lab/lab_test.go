@@ -63,7 +63,7 @@ func TestAnAgentThatEndsAtOnceDidNotStart(t *testing.T) {
 	if err := l.Start(t.Context(), node); err == nil || !strings.Contains(err.Error(), "ended") {
 		t.Errorf("got %v, want that it ended", err)
 	}
-	if node.Running() {
+	if node.IsRunning() {
 		t.Error("it runs")
 	}
 	if err := node.Stop(); err == nil {

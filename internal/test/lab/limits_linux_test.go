@@ -39,18 +39,18 @@ func TestAgentWithALowMemlockLimitNamesTheSetting(t *testing.T) {
 		// The other user must be able to run the program and must own the home.
 		program, err := os.ReadFile(l.Bin)
 		if err == nil {
-			l.Bin = l.In("secgossip")
+			l.Bin = l.PathOf("secgossip")
 			err = errors.Join(os.WriteFile(l.Bin, program, 0o755), os.Chmod(l.Bin, 0o755))
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if said, err := exec.CommandContext(t.Context(), "chown", "-R", nobody, l.In(n.Name)).CombinedOutput(); err != nil {
+		if said, err := exec.CommandContext(t.Context(), "chown", "-R", nobody, l.PathOf(n.Name)).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, said)
 		}
 		prefix = slices.Concat([]string{"setpriv", "--reuid=" + nobody, "--clear-groups"}, prefix)
 	}
-	_, err := l.Run(t.Context(), Command{Prefix: prefix, Args: []string{"--home", l.In(n.Name), "agent"}})
+	_, err := l.Run(t.Context(), Command{Prefix: prefix, Args: []string{"--home", l.PathOf(n.Name), "agent"}})
 	refused, ok := errors.AsType[*Refusal](err)
 	if !ok || refused.Code != 2 || !strings.Contains(refused.Stderr, "16 KiB are allowed and ") || !strings.Contains(refused.Stderr, " KiB needed") || !strings.Contains(refused.Stderr, "LimitMEMLOCK=") {
 		t.Errorf("got %v, want exit code 2 and what to set", err)
@@ -68,7 +68,7 @@ func TestAgentWithAHandlerFitsIntoASmallContainer(t *testing.T) {
 	}
 	l, n := newAgent(t)
 	group := newMemoryGroup(t, leastMemory)
-	program := l.In("secgossip")
+	program := l.PathOf("secgossip")
 	n.Prefix = inShell("echo $$ > " + group + "/cgroup.procs && cp " + l.Bin + " " + program)
 	n.Bin = program
 	n.Flags = []string{"--event-handler", "user:go=id"}
@@ -130,7 +130,7 @@ func TestAgentThatCrashesLeavesNoCore(t *testing.T) {
 			t.Fatal(err)
 		}
 		err := Await(t.Context(), func(context.Context) error {
-			if n.Running() {
+			if n.IsRunning() {
 				return errors.New("it still runs")
 			}
 			return nil

@@ -22,13 +22,13 @@ func TestAgentStartsWithTheMemlockLimitThatItsErrorNames(t *testing.T) {
 		}
 		program, err := os.ReadFile(l.Bin)
 		if err == nil {
-			l.Bin = l.In("secgossip")
+			l.Bin = l.PathOf("secgossip")
 			err = errors.Join(os.WriteFile(l.Bin, program, 0o755), os.Chmod(l.Bin, 0o755))
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		if output, err := exec.CommandContext(t.Context(), "chown", "-R", nobody, l.In(n.Name)).CombinedOutput(); err != nil {
+		if output, err := exec.CommandContext(t.Context(), "chown", "-R", nobody, l.PathOf(n.Name)).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, output)
 		}
 		user = []string{"setpriv", "--reuid=" + nobody, "--clear-groups"}

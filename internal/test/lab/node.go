@@ -29,7 +29,7 @@ type Node struct {
 
 // Start starts a node's agent and waits until it runs. It truncates the node's log.
 func (l *Lab) Start(ctx context.Context, n *Node) error {
-	if n.Running() {
+	if n.IsRunning() {
 		return fmt.Errorf("agent %s runs already", n.Name)
 	}
 	if !slices.Contains(l.startedNodes, n) {
@@ -54,7 +54,7 @@ func (l *Lab) Start(ctx context.Context, n *Node) error {
 
 func (l *Lab) startAt(ctx context.Context, n *Node, gossip, rpc string) (err error) {
 	argv := slices.Concat(n.Prefix, []string{
-		cmp.Or(n.Bin, l.Bin), "--home", l.In(n.Name), "--rpc-addr", rpc, "agent", "--bind", gossip,
+		cmp.Or(n.Bin, l.Bin), "--home", l.PathOf(n.Name), "--rpc-addr", rpc, "agent", "--bind", gossip,
 	}, n.Flags)
 	log := l.Log(n.Name)
 	if n.agent, err = l.launch(log, argv...); err != nil {
@@ -101,8 +101,8 @@ func freePorts() (gossip, rpc string, err error) {
 	return first.Addr().String(), second.Addr().String(), nil
 }
 
-// Running reports whether the agent was started and has not exited.
-func (n *Node) Running() bool { return n.agent != nil && !n.agent.hasExited() }
+// IsRunning reports whether the agent was started and has not exited.
+func (n *Node) IsRunning() bool { return n.agent != nil && !n.agent.hasExited() }
 
 // PID returns the process ID of the agent's runner. The agent must have been started.
 func (n *Node) PID() int { return n.agent.cmd.Process.Pid }
@@ -167,7 +167,7 @@ func StopAll(nodes []*Node) error {
 // CheckRunning returns a FinalError if any of the agents is not running.
 func CheckRunning(nodes []*Node) error {
 	for _, node := range nodes {
-		if !node.Running() {
+		if !node.IsRunning() {
 			return FinalError{fmt.Errorf("agent %s does not run", node.Name)}
 		}
 	}

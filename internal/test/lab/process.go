@@ -26,7 +26,7 @@ func (l *Lab) launch(log string, argv ...string) (*process, error) {
 	p.cmd.Stdout, p.cmd.Stderr = file, file
 	// Handlers run in directories below TMPDIR. Keep these inside the lab, so that they are removed even if
 	// an agent is killed.
-	p.cmd.Env = append(os.Environ(), "TMPDIR="+l.In("scratch"))
+	p.cmd.Env = append(os.Environ(), "TMPDIR="+l.PathOf("scratch"))
 	p.cmd.SysProcAttr = processGroupAttr()
 	if err := p.cmd.Start(); err != nil {
 		return nil, err

@@ -87,7 +87,7 @@ func newHosts(t *testing.T, names ...string) hosts {
 	for _, name := range names {
 		at, err := network.Add(t.Context(), netip.MustParsePrefix(addresses[name]+"/24"))
 		must(err)
-		m := machine.New(t, l.In(filepath.Join("hosts", addresses[name])), at, l.In("hosts"))
+		m := machine.New(t, l.PathOf(filepath.Join("hosts", addresses[name])), at, l.PathOf("hosts"))
 		m.Install(l.Bin, "usr/local/bin/secgossip")
 		m.Write("etc/systemd/system/secgossip.service", string(unit), 0o644)
 		for program, script := range fakePrograms {

@@ -10,7 +10,7 @@ import (
 type Datagram struct {
 	From, To netip.AddrPort
 	Data     []byte
-	At       time.Time // send time; Inject ignores it
+	SentAt   time.Time // send time; Inject ignores it
 }
 
 // clone returns a datagram that shares no bytes with d.

@@ -112,8 +112,8 @@ func TestTapSeesLostButNotInjectedDatagrams(t *testing.T) {
 			t.Fatalf("tap saw %d datagrams, want 1", len(seen))
 		}
 		d := seen[0]
-		if d.From != endpointOf(addrA) || d.To != endpointOf(addrB) || string(d.Data) != "lost" || !d.At.Equal(time.Now()) {
-			t.Errorf("tap saw %v > %v %q at %v, want %v > %v %q at %v", d.From, d.To, d.Data, d.At, endpointOf(addrA), endpointOf(addrB), "lost", time.Now())
+		if d.From != endpointOf(addrA) || d.To != endpointOf(addrB) || string(d.Data) != "lost" || !d.SentAt.Equal(time.Now()) {
+			t.Errorf("tap saw %v > %v %q at %v, want %v > %v %q at %v", d.From, d.To, d.Data, d.SentAt, endpointOf(addrA), endpointOf(addrB), "lost", time.Now())
 		}
 	})
 }

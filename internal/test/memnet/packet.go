@@ -82,10 +82,10 @@ func (c *packetConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error
 		return 0, c.errorOf("write", net.UDPAddrFromAddrPort(to), err)
 	}
 	c.host.net.transmit(Datagram{
-		From: netip.AddrPortFrom(c.host.addr, c.addr.Port()),
-		To:   netip.AddrPortFrom(to.Addr().Unmap(), to.Port()),
-		Data: bytes.Clone(b),
-		At:   time.Now(),
+		From:   netip.AddrPortFrom(c.host.addr, c.addr.Port()),
+		To:     netip.AddrPortFrom(to.Addr().Unmap(), to.Port()),
+		Data:   bytes.Clone(b),
+		SentAt: time.Now(),
 	})
 	return len(b), nil
 }

@@ -92,7 +92,7 @@ func TestHandlersForSerfDoTheirWork(t *testing.T) {
 		go server.Serve(l)
 	}
 	h.must(h.IssueClient(t.Context(), h.node.Name, "caller", "event:done", "node:tags"))
-	client := h.In("caller")
+	client := h.PathOf("caller")
 	h.must(filepath.Walk(client, func(path string, _ os.FileInfo, err error) error {
 		if err == nil {
 			err = os.Chown(path, h.Handlers.UID, h.Handlers.GID)

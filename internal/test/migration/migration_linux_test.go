@@ -36,7 +36,7 @@ func newHost(t *testing.T) *host {
 	}
 	h := &host{T: t, Lab: program.ForTest(t, "migration"), node: &lab.Node{Name: "web-1"}}
 	h.must(h.Init(t.Context(), "demo", h.node.Name))
-	h.dir, h.outputDir = h.In("handlers"), h.In("output/granted")
+	h.dir, h.outputDir = h.PathOf("handlers"), h.PathOf("output/granted")
 	h.must(errors.Join(os.Mkdir(h.outputDir, 0o755), os.Chown(h.outputDir, h.Handlers.UID, h.Handlers.GID), os.Symlink(h.Bin, h.Program("serf"))))
 	h.text = strings.NewReplacer("DIR", h.dir, "OUT", h.outputDir).Replace
 	return h
@@ -59,14 +59,14 @@ func (h *host) write(name, text string) {
 // writeSettings writes the settings file of the agent.
 func (h *host) writeSettings(text string) {
 	h.Helper()
-	h.must(os.WriteFile(home.Home(h.In(h.node.Name)).Config(), []byte(h.text(text)), 0o600))
+	h.must(os.WriteFile(home.Home(h.PathOf(h.node.Name)).Config(), []byte(h.text(text)), 0o600))
 }
 
 // serf runs `serf` with the given shell arguments, and returns its output and exit code.
 func (h *host) serf(ctx context.Context, line string) (stdout string, code int) {
 	h.Helper()
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", "serf "+line)
-	cmd.Env = append(os.Environ(), "PATH="+h.dir+":"+os.Getenv("PATH"), "SECGOSSIP_HOME="+h.In(h.node.Name), "SERF_RPC_ADDR="+h.node.RPC)
+	cmd.Env = append(os.Environ(), "PATH="+h.dir+":"+os.Getenv("PATH"), "SECGOSSIP_HOME="+h.PathOf(h.node.Name), "SERF_RPC_ADDR="+h.node.RPC)
 	out, err := cmd.Output()
 	if _, ended := errors.AsType[*exec.ExitError](err); err != nil && !ended {
 		h.Fatal(err)

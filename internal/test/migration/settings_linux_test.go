@@ -66,9 +66,9 @@ func TestSerfSettingsAreImported(t *testing.T) {
 	alone := space.Prefix()
 	h.write("h.sh", "echo")
 	h.write("x.py", "print()")
-	at := home.Home(h.In(h.node.Name))
+	at := home.Home(h.PathOf(h.node.Name))
 	for i, c := range configurations {
-		folder := filepath.Join(h.In("output"), "conf", string(rune('a'+i)))
+		folder := filepath.Join(h.PathOf("output"), "conf", string(rune('a'+i)))
 		h.must(os.MkdirAll(folder, 0o755))
 		for name, text := range c.files {
 			h.must(os.WriteFile(filepath.Join(folder, name), []byte(h.text(text)), 0o644))

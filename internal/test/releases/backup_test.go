@@ -13,7 +13,7 @@ func TestBackupOfAReleaseRestoresAKeeper(t *testing.T) {
 	forReleases(t, releases[1:], func(t *testing.T, c *cluster) {
 		runOnKeeper := func(commands *lab.Lab, args ...string) {
 			t.Helper()
-			args = append([]string{"--home", c.In("web-1")}, append(args, "--passphrase-file", "-")...)
+			args = append([]string{"--home", c.PathOf("web-1")}, append(args, "--passphrase-file", "-")...)
 			_, err := commands.Run(t.Context(), lab.Command{Args: args, Stdin: "passphrase of the test\n"})
 			c.must(err)
 		}
@@ -22,18 +22,18 @@ func TestBackupOfAReleaseRestoresAKeeper(t *testing.T) {
 		c.must(c.oldCommands.IssueClient(t.Context(), "web-1", "alice", "members:read"))
 		keeper := c.add("web-1", c.oldCommands.Bin)
 		c.ask(keeper, "evict", "--client", "alice")
-		runOnKeeper(c.oldCommands, "backup", c.In("web-1.backup"))
+		runOnKeeper(c.oldCommands, "backup", c.PathOf("web-1.backup"))
 		c.must(keeper.Kill())
-		c.must(os.RemoveAll(c.In("web-1")))
+		c.must(os.RemoveAll(c.PathOf("web-1")))
 
-		runOnKeeper(c.Lab, "restore", c.In("web-1.backup"))
+		runOnKeeper(c.Lab, "restore", c.PathOf("web-1.backup"))
 		keeper.Bin = ""
 		c.must(c.Start(t.Context(), keeper))
 		c.checkRefused("alice", keeper) // no other agent runs, so the eviction comes from the backup
 		c.add("web-2", c.oldCommands.Bin)
 
 		// Only the restored root key can sign another keeper.
-		runOnKeeper(c.Lab, "pki", "issue", "node", "web-3", "--role", "keeper", "--out", c.In("web-3"))
+		runOnKeeper(c.Lab, "pki", "issue", "node", "web-3", "--role", "keeper", "--out", c.PathOf("web-3"))
 		c.addAgent("web-3", "", true)
 		c.checkWorks("restored", keeper)
 	})

@@ -66,7 +66,7 @@ func TestCommandsOfBothReleasesEvictAtAgentsOfTheOther(t *testing.T) {
 	}
 	c.upgrade(keeper)
 	line := c.ask(keeper, "invite", "--client", "carol", "--grant", "members:read")
-	_, err := c.Lab.Run(t.Context(), lab.Command{Args: []string{"--home", c.In("carol"), "enroll"}, Stdin: line})
+	_, err := c.Lab.Run(t.Context(), lab.Command{Args: []string{"--home", c.PathOf("carol"), "enroll"}, Stdin: line})
 	c.must(err)
 	if _, err := c.oldCommands.Ask(t.Context(), "web-1", keeper, "evict", "--client", "carol"); err != nil {
 		t.Error(err)
@@ -93,12 +93,12 @@ func TestHostThatOldMembersRejectReportsTheCause(t *testing.T) {
 	host := c.add("web-2", "")
 	c.must(c.AwaitAlive(t.Context(), "web-1", c.nodes))
 	c.must(host.Kill())
-	c.must(os.RemoveAll(c.In("web-2/state"))) // so that the host knows only its join address
+	c.must(os.RemoveAll(c.PathOf("web-2/state"))) // so that the host knows only its join address
 	c.ask(keeper, "evict", "web-2")
 	host.Flags = append(host.Flags, "--retry-join", keeper.Gossip, "--retry-interval", "1s")
 	c.must(c.Start(t.Context(), host))
 	c.must(lab.Await(t.Context(), func(ctx context.Context) error {
-		said, err := c.Lab.Run(ctx, lab.Command{Args: []string{"--home", c.In("web-2"), "status"}})
+		said, err := c.Lab.Run(ctx, lab.Command{Args: []string{"--home", c.PathOf("web-2"), "status"}})
 		if !strings.Contains(said, "WARNING: members close the connections of this node when they see its certificate, the last one was web-1") {
 			return fmt.Errorf("status says %q (%w)", said, err)
 		}

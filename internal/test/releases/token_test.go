@@ -48,7 +48,7 @@ func TestEvictionOfATokenOfAReleaseAppliesToItsRenewal(t *testing.T) {
 // readToken returns the token in the home of a client.
 func (c *cluster) readToken(client string) string {
 	c.Helper()
-	token, err := os.ReadFile(c.In(client + "/client/token"))
+	token, err := os.ReadFile(c.PathOf(client + "/client/token"))
 	c.must(err)
 	return string(token)
 }
@@ -56,7 +56,7 @@ func (c *cluster) readToken(client string) string {
 // tokenID returns the id of the token in the home of a client.
 func (c *cluster) tokenID(client string) string {
 	c.Helper()
-	output, err := c.Lab.Run(c.Context(), lab.Command{Args: []string{"--home", c.In(client), "pki", "inspect", c.In(client + "/client/token"), "--json"}})
+	output, err := c.Lab.Run(c.Context(), lab.Command{Args: []string{"--home", c.PathOf(client), "pki", "inspect", c.PathOf(client + "/client/token"), "--json"}})
 	c.must(err)
 	var view struct {
 		Identities []struct {

@@ -26,8 +26,8 @@ func TestNodeThatMissedTenRotationsIsAMemberAgain(t *testing.T) {
 	keeper, stopped, restored := c.nodes[0], c.nodes[2], c.nodes[3]
 
 	c.must(restored.Stop())
-	image := c.In(restored.Name + "-image")
-	c.copyHome(c.In(restored.Name), image)
+	image := c.PathOf(restored.Name + "-image")
+	c.copyHome(c.PathOf(restored.Name), image)
 	c.must(c.Start(t.Context(), restored)) // run once more, so that the image is older than the node's last record
 	c.await(lab.Patience, c.checkAllAlive)
 	c.must(restored.Stop())
@@ -35,8 +35,8 @@ func TestNodeThatMissedTenRotationsIsAMemberAgain(t *testing.T) {
 	for range missedRotations {
 		c.mustRotate(keeper)
 	}
-	c.must(os.RemoveAll(c.In(restored.Name)))
-	c.copyHome(image, c.In(restored.Name))
+	c.must(os.RemoveAll(c.PathOf(restored.Name)))
+	c.copyHome(image, c.PathOf(restored.Name))
 
 	for what, n := range map[string]*lab.Node{"stopped": stopped, "restored from an image": restored} {
 		begun := time.Now()

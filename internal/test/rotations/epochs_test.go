@@ -54,7 +54,7 @@ func newCluster(t testing.TB, keepers, others int, flags ...string) *cluster {
 		c.nodes = append(c.nodes, &lab.Node{Name: name, Flags: flags})
 	}
 	var err error
-	c.operator, err = home.Home(l.In(c.nodes[0].Name)).LoadClient(time.Now())
+	c.operator, err = home.Home(l.PathOf(c.nodes[0].Name)).LoadClient(time.Now())
 	c.must(err)
 	t.Cleanup(c.operator.Key.Destroy)
 	for i, n := range c.nodes {
@@ -74,7 +74,7 @@ const joinTime = 2 * time.Minute
 // checkAllAlive returns an error unless every agent lists every node as alive.
 func (c *cluster) checkAllAlive(ctx context.Context) error {
 	for _, n := range c.nodes {
-		if !n.Running() {
+		if !n.IsRunning() {
 			return lab.MarkFinal(fmt.Errorf("the agent of %s has ended", n.Name))
 		}
 		alive, err := c.aliveMembers(ctx, n)

@@ -93,7 +93,7 @@ func find(pid int, needles []needle) (found [][]string, err error) {
 // stands in for the traffic keys, which have the same lifetime.
 func (c *cluster) headerKey(n *lab.Node, epoch keyring.Epoch) needle {
 	c.Helper()
-	text, err := os.ReadFile(filepath.Join(c.In(n.Name), "node", "node.crt"))
+	text, err := os.ReadFile(filepath.Join(c.PathOf(n.Name), "node", "node.crt"))
 	c.must(err)
 	block, _ := pem.Decode(text)
 	cert, err := x509.ParseCertificate(block.Bytes)
@@ -167,7 +167,7 @@ func TestRetiredSecretIsNowhereInAnAgentsMemory(t *testing.T) {
 // from the keeper's keyring file.
 func (c *cluster) currentKeys() (secrets, doors []needle) {
 	c.Helper()
-	folder := filepath.Join(c.In(c.nodes[0].Name), "node")
+	folder := filepath.Join(c.PathOf(c.nodes[0].Name), "node")
 	locker, err := keyring.OpenMachineLocker(filepath.Join(folder, "unlock.key"))
 	c.must(err)
 	defer locker.Destroy()

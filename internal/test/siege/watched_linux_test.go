@@ -51,7 +51,7 @@ func watchAgent(b *testing.B) {
 	var firing sync.WaitGroup
 	defer firing.Wait()
 	defer cancel()
-	operator, err := client.Open(c.In(keeper), target.RPC)
+	operator, err := client.Open(c.PathOf(keeper), target.RPC)
 	c.must(err)
 	defer operator.Close()
 	firing.Go(func() {
@@ -133,7 +133,7 @@ func (c *cluster) joinAsNode(target *lab.Node, name string) error {
 	if err := c.IssueNode(ctx, keeper, name); err != nil {
 		return err
 	}
-	self, err := home.Home(c.In(name)).LoadNode(home.Unlock{})
+	self, err := home.Home(c.PathOf(name)).LoadNode(home.Unlock{})
 	if err != nil {
 		return err
 	}
@@ -207,5 +207,5 @@ func (c *cluster) showPage(ctx context.Context, target *lab.Node) (wait func()) 
 
 // command returns the command line that runs args against an agent as the operator.
 func (c *cluster) command(target *lab.Node, args ...string) []string {
-	return append([]string{c.Bin, "--home", c.In(keeper), "--rpc-addr", target.RPC}, args...)
+	return append([]string{c.Bin, "--home", c.PathOf(keeper), "--rpc-addr", target.RPC}, args...)
 }

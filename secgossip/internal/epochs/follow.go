@@ -28,7 +28,7 @@ func (r *Rotator) applyKeyring(news [][]byte) {
 			held[e.Number] = Event{Number: e.Number, Reason: e.install.Reason, Keeper: e.install.Keeper, Fingerprint: info.Fingerprint}
 		}
 	}
-	before, primary := r.inUse.Load().number, r.ledger.Primary()
+	before, primary := r.inUse.Load().number, r.ledger.PrimaryEpoch()
 	if before != primary {
 		r.rotations.Add(min(before, 1)) // the first epoch is no rotation
 		r.inUse.Store(&epochInUse{primary, time.Now()})
@@ -168,7 +168,7 @@ func (r *Rotator) catchUpElsewhere(wanted []wire.SecretRequest) bool {
 	pause := 50 * time.Millisecond
 	for try := 0; try < catchUpAttempts && len(others) > 0 && retry.Sleep(r.ctx, pause); try++ {
 		_, _ = r.syncWith(r.ctx, others[rand.IntN(len(others))]) // on error, try another member
-		if r.ledger.State().Highest >= wanted[0].Number {
+		if r.ledger.State().HighestEpoch >= wanted[0].Number {
 			break
 		}
 		pause *= 2

@@ -101,7 +101,7 @@ func (r *Rotator) rotationReason(now time.Time) string {
 		return "new root"
 	case primary.Number > 0 && primary.Number <= r.ledger.HighestRevoked() && age >= UnfinishedAfter: // rate-limited: an attacker may hold the revoked key
 		return reasonRevocation
-	case begun && install.Reason != reasonByHand && (now.Sub(install.Issued) >= UnfinishedAfter || r.isAbandoned(install)):
+	case begun && install.Reason != reasonByHand && (now.Sub(install.IssuedAt) >= UnfinishedAfter || r.isAbandoned(install)):
 		return "resumed" // the keeper that began the rotation has stopped
 	}
 	return ""
@@ -134,11 +134,11 @@ func (r *Rotator) isAbandoned(install *Statement) bool {
 func (r *Rotator) isEpochExposed(now time.Time) bool {
 	sum, since := r.revocations.Sum()
 	held := now.Sub(since) // negative if the clock was ahead then
-	if r.ledger.InstallStatement(r.ledger.Primary()).RevocationsDigest == sum || held >= 0 && held < KeepEvery {
+	if r.ledger.InstallStatement(r.ledger.PrimaryEpoch()).RevocationsDigest == sum || held >= 0 && held < KeepEvery {
 		return false
 	}
 	begun, ok := r.ledger.findUnused(now)
-	return !ok || begun.RevocationsDigest != sum || now.Sub(begun.Issued) >= UnfinishedAfter
+	return !ok || begun.RevocationsDigest != sum || now.Sub(begun.IssuedAt) >= UnfinishedAfter
 }
 
 // isEpochOlder reports whether the primary epoch has reached the given age. It returns false if there is no
@@ -209,13 +209,13 @@ func (r *Rotator) leftoverEpochs(now time.Time) []keyring.EpochInfo {
 
 // hasLaggingMember reports whether a live member has not reported that it uses the primary epoch.
 func (r *Rotator) hasLaggingMember() bool {
-	primary := r.ledger.State().Primary
-	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool { return r.transport.PeerStatus(p).State.Primary < primary })
+	primary := r.ledger.State().PrimaryEpoch
+	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool { return r.transport.PeerStatus(p).State.PrimaryEpoch < primary })
 }
 
 // finishRotation removes the older epochs if no live member needs them any more.
 func (r *Rotator) finishRotation(turns *keeperTurns, older []keyring.EpochInfo) {
-	if len(r.laggingMembers(r.ctx, r.ledger.Primary())) > 0 || !r.signMu.TryLock() { // if locked, a rotation step is running
+	if len(r.laggingMembers(r.ctx, r.ledger.PrimaryEpoch())) > 0 || !r.signMu.TryLock() { // if locked, a rotation step is running
 		return
 	}
 	defer r.signMu.Unlock()

@@ -55,7 +55,7 @@ func NewLedger(file *keyring.File, revocations *Revocations) *Ledger {
 // must not use an epoch that it would lose in a crash.
 var ErrUnwritten = errors.New("the keyring cannot be written, so this node keeps its current keys: free disk space, and the agent retries")
 
-// updateLocked applies change to the keyring, on disk first. It reports the result of the write to Unwritten.
+// updateLocked applies change to the keyring, on disk first. It reports the result of the write to WriteFailures.
 func (l *Ledger) updateLocked(change func(k *keyring.Keyring) error) error {
 	var refused error
 	err := l.file.Update(func(k *keyring.Keyring) error {
@@ -65,7 +65,7 @@ func (l *Ledger) updateLocked(change func(k *keyring.Keyring) error) error {
 	if refused != nil || errors.Is(err, keyring.ErrDestroyed) { // destroyed: the agent has closed the keyring
 		return cmp.Or(refused, err)
 	}
-	l.config.Unwritten.Note(persist.KeyringFile, err)
+	l.config.WriteFailures.Note(persist.KeyringFile, err)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnwritten, err)
 	}
@@ -80,18 +80,18 @@ func (l *Ledger) Retry() {
 	_ = l.updateLocked(func(*keyring.Keyring) error { return nil }) // updateLocked reports the error
 }
 
-// Primary returns the number of the epoch that this node encrypts with, or 0 if it has no epoch.
-func (l *Ledger) Primary() uint64 { return l.State().Primary }
+// PrimaryEpoch returns the number of the epoch that this node encrypts with, or 0 if it has no epoch.
+func (l *Ledger) PrimaryEpoch() uint64 { return l.State().PrimaryEpoch }
 
 // State returns the numbers of the lowest, the highest and the primary epoch in the keyring.
 func (l *Ledger) State() (s transport.State) {
 	for i, info := range l.file.Keyring().List() { // sorted by ascending number
 		if i == 0 {
-			s.Lowest = info.Number
+			s.LowestEpoch = info.Number
 		}
-		s.Highest = info.Number
+		s.HighestEpoch = info.Number
 		if info.Primary {
-			s.Primary = info.Number
+			s.PrimaryEpoch = info.Number
 		}
 	}
 	return s
@@ -182,7 +182,7 @@ const MaxAhead = 1 << 20
 // noteRevokedEpochLocked records the number of an epoch that a revoked keeper has announced. Nodes that
 // installed this epoch before the revocation need a higher number for the next epoch.
 func (l *Ledger) noteRevokedEpochLocked(s *Statement, now time.Time) {
-	if highest := l.State().Highest; highest > 0 && s.Number <= highest+MaxAhead && !l.isTooOldLocked(s, now) {
+	if highest := l.State().HighestEpoch; highest > 0 && s.Number <= highest+MaxAhead && !l.isTooOldLocked(s, now) {
 		l.highestRevoked = max(l.highestRevoked, s.Number)
 	}
 }
@@ -198,7 +198,7 @@ func (l *Ledger) isTooOldLocked(s *Statement, now time.Time) bool {
 	if inUse.After(now) {
 		inUse = now
 	}
-	return s.Issued.Before(inUse.Add(-MaxFork))
+	return s.IssuedAt.Before(inUse.Add(-MaxFork))
 }
 
 // HighestRevoked returns the highest epoch number seen from a revoked keeper. The next epoch must have a
@@ -220,7 +220,7 @@ func (l *Ledger) announceLocked(s *Statement, now time.Time) (bool, error) {
 	case s.Number < primary.Number || s.Number == primary.Number && !held:
 		return false, nil // older than the primary epoch, so not needed
 	}
-	if highest := l.State().Highest; highest > 0 && s.Number > highest+MaxAhead {
+	if highest := l.State().HighestEpoch; highest > 0 && s.Number > highest+MaxAhead {
 		return false, fmt.Errorf("epoch is more than %d ahead of epoch %d", MaxAhead, highest)
 	}
 	if l.isTooOldLocked(s, now) {
@@ -237,7 +237,7 @@ func (l *Ledger) announceLocked(s *Statement, now time.Time) (bool, error) {
 	}
 	l.pendingEpochs[s.Number] = &pendingEpoch{
 		commitment: s.Commitment,
-		issuedAt:   s.Issued,
+		issuedAt:   s.IssuedAt,
 		statements: [][]byte{s.Raw, s.Credential},
 	}
 	return true, nil
@@ -277,7 +277,7 @@ func (l *Ledger) useLocked(s *Statement) (bool, error) {
 	if epoch.Number == 0 || epoch.Secret.Commitment() != s.Commitment {
 		return false, nil // members send this statement again with its install statement
 	}
-	if s.Number < l.Primary() || epoch.use.Raw != nil {
+	if s.Number < l.PrimaryEpoch() || epoch.use.Raw != nil {
 		return false, nil
 	}
 	err := l.updateLocked(func(k *keyring.Keyring) error {
@@ -465,7 +465,7 @@ func (l *Ledger) addOwnEpoch(s *Statement, secret *keyring.Secret) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.updateLocked(func(k *keyring.Keyring) error {
-		return addEpoch(k, keyring.Epoch{Number: s.Number, Created: s.Issued, Statement: body, Secret: secret})
+		return addEpoch(k, keyring.Epoch{Number: s.Number, Created: s.IssuedAt, Statement: body, Secret: secret})
 	})
 }
 
@@ -485,7 +485,7 @@ func (l *Ledger) IsBehind() bool {
 // NextNumber returns the number for a new epoch. It is higher than all stored and pending epochs and all
 // known epochs of revoked keepers.
 func (l *Ledger) NextNumber() uint64 {
-	highest := l.State().Highest
+	highest := l.State().HighestEpoch
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	highest = max(highest, l.highestRevoked)
@@ -499,6 +499,6 @@ func (l *Ledger) NextNumber() uint64 {
 func (l *Ledger) applyOwnStatement(s *Statement) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, err := l.applyLocked(s, s.Issued)
+	_, err := l.applyLocked(s, s.IssuedAt)
 	return err
 }

@@ -34,7 +34,7 @@ func (c *cluster) epoch(by identity, number uint64, change func(*wire.Statement)
 	secret := must(keyring.SecretFrom(bytes.Clone(raw[:])))(c.t)
 	defer secret.Destroy()
 	e := epoch{SecretRequest: wire.SecretRequest{Number: number, Commitment: secret.Commitment()}, secret: raw[:]}
-	said := wire.Statement{Number: number, Previous: [32]byte{1}, Commitment: e.Commitment, Keeper: by.name, Issued: now, Reason: "test"}
+	said := wire.Statement{Number: number, PreviousDigest: [32]byte{1}, Commitment: e.Commitment, Keeper: by.name, IssuedAt: now, Reason: "test"}
 	if change != nil {
 		change(&said)
 	}
@@ -122,7 +122,7 @@ func TestStatementsOutOfTheirLimitsAreRefused(t *testing.T) {
 	revoked, borrowed, foreign := c.keeper("revoked"), x, newCluster(t, "other").keeper("a")
 	borrowed.credential = a.credential
 	issued := func(at time.Duration) func(*wire.Statement) {
-		return func(s *wire.Statement) { s.Issued = now.Add(at) }
+		return func(s *wire.Statement) { s.IssuedAt = now.Add(at) }
 	}
 	file, _ := c.keyring(t.TempDir())
 	five := c.epoch(a, 5, nil)
@@ -149,7 +149,7 @@ func TestStatementsOutOfTheirLimitsAreRefused(t *testing.T) {
 		{"the epoch in use", five, false},
 	} {
 		l := c.epochs(file)
-		if l.State().Primary == 1 {
+		if l.State().PrimaryEpoch == 1 {
 			l.Learn(slices.Concat(five.install, five.use))
 			if err := l.installSecret(five); err != nil {
 				t.Fatal(err)
@@ -167,22 +167,22 @@ func TestStatementsOutOfTheirLimitsAreRefused(t *testing.T) {
 func TestEpochFromTheFutureCanBeReplaced(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
-	ahead := c.epoch(a, 2, func(s *wire.Statement) { s.Issued = now.Add(2 * MaxFork) })
+	ahead := c.epoch(a, 2, func(s *wire.Statement) { s.IssuedAt = now.Add(2 * MaxFork) })
 	file, _ := c.keyring(t.TempDir())
 	l := c.epochs(file)
 	l.config.Now = func() time.Time { return now.Add(2 * MaxFork) }
 	l.Learn(slices.Concat(ahead.install, ahead.use))
-	if err := l.installSecret(ahead); err != nil || l.State().Primary != 2 {
+	if err := l.installSecret(ahead); err != nil || l.State().PrimaryEpoch != 2 {
 		t.Fatalf("got %v and %q, want epoch 2 in use", err, l.describeKeyring())
 	}
 	l.config.Now = func() time.Time { return now }
-	old := c.epoch(a, 3, func(s *wire.Statement) { s.Issued = now.Add(-MaxFork - time.Second) })
+	old := c.epoch(a, 3, func(s *wire.Statement) { s.IssuedAt = now.Add(-MaxFork - time.Second) })
 	if wanted := l.Learn(old.install); len(wanted) > 0 {
 		t.Error("an epoch is asked for that is more than a day old")
 	}
 	three := c.epoch(a, 3, nil)
 	l.Learn(slices.Concat(three.install, three.use))
-	if err := l.installSecret(three); err != nil || l.State().Primary != 3 {
+	if err := l.installSecret(three); err != nil || l.State().PrimaryEpoch != 3 {
 		t.Errorf("got %v and %q, want epoch 3 in use", err, l.describeKeyring())
 	}
 }
@@ -200,7 +200,7 @@ func TestKeeperMakesRoomForItsNextEpoch(t *testing.T) {
 			t.Errorf("epoch %d beside %q: %v", next.Number, l.describeKeyring(), err)
 		}
 	}
-	if got := l.State(); got.Primary != 1 || got.Lowest != 1 || got.Highest != keyring.MaxEpochs+3 {
+	if got := l.State(); got.PrimaryEpoch != 1 || got.LowestEpoch != 1 || got.HighestEpoch != keyring.MaxEpochs+3 {
 		t.Errorf("%q are held, want the one in use and the highest", l.describeKeyring())
 	}
 }
@@ -214,9 +214,9 @@ func TestRepeatedUseStatementsDoNotPreventInstall(t *testing.T) {
 	l, two := c.epochs(file), c.epoch(a, 2, nil)
 	l.Learn(two.install)
 	for i := range wire.MaxStatements {
-		l.Learn(c.epoch(a, 2, func(s *wire.Statement) { s.Issued = now.Add(time.Duration(i) * time.Second) }).use)
+		l.Learn(c.epoch(a, 2, func(s *wire.Statement) { s.IssuedAt = now.Add(time.Duration(i) * time.Second) }).use)
 	}
-	if err := l.installSecret(two); err != nil || l.State().Primary != 2 {
+	if err := l.installSecret(two); err != nil || l.State().PrimaryEpoch != 2 {
 		t.Errorf("got %v and %q, want epoch 2 in use", err, l.describeKeyring())
 	}
 }
@@ -231,7 +231,7 @@ func TestNextEpochIsAboveThoseOfARevokedKeeper(t *testing.T) {
 	l.revocations.Learn(c.sign(a, parseRevocation("a evict k 0")))
 	l.Learn(c.epoch(k, 7, nil).install)
 	l.Learn(c.epoch(k, 8+MaxAhead, nil).install)
-	l.Learn(c.epoch(k, 9, func(s *wire.Statement) { s.Issued = now.Add(-MaxFork - time.Second) }).install)
+	l.Learn(c.epoch(k, 9, func(s *wire.Statement) { s.IssuedAt = now.Add(-MaxFork - time.Second) }).install)
 	if len(l.pendingEpochs) != 0 || l.HighestRevoked() != 7 || l.NextNumber() != 8 {
 		t.Errorf("%d are asked for, and after %d comes %d; want none, and 8 after 7", len(l.pendingEpochs), l.HighestRevoked(), l.NextNumber())
 	}
@@ -380,7 +380,7 @@ func TestStatementsAndSecretsMustMatchTheCommitment(t *testing.T) {
 	}
 	l.Learn(mine.use)
 	before = l.describeKeyring()
-	if l.Learn(c.epoch(c.keeper("b"), 1, func(s *wire.Statement) { s.Previous = [32]byte{} }).remove); l.State().Lowest != 1 {
+	if l.Learn(c.epoch(c.keeper("b"), 1, func(s *wire.Statement) { s.PreviousDigest = [32]byte{} }).remove); l.State().LowestEpoch != 1 {
 		t.Errorf("by a word about another epoch %q became %q", before, l.describeKeyring())
 	}
 }
@@ -391,7 +391,7 @@ func TestSecretIsWithheldUntilItsRevocationsAreKnown(t *testing.T) {
 	a := c.keeper("a")
 	evicted := parseRevocation("a evict x 5")
 	two := c.epoch(a, 2, func(s *wire.Statement) {
-		s.RevocationsDigest, s.NamedRevocations = [wire.RevocationsDigestSize]byte{1}, []wire.NamedRevocation{{Subject: evicted.Hash(), Issued: evicted.Issued}}
+		s.RevocationsDigest, s.NamedRevocations = [wire.RevocationsDigestSize]byte{1}, []wire.NamedRevocation{{Subject: evicted.Hash(), IssuedAt: evicted.IssuedAt}}
 	})
 	file, _ := c.keyring(t.TempDir())
 	l := c.epochs(file)
@@ -431,7 +431,7 @@ func TestEpochsAreOnDiskBeforeTheyAreUsed(t *testing.T) {
 	if err := os.Rename(folder+".gone", folder); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.installSecret(two); err != nil || l.State().Primary != 2 {
+	if err := l.installSecret(two); err != nil || l.State().PrimaryEpoch != 2 {
 		t.Errorf("with the folder: got %v and %q, want epoch 2 in use", err, l.describeKeyring())
 	}
 	if secret, err := l.Secret(two.SecretRequest); err != nil || !bytes.Equal(secret, two.secret) {

@@ -79,7 +79,7 @@ func installFirstEpoch(ring *keyring.Keyring, secret *keyring.Secret, founder Fo
 		Number:     1,
 		Commitment: secret.Commitment(),
 		Keeper:     string(founder.Name),
-		Issued:     now,
+		IssuedAt:   now,
 		Reason:     "init",
 	}
 	var pairs [][]byte

@@ -22,10 +22,10 @@ func (r *Revocations) Retry() {
 	_ = r.saveLocked(r.setInForce.Load())
 }
 
-// saveLocked writes set to the folder of Load. It reports the result to Unwritten, and returns it.
+// saveLocked writes set to the folder of Load. It reports the result to WriteFailures, and returns it.
 func (r *Revocations) saveLocked(set *revocationSet) error {
 	err := r.writeFiles(r.folder, set)
-	r.config.Unwritten.Note(RevocationsFile, err)
+	r.config.WriteFailures.Note(RevocationsFile, err)
 	return err
 }
 

@@ -116,7 +116,7 @@ type RevocationsConfig struct {
 	Logger *slog.Logger
 	Now    func() time.Time // returns the cluster time
 
-	Unwritten *persist.Unwritten // receives the result of each write
+	WriteFailures *persist.WriteFailures // receives the result of each write
 
 	// HasRenewableIdentity reports whether this host knows an identity with this name that would be usable again if its
 	// eviction were dropped.
@@ -129,7 +129,7 @@ type RevocationsConfig struct {
 
 // NewRevocations returns an empty Revocations. Call Load to restore the revocations of an earlier run.
 func NewRevocations(config RevocationsConfig) *Revocations {
-	config.Unwritten = cmp.Or(config.Unwritten, persist.NewUnwritten(config.Logger))
+	config.WriteFailures = cmp.Or(config.WriteFailures, persist.NewWriteFailures(config.Logger))
 	if config.OnChange == nil {
 		config.OnChange = func([][]byte) {}
 	}
@@ -142,10 +142,10 @@ func NewRevocations(config RevocationsConfig) *Revocations {
 // valid when the revocation was issued. VerifyRevocation does not check whether the keeper was revoked;
 // activeSet does that.
 func VerifyRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential []byte, now time.Time) (*VerifiedRevocation, error) {
-	if signed.Issued.After(now.Add(MaxRevocationAhead)) {
-		return nil, fmt.Errorf("revocation is dated %s, more than %v ahead", signed.Issued.UTC().Format(time.RFC3339), MaxRevocationAhead)
+	if signed.IssuedAt.After(now.Add(MaxRevocationAhead)) {
+		return nil, fmt.Errorf("revocation is dated %s, more than %v ahead", signed.IssuedAt.UTC().Format(time.RFC3339), MaxRevocationAhead)
 	}
-	keeper, err := trust.VerifyFormer(credential, signed.Issued)
+	keeper, err := trust.VerifyFormer(credential, signed.IssuedAt)
 	if err != nil {
 		return nil, fmt.Errorf("keeper's credential: %w", err)
 	}
@@ -181,7 +181,7 @@ func (r *VerifiedRevocation) IsPermitted(trust *pki.Trust) bool {
 // isLaterThan reports whether r was issued after other. If the times are equal, the revocation with the lower
 // digest counts as later and so wins.
 func (r *VerifiedRevocation) isLaterThan(other *VerifiedRevocation) bool {
-	return cmp.Or(r.Issued.Compare(other.Issued), bytes.Compare(other.digest[:], r.digest[:])) > 0
+	return cmp.Or(r.IssuedAt.Compare(other.IssuedAt), bytes.Compare(other.digest[:], r.digest[:])) > 0
 }
 
 // isIdentityRevoked reports whether the identity that was issued at the given time is revoked. Threat K15: a
@@ -201,11 +201,11 @@ func (f *revocationSet) isIdentityRevoked(kind wire.Kind, name string, key []byt
 // addRevocation puts a revocation into the set while the set is being built.
 func (f *revocationSet) addRevocation(r *VerifiedRevocation) {
 	name := kindAndName{r.Kind, r.Name}
-	if r.Before.After(f.names[name]) {
-		f.names[name] = r.Before
+	if r.IssuedBefore.After(f.names[name]) {
+		f.names[name] = r.IssuedBefore
 	}
-	if r.Key != ([32]byte{}) && r.Before.After(f.keys[r.Key]) {
-		f.keys[r.Key] = r.Before
+	if r.Key != ([32]byte{}) && r.IssuedBefore.After(f.keys[r.Key]) {
+		f.keys[r.Key] = r.IssuedBefore
 	}
 	f.list = append(f.list, r)
 }
@@ -250,7 +250,7 @@ func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now t
 				if r.predecessor != nil {
 					latest[i], formers = r.predecessor, true
 				}
-			case !r.Before.Before(now.Add(-Retention)):
+			case !r.IssuedBefore.Before(now.Add(-Retention)):
 				f.addRevocation(r)
 			}
 		}
@@ -273,7 +273,7 @@ func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now t
 func (r *Revocations) isSpare(one *VerifiedRevocation, now time.Time) bool {
 	isOfRootKey := one.isByRoot && (one.Keeper == RootKeeper || one.Keeper == OtherRootKeeper)
 	isUnused := one.Kind == wire.KindNode && one.Key == [32]byte{}
-	if one.Verb == wire.VerbBan || isOfRootKey || !isUnused && now.Sub(one.Before) < spareAfter {
+	if one.Verb == wire.VerbBan || isOfRootKey || !isUnused && now.Sub(one.IssuedBefore) < spareAfter {
 		return false
 	}
 	return r.config.HasRenewableIdentity == nil || !r.config.HasRenewableIdentity(pki.Kind(one.Kind), pki.Name(one.Name))
@@ -291,9 +291,9 @@ func (f *revocationSet) computeDigests(lists [32]byte) {
 	var statements, contents [][]byte
 	for _, r := range f.list {
 		hash := r.Hash()
-		f.issueTimes[hash] = r.Issued
+		f.issueTimes[hash] = r.IssuedAt
 		statements = append(statements, r.digest[:])
-		contents = append(contents, binary.BigEndian.AppendUint64(hash[:], uint64(r.Before.UnixMilli())))
+		contents = append(contents, binary.BigEndian.AppendUint64(hash[:], uint64(r.IssuedBefore.UnixMilli())))
 	}
 	sum := func(parts [][]byte) [32]byte {
 		slices.SortFunc(parts, bytes.Compare)
@@ -395,13 +395,13 @@ func (r *Revocations) NamedRevocations(now time.Time) (sum [wire.RevocationsDige
 	// Agents up to version 1.8 do not store trust lists. The statement includes each list as a revocation that these
 	// agents lack, so that they do not pass the secret to other hosts.
 	for _, list := range r.config.Trust.TrustListIDs() {
-		named = append(named, wire.NamedRevocation{Subject: list, Issued: time.UnixMilli(1)})
+		named = append(named, wire.NamedRevocation{Subject: list, IssuedAt: time.UnixMilli(1)})
 	}
 	for _, one := range slices.Backward(f.list) {
-		if len(named) == wire.MaxNamedRevocations || one.Issued.Before(now.Add(-maxNamedAge)) {
+		if len(named) == wire.MaxNamedRevocations || one.IssuedAt.Before(now.Add(-maxNamedAge)) {
 			break
 		}
-		named = append(named, wire.NamedRevocation{Subject: one.Hash(), Issued: one.Issued})
+		named = append(named, wire.NamedRevocation{Subject: one.Hash(), IssuedAt: one.IssuedAt})
 	}
 	slices.SortFunc(named, func(a, b wire.NamedRevocation) int { return bytes.Compare(a.Subject[:], b.Subject[:]) })
 	return f.sum, named
@@ -413,7 +413,7 @@ func (r *Revocations) HasAll(named []wire.NamedRevocation) bool {
 	f := r.setInForce.Load()
 	return !slices.ContainsFunc(named, func(n wire.NamedRevocation) bool {
 		issued, ok := f.issueTimes[n.Subject]
-		return (!ok || issued.Before(n.Issued)) && !r.config.Trust.HasTrustList(n.Subject)
+		return (!ok || issued.Before(n.IssuedAt)) && !r.config.Trust.HasTrustList(n.Subject)
 	})
 }
 
@@ -451,7 +451,7 @@ func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (ne
 	}
 	// Apply the oldest first, so that a revocation by an already revoked keeper cannot replace a valid
 	// revocation.
-	slices.SortFunc(fresh, func(a, b *VerifiedRevocation) int { return a.Issued.Compare(b.Issued) })
+	slices.SortFunc(fresh, func(a, b *VerifiedRevocation) int { return a.IssuedAt.Compare(b.IssuedAt) })
 	for _, one := range fresh {
 		if r.acceptLocked(one, now()) {
 			news = append(news, one)

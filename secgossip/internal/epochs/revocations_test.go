@@ -43,9 +43,9 @@ func parseRevocation(text string) (r wire.Revocation) {
 	}
 	r.Verb = map[string]wire.Verb{"evict": wire.VerbEvict, "ban": wire.VerbBan, "unban": wire.VerbUnban}[verb]
 	r.Kind, r.Key = wire.KindNode, [32]byte(keyOf(r.Name).Public().(ed25519.PublicKey))
-	r.Issued, r.Before, r.Reason = atMillisecond(ms), atMillisecond(ms+1), "test"
+	r.IssuedAt, r.IssuedBefore, r.Reason = atMillisecond(ms), atMillisecond(ms+1), "test"
 	if r.Verb == wire.VerbBan {
-		r.Before = wire.Forever
+		r.IssuedBefore = wire.Forever
 	}
 	return r
 }
@@ -59,7 +59,7 @@ func (c *cluster) sign(by identity, r wire.Revocation) [][]byte {
 // texts returns the revocations in effect, in the format of parseRevocation.
 func (r *Revocations) texts() (all []string) {
 	for _, one := range r.List() {
-		all = append(all, fmt.Sprintf("%s %s %s %d", one.Keeper, one.Verb, one.Name, one.Issued.Sub(now).Milliseconds()))
+		all = append(all, fmt.Sprintf("%s %s %s %d", one.Keeper, one.Verb, one.Name, one.IssuedAt.Sub(now).Milliseconds()))
 	}
 	return all
 }
@@ -180,7 +180,7 @@ func TestRandomRevocationsConvergeInAnyOrder(t *testing.T) {
 		for _, pair := range pairs {
 			one := must(wire.ParseRevocation(pair[0]))(t)
 			counts := slices.ContainsFunc(first.List(), func(r *VerifiedRevocation) bool { return r.digest == one.Digest })
-			overruled := slices.ContainsFunc(first.List(), func(r *VerifiedRevocation) bool { return overrules(r, one) })
+			overruled := slices.ContainsFunc(first.List(), func(r *VerifiedRevocation) bool { return isOverruling(r, one) })
 			if counts == overruled {
 				t.Errorf("seed %d: %s's about %s: counts %v, overruled %v, beside %q", seed, one.Keeper, one.Name, counts, overruled, first.texts())
 			}
@@ -188,9 +188,9 @@ func TestRandomRevocationsConvergeInAnyOrder(t *testing.T) {
 	}
 }
 
-// overrules reports whether r, which is in effect, cancels other.
-func overrules(r *VerifiedRevocation, other wire.SignedRevocation) bool {
-	order := cmp.Or(r.Issued.Compare(other.Issued), bytes.Compare(other.Digest[:], r.digest[:]))
+// isOverruling reports whether r, which is in effect, cancels other.
+func isOverruling(r *VerifiedRevocation, other wire.SignedRevocation) bool {
+	order := cmp.Or(r.IssuedAt.Compare(other.IssuedAt), bytes.Compare(other.Digest[:], r.digest[:]))
 	if r.Subject == other.Subject {
 		return order > 0
 	}
@@ -234,7 +234,7 @@ func TestRevocationsAreDroppedAfterAllCertificatesExpire(t *testing.T) {
 	a := c.keeper("a")
 	r := c.revocations()
 	r.Learn(slices.Concat(c.sign(a, parseRevocation("a evict x 0")), c.sign(a, parseRevocation("a ban y 0"))))
-	end := parseRevocation("a evict x 0").Before.Add(Retention)
+	end := parseRevocation("a evict x 0").IssuedBefore.Add(Retention)
 	for _, want := range [][]string{{"a evict x 0", "a ban y 0"}, {"a ban y 0"}} {
 		if err := r.AddOwn(nil, end); err != nil { // drops the expired revocations
 			t.Fatal(err)
@@ -268,15 +268,15 @@ func TestRevocationsOutOfTheirLimitsAreRefused(t *testing.T) {
 		{"with a keeper's credential", c.sign(borrowed, parseRevocation("a evict b 0")), 0},
 		{"in another keeper's name", c.sign(a, parseRevocation("founder evict b 0")), 0},
 		{"of another cluster", newCluster(t, "other").sign(a, parseRevocation("a evict b 0")), 0},
-		{"by a clock as far ahead as may be", c.sign(a, change(func(r *wire.Revocation) { r.Issued = now.Add(MaxRevocationAhead) })), 1},
-		{"too far ahead", c.sign(a, change(func(r *wire.Revocation) { r.Issued = now.Add(MaxRevocationAhead + time.Millisecond) })), 0},
-		{"from after its keeper's end", c.sign(short, change(func(r *wire.Revocation) { r.Keeper, r.Issued = "short", now.Add(5*24*time.Hour) })), 0},
+		{"by a clock as far ahead as may be", c.sign(a, change(func(r *wire.Revocation) { r.IssuedAt = now.Add(MaxRevocationAhead) })), 1},
+		{"too far ahead", c.sign(a, change(func(r *wire.Revocation) { r.IssuedAt = now.Add(MaxRevocationAhead + time.Millisecond) })), 0},
+		{"from after its keeper's end", c.sign(short, change(func(r *wire.Revocation) { r.Keeper, r.IssuedAt = "short", now.Add(5*24*time.Hour) })), 0},
 		{"of its own name", c.sign(a, change(func(r *wire.Revocation) { r.Name = "a" })), 0},
 		{"of a name that nobody can have", c.sign(a, change(func(r *wire.Revocation) { r.Name = "x\ny" })), 0},
 		{"of its own key", c.sign(a, change(func(r *wire.Revocation) { r.Key = [32]byte(a.key.Public().(ed25519.PublicKey)) })), 0},
 		{"of the client of its name", c.sign(a, change(func(r *wire.Revocation) { r.Kind, r.Name = wire.KindClient, "a" })), 1},
-		{"as old as may be", c.sign(a, change(func(r *wire.Revocation) { r.Before = now.Add(-Retention) })), 1},
-		{"of what has ended long ago", c.sign(a, change(func(r *wire.Revocation) { r.Before = now.Add(-Retention - time.Millisecond) })), 0},
+		{"as old as may be", c.sign(a, change(func(r *wire.Revocation) { r.IssuedBefore = now.Add(-Retention) })), 1},
+		{"of what has ended long ago", c.sign(a, change(func(r *wire.Revocation) { r.IssuedBefore = now.Add(-Retention - time.Millisecond) })), 0},
 		{"without a credential", c.sign(a, parseRevocation("a evict b 0"))[:1], 0},
 		{"with garbage for a credential", [][]byte{c.sign(a, parseRevocation("a evict b 0"))[0], []byte("x")}, 0},
 		{"garbage", [][]byte{[]byte("x"), a.credential}, 0},
@@ -343,8 +343,8 @@ func TestRevocationsHaveALimit(t *testing.T) {
 	r := c.revocationsWith(slog.New(slog.NewTextHandler(&log, nil)))
 	signed := c.sign(a, parseRevocation("a ban x 0"))
 	one := must(VerifyRevocation(r.config.Trust, must(wire.ParseRevocation(signed[0]))(t), signed[1], now))(t)
-	unwritten := persist.NewUnwritten(r.config.Logger)
-	r.config.Unwritten = unwritten
+	unwritten := persist.NewWriteFailures(r.config.Logger)
+	r.config.WriteFailures = unwritten
 	byRoot := *one
 	byRoot.isByRoot = true
 	for i := range wire.MaxRevocations { // unsigned copies, because signing is too slow
@@ -462,8 +462,8 @@ func TestUnwritableDiskBlocksOnlyOwnRevocations(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
 	r := c.revocations()
-	unwritten := persist.NewUnwritten(r.config.Logger)
-	r.config.Unwritten = unwritten
+	unwritten := persist.NewWriteFailures(r.config.Logger)
+	r.config.WriteFailures = unwritten
 	folder := persist.Folder{Path: filepath.Join(t.TempDir(), "state"), Cluster: c.root.Trust().Cluster(), Logger: r.config.Logger}
 	if err := r.Load(folder, now); err != nil {
 		t.Fatal(err)

@@ -118,7 +118,7 @@ func (r *Rotator) fingerprintOf(number uint64) string {
 
 // removeStatement returns the unsigned statement that removes an epoch.
 func removeStatement(old storedEpoch) wire.Statement {
-	return wire.Statement{Number: old.Number, Previous: old.install.Previous, Commitment: old.Secret.Commitment(), Reason: "rotated"}
+	return wire.Statement{Number: old.Number, PreviousDigest: old.install.PreviousDigest, Commitment: old.Secret.Commitment(), Reason: "rotated"}
 }
 
 // missingMembers returns the names of the expected members that are not in reached.
@@ -144,8 +144,8 @@ func (r *Rotator) Begin(reason string) (*Statement, error) {
 		return nil, err
 	}
 	s := wire.Statement{Number: r.ledger.NextNumber(), Commitment: secret.Commitment(), Reason: reason, RevocationsDigest: sum, NamedRevocations: named}
-	if previous := r.ledger.InstallStatement(r.ledger.State().Highest); previous.Raw != nil {
-		s.Previous = sha256.Sum256(previous.Raw)
+	if previous := r.ledger.InstallStatement(r.ledger.State().HighestEpoch); previous.Raw != nil {
+		s.PreviousDigest = sha256.Sum256(previous.Raw)
 	}
 	install, err := r.signStatement(s, wire.ActionInstall)
 	if err == nil {
@@ -169,7 +169,7 @@ func (r *Rotator) findResumable(sum [wire.RevocationsDigestSize]byte) (*Statemen
 
 // signStatement signs s with the given action, this node's name and the cluster time.
 func (r *Rotator) signStatement(s wire.Statement, action wire.Action) (*Statement, error) {
-	s.Action, s.Keeper, s.Issued = action, string(r.config.Name), r.config.Clock.Cluster()
+	s.Action, s.Keeper, s.IssuedAt = action, string(r.config.Name), r.config.Clock.Cluster()
 	if action != wire.ActionInstall {
 		s.RevocationsDigest, s.NamedRevocations = [wire.RevocationsDigestSize]byte{}, nil
 	}
@@ -194,11 +194,11 @@ func (r *Rotator) signAndApply(s wire.Statement, action wire.Action) (*Statement
 func describeStep(s *Statement) (Step, func(transport.State) bool) {
 	switch s.Action {
 	case wire.ActionInstall:
-		return StepInstalled, func(state transport.State) bool { return state.Highest >= s.Number }
+		return StepInstalled, func(state transport.State) bool { return state.HighestEpoch >= s.Number }
 	case wire.ActionUse:
-		return StepUsing, func(state transport.State) bool { return state.Primary >= s.Number }
+		return StepUsing, func(state transport.State) bool { return state.PrimaryEpoch >= s.Number }
 	}
-	return StepRemoved, func(state transport.State) bool { return state.Lowest > s.Number }
+	return StepRemoved, func(state transport.State) bool { return state.LowestEpoch > s.Number }
 }
 
 // Distribute gossips a statement and waits until all live members have followed it, for at most RotateDeadline.
@@ -320,7 +320,7 @@ func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
 		all.Reached = append(all.Reached, string(name))
 	}
 	// Read the numbers last, because the syncs may have brought newer epochs.
-	all.Epoch, all.Previous, all.Missing = r.ledger.NextNumber(), r.ledger.Primary(), r.missingMembers(reached)
+	all.Epoch, all.Previous, all.Missing = r.ledger.NextNumber(), r.ledger.PrimaryEpoch(), r.missingMembers(reached)
 	sum, _ := r.revocations.Sum()
 	if install, ok := r.findResumable(sum); ok {
 		all.Epoch = install.Number
@@ -380,7 +380,7 @@ func (r *Rotator) needKeeper() error {
 }
 
 func (r *Rotator) needEpoch() error {
-	if r.ledger.State().Primary == 0 {
+	if r.ledger.State().PrimaryEpoch == 0 {
 		return ErrNoEpoch
 	}
 	return nil

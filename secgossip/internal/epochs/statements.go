@@ -33,10 +33,10 @@ func VerifyStatement(trust *pki.Trust, raw, credential []byte, now time.Time) (*
 	if err != nil {
 		return nil, err
 	}
-	if signed.Statement.Issued.After(now.Add(pki.Tolerance)) {
+	if signed.Statement.IssuedAt.After(now.Add(pki.Tolerance)) {
 		return nil, errors.New("epoch statement from the future")
 	}
-	keeper, err := trust.VerifyFormer(credential, signed.Statement.Issued)
+	keeper, err := trust.VerifyFormer(credential, signed.Statement.IssuedAt)
 	forged := errors.Is(err, pki.ErrSignerRevoked)
 	if err != nil && !forged {
 		return nil, fmt.Errorf("keeper's credential: %w", err)
@@ -63,7 +63,7 @@ func signAndVerify(trust *pki.Trust, key crypto.Signer, credential []byte, s wir
 	if err != nil {
 		return nil, err
 	}
-	return VerifyStatement(trust, raw, credential, s.Issued)
+	return VerifyStatement(trust, raw, credential, s.IssuedAt)
 }
 
 // storedEpoch is an epoch of the keyring with its parsed statements, which are not verified again.
@@ -140,8 +140,8 @@ func (l *Ledger) findUnannounced(now time.Time) (*Statement, bool) {
 // findUnused returns the install statement of the highest stored epoch if that epoch is not the primary yet. Such
 // an epoch belongs to an unfinished rotation.
 func (l *Ledger) findUnused(now time.Time) (*Statement, bool) {
-	if state := l.State(); state.Highest > state.Primary {
-		return l.verifyInstall(state.Highest, now)
+	if state := l.State(); state.HighestEpoch > state.PrimaryEpoch {
+		return l.verifyInstall(state.HighestEpoch, now)
 	}
 	return nil, false
 }

@@ -39,7 +39,7 @@ func (r *Rotator) Install(ctx context.Context, report func(Progress)) (Rotation,
 // ErrStep or the errors of Rotate.
 func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress)) (Rotation, error) {
 	return r.takeEpochStep(func() (Rotation, error) {
-		primary, number := r.ledger.Primary(), cmp.Or(number, r.ledger.State().Highest)
+		primary, number := r.ledger.PrimaryEpoch(), cmp.Or(number, r.ledger.State().HighestEpoch)
 		install, ok := r.ledger.verifyInstall(number, r.config.Clock.Cluster())
 		switch {
 		case !ok:
@@ -61,7 +61,7 @@ func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress))
 // returns ErrStep with their names. It can also return the errors of Rotate.
 func (r *Rotator) Remove(ctx context.Context, number uint64, report func(Progress)) (Rotation, error) {
 	return r.takeEpochStep(func() (Rotation, error) {
-		primary, epoch := r.ledger.Primary(), r.ledger.readEpoch(number)
+		primary, epoch := r.ledger.PrimaryEpoch(), r.ledger.readEpoch(number)
 		switch {
 		case epoch.Number == 0:
 			return Rotation{}, fmt.Errorf("%w: epoch %d is not installed on this node", ErrStep, number)
@@ -100,7 +100,7 @@ func (r *Rotator) takeEpochStep(take func() (Rotation, error)) (Rotation, error)
 // use epoch number or a later epoch.
 func (r *Rotator) laggingMembers(ctx context.Context, number uint64) (names []string) {
 	peers := r.config.Members.Peers()
-	done := r.syncAll(ctx, peers, func(s transport.State) bool { return s.Primary >= number })
+	done := r.syncAll(ctx, peers, func(s transport.State) bool { return s.PrimaryEpoch >= number })
 	for _, p := range peers {
 		if _, isDone := slices.BinarySearch(done, p.Name); !isDone {
 			names = append(names, string(p.Name))

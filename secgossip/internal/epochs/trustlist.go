@@ -36,7 +36,7 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 			if p != nil && r.transport.PeerStatus(p).StateTime.Sub(begin) > syncTimeout {
 				synced[p.Name] = true
 			}
-			switch isOlder := p != nil && !p.Record.Version().Understands(wire.TrustLists); {
+			switch isOlder := p != nil && !p.Record.Version().HasFeature(wire.TrustLists); {
 			case isOlder:
 				spread.Older = append(spread.Older, name)
 			case synced[pki.Name(name)]:

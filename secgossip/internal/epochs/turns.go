@@ -127,5 +127,5 @@ func (r *Rotator) actingOrder() []string {
 func (r *Rotator) isLagging(p *guard.Peer) bool {
 	inUse := r.inUse.Load()
 	seen := r.transport.PeerStatus(p)
-	return seen.State.Primary < inUse.number && seen.StateTime.Sub(inUse.startedAt) >= UnfinishedAfter
+	return seen.State.PrimaryEpoch < inUse.number && seen.StateTime.Sub(inUse.startedAt) >= UnfinishedAfter
 }

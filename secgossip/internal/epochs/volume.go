@@ -46,7 +46,7 @@ const (
 func (r *Rotator) SealedCount(number uint64, age time.Duration) uint64 {
 	var said []uint64
 	for _, p := range r.config.Members.Peers() {
-		if state := r.transport.PeerStatus(p).State; state.Primary == number {
+		if state := r.transport.PeerStatus(p).State; state.PrimaryEpoch == number {
 			said = append(said, state.SealedCount)
 		}
 	}

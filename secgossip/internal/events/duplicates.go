@@ -13,7 +13,7 @@ import (
 // in the journal, or earlier in the batch. The caller must hold acceptMu until it has added entries to the journal.
 func (b *Bus) checkDuplicates(group []arrival) (entries []persist.Entry, fresh []bool, err error) {
 	for _, a := range group {
-		entries = append(entries, persist.Entry{Key: a.event.Key(), Expires: a.event.Expires})
+		entries = append(entries, persist.Entry{Key: a.event.Key(), ExpiresAt: a.event.Expires})
 	}
 	fresh, err = b.journal.CheckFresh(entries, b.config.Now())
 	return entries, fresh, err
@@ -30,5 +30,5 @@ func (b *Bus) isStale(event Event, repaired bool) bool {
 	if repaired {
 		tolerance = 0
 	}
-	return !b.config.Replay && event.Issued.Before(b.journal.Since(b.config.Now()).Add(-tolerance))
+	return !b.config.Replay && event.Issued.Before(b.journal.StartTime(b.config.Now()).Add(-tolerance))
 }

@@ -33,7 +33,7 @@ func TestEventRefusedAsBusyIsNeverAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		b := newTestBus(ctx)
-		b.config.Unwritten, b.config.Replay = persist.NewUnwritten(b.logger), true
+		b.config.WriteFailures, b.config.Replay = persist.NewWriteFailures(b.logger), true
 		b.config.SigningKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 		if err := b.Open(must(persist.OpenJournal("", b.config.State.Cluster, time.Now()))(t)); err != nil {
 			t.Fatal(err)

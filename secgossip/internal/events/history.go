@@ -67,8 +67,8 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 			return nil
 		}
 		entry, known := theirs[marked.Origin]
-		expired := !now.Before(e.expires)
-		if known && entry.Has(marked.Sequence) || !known && expired && e.expires.Before(request.Since) {
+		expired := !now.Before(e.expiresAt)
+		if known && entry.Has(marked.Sequence) || !known && expired && e.expiresAt.Before(request.StartTime) {
 			return nil
 		}
 		if expired != areExpired || len(items) == wire.MaxRepairItems || size+wire.LengthSize+len(e.raw) > wire.MaxRepair {
@@ -91,7 +91,7 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 // readHistory fetches missing events from a member's log and queues them for verification. It covers the
 // origins whose hints are between first and last.
 func (b *Bus) readHistory(from *guard.Peer, since time.Time, first, last [8]byte) error {
-	request := wire.HistoryRequest{Since: since, Summary: b.store.historySummary(first, last)}
+	request := wire.HistoryRequest{StartTime: since, Summary: b.store.historySummary(first, last)}
 	return b.transport.History(b.ctx, from, request, func(items [][]byte, expired bool) error {
 		patience := time.NewTimer(historyQueueTimeout)
 		defer patience.Stop()
@@ -127,7 +127,7 @@ var fullHintRange = [2][8]byte{1: {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xf
 func (b *Bus) catchUp(first *guard.Peer) {
 	read, asked := 0, map[string]bool{string(b.config.Name): true}
 	for _, from := range append([]*guard.Peer{first}, b.config.Members.RandomPeers(wire.MaxRecords)...) {
-		if asked[string(from.Name)] || !from.Record.Version().Understands(wire.History) {
+		if asked[string(from.Name)] || !from.Record.Version().HasFeature(wire.History) {
 			continue
 		}
 		asked[string(from.Name)] = true

@@ -20,7 +20,7 @@ import (
 var logCluster = pki.ClusterID{1, 2, 3}
 
 func testEntry(i int, expires time.Time) loggedEvent {
-	return loggedEvent{key: persist.Key{byte(i), byte(i >> 8), byte(i >> 16)}, expires: expires, raw: fmt.Appendf(nil, "event %d", i), needsAck: i%2 == 0}
+	return loggedEvent{key: persist.Key{byte(i), byte(i >> 8), byte(i >> 16)}, expiresAt: expires, raw: fmt.Appendf(nil, "event %d", i), needsAck: i%2 == 0}
 }
 
 func openTestLog(t *testing.T, folder string, now time.Time) (*log, []loggedEvent) {
@@ -278,7 +278,7 @@ func TestEventThatTheDiskRefusedIsNotThereAfterACrash(t *testing.T) {
 	for what, refuse := range map[string]func(l *log, e loggedEvent) error{
 		"the journal": func(l *log, e loggedEvent) error { return l.add([]loggedEvent{e}, func() error { return full }) },
 		"the log": func(l *log, e loggedEvent) error {
-			return l.writeLocked(appendLogEntry(nil, logNeedsAck, e), e.expires, func(*os.File) error { return full })
+			return l.writeLocked(appendLogEntry(nil, logNeedsAck, e), e.expiresAt, func(*os.File) error { return full })
 		},
 	} {
 		folder, now := t.TempDir(), time.Now()
@@ -337,7 +337,7 @@ func TestLogIsReplayedInOrderWhileItGrows(t *testing.T) {
 	for i := range before {
 		add(i)
 	}
-	l.addRelayed([]loggedEvent{{key: persist.Key{0xff}, expires: time.Now().Add(time.Hour), raw: []byte("for others")}})
+	l.addRelayed([]loggedEvent{{key: persist.Key{0xff}, expiresAt: time.Now().Add(time.Hour), raw: []byte("for others")}})
 	got := 0
 	if err := l.replay(func(e loggedEvent) error {
 		if want := testEntry(got, time.Time{}); got != before && e.key != want.key {
@@ -369,7 +369,7 @@ func TestExpiredEventsStayForAWhile(t *testing.T) {
 	fill := func() {
 		batch := make([]loggedEvent, 1000)
 		for i := range batch {
-			batch[i] = loggedEvent{key: persist.Key{byte(i), byte(i >> 8)}, expires: now.Add(time.Minute), raw: make([]byte, 1000)}
+			batch[i] = loggedEvent{key: persist.Key{byte(i), byte(i >> 8)}, expiresAt: now.Add(time.Minute), raw: make([]byte, 1000)}
 		}
 		if err := l.add(batch, journalSucceeds); err != nil {
 			t.Fatal(err)

@@ -23,7 +23,7 @@ func (b *Bus) eventsLackedBy(t wire.Summary, most int, age time.Duration) (items
 func (b *Bus) cacheLoggedEvents() {
 	now := b.config.Now()
 	err := b.log.replay(func(e loggedEvent) error {
-		if marked, err := wire.ParseOriginEvent(e.raw); err == nil && now.Before(e.expires) {
+		if marked, err := wire.ParseOriginEvent(e.raw); err == nil && now.Before(e.expiresAt) {
 			b.store.cacheLoggedEvent(marked, e)
 		}
 		return nil
@@ -41,7 +41,7 @@ func (s *store) cacheLoggedEvent(m wire.OriginEvent, e loggedEvent) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, isCached := s.keys[e.key]; !isCached && m.Sequence <= s.lastUncached[m.Origin] && s.origins[m.Origin] != nil {
-		s.storeLocked(s.origins[m.Origin], m, e.key, e.raw, e.expires)
+		s.storeLocked(s.origins[m.Origin], m, e.key, e.raw, e.expiresAt)
 	}
 }
 
@@ -51,7 +51,7 @@ func (s *store) isUncachedEventLacked(t wire.Summary) bool {
 	defer s.mu.Unlock()
 	lacked := maps.Clone(s.lastUncached)
 	for _, e := range t.Entries {
-		if e.Next > lacked[e.Origin] {
+		if e.NextSequence > lacked[e.Origin] {
 			delete(lacked, e.Origin)
 		}
 	}

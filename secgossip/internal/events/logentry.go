@@ -39,13 +39,13 @@ const (
 
 // loggedEvent is an event in the log.
 type loggedEvent struct {
-	key      persist.Key
-	expires  time.Time
-	raw      []byte        // origin signature and event
-	size     int           // length of the large payload, or 0
-	digest   payloadDigest // SHA-256 of the large payload
-	count    int           // number of single events; 0 if not verified since a restart
-	needsAck bool          // the observer must acknowledge the event
+	key       persist.Key
+	expiresAt time.Time
+	raw       []byte        // origin signature and event
+	size      int           // length of the large payload, or 0
+	digest    payloadDigest // SHA-256 of the large payload
+	count     int           // number of single events; 0 if not verified since a restart
+	needsAck  bool          // the observer must acknowledge the event
 }
 
 // loggedSize returns the size of the event in the log.
@@ -85,7 +85,7 @@ func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
 			return fmt.Errorf("event log: %w", err)
 		}
 		used, expires, err := eachEntry(chunk[:n], take)
-		f.expires = laterOf(f.expires, expires)
+		f.expiresAt = laterOf(f.expiresAt, expires)
 		if err != nil {
 			return fmt.Errorf("%s: %w", f.path, err)
 		}
@@ -112,7 +112,7 @@ func eachEntry(content []byte, take func(kind byte, e loggedEvent)) (used int, e
 		if !ok {
 			return used, expires, fmt.Errorf("%w: an entry of kind %d", persist.ErrDamaged, kind)
 		}
-		expires = laterOf(expires, e.expires)
+		expires = laterOf(expires, e.expiresAt)
 		take(kind, e)
 		content, used = content[logEntryHeaderSize+size:], used+logEntryHeaderSize+size
 	}
@@ -130,7 +130,7 @@ func parseLogEntry(body []byte) (kind byte, e loggedEvent, ok bool) {
 	case kind != logAccepted && kind != logNeedsAck || len(body) < 25:
 		return kind, e, false
 	}
-	e.expires, e.raw, e.needsAck = time.UnixMilli(int64(binary.BigEndian.Uint64(body[17:]))), body[25:], kind == logNeedsAck
+	e.expiresAt, e.raw, e.needsAck = time.UnixMilli(int64(binary.BigEndian.Uint64(body[17:]))), body[25:], kind == logNeedsAck
 	return kind, e, true
 }
 
@@ -139,7 +139,7 @@ func appendLogEntry(to []byte, kind byte, e loggedEvent) []byte {
 	to = append(to, make([]byte, logEntryHeaderSize)...)
 	to = append(append(to, kind), e.key[:]...)
 	if kind == logAccepted || kind == logNeedsAck {
-		to = binary.BigEndian.AppendUint64(to, uint64(e.expires.UnixMilli()))
+		to = binary.BigEndian.AppendUint64(to, uint64(e.expiresAt.UnixMilli()))
 		to = append(to, e.raw...)
 	}
 	body := to[start+logEntryHeaderSize:]

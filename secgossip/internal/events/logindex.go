@@ -28,7 +28,7 @@ type obsoletePart struct {
 	Number     uint64   // number of the file
 	FirstEntry []byte   // identifies the file, because numbers begin again after all files were removed
 	Size       int64    // length of the part in bytes
-	Expires    int64    // latest expiry time of its events, in Unix milliseconds
+	ExpiresAt  int64    // latest expiry time of its events, in Unix milliseconds
 }
 
 // readFirstEntry returns the length, checksum, kind and key of the first entry of a file.
@@ -49,14 +49,14 @@ func (l *log) markObsolete(now time.Time) (hasGrown bool) {
 		if f.obsoletePart.Size == f.size {
 			continue
 		}
-		if now.Before(f.expires) {
+		if now.Before(f.expiresAt) {
 			break // later files may acknowledge the events of this file
 		}
 		first, err := l.readFirstEntry(f)
 		if err != nil {
 			break
 		}
-		f.obsoletePart, hasGrown = obsoletePart{Number: f.number, FirstEntry: first, Size: f.size, Expires: f.expires.UnixMilli()}, true
+		f.obsoletePart, hasGrown = obsoletePart{Number: f.number, FirstEntry: first, Size: f.size, ExpiresAt: f.expiresAt.UnixMilli()}, true
 	}
 	return hasGrown
 }
@@ -77,13 +77,13 @@ func (l *log) listObsoleteParts() (parts []obsoletePart) {
 // clock was set back, the events of the part may be valid again.
 func (l *log) restoreObsoletePart(f *logFile, index []obsoletePart, now time.Time) bool {
 	at := slices.IndexFunc(index, func(part obsoletePart) bool { return part.Number == f.number })
-	if at < 0 || now.UnixMilli() < index[at].Expires {
+	if at < 0 || now.UnixMilli() < index[at].ExpiresAt {
 		return false
 	}
 	if first, err := l.readFirstEntry(f); err != nil || !bytes.Equal(first, index[at].FirstEntry) {
 		return false
 	}
-	f.obsoletePart, f.expires = index[at], time.UnixMilli(index[at].Expires)
+	f.obsoletePart, f.expiresAt = index[at], time.UnixMilli(index[at].ExpiresAt)
 	return true
 }
 

@@ -98,7 +98,7 @@ func openTestBus(ctx context.Context, t *testing.T, folder string) *Bus {
 func numberedEntry(sequence uint32, life time.Duration) loggedEvent {
 	raw := make([]byte, wire.OriginSignatureSize+1)
 	binary.BigEndian.PutUint32(raw[12:], sequence)
-	return loggedEvent{key: persist.Key{byte(sequence)}, expires: time.Now().Add(life), raw: raw}
+	return loggedEvent{key: persist.Key{byte(sequence)}, expiresAt: time.Now().Add(life), raw: raw}
 }
 
 func TestSkippedEventsStayInTheSummary(t *testing.T) {
@@ -139,7 +139,7 @@ func TestEventsOfEarlierRunsAreCachedOnlyIfAMemberLacksThem(t *testing.T) {
 		next                 uint32
 		wantSent, wantCached int
 	}{{4, 0, 0}, {3, 1, 2}, {1, 2, 2}} {
-		sent := b.EventsMissingFrom(wire.Summary{Entries: []wire.SummaryEntry{{Next: step.next}}}, wire.MaxRepair)
+		sent := b.EventsMissingFrom(wire.Summary{Entries: []wire.SummaryEntry{{NextSequence: step.next}}}, wire.MaxRepair)
 		if cached := b.store.byAge.Len(); len(sent) != step.wantSent || cached != step.wantCached {
 			t.Errorf("member needs event %d: sent %d and cached %d events, want %d and %d", step.next, len(sent), cached, step.wantSent, step.wantCached)
 		}

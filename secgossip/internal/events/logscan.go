@@ -29,9 +29,9 @@ type logScan struct {
 
 // scannedEvent is an event with its position in the order of acceptance.
 type scannedEvent struct {
-	position int
-	expires  time.Time
-	raw      []byte
+	position  int
+	expiresAt time.Time
+	raw       []byte
 }
 
 // addEntry applies the next entry of the log. It does not keep e.raw.
@@ -41,8 +41,8 @@ func (s *logScan) addEntry(kind byte, e loggedEvent) {
 	}
 	if kind == logAccepted || kind == logNeedsAck {
 		delete(s.log.withdrawnEvents, e.key)
-		if s.now.Before(e.expires) {
-			s.validEntries = append(s.validEntries, persist.Entry{Key: e.key, Expires: e.expires})
+		if s.now.Before(e.expiresAt) {
+			s.validEntries = append(s.validEntries, persist.Entry{Key: e.key, ExpiresAt: e.expiresAt})
 			s.log.countLiveLocked(e)
 		}
 	}
@@ -56,7 +56,7 @@ func (s *logScan) addEntry(kind byte, e loggedEvent) {
 		if last := len(s.spareBuffers) - 1; last >= 0 {
 			buffer, s.spareBuffers = s.spareBuffers[last], s.spareBuffers[:last]
 		}
-		s.unacknowledgedEvents[e.key] = scannedEvent{s.addedCount, e.expires, append(buffer, e.raw...)}
+		s.unacknowledgedEvents[e.key] = scannedEvent{s.addedCount, e.expiresAt, append(buffer, e.raw...)}
 		s.addedCount++
 	}
 }
@@ -65,7 +65,7 @@ func (s *logScan) addEntry(kind byte, e loggedEvent) {
 func (s *logScan) withdraw(key persist.Key) {
 	s.validEntries = slices.DeleteFunc(s.validEntries, func(e persist.Entry) bool {
 		if e.Key == key {
-			s.log.withdrawnEvents[key] = e.Expires
+			s.log.withdrawnEvents[key] = e.ExpiresAt
 		}
 		return e.Key == key
 	})
@@ -79,7 +79,7 @@ func (s *logScan) content() logContent {
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(s.unacknowledgedEvents), byPosition) {
 		e := s.unacknowledgedEvents[key]
-		c.unacknowledgedEvents = append(c.unacknowledgedEvents, loggedEvent{key: key, expires: e.expires, raw: e.raw, needsAck: true})
+		c.unacknowledgedEvents = append(c.unacknowledgedEvents, loggedEvent{key: key, expiresAt: e.expiresAt, raw: e.raw, needsAck: true})
 	}
 	return c
 }

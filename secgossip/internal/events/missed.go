@@ -26,7 +26,7 @@ const (
 // same name. Its Lamport time must be later, because a restart may deliver an earlier event again. If the event
 // targets named hosts, its payload must also equal that of the latest missed event. With another payload, the event
 // may be a test or a rollback, and this host would still differ from the other hosts.
-func isSupersededBy(one persist.Missed, by Event) bool {
+func isSupersededBy(one persist.MissedEvent, by Event) bool {
 	return one.Name == by.Name && one.LTime < by.LTime &&
 		(len(by.Nodes) == 0 || one.Payload == nil || bytes.Equal(one.Payload, digestPayload(by)))
 }
@@ -46,22 +46,24 @@ type missedList struct {
 	hasEntries atomic.Bool   // the list is not empty; lets delivery skip the lock
 
 	mu   sync.Mutex
-	list []persist.Missed // oldest entry first
+	list []persist.MissedEvent // oldest entry first
 }
 
 // addMissed merges missed events into the entry with the same name or origin, and moves that entry to the end.
-func (m *missedList) addMissed(one persist.Missed) {
+func (m *missedList) addMissed(one persist.MissedEvent) {
 	m.count.Add(one.Count)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if i := slices.IndexFunc(m.list, func(e persist.Missed) bool { return e.Name == one.Name && (e.Name != "" || e.Origin == one.Origin) }); i >= 0 {
+	if i := slices.IndexFunc(m.list, func(e persist.MissedEvent) bool {
+		return e.Name == one.Name && (e.Name != "" || e.Origin == one.Origin)
+	}); i >= 0 {
 		before := m.list[i]
 		one.Count += before.Count
 		if before.LTime > one.LTime {
 			one.LTime, one.Payload = before.LTime, before.Payload
 		}
-		if before.Issued.After(one.Issued) {
-			one.Issued, one.Principal, one.Origin = before.Issued, before.Principal, before.Origin
+		if before.IssuedAt.After(one.IssuedAt) {
+			one.IssuedAt, one.Principal, one.Origin = before.IssuedAt, before.Principal, before.Origin
 		}
 		one.IDs = slices.Concat(before.IDs, one.IDs)
 		one.IDs = one.IDs[max(0, len(one.IDs)-persist.MaxMissedIDs):]
@@ -75,7 +77,7 @@ func (m *missedList) addMissed(one persist.Missed) {
 }
 
 // removeMissed deletes the entries for which over returns true, and reports whether it deleted any.
-func (m *missedList) removeMissed(over func(persist.Missed) bool) bool {
+func (m *missedList) removeMissed(over func(persist.MissedEvent) bool) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := len(m.list)
@@ -84,11 +86,11 @@ func (m *missedList) removeMissed(over func(persist.Missed) bool) bool {
 	return len(m.list) < before
 }
 
-// Missed returns the events that this node should have delivered but did not, oldest entry first. An entry is
+// MissedEvents returns the events that this node should have delivered but did not, oldest entry first. An entry is
 // removed after KeepMissed, or when a newer event of the same name is delivered.
-func (b *Bus) Missed() []persist.Missed {
+func (b *Bus) MissedEvents() []persist.MissedEvent {
 	now := b.config.Now()
-	b.missedEvents.removeMissed(func(one persist.Missed) bool { return now.Sub(one.Noted) >= KeepMissed })
+	b.missedEvents.removeMissed(func(one persist.MissedEvent) bool { return now.Sub(one.NotedAt) >= KeepMissed })
 	b.missedEvents.mu.Lock()
 	defer b.missedEvents.mu.Unlock()
 	return slices.Clone(b.missedEvents.list)
@@ -101,7 +103,7 @@ func (b *Bus) recordMissed(event Event) {
 		if b.config.OnMissed != nil && !b.config.OnMissed(one) {
 			continue
 		}
-		b.missedEvents.addMissed(persist.Missed{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, Issued: one.Issued, Noted: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: digestPayload(one)})
+		b.missedEvents.addMissed(persist.MissedEvent{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, IssuedAt: one.Issued, NotedAt: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: digestPayload(one)})
 		b.SaveSoon()
 		b.logger.Debug("event missed", slog.String("event", one.Name), slog.String("principal", one.Principal))
 	}
@@ -112,7 +114,7 @@ func (b *Bus) recordMissed(event Event) {
 func (b *Bus) recordLost(lost lostEvents) {
 	name := b.origins.originName(lost.origin)
 	now := b.config.Now()
-	b.missedEvents.addMissed(persist.Missed{Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, Issued: now, Noted: now})
+	b.missedEvents.addMissed(persist.MissedEvent{Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, IssuedAt: now, NotedAt: now})
 	b.SaveSoon()
 	b.logger.Warn("events missing: no member had them", slog.String("node", name), slog.Uint64("count", lost.count))
 }

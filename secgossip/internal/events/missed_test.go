@@ -14,28 +14,28 @@ func TestMissedEventsAreListedByNameForThreeDays(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	b := &Bus{config: Config{Now: func() time.Time { return now }}}
 	note := func(name, origin string, count uint64) {
-		b.missedEvents.addMissed(persist.Missed{Name: name, Origin: origin, Principal: origin, Count: count, Issued: now, Noted: now})
+		b.missedEvents.addMissed(persist.MissedEvent{Name: name, Origin: origin, Principal: origin, Count: count, IssuedAt: now, NotedAt: now})
 	}
 	note("deploy", "a", 1)
 	note("", "a", 5)
 	now = now.Add(KeepMissed / 2)
 	note("deploy", "b", 1)
 	note("", "b", 7)
-	if got := fmt.Sprintln(len(b.Missed()), b.Missed()[1].Count, b.Missed()[1].Principal); got != "3 2 b\n" {
+	if got := fmt.Sprintln(len(b.MissedEvents()), b.MissedEvents()[1].Count, b.MissedEvents()[1].Principal); got != "3 2 b\n" {
 		t.Errorf("got %s entries, deploys and their client, want 3 2 b", got)
 	}
 	now = now.Add(KeepMissed / 2)
-	if got := b.Missed(); len(got) != 2 || got[0].Count != 2 || got[1].Count != 7 {
+	if got := b.MissedEvents(); len(got) != 2 || got[0].Count != 2 || got[1].Count != 7 {
 		t.Errorf("after three days: got %+v, want what was noted later", got)
 	}
 	now = now.Add(KeepMissed / 2)
-	if got := b.Missed(); len(got) > 0 || b.missedEvents.hasEntries.Load() {
+	if got := b.MissedEvents(); len(got) > 0 || b.missedEvents.hasEntries.Load() {
 		t.Errorf("in the end: got %+v", got)
 	}
 	for i := range 2 * maxMissed {
 		note(fmt.Sprint(i), "", 1)
 	}
-	if got := b.Missed(); len(got) != maxMissed || got[0].Name != fmt.Sprint(maxMissed) || b.missedEvents.count.Load() != 14+2*maxMissed {
+	if got := b.MissedEvents(); len(got) != maxMissed || got[0].Name != fmt.Sprint(maxMissed) || b.missedEvents.count.Load() != 14+2*maxMissed {
 		t.Errorf("%d entries from %q on, of %d events; want the latest %d", len(got), got[0].Name, b.missedEvents.count.Load(), maxMissed)
 	}
 }
@@ -52,7 +52,7 @@ func TestEarlierEventDoesNotClearAMissedEvent(t *testing.T) {
 		left  int
 	}{{4, 1}, {6, 0}} {
 		b.deliverAccepted(Event{Name: "deploy", LTime: test.ltime})
-		if got := len(b.Missed()); got != test.left {
+		if got := len(b.MissedEvents()); got != test.left {
 			t.Errorf("after an event of time %d, %d are missed, want %d", test.ltime, got, test.left)
 		}
 	}
@@ -74,7 +74,7 @@ func TestEventWithoutItsPayloadIsMissed(t *testing.T) {
 			b.log, _ = openTestLog(t, "", time.Now())
 			lose(b, Event{Name: "deploy", Size: 1 << 20, Expires: time.Now().Add(-time.Millisecond)})
 			synctest.Wait()
-			if got := b.Missed(); len(got) != 1 || got[0].Name != "deploy" {
+			if got := b.MissedEvents(); len(got) != 1 || got[0].Name != "deploy" {
 				t.Errorf("%s: missed events %v, want deploy", what, got)
 			}
 			cancel()

@@ -90,8 +90,8 @@ func (o *origins) recordComplete(theirs wire.Summary) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, e := range theirs.Entries {
-		if ran, ok := o.earlierRuns[e.Node]; ok && ran.runID == e.RunID && ran.completeBelow < e.Next {
-			ran.completeBelow = e.Next
+		if ran, ok := o.earlierRuns[e.Node]; ok && ran.runID == e.RunID && ran.completeBelow < e.NextSequence {
+			ran.completeBelow = e.NextSequence
 			o.earlierRuns[e.Node] = ran
 		}
 	}

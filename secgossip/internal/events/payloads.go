@@ -45,7 +45,7 @@ type storedPayload struct {
 	digest           payloadDigest
 	client           [32]byte // key of the client that signed the event; zero if loaded from disk
 	size             int
-	expires          time.Time
+	expiresAt        time.Time
 	storedAt         time.Time
 	isFromEarlierRun bool   // loaded from disk at startup
 	content          []byte // nil if the payload is in a file
@@ -115,7 +115,7 @@ func (p *payloads) loadPayloads(now time.Time) error {
 		}
 		h, err := parsePayloadName(entry.Name())
 		info, statErr := entry.Info()
-		if err = errors.Join(err, statErr); err == nil && info.Mode().IsRegular() && info.Size() <= wire.MaxLargePayload && now.Before(h.expires) {
+		if err = errors.Join(err, statErr); err == nil && info.Mode().IsRegular() && info.Size() <= wire.MaxLargePayload && now.Before(h.expiresAt) {
 			h.size, h.storedAt, h.isFromEarlierRun = int(info.Size()), info.ModTime(), true
 			if h.storedAt.After(now) { // the clock was ahead in the earlier run
 				h.storedAt = now
@@ -126,7 +126,7 @@ func (p *payloads) loadPayloads(now time.Time) error {
 		_ = os.Remove(filepath.Join(p.folder, entry.Name())) // the next run tries again
 	}
 	// If there are too many payloads, keep the needed payloads and those that expire last.
-	slices.SortFunc(found, func(a, b *storedPayload) int { return b.expires.Compare(a.expires) })
+	slices.SortFunc(found, func(a, b *storedPayload) int { return b.expiresAt.Compare(a.expiresAt) })
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, h := range found {
@@ -151,7 +151,7 @@ func (p *payloads) payloadPath(h *storedPayload) string {
 }
 
 func (h *storedPayload) payloadFileName() string {
-	return fmt.Sprintf("%s%x-%d", payloadPrefix, h.digest, h.expires.UnixMilli())
+	return fmt.Sprintf("%s%x-%d", payloadPrefix, h.digest, h.expiresAt.UnixMilli())
 }
 
 func parsePayloadName(name string) (*storedPayload, error) {
@@ -161,7 +161,7 @@ func parsePayloadName(name string) (*storedPayload, error) {
 	if err != nil || numberErr != nil || len(raw) != sha256.Size {
 		return nil, fmt.Errorf("%q is not the name of a payload file", name)
 	}
-	h := &storedPayload{digest: payloadDigest(raw), expires: time.UnixMilli(millis)}
+	h := &storedPayload{digest: payloadDigest(raw), expiresAt: time.UnixMilli(millis)}
 	if h.payloadFileName() != name {
 		return nil, fmt.Errorf("%q is not a canonical payload file name", name) // payloadPath would not find this file
 	}
@@ -244,7 +244,7 @@ func (p *payloads) exceedsClientShare(own payloadUsage, size int) bool {
 
 // isEvictable reports whether a payload has expired or is old enough to be replaced by a newer one.
 func (h *storedPayload) isEvictable(now time.Time) bool {
-	return !now.Before(h.expires) || now.Sub(h.storedAt) >= PayloadAge
+	return !now.Before(h.expiresAt) || now.Sub(h.storedAt) >= PayloadAge
 }
 
 // makeRoomLocked removes expired payloads, and then evicts the oldest payloads until a new one fits. If the
@@ -280,7 +280,7 @@ func (p *payloads) makeRoomLocked(client [32]byte, size int, now time.Time) ([]*
 // expireLocked removes and returns the expired payloads that no unacknowledged event needs.
 func (p *payloads) expireLocked(now time.Time) (out []*storedPayload) {
 	for _, h := range p.byDigest {
-		if !now.Before(h.expires) && !p.isNeeded(h.digest, h.isFromEarlierRun) {
+		if !now.Before(h.expiresAt) && !p.isNeeded(h.digest, h.isFromEarlierRun) {
 			p.removeLocked(h)
 			out = append(out, h)
 		}
@@ -299,10 +299,10 @@ func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, ex
 	case <-patience.C:
 		return ErrBusy
 	}
-	next := &storedPayload{digest: digest, client: client, size: len(content), expires: expires, storedAt: now}
+	next := &storedPayload{digest: digest, client: client, size: len(content), expiresAt: expires, storedAt: now}
 	p.mu.Lock()
 	before := p.byDigest[digest]
-	if before != nil && !before.expires.Before(expires) {
+	if before != nil && !before.expiresAt.Before(expires) {
 		p.mu.Unlock()
 		return nil
 	}
@@ -403,13 +403,13 @@ func (p *payloads) expire(now time.Time) {
 func (b *Bus) StorePayload(client, digest [32]byte, content []byte, expires time.Time) error {
 	err := b.payloads.put(client, digest, content, expires, b.config.Now())
 	if !errors.Is(err, ErrBusy) {
-		b.config.Unwritten.Note(PayloadFiles, err)
+		b.config.WriteFailures.Note(PayloadFiles, err)
 	}
 	return err
 }
 
-// ProbePayloads tests whether payloads can be written, and reports the result to Config.Unwritten.
-func (b *Bus) ProbePayloads() { b.config.Unwritten.Note(PayloadFiles, b.payloads.probeDisk()) }
+// ProbePayloads tests whether payloads can be written, and reports the result to Config.WriteFailures.
+func (b *Bus) ProbePayloads() { b.config.WriteFailures.Note(PayloadFiles, b.payloads.probeDisk()) }
 
 // storeClientPayload checks a client's payload against the digest and size in its event, and stores it.
 func (b *Bus) storeClientPayload(event Event, payload []byte) error {

@@ -244,7 +244,7 @@ func TestPayloadStaysReadableWhileItsFileIsReplaced(t *testing.T) {
 	done := make(chan error)
 	go func() {
 		for i := range 3000 {
-			next := &storedPayload{digest: digest, size: len(content), expires: now.Add(time.Minute + time.Duration(i+1)*time.Millisecond), storedAt: now}
+			next := &storedPayload{digest: digest, size: len(content), expiresAt: now.Add(time.Minute + time.Duration(i+1)*time.Millisecond), storedAt: now}
 			if err := os.WriteFile(p.payloadPath(next), content, 0o600); err != nil {
 				done <- err
 				return
@@ -320,7 +320,7 @@ func TestPayloadThatCannotBeWrittenIsNotStored(t *testing.T) {
 
 // A payload file name that parses must be formatted as the same name again.
 func FuzzPayloadNameIsWrittenBackTheSame(f *testing.F) {
-	f.Add((&storedPayload{digest: payloadDigest{1}, expires: time.UnixMilli(1_800_000_000_000)}).payloadFileName())
+	f.Add((&storedPayload{digest: payloadDigest{1}, expiresAt: time.UnixMilli(1_800_000_000_000)}).payloadFileName())
 	f.Add("payload-" + strings.Repeat("0", 64) + "-+1")
 	f.Add("payload-" + strings.Repeat("A", 64) + "-1")
 	f.Add("payload--")
@@ -335,7 +335,7 @@ func FuzzPayloadNameIsWrittenBackTheSame(f *testing.F) {
 func TestOversizedAndIrregularFilesAreNotLoadedAsPayloads(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	name := func(i byte) string {
-		return filepath.Join(folder, (&storedPayload{digest: payloadDigest{i}, expires: now.Add(time.Hour)}).payloadFileName())
+		return filepath.Join(folder, (&storedPayload{digest: payloadDigest{i}, expiresAt: now.Add(time.Hour)}).payloadFileName())
 	}
 	for i, size := range []int64{wire.MaxLargePayload, wire.MaxLargePayload + 1} {
 		if err := os.WriteFile(name(byte(i)), nil, 0o600); err != nil {

@@ -32,7 +32,7 @@ type pulls struct {
 // pull is the download of one payload.
 type pull struct {
 	event    Event
-	tries    int
+	attempts int
 	nextTry  time.Time // earliest time of the next attempt
 	isActive bool      // a download is in progress
 }
@@ -161,8 +161,8 @@ func (b *Bus) startDuePulls() {
 
 // scheduleRetry sets the time of the next attempt, with exponential backoff and jitter.
 func (w *pull) scheduleRetry(now time.Time) {
-	wait := min(pullRetry<<min(w.tries, 10), PullRetryMax)
-	w.tries++
+	wait := min(pullRetry<<min(w.attempts, 10), PullRetryMax)
+	w.attempts++
 	w.nextTry = now.Add(wait/2 + rand.N(wait/2))
 }
 
@@ -172,9 +172,9 @@ func (w *pull) scheduleRetry(now time.Time) {
 // pulls.mu.
 func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon bool) {
 	free := func(p *guard.Peer) bool { return b.pulls.activeByMember[string(p.Name)] < PullsPerMember }
-	if origin := pki.Name(w.event.Origin); w.tries%2 == 0 && origin != b.config.Name {
+	if origin := pki.Name(w.event.Origin); w.attempts%2 == 0 && origin != b.config.Name {
 		switch p, _ := b.config.Members.LivePeer(origin); {
-		case p == nil, w.tries%4 == 0 && !b.transport.CanDial(p):
+		case p == nil, w.attempts%4 == 0 && !b.transport.CanDial(p):
 		case free(p):
 			return p, false
 		case now.Sub(w.nextTry) < pullOriginWait:

@@ -53,7 +53,7 @@ func (c fakeMembers) Targets([]string, func(string, map[string]string) bool) (li
 func newTestBus(ctx context.Context, members ...pki.Name) *Bus {
 	b := New(ctx, new(sync.WaitGroup), Config{
 		Name: "self", Roster: guard.NewRoster(nil, nil), Members: fakeMembers(members), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
-		Unwritten: persist.NewUnwritten(slog.New(slog.DiscardHandler)), Relay: gossip.NewRelay("self", fakeMembers(members)),
+		WriteFailures: persist.NewWriteFailures(slog.New(slog.DiscardHandler)), Relay: gossip.NewRelay("self", fakeMembers(members)),
 		Verify: func(raw []byte, now time.Time) (Event, error) {
 			return Event{ClientKey: [32]byte(raw), Expires: now.Add(time.Minute)}, nil
 		},
@@ -65,10 +65,10 @@ func newTestBus(ctx context.Context, members ...pki.Name) *Bus {
 // dialTransport is a Transport that can dial all members except one.
 type dialTransport struct {
 	Transport
-	unreachable pki.Name
+	unreachableNode pki.Name
 }
 
-func (d dialTransport) CanDial(p *guard.Peer) bool { return p.Name != d.unreachable }
+func (d dialTransport) CanDial(p *guard.Peer) bool { return p.Name != d.unreachableNode }
 
 // Threat C10: one member cannot fill the verification queue.
 func TestFloodingMemberLeavesQueueRoomForOthers(t *testing.T) {
@@ -113,18 +113,18 @@ func TestOthersAreAskedWhenTheOriginIsSlowOrAway(t *testing.T) {
 	if got := asked(0); got != "a" {
 		t.Errorf("at first %s is asked, want a", got)
 	}
-	w.tries = 1
+	w.attempts = 1
 	if got := asked(0); got != "a" && got != "d" {
 		t.Errorf("then %s is asked, want any", got)
 	}
-	w.tries = 2
+	w.attempts = 2
 	b.pulls.activeByMember["a"] = PullsPerMember
 	if got, later := asked(pullOriginWait-1), asked(pullOriginWait); got != "true" || later != "d" {
 		t.Errorf("when a has enough to do: %s, and later %s is asked; want to wait, and d", got, later)
 	}
-	b.pulls.activeByMember["a"], b.transport = 0, dialTransport{unreachable: "a"}
+	b.pulls.activeByMember["a"], b.transport = 0, dialTransport{unreachableNode: "a"}
 	for tries, want := range map[int]string{0: "d", 2: "a", 4: "d"} {
-		if w.tries = tries; asked(0) != want {
+		if w.attempts = tries; asked(0) != want {
 			t.Errorf("when no stream gets to a, %s is asked after %d tries, want %s", asked(0), tries, want)
 		}
 	}

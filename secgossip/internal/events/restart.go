@@ -27,7 +27,7 @@ func (b *Bus) loadEvents() error {
 	now := b.config.Now()
 	b.log, content, err = openLog(b.config.State.Path, b.config.State.Cluster, now, func(e loggedEvent) {
 		if marked, err := wire.ParseOriginEvent(e.raw); err == nil {
-			b.store.restoreEvent(marked.OriginSequence, e.expires, now)
+			b.store.restoreEvent(marked.OriginSequence, e.expiresAt, now)
 		}
 	}, b.loadLogIndex()...)
 	if b.log == nil {
@@ -36,7 +36,7 @@ func (b *Bus) loadEvents() error {
 	if err != nil {
 		b.logger.Warn("event log damaged: events that cannot be read are not delivered", slog.Any("error", err))
 	}
-	b.log.onWrite = func(err error) { b.config.Unwritten.Note(LogFiles, err) }
+	b.log.onWrite = func(err error) { b.config.WriteFailures.Note(LogFiles, err) }
 	b.payloads.isNeeded = b.log.backlog.needsPayload
 	b.undeliveredEvents = content.unacknowledgedEvents
 	b.journal.Remember(content.validEntries) // the node may have crashed between the writes of log and journal
@@ -69,7 +69,7 @@ func (b *Bus) redeliver(events []loggedEvent) (later []loggedEvent) {
 	invalid := make(map[string]int) // number of events, by error
 	var valid []Event
 	for _, e := range events {
-		if !b.config.Now().Before(e.expires) {
+		if !b.config.Now().Before(e.expiresAt) {
 			b.recordMissedFromLog(e)
 			b.Acknowledge(e.key)
 			continue

@@ -33,7 +33,7 @@ func TestSequencesAreASet(t *testing.T) {
 			}
 		}
 		for i := 1; i < len(s); i++ {
-			if s[i].first <= s[i-1].last+1 {
+			if s[i].firstSequence <= s[i-1].lastSequence+1 {
 				t.Fatalf("%v: spans touch", s)
 			}
 		}

@@ -79,7 +79,7 @@ type storedEvent struct {
 	sequence     uint32
 	key          persist.Key
 	raw          []byte // origin signature and event
-	expires      time.Time
+	expiresAt    time.Time
 	storedAt     int64 // when the event was stored, in Unix milliseconds
 	ageElement   *list.Element
 	shareElement *list.Element // position in share.byAge
@@ -279,15 +279,15 @@ func (s *store) restoreSummary(t wire.Summary, at time.Time) {
 	defer s.mu.Unlock()
 	s.hasSavedSummary = true
 	for _, e := range t.Entries {
-		o := s.restoreOriginLocked(e.Origin, e.Next, at)
-		o.missedFrom = e.Next
-		if e.Next > o.nextSequence {
-			o.nextSequence = e.Next
-			o.laterSequences.forgetBelow(e.Next)
+		o := s.restoreOriginLocked(e.Origin, e.NextSequence, at)
+		o.missedFrom = e.NextSequence
+		if e.NextSequence > o.nextSequence {
+			o.nextSequence = e.NextSequence
+			o.laterSequences.forgetBelow(e.NextSequence)
 		}
-		for ahead := uint32(1); ahead < 64 && ahead <= math.MaxUint32-e.Next; ahead++ {
+		for ahead := uint32(1); ahead < 64 && ahead <= math.MaxUint32-e.NextSequence; ahead++ {
 			if e.Bitmap>>ahead&1 == 1 {
-				s.addSequenceLocked(o, e.Next+ahead)
+				s.addSequenceLocked(o, e.NextSequence+ahead)
 			}
 		}
 		s.advanceLocked(o)
@@ -310,7 +310,7 @@ func (o *originEvents) hasSequence(sequence uint32) bool {
 
 // hasGap reports whether a sequence number is missing below a received number.
 func (o *originEvents) hasGap() bool {
-	return len(o.laterSequences) > 0 && o.laterSequences[0].first > o.nextSequence
+	return len(o.laterSequences) > 0 && o.laterSequences[0].firstSequence > o.nextSequence
 }
 
 // addSequenceLocked records a received sequence number. If the origin has more than maxGaps gaps, it skips
@@ -336,7 +336,7 @@ func (s *store) advanceLocked(o *originEvents) {
 
 // skipGapLocked moves next past the first gap, and counts the events in the gap as lost.
 func (s *store) skipGapLocked(o *originEvents) {
-	to := o.laterSequences[0].first
+	to := o.laterSequences[0].firstSequence
 	if from := max(o.nextSequence, o.missedFrom); to > from {
 		o.lostCount += uint64(to - from)
 		s.counts.missingEvents.Add(uint64(to - from))
@@ -419,7 +419,7 @@ func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key
 	if o.bySequence[m.Sequence] != nil {
 		return
 	}
-	h := &storedEvent{origin: m.Origin, sequence: m.Sequence, key: key, raw: bytes.Clone(raw), expires: expires, storedAt: s.lastEventAt.UnixMilli()}
+	h := &storedEvent{origin: m.Origin, sequence: m.Sequence, key: key, raw: bytes.Clone(raw), expiresAt: expires, storedAt: s.lastEventAt.UnixMilli()}
 	o.lastActive = laterOf(o.lastActive, expires)
 	h.ageElement = s.byAge.PushBack(h)
 	o.bySequence[m.Sequence] = h
@@ -526,7 +526,7 @@ func (s *store) expire(runs func(wire.Origin) bool, now time.Time) {
 	for e := s.byAge.Front(); e != nil; {
 		h := e.Value.(*storedEvent)
 		e = e.Next()
-		if !now.Before(h.expires) {
+		if !now.Before(h.expiresAt) {
 			s.releaseLocked(h)
 		}
 	}
@@ -589,7 +589,7 @@ func (s *store) lacksSequence(m wire.OriginSequence) (lacking, known bool) {
 
 // isInRange reports whether an origin is in the range of hints that a summary covers.
 func isInRange(origin wire.Origin, t wire.Summary) bool {
-	return bytes.Compare(origin.Node[:], t.From[:]) >= 0 && bytes.Compare(origin.Node[:], t.To[:]) <= 0
+	return bytes.Compare(origin.Node[:], t.FirstOrigin[:]) >= 0 && bytes.Compare(origin.Node[:], t.LastOrigin[:]) <= 0
 }
 
 // historySummary returns the summary for a history request, for the origin hints from first to last. It hides
@@ -613,7 +613,7 @@ func (s *store) packetSummaries() []wire.Summary {
 	var all []wire.Summary
 	from := [8]byte{}
 	for {
-		t := wire.Summary{From: from}
+		t := wire.Summary{FirstOrigin: from}
 		n := min(len(order), wire.MaxSummaryEntries)
 		// Keep all runs of one node in the same summary.
 		for n < len(order) && order[n-1].Node == order[n].Node {
@@ -624,13 +624,13 @@ func (s *store) packetSummaries() []wire.Summary {
 		}
 		order = order[n:]
 		if len(order) == 0 {
-			t.To = fullHintRange[1]
+			t.LastOrigin = fullHintRange[1]
 			return append(all, t)
 		}
-		t.To = t.Entries[n-1].Node
+		t.LastOrigin = t.Entries[n-1].Node
 		all = append(all, t)
 		// Start the next range directly after this range, so that every hint is covered.
-		binary.BigEndian.PutUint64(from[:], binary.BigEndian.Uint64(t.To[:])+1)
+		binary.BigEndian.PutUint64(from[:], binary.BigEndian.Uint64(t.LastOrigin[:])+1)
 	}
 }
 
@@ -649,14 +649,14 @@ func (s *store) savedSummary() wire.Summary {
 func (s *store) buildSummary(first, last [8]byte, entry func(*originEvents, wire.Origin) wire.SummaryEntry) wire.Summary {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t := wire.Summary{From: first, To: last}
+	t := wire.Summary{FirstOrigin: first, LastOrigin: last}
 	order := slices.SortedFunc(maps.Keys(s.origins), wire.CompareOrigins)
 	order = slices.DeleteFunc(order, func(origin wire.Origin) bool { return !isInRange(origin, t) })
 	if n := wire.MaxFullSummaryEntries; len(order) > n {
 		for order[n-1].Node == order[n].Node { // keep all runs of one node together
 			n--
 		}
-		order, t.To = order[:n], order[n-1].Node
+		order, t.LastOrigin = order[:n], order[n-1].Node
 	}
 	for _, origin := range order {
 		t.Entries = append(t.Entries, entry(s.origins[origin], origin))
@@ -670,9 +670,9 @@ func (o *originEvents) entry(origin wire.Origin) wire.SummaryEntry {
 
 // entryFrom returns the summary entry of an origin as if all events below from had been received.
 func (o *originEvents) entryFrom(origin wire.Origin, from uint32) wire.SummaryEntry {
-	e := wire.SummaryEntry{Origin: origin, Next: o.laterSequences.firstMissing(max(o.nextSequence, from))}
-	for _, there := range o.laterSequences[o.laterSequences.findSpan(e.Next):] {
-		for ahead := max(1, there.first-e.Next); ahead < 64 && ahead <= there.last-e.Next; ahead++ {
+	e := wire.SummaryEntry{Origin: origin, NextSequence: o.laterSequences.firstMissing(max(o.nextSequence, from))}
+	for _, there := range o.laterSequences[o.laterSequences.findSpan(e.NextSequence):] {
+		for ahead := max(1, there.firstSequence-e.NextSequence); ahead < 64 && ahead <= there.lastSequence-e.NextSequence; ahead++ {
 			e.Bitmap |= 1 << ahead
 		}
 	}
@@ -684,11 +684,11 @@ func (o *originEvents) entryFrom(origin wire.Origin, from uint32) wire.SummaryEn
 func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 	e := o.entry(origin)
 	for sequence := range o.unsavedExpiries {
-		e.Next = min(e.Next, sequence)
+		e.NextSequence = min(e.NextSequence, sequence)
 	}
 	e.Bitmap = 0
-	for ahead := uint32(1); ahead < 64 && ahead <= math.MaxUint32-e.Next; ahead++ {
-		if _, unsaved := o.unsavedExpiries[e.Next+ahead]; !unsaved && o.hasSequence(e.Next+ahead) {
+	for ahead := uint32(1); ahead < 64 && ahead <= math.MaxUint32-e.NextSequence; ahead++ {
+		if _, unsaved := o.unsavedExpiries[e.NextSequence+ahead]; !unsaved && o.hasSequence(e.NextSequence+ahead) {
 			e.Bitmap |= 1 << ahead
 		}
 	}
@@ -711,7 +711,7 @@ func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now 
 			continue
 		}
 		e, known := theirs[origin]
-		if known && e.Next >= o.nextSequence && len(o.laterSequences) == 0 {
+		if known && e.NextSequence >= o.nextSequence && len(o.laterSequences) == 0 {
 			continue
 		}
 		for _, sequence := range slices.Sorted(maps.Keys(o.bySequence)) {
@@ -719,7 +719,7 @@ func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now 
 				continue
 			}
 			held := o.bySequence[sequence]
-			if !now.Before(held.expires) || now.UnixMilli()-held.storedAt < age.Milliseconds() {
+			if !now.Before(held.expiresAt) || now.UnixMilli()-held.storedAt < age.Milliseconds() {
 				continue
 			}
 			if most -= len(held.raw); most < 0 {
@@ -731,8 +731,8 @@ func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now 
 	return items, lacking
 }
 
-// lacks reports whether a member's summary lists an event that this node does not have.
-func (s *store) lacks(t wire.Summary) bool {
+// lacksEvents reports whether a member's summary lists an event that this node does not have.
+func (s *store) lacksEvents(t wire.Summary) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(t.Entries, s.lacksLocked)
@@ -741,13 +741,13 @@ func (s *store) lacks(t wire.Summary) bool {
 func (s *store) lacksLocked(e wire.SummaryEntry) bool {
 	o := s.origins[e.Origin]
 	if o == nil {
-		return e.Next > 1 || e.Bitmap != 0
+		return e.NextSequence > 1 || e.Bitmap != 0
 	}
-	if o.nextSequence < e.Next {
+	if o.nextSequence < e.NextSequence {
 		return true
 	}
 	for ahead := uint32(1); ahead < 64; ahead++ {
-		if e.Bitmap>>ahead&1 == 1 && !o.hasSequence(e.Next+ahead) {
+		if e.Bitmap>>ahead&1 == 1 && !o.hasSequence(e.NextSequence+ahead) {
 			return true
 		}
 	}

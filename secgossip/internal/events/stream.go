@@ -61,7 +61,7 @@ func (b *Bus) requestSync(m syncRequest) {
 func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) {
 	if len(items) == 0 {
 		b.origins.recordComplete(theirs)
-		if b.needsCatchUp.Load() || b.store.lacks(theirs) {
+		if b.needsCatchUp.Load() || b.store.lacksEvents(theirs) {
 			b.requestSync(syncRequest{peer: from})
 		}
 		return
@@ -80,7 +80,7 @@ func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) 
 			return
 		}
 	}
-	lacks := b.store.lacks(theirs)
+	lacks := b.store.lacksEvents(theirs)
 	brought := b.repairedCount.Load() > before && !slices.Equal(b.store.fullSummary().Entries, mine.Entries)
 	if b.needsCatchUp.Load() || lacks {
 		b.requestSync(syncRequest{peer: from, hadNewEvents: brought && lacks})
@@ -113,7 +113,7 @@ func (b *Bus) syncLoop() {
 			return
 		case m = <-b.syncRequests:
 		}
-		now, hasHistory := time.Now(), m.peer.Record.Version().Understands(wire.History)
+		now, hasHistory := time.Now(), m.peer.Record.Version().HasFeature(wire.History)
 		wasBehind := b.needsCatchUp.Load()
 		if wasBehind {
 			b.catchUp(m.peer)

@@ -25,9 +25,9 @@ const (
 
 // savedSummary is the content of SummaryFile.
 type savedSummary struct {
-	At      time.Time        `cbor:"1,keyasint"` // events of unlisted origins that expired after this time were missed
-	Summary []byte           `cbor:"2,keyasint"`
-	Missed  []persist.Missed `cbor:"3,keyasint,omitempty"`
+	CutoffTime   time.Time             `cbor:"1,keyasint"` // events of unlisted origins that expired after this time were missed
+	Summary      []byte                `cbor:"2,keyasint"`
+	MissedEvents []persist.MissedEvent `cbor:"3,keyasint,omitempty"`
 }
 
 // loadSummary restores the summary and the missed events of the previous run. Without SummaryFile, the node
@@ -45,12 +45,12 @@ func (b *Bus) loadSummary() error {
 		if err != nil {
 			return err
 		}
-		if k.At.Before(b.missedSince) { // otherwise the clock was ahead in the previous run
-			b.missedSince = k.At
+		if k.CutoffTime.Before(b.missedSince) { // otherwise the clock was ahead in the previous run
+			b.missedSince = k.CutoffTime
 		}
 		b.origins.hasRunBefore = true
 		b.store.restoreSummary(summary, b.missedSince)
-		for _, one := range k.Missed {
+		for _, one := range k.MissedEvents {
 			b.missedEvents.addMissed(one)
 			for _, id := range one.IDs {
 				if b.config.OnMissed != nil {
@@ -77,15 +77,15 @@ func (b *Bus) saveLoop() {
 		if !retry.Sleep(b.ctx, saveInterval) {
 			return
 		}
-		b.config.Unwritten.Note(SummaryFile, b.saveSummary())
+		b.config.WriteFailures.Note(SummaryFile, b.saveSummary())
 	}
 }
 
 func (b *Bus) saveSummary() error {
 	index := b.log.listObsoleteParts() // first, so that the summary lists the events of these parts
-	k := savedSummary{At: b.config.Now(), Missed: b.Missed()}
+	k := savedSummary{CutoffTime: b.config.Now(), MissedEvents: b.MissedEvents()}
 	if b.needsCatchUp.Load() { // keep the old time until catchUp has finished
-		k.At = b.missedSince
+		k.CutoffTime = b.missedSince
 	}
 	tally, err := b.store.savedSummary().AppendFull(nil)
 	if err != nil {

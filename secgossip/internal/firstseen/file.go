@@ -24,7 +24,7 @@ const (
 
 // Records is the content of a store, the oldest records first.
 type Records struct {
-	Began       time.Time // when this host began to record
+	StartedAt   time.Time // when this host began to record
 	Identities  []Identity
 	Revocations []Revocation
 }
@@ -34,14 +34,14 @@ type Records struct {
 func (r Records) IsRepetition(index int) bool {
 	one := &r.Revocations[index]
 	return slices.ContainsFunc(r.Revocations, func(other Revocation) bool {
-		return other.Name == one.Name && other.Kind == one.Kind && other.Key == one.Key && other.Verb == one.Verb && other.Before == one.Before &&
-			other.Mark == one.Mark && other.KeeperKey != one.KeeperKey && other.Issued < one.Issued
+		return other.Name == one.Name && other.Kind == one.Kind && other.Key == one.Key && other.Verb == one.Verb && other.IssuedBefore == one.IssuedBefore &&
+			other.Mark == one.Mark && other.KeeperKey != one.KeeperKey && other.IssuedAt < one.IssuedAt
 	})
 }
 
 // fileContent is the encoded form of Records.
 type fileContent struct {
-	Began       int64          `cbor:"1,keyasint"` // milliseconds since 1970
+	StartedAt   int64          `cbor:"1,keyasint"` // milliseconds since 1970
 	Identities  [][]Identity   `cbor:"2,keyasint,omitempty"`
 	Revocations [][]Revocation `cbor:"3,keyasint,omitempty"`
 }
@@ -54,7 +54,7 @@ func (s *Store) Records() Records {
 }
 
 func (s *Store) recordsLocked() Records {
-	r := Records{Began: s.firstObservation.Since()}
+	r := Records{StartedAt: s.firstObservation.FirstSeenAt()}
 	for _, one := range s.identities {
 		r.Identities = append(r.Identities, *one)
 	}
@@ -72,7 +72,7 @@ func (s *Store) Save() {
 	defer s.saveMu.Unlock()
 	s.mu.Lock()
 	s.correctLocked()
-	if !s.isChanged && !s.files.Unwritten.Has(File) {
+	if !s.isChanged && !s.files.WriteFailures.Has(File) {
 		s.mu.Unlock()
 		return
 	}
@@ -81,7 +81,7 @@ func (s *Store) Save() {
 	s.mu.Unlock()
 
 	body, err := cose.Marshal(fileContent{
-		Began:       records.Began.UnixMilli(),
+		StartedAt:   records.StartedAt.UnixMilli(),
 		Identities:  slices.Collect(slices.Chunk(records.Identities, pageSize)),
 		Revocations: slices.Collect(slices.Chunk(records.Revocations, pageSize)),
 	})
@@ -98,12 +98,12 @@ func (s *Store) Load() error {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.firstObservation = observation{Milli: records.Began.UnixMilli()}
+		s.firstObservation = observation{Milli: records.StartedAt.UnixMilli()}
 		for _, one := range records.Identities {
 			s.identities[identityKey{one.Kind, one.Name, one.Key}] = &one
 		}
 		for _, one := range records.Revocations {
-			s.revocations[revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.Issued}] = &one
+			s.revocations[revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.IssuedAt}] = &one
 		}
 		s.isChanged = false
 		return nil
@@ -128,7 +128,7 @@ func parse(body []byte, now time.Time) (Records, error) {
 		return Records{}, err
 	}
 	latest := now.UnixMilli()
-	r := Records{Began: time.UnixMilli(min(c.Began, latest)), Identities: slices.Concat(c.Identities...), Revocations: slices.Concat(c.Revocations...)}
+	r := Records{StartedAt: time.UnixMilli(min(c.StartedAt, latest)), Identities: slices.Concat(c.Identities...), Revocations: slices.Concat(c.Revocations...)}
 	for i := range r.Identities {
 		r.Identities[i].Milli = min(r.Identities[i].Milli, latest)
 	}

@@ -16,8 +16,8 @@ type observation struct {
 	isNew   bool         // created in this run, so a clock correction applies to the record
 }
 
-// Since returns when this host made the record.
-func (s observation) Since() time.Time { return time.UnixMilli(s.Milli) }
+// FirstSeenAt returns when this host made the record.
+func (s observation) FirstSeenAt() time.Time { return time.UnixMilli(s.Milli) }
 
 func (s *Store) seenNow() observation {
 	return observation{Milli: s.now().UnixMilli(), Mark: s.trust.ListMark(), isNew: true}
@@ -61,16 +61,16 @@ func (s *Store) correctLocked() {
 		return
 	}
 	s.wallAtOpen, s.isChanged = shown, true
-	s.firstObservation.correct(moved)
+	s.firstObservation.shiftTime(moved)
 	for _, one := range s.identities {
-		one.correct(moved)
+		one.shiftTime(moved)
 	}
 	for _, one := range s.revocations {
-		one.correct(moved)
+		one.shiftTime(moved)
 	}
 }
 
-func (s *observation) correct(moved time.Duration) {
+func (s *observation) shiftTime(moved time.Duration) {
 	if s.isNew {
 		s.Milli += moved.Milliseconds()
 	}

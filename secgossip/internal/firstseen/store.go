@@ -33,22 +33,22 @@ type Identity struct {
 
 // Revocation is the record of a revocation that this host has verified.
 type Revocation struct {
-	_         struct{} `cbor:",toarray"`
-	Verb      wire.Verb
-	Kind      pki.Kind
-	Name      pki.Name
-	Key       [32]byte // revoked key; zero if only the name is revoked
-	Before    int64    // identities issued before this time are revoked; milliseconds since 1970
-	Issued    int64    // milliseconds since 1970, by the clock of the keeper
-	Keeper    pki.Name
-	KeeperKey [32]byte
-	Signer    cose.KeyID // the key that signed the credential of the keeper
+	_            struct{} `cbor:",toarray"`
+	Verb         wire.Verb
+	Kind         pki.Kind
+	Name         pki.Name
+	Key          [32]byte // revoked key; zero if only the name is revoked
+	IssuedBefore int64    // identities issued before this time are revoked; milliseconds since 1970
+	IssuedAt     int64    // milliseconds since 1970, by the clock of the keeper
+	Keeper       pki.Name
+	KeeperKey    [32]byte
+	Signer       cose.KeyID // the key that signed the credential of the keeper
 	observation
 }
 
-// Revokes reports whether r revokes the name or key of an identity that was issued at the given time.
-func (r *Revocation) Revokes(one *Identity, issued time.Time) bool {
-	return (r.Kind == one.Kind && r.Name == one.Name || r.Key == one.Key) && issued.UnixMilli() < r.Before
+// RevokesIdentity reports whether r revokes the name or key of an identity that was issued at the given time.
+func (r *Revocation) RevokesIdentity(one *Identity, issued time.Time) bool {
+	return (r.Kind == one.Kind && r.Name == one.Name || r.Key == one.Key) && issued.UnixMilli() < r.IssuedBefore
 }
 
 const (
@@ -151,7 +151,7 @@ func (s *Store) add(one Identity) {
 	one.observation = s.seenNow()
 	s.identities[key] = &one
 	if len(s.identities) > MaxIdentities {
-		dropNewest(s.identities, func(one *Identity) (cose.KeyID, time.Time) { return one.Signer, one.Since() })
+		dropNewest(s.identities, func(one *Identity) (cose.KeyID, time.Time) { return one.Signer, one.FirstSeenAt() })
 	}
 	s.isChanged = s.isChanged || s.identities[key] != nil
 }
@@ -217,16 +217,16 @@ func (s *Store) addRevocation(r wire.Revocation, keeper *pki.Credential) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	one := &Revocation{
-		Verb: r.Verb, Kind: pki.Kind(r.Kind), Name: pki.Name(r.Name), Key: r.Key, Before: r.Before.UnixMilli(), Issued: r.Issued.UnixMilli(),
+		Verb: r.Verb, Kind: pki.Kind(r.Kind), Name: pki.Name(r.Name), Key: r.Key, IssuedBefore: r.IssuedBefore.UnixMilli(), IssuedAt: r.IssuedAt.UnixMilli(),
 		Keeper: keeper.Name, KeeperKey: [32]byte(keeper.SigningKey), Signer: keeper.Signer(), observation: s.seenNow(),
 	}
-	key := revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.Issued}
+	key := revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.IssuedAt}
 	if s.revocations[key] != nil {
 		return
 	}
 	s.revocations[key] = one
 	if len(s.revocations) > MaxRevocations {
-		dropNewest(s.revocations, func(one *Revocation) (cose.KeyID, time.Time) { return one.Signer, one.Since() })
+		dropNewest(s.revocations, func(one *Revocation) (cose.KeyID, time.Time) { return one.Signer, one.FirstSeenAt() })
 	}
 	s.isChanged = s.isChanged || s.revocations[key] != nil
 }

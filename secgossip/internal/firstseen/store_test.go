@@ -70,7 +70,7 @@ func (r Records) firstSeenAt(t *testing.T, name string) time.Time {
 	t.Helper()
 	for _, one := range r.Identities {
 		if string(one.Name) == name {
-			return one.Since()
+			return one.FirstSeenAt()
 		}
 	}
 	t.Fatalf("no record of %s", name)
@@ -94,17 +94,17 @@ func TestRecordsKeepTheirTimesAfterARestart(t *testing.T) {
 		s.Save()
 
 		r := h.read()
-		if !r.Began.Equal(began) || len(r.Identities) != 2 || len(r.Revocations) != 1 {
+		if !r.StartedAt.Equal(began) || len(r.Identities) != 2 || len(r.Revocations) != 1 {
 			t.Fatalf("got %+v, want two identities and a revocation, recorded since %s", r, began)
 		}
 		first := r.Identities[0]
-		if first.Name != "web-1" || !first.Since().Equal(began.Add(time.Hour)) || string(first.Credential) != "another credential" || first.Kind != pki.KindNode {
+		if first.Name != "web-1" || !first.FirstSeenAt().Equal(began.Add(time.Hour)) || string(first.Credential) != "another credential" || first.Kind != pki.KindNode {
 			t.Errorf("got %+v, want the latest credential of web-1, and the time after an hour", first)
 		}
 		if got := r.firstSeenAt(t, "alice"); !got.Equal(began.Add(2 * time.Hour)) {
 			t.Errorf("alice is recorded since %s, want %s", got, began.Add(2*time.Hour))
 		}
-		if got := r.Revocations[0]; got.Keeper != "web-1" || got.Name != "web-9" || !got.Since().Equal(began.Add(time.Hour)) {
+		if got := r.Revocations[0]; got.Keeper != "web-1" || got.Name != "web-9" || !got.FirstSeenAt().Equal(began.Add(time.Hour)) {
 			t.Errorf("got revocation %+v", got)
 		}
 	})
@@ -149,7 +149,7 @@ func TestFullDiskKeepsRecordsUntilThereIsRoom(t *testing.T) {
 		want := time.Now()
 		s.AddNode(node("b", 2), wire.Record{})
 		s.Save()
-		if got := h.read(); len(got.Identities) != 1 || !s.files.Unwritten.Has(File) {
+		if got := h.read(); len(got.Identities) != 1 || !s.files.WriteFailures.Has(File) {
 			t.Fatalf("the disk has %d identities, want 1 and a report", len(got.Identities))
 		}
 		if err := os.RemoveAll(inTheWay); err != nil {
@@ -157,7 +157,7 @@ func TestFullDiskKeepsRecordsUntilThereIsRoom(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		s.Save()
-		if got := h.read().firstSeenAt(t, "b"); !got.Equal(want) || s.files.Unwritten.Has(File) {
+		if got := h.read().firstSeenAt(t, "b"); !got.Equal(want) || s.files.WriteFailures.Has(File) {
 			t.Errorf("b is recorded since %s, want %s", got, want)
 		}
 	})
@@ -176,7 +176,7 @@ func TestDamagedFileIsPutAsideAndRecordingBeginsAgain(t *testing.T) {
 		s = h.start()
 		s.AddNode(node("b", 2), wire.Record{})
 		s.Save()
-		if r := h.read(); len(r.Identities) != 1 || !r.Began.Equal(time.Now()) {
+		if r := h.read(); len(r.Identities) != 1 || !r.StartedAt.Equal(time.Now()) {
 			t.Errorf("got %+v, want records since %s", r, time.Now())
 		}
 		if _, err := os.Stat(h.state.File(File) + ".bad"); err != nil {

@@ -20,10 +20,10 @@ import (
 type network struct {
 	members int
 
-	mu          sync.Mutex
-	unreachable map[pki.Name]bool // members for which Send fails
-	sentTypes   []wire.PacketType
-	eventCounts map[pki.Name]int // number of events that each member has received
+	mu               sync.Mutex
+	unreachableNodes map[pki.Name]bool // members for which Send fails
+	sentTypes        []wire.PacketType
+	eventCounts      map[pki.Name]int // number of events that each member has received
 }
 
 func (n *network) start(ctx context.Context) (events, queries *Queue) {
@@ -55,7 +55,7 @@ func (n *network) RandomPeers(count int) []*guard.Peer {
 func (n *network) Send(to *guard.Peer, kind wire.PacketType, payload []byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.unreachable[to.Name] {
+	if n.unreachableNodes[to.Name] {
 		return errors.New("no keys")
 	}
 	n.sentTypes = append(n.sentTypes, kind)
@@ -171,10 +171,10 @@ func TestItemsLeaveTheQueueOfALoneNodeAtTheirDeadline(t *testing.T) {
 func (n *network) setReachable(names ...pki.Name) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.unreachable = make(map[pki.Name]bool)
+	n.unreachableNodes = make(map[pki.Name]bool)
 	for i := range n.members {
 		name := pki.Name(fmt.Sprintf("web-%d", i))
-		n.unreachable[name] = !slices.Contains(names, name)
+		n.unreachableNodes[name] = !slices.Contains(names, name)
 	}
 }
 

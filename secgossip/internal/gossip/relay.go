@@ -60,7 +60,7 @@ type Event struct {
 	Raw    []byte   // origin signature and event
 	Number uint32   // sequence number in the origin signature
 	Origin pki.Name // node that accepted the event from the client
-	From   pki.Name // member that sent the event to this node; empty if a client did
+	Sender pki.Name // member that sent the event to this node; empty if a client did
 }
 
 // Add queues an event for this node's children in the trees. Call Flush to send it.
@@ -150,7 +150,7 @@ func (r *Relay) nextInTrees(event Event, trees int) (to []*guard.Peer) {
 			case i > self:
 				i--
 			}
-			if peer := peers[i]; peer.Name != event.From && !slices.Contains(to, peer) {
+			if peer := peers[i]; peer.Name != event.Sender && !slices.Contains(to, peer) {
 				to = append(to, peer)
 			}
 		}

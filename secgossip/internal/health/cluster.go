@@ -15,7 +15,7 @@ import (
 // hostProblems returns the local problems of this host: unwritable files, a wrong clock, and the problems
 // that the agent reports.
 func (m *Monitor) hostProblems() (all []problem) {
-	if files := m.config.Files.Unwritten.Reasons(); len(files) > 0 {
+	if files := m.config.Files.WriteFailures.Reasons(); len(files) > 0 {
 		var reasons []string
 		for _, file := range slices.Sorted(maps.Keys(files)) {
 			reasons = append(reasons, fmt.Sprintf("%s (%s)", file, files[file]))
@@ -24,7 +24,7 @@ func (m *Monitor) hostProblems() (all []problem) {
 			key: "files", kind: problems.Disk, isShared: true, isDerived: true,
 			summary: "files cannot be written: " + strings.Join(reasons, ", "),
 			cause:   "the disk of this host is full or read-only",
-			hint:    m.config.Files.Unwritten.Remedy() + "; the agent retries every few seconds",
+			hint:    m.config.Files.WriteFailures.Remedy() + "; the agent retries every few seconds",
 		})
 	}
 	view := m.config.Clock.View()

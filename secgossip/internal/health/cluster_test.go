@@ -32,7 +32,7 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 		{name: "an old epoch", change: func(n *node, _ *Monitor) { n.epochCreatedAt = time.Now().Add(-2*time.Hour - time.Second) }, says: "epoch 1 should have been replaced"},
 		{name: "a wrong clock", change: func(n *node, _ *Monitor) { n.clocks = members.ClockView{Offset: time.Hour, Clocks: 3, Agree: 1} }, says: "1h0m0s ahead", shared: true},
 		{name: "clocks that differ", change: func(n *node, _ *Monitor) { n.clocks = members.ClockView{Clocks: 3, Agree: 1} }, says: "clocks differ"},
-		{name: "a full disk", change: func(_ *node, m *Monitor) { m.config.Files.Unwritten.Note("journal", errors.New("no space")) }, says: "journal (no space)", shared: true},
+		{name: "a full disk", change: func(_ *node, m *Monitor) { m.config.Files.WriteFailures.Note("journal", errors.New("no space")) }, says: "journal (no space)", shared: true},
 		{name: "quarantine", change: func(n *node, _ *Monitor) { n.quarantine = map[string]string{"d": "1m", "b": "2m"} }, says: "invalid data: b, d"},
 		{name: "a failed member", change: func(n *node, _ *Monitor) {
 			n.members = changed(func(b *members.Member) { b.Status, b.Path = members.StatusFailed, "" })
@@ -41,7 +41,7 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 		{name: "a member that fails and is back", change: func(n *node, _ *Monitor) { n.members = changed(func(b *members.Member) { b.Flapping = true }) }, says: "flapping: b"},
 		{name: "a member behind", change: func(n *node, _ *Monitor) { n.members = changed(func(b *members.Member) { b.Epoch = 2 }) }, says: "not known to use epoch 1: b", silent: true},
 		{name: "a handler", change: func(n *node, _ *Monitor) {
-			n.found = []problems.Problem{{What: "handler 0 cannot run", Cause: "it is not executable", Next: "chmod +x", Severity: problems.Warning}}
+			n.foundProblems = []problems.Problem{{What: "handler 0 cannot run", Cause: "it is not executable", Next: "chmod +x", Severity: problems.Warning}}
 		}, says: "handler 0 cannot run", shared: true},
 	} {
 		runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
@@ -63,7 +63,7 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 func TestInfoOmitsProblemsThatOldClientsDerive(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		n.keeper = ""
-		n.found = []problems.Problem{{What: "the root is here", Next: "export it", Severity: problems.Advice}}
+		n.foundProblems = []problems.Problem{{What: "the root is here", Next: "export it", Severity: problems.Advice}}
 		n.remoteProblems = []problems.Problem{{Nodes: []string{"b"}, What: "its disk is full", Next: "free space", Severity: problems.Critical}}
 		if all := m.List(); len(all) != 3 || all[2].Severity != problems.Advice {
 			t.Errorf("the list is %+v", all)

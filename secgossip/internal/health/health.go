@@ -56,7 +56,7 @@ type Config struct {
 	// Suspicion returns memberlist's maximum suspicion timeout for a cluster of the given size.
 	Suspicion func(members int) time.Duration
 	// MissedEvents returns the events that this node should have delivered but did not.
-	MissedEvents func() []persist.Missed
+	MissedEvents func() []persist.MissedEvent
 
 	Clock        Clock
 	EpochCreated func() time.Time // returns the creation time of the primary epoch, or zero

@@ -33,7 +33,7 @@ type node struct {
 	peerStatus    transport.PeerStatus
 	endpoint      string // advertised address; default: a public address
 	calls         int
-	missedEvents  []persist.Missed
+	missedEvents  []persist.MissedEvent
 	authorities   []pki.Description
 
 	epochCreatedAt   time.Time // creation time of the epoch
@@ -42,7 +42,7 @@ type node struct {
 	clockOffset      time.Duration // how far the clock of b is ahead
 	members          []members.Member
 	quarantine       map[string]string
-	found            []problems.Problem
+	foundProblems    []problems.Problem
 	reportedProblems []problems.Problem
 	remoteProblems   []problems.Problem
 	joinedAt         time.Time // join time passed to Report
@@ -75,9 +75,9 @@ func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor))
 			Name: "a", Logger: logger, Now: time.Now, Files: persist.NewFiles(persist.Folder{Logger: logger}),
 			Trust: n, Roster: n, Revocations: n, LocalNode: n, Members: n, Transport: n,
 			Epoch: func() uint64 { return 1 }, RotateEvery: time.Hour, Suspicion: func(int) time.Duration { return 24 * time.Second },
-			MissedEvents: func() []persist.Missed { return n.missedEvents },
+			MissedEvents: func() []persist.MissedEvent { return n.missedEvents },
 			Clock:        n, EpochCreated: func() time.Time { return n.epochCreatedAt }, ActingKeeper: func() string { return n.keeper },
-			AgentProblems: func() []problems.Problem { return n.found }, Exchange: n,
+			AgentProblems: func() []problems.Problem { return n.foundProblems }, Exchange: n,
 			EpochUsedSince: func() time.Time { return n.epochUsed },
 		}))
 	})
@@ -146,7 +146,7 @@ func TestAuthoritiesThatExpireSoonAreNamed(t *testing.T) {
 func TestBanOlderThanTheIdentityCountsOnlyAfterARefusal(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		n.revocations = []*epochs.VerifiedRevocation{{Revocation: wire.Revocation{
-			Verb: wire.VerbBan, Keeper: "k\x1b", Issued: time.Now().Add(-time.Hour), Before: time.Now().Add(24 * 365 * time.Hour), Reason: "stolen\x1b",
+			Verb: wire.VerbBan, Keeper: "k\x1b", IssuedAt: time.Now().Add(-time.Hour), IssuedBefore: time.Now().Add(24 * 365 * time.Hour), Reason: "stolen\x1b",
 		}}}
 		if err := m.findRevoked(false); err != nil {
 			t.Errorf("before anybody refused it: %v", err)
@@ -167,9 +167,9 @@ func TestErrorNamesTheBanOrElseTheLatestRevocation(t *testing.T) {
 	now := time.Now()
 	own := &pki.Credential{Name: "a", NotBefore: now.Add(-24 * time.Hour)}
 	revoke := func(verb wire.Verb, keeper string, age time.Duration) *epochs.VerifiedRevocation {
-		r := wire.Revocation{Verb: verb, Keeper: keeper, Issued: now.Add(-age), Before: now.Add(-age)}
+		r := wire.Revocation{Verb: verb, Keeper: keeper, IssuedAt: now.Add(-age), IssuedBefore: now.Add(-age)}
 		if verb == wire.VerbBan {
-			r.Before = wire.Forever
+			r.IssuedBefore = wire.Forever
 		}
 		return &epochs.VerifiedRevocation{Revocation: r}
 	}
@@ -311,11 +311,11 @@ func TestProblemsAreLoggedOnceADayAndWhenTheyAreOver(t *testing.T) {
 func TestMissedEventsAreNamed(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		at := time.Date(2026, 12, 22, 11, 40, 0, 0, time.UTC)
-		n.missedEvents = []persist.Missed{{Name: "deploy", Principal: "alice", Count: 1, Issued: at}}
+		n.missedEvents = []persist.MissedEvent{{Name: "deploy", Principal: "alice", Count: 1, IssuedAt: at}}
 		m.expectProblem(t, "one", "1 event expired while this host was down or cut off: deploy by alice at 2026-12-22 11:40 UTC")
-		n.missedEvents = append(n.missedEvents, persist.Missed{Name: "tick", Principal: "memo", Count: 7, Issued: at})
+		n.missedEvents = append(n.missedEvents, persist.MissedEvent{Name: "tick", Principal: "memo", Count: 7, IssuedAt: at})
 		m.expectProblem(t, "more", "8 events expired while this host was down or cut off: 7 of tick, the last by memo at 2026-12-22 11:40 UTC; deploy by")
-		n.missedEvents = []persist.Missed{{Origin: "b", Count: 300}}
+		n.missedEvents = []persist.MissedEvent{{Origin: "b", Count: 300}}
 		m.expectProblem(t, "without names", "300 events missing that no member has any more, accepted by other hosts: 300 from b")
 		n.missedEvents = nil
 		m.expectProblem(t, "none", "")

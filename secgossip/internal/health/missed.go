@@ -16,9 +16,9 @@ func (m *Monitor) missedEvents() (all []problem) {
 		case one.Name == "":
 			lost, lostCount = append(lost, fmt.Sprintf("%d from %s", one.Count, one.Origin)), lostCount+one.Count
 		case one.Count == 1:
-			expired, expiredCount = append(expired, fmt.Sprintf("%s by %s at %s", one.Name, one.Principal, minuteText(one.Issued))), expiredCount+1
+			expired, expiredCount = append(expired, fmt.Sprintf("%s by %s at %s", one.Name, one.Principal, minuteText(one.IssuedAt))), expiredCount+1
 		default:
-			expired = append(expired, fmt.Sprintf("%d of %s, the last by %s at %s", one.Count, one.Name, one.Principal, minuteText(one.Issued)))
+			expired = append(expired, fmt.Sprintf("%d of %s, the last by %s at %s", one.Count, one.Name, one.Principal, minuteText(one.IssuedAt)))
 			expiredCount += one.Count
 		}
 	}

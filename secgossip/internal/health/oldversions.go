@@ -35,7 +35,7 @@ func (m *Monitor) StillAccepted() (keepers, by []string) {
 func (m *Monitor) olderThan(feature wire.Feature) (names []string) {
 	for _, member := range m.config.Members.All() {
 		p := m.config.Roster.Get(pki.Name(member.Name))
-		if p != nil && member.State != members.StateGone && member.Status != members.StatusEvicted && !p.Record.Version().Understands(feature) {
+		if p != nil && member.State != members.StateGone && member.Status != members.StatusEvicted && !p.Record.Version().HasFeature(feature) {
 			names = append(names, member.Name)
 		}
 	}

@@ -100,13 +100,13 @@ func (m *Monitor) findRevoked(refused bool) *ShutOut {
 func RevocationError(about []*epochs.VerifiedRevocation, own *pki.Credential, refused bool) *ShutOut {
 	issued := issuedAt(own)
 	all := slices.DeleteFunc(about, func(one *epochs.VerifiedRevocation) bool {
-		return !issued.Before(one.Before) || !refused && one.Issued.Before(issued)
+		return !issued.Before(one.IssuedBefore) || !refused && one.IssuedAt.Before(issued)
 	})
 	if len(all) == 0 {
 		return nil
 	}
 	one := slices.MaxFunc(all, func(a, b *epochs.VerifiedRevocation) int {
-		return cmp.Or(a.Before.Compare(b.Before), a.Issued.Compare(b.Issued)) // a ban has the latest cutoff time
+		return cmp.Or(a.IssuedBefore.Compare(b.IssuedBefore), a.IssuedAt.Compare(b.IssuedAt)) // a ban has the latest cutoff time
 	})
 	done, unban := "revoked", ""
 	switch one.Verb {
@@ -116,7 +116,7 @@ func RevocationError(about []*epochs.VerifiedRevocation, own *pki.Credential, re
 		done, unban = "banned", fmt.Sprintf("`keeper: secgossip unban %s` lifts the ban; then ", one.Name)
 	}
 	return &ShutOut{
-		message: fmt.Sprintf("this node was %s by keeper %s at %s (%s)", done, one.Keeper, minuteText(one.Issued), printableReason(one.Reason)),
+		message: fmt.Sprintf("this node was %s by keeper %s at %s (%s)", done, one.Keeper, minuteText(one.IssuedAt), printableReason(one.Reason)),
 		hint:    unban + reenrollHint(own),
 		cause:   pki.ErrRevoked,
 	}

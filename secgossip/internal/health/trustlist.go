@@ -69,7 +69,7 @@ func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) 
 		}
 	}
 	for _, one := range records.Identities {
-		if one.EndedBy != m.config.Trust.ListMark() || !one.Since().After(marked) || !slices.Contains(own, one.Signer) {
+		if one.EndedBy != m.config.Trust.ListMark() || !one.FirstSeenAt().After(marked) || !slices.Contains(own, one.Signer) {
 			continue
 		}
 		isRepeated := slices.ContainsFunc(records.Identities, func(other firstseen.Identity) bool {
@@ -93,7 +93,7 @@ func (m *Monitor) endedEvictions(records firstseen.Records) (names []string) {
 				return false
 			}
 			c, err := m.config.Trust.ReadVerified(node.Credential)
-			return err == nil && one.Revokes(&node, issuedAt(c)) && m.config.Trust.CheckRevoked(c.Kind, c.Name, c.SigningKey, c.NotBefore) == nil
+			return err == nil && one.RevokesIdentity(&node, issuedAt(c)) && m.config.Trust.CheckRevoked(c.Kind, c.Name, c.SigningKey, c.NotBefore) == nil
 		})
 		if name := "the eviction of " + string(one.Name); isBack && one.Verb != wire.VerbUnban && !slices.Contains(names, name) {
 			names = append(names, name)

@@ -54,7 +54,7 @@ const (
 // outgoing message.
 func (c *Checker) recordStates(messages []guard.Message, own bool) {
 	for _, m := range messages {
-		name, isLocal := pki.Name(m.Node), m.From == string(c.config.Name)
+		name, isLocal := pki.Name(m.Node), m.Sender == string(c.config.Name)
 		if name == c.config.Name || !c.suspects.recordState(name, m, isLocal) {
 			continue
 		}

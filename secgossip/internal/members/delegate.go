@@ -32,7 +32,7 @@ func (l *List) NotifyLeave(m *memberlist.Node) {
 	case p == nil: // forgotten to make room for a new node
 	case l.states.copyState(m.Name).isEvicted:
 		l.states.set(m.Name, StatusFailed) // ReportEvictions has notified the observer
-	case p.Record.Leaving:
+	case p.Record.IsLeaving:
 		l.recordStatus("member-leave", StatusLeft, m)
 	default:
 		l.recordStatus("member-failed", StatusFailed, m)

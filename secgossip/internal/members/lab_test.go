@@ -89,7 +89,7 @@ func (l lab) record(name pki.Name, sequence uint64, leaving bool) {
 
 // recordWithKey gives a node a new record and a signing key.
 func (l lab) recordWithKey(name pki.Name, sequence uint64, leaving bool, key ed25519.PublicKey) {
-	peer := &guard.Peer{Name: name, Credential: &pki.Credential{SigningKey: key}, Record: wire.Record{Sequence: sequence, Leaving: leaving}}
+	peer := &guard.Peer{Name: name, Credential: &pki.Credential{SigningKey: key}, Record: wire.Record{Sequence: sequence, IsLeaving: leaving}}
 	l.world.mu.Lock()
 	l.world.records[name] = peer
 	l.world.mu.Unlock()

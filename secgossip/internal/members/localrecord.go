@@ -135,7 +135,7 @@ func (r *LocalRecord) Run(ctx context.Context) {
 func (r *LocalRecord) isOutdated() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.record.Sequence <= r.sequenceFloor || r.record.Leaving != r.IsLeaving() || r.record.Boot != r.boot ||
+	return r.record.Sequence <= r.sequenceFloor || r.record.IsLeaving != r.IsLeaving() || r.record.Boot != r.boot ||
 		!slices.Equal(r.record.Endpoints, r.endpoints) || !bytes.Equal(r.record.Credential, r.credential)
 }
 
@@ -278,7 +278,7 @@ func (r *LocalRecord) signNextRecord(above uint64, now time.Time) (wire.Record, 
 		Boot:       r.boot,
 		Endpoints:  r.endpoints,
 		Credential: r.credential,
-		Leaving:    r.IsLeaving(),
+		IsLeaving:  r.IsLeaving(),
 	}
 	raw, err := wire.SignRecord(r.config.SigningKey, r.config.Cluster, record)
 	if err != nil {
@@ -288,8 +288,8 @@ func (r *LocalRecord) signNextRecord(above uint64, now time.Time) (wire.Record, 
 	return record, nil
 }
 
-// Current returns the signed record in force.
-func (r *LocalRecord) Current() []byte {
+// SignedRecord returns the signed record in force.
+func (r *LocalRecord) SignedRecord() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.raw

@@ -40,13 +40,13 @@ func TestRefusedRecordIsNeverInForce(t *testing.T) {
 	r, c, _ := newTestRecord(t, "203.0.113.1:7946")
 	refused := injectRefusals(r)
 	open(t, r)
-	before := r.Current()
+	before := r.SignedRecord()
 	r.config.Now = func() time.Time { return time.Now().Add(2 * 366 * 24 * time.Hour) }
 	refused.Store(true)
 	if err := r.Renew([]byte{2}); err == nil {
 		t.Fatal("a record was accepted that the roster refuses")
 	}
-	if !bytes.Equal(r.Current(), before) {
+	if !bytes.Equal(r.SignedRecord(), before) {
 		t.Error("the refused record is in force")
 	}
 	r.config.Now = time.Now

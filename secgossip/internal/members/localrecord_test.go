@@ -186,11 +186,11 @@ func TestOtherAddressesAreAnnounced(t *testing.T) {
 func TestSequenceThatCannotBeSignedIsNotKept(t *testing.T) {
 	r, _, _ := newTestRecord(t, "203.0.113.1:7946")
 	open(t, r)
-	before := r.Current()
+	before := r.SignedRecord()
 	if err := r.publishAbove(math.MaxInt64); err == nil {
 		t.Fatal("a sequence that is too large was signed")
 	}
-	if !bytes.Equal(r.Current(), before) {
+	if !bytes.Equal(r.SignedRecord(), before) {
 		t.Error("the record in force is another one")
 	}
 	if err := r.publishAbove(0); err != nil {
@@ -272,7 +272,7 @@ func TestRecordsAfterLeaveKeepTheLeavingFlag(t *testing.T) {
 	if err := r.publishAbove(0); err != nil {
 		t.Fatal(err)
 	}
-	if !c.record.Leaving {
+	if !c.record.IsLeaving {
 		t.Error("a node that left says that it is there")
 	}
 }

@@ -62,7 +62,7 @@ func (l *List) expectAbsentLocked(p *guard.Peer) {
 	if one.isMember() || isRemoved || p.Name == l.config.Name || l.config.Roster.IsRevoked(p) {
 		return
 	}
-	if p.Record.Version().Understands(wire.LeaveMessages) && l.Understand(wire.LeaveMessages) {
+	if p.Record.Version().HasFeature(wire.LeaveMessages) && l.Understand(wire.LeaveMessages) {
 		l.states.expectMember(string(p.Name))
 	}
 }
@@ -76,7 +76,7 @@ func (l *List) presence(p *guard.Peer) (status Status, state State, since time.T
 		return "", "", time.Time{}
 	case l.config.Roster.IsRevoked(p):
 		status = StatusEvicted // even if memberlist still reports it as alive
-	case one.status == StatusAlive && p.Record.Leaving:
+	case one.status == StatusAlive && p.Record.IsLeaving:
 		status = StatusLeaving
 	case one.status == StatusAlive && l.states.isSuspect(string(p.Name)):
 		status = StatusSuspect
@@ -84,7 +84,7 @@ func (l *List) presence(p *guard.Peer) (status Status, state State, since time.T
 		status = StatusAlive
 	case one.isGone:
 		return StatusLeft, StateGone, one.changedAt
-	case p.Record.Leaving, one.status == StatusLeft: // StatusLeft here means a new record, but no rejoin yet
+	case p.Record.IsLeaving, one.status == StatusLeft: // StatusLeft here means a new record, but no rejoin yet
 		if since = one.changedAt; one.status == "" {
 			since = l.signedAt(p.Record, one.changedAt)
 		}
@@ -128,7 +128,7 @@ func (l *List) reportOverdue(p *guard.Peer) {
 // also counts as gone, because only its record is known here.
 func (l *List) isGone(name pki.Name) bool {
 	one, p := l.states.copyState(string(name)), l.config.Roster.Get(name)
-	return one.isGone || !one.isMember() && p != nil && p.Record.Leaving
+	return one.isGone || !one.isMember() && p != nil && p.Record.IsLeaving
 }
 
 // isExpected reports whether a node is a member that has neither left for good nor been removed. The member

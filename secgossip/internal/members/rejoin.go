@@ -25,7 +25,7 @@ type Finder struct {
 	reach   func(address string) error // runs a memberlist push/pull with the node at address
 
 	formerAddresses []netip.AddrPort // addresses from saved records that were not admitted; see sampleFormerAddresses
-	tries           chan struct{}    // semaphore for concurrent join attempts
+	attemptSlots    chan struct{}    // semaphore for concurrent join attempts
 	tasks           sync.WaitGroup   // tracks the join attempts
 
 	saveMu            sync.Mutex // held while the files are written
@@ -73,7 +73,7 @@ const (
 
 // NewFinder returns a Finder without saved members. Call LoadIssuers and Load to restore them.
 func NewFinder(members *List, trust Trust, reach func(address string) error) *Finder {
-	return &Finder{config: &members.config, members: members, trust: trust, reach: reach, tries: make(chan struct{}, maxTries)}
+	return &Finder{config: &members.config, members: members, trust: trust, reach: reach, attemptSlots: make(chan struct{}, maxTries)}
 }
 
 // Run rejoins the cluster of an earlier run and then periodically tries absent nodes, until ctx ends. It
@@ -129,7 +129,7 @@ func (f *Finder) rejoinKnownNodes(ctx context.Context) {
 			return
 		}
 		select {
-		case f.tries <- struct{}{}:
+		case f.attemptSlots <- struct{}{}:
 			f.startTry(func() bool { return f.tryToReach(p) }, reached)
 		case <-reached:
 			return
@@ -149,7 +149,7 @@ func (f *Finder) rejoinKnownNodes(ctx context.Context) {
 // tryIfFree calls reach in a goroutine, unless maxTries attempts are already running.
 func (f *Finder) tryIfFree(reach func() bool) {
 	select {
-	case f.tries <- struct{}{}:
+	case f.attemptSlots <- struct{}{}:
 		f.startTry(reach, nil)
 	default:
 	}
@@ -159,7 +159,7 @@ func (f *Finder) tryIfFree(reach func() bool) {
 // tries.
 func (f *Finder) startTry(reach func() bool, reached chan<- struct{}) {
 	f.tasks.Go(func() {
-		defer func() { <-f.tries }()
+		defer func() { <-f.attemptSlots }()
 		if !f.config.LocalNode.IsLeaving() && reach() && reached != nil {
 			reached <- struct{}{}
 		}
@@ -202,7 +202,7 @@ func (f *Finder) absentNodes() []*guard.Peer {
 		status := f.members.Status(p.Name)
 		switch {
 		case p.Name == f.config.Name, status == StatusAlive, status == StatusLeft:
-		case !p.Record.Leaving:
+		case !p.Record.IsLeaving:
 			absent = append(absent, p)
 		case status == "" && f.isAlone():
 			left = append(left, p)

@@ -124,7 +124,7 @@ func TestNodesThatLeftAreTriedLastAndOnlyWhenAlone(t *testing.T) {
 	f, c := newTestFinder("", "failed", "left", "unmet", "gone")
 	c.setStatus("failed", StatusFailed)
 	c.setStatus("left", StatusLeft)
-	c.nodes[4].Record.Leaving = true // saved as leaving in an earlier run
+	c.nodes[4].Record.IsLeaving = true // saved as leaving in an earlier run
 	names := func() (names []pki.Name) {
 		for _, p := range f.absentNodes() {
 			names = append(names, p.Name)

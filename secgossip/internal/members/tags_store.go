@@ -203,5 +203,5 @@ func (o *TagStore) announceTags() {
 	}
 }
 
-// Current returns the effective tags. The caller must not modify the map.
-func (o *TagStore) Current() map[string]string { return *o.effectiveTags.Load() }
+// CurrentTags returns the effective tags. The caller must not modify the map.
+func (o *TagStore) CurrentTags() map[string]string { return *o.effectiveTags.Load() }

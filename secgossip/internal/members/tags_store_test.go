@@ -34,14 +34,14 @@ func TestClientChangesSurviveNewSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]string{"role": "web", "rack": "3"}
-	if got := o.Current(); !maps.Equal(got, want) || announcements != 2 {
+	if got := o.CurrentTags(); !maps.Equal(got, want) || announcements != 2 {
 		t.Errorf("got %v, want %v; %d announcements, want 2", got, want, announcements)
 	}
 	o = newTestTags(folder, settings, &announcements)
 	if err := o.Load(); err != nil {
 		t.Fatal(err)
 	}
-	if got := o.Current(); !maps.Equal(got, want) {
+	if got := o.CurrentTags(); !maps.Equal(got, want) {
 		t.Errorf("after a restart: got %v, want %v", got, want)
 	}
 	// Setting a deleted tag restores it.
@@ -66,7 +66,7 @@ func TestChangesOutsideTheirLimitsChangeNothing(t *testing.T) {
 			t.Errorf("%s: got %v, %v", name, tags, err)
 		}
 	}
-	if got := o.Current(); !maps.Equal(got, settings) || announcements != 0 {
+	if got := o.CurrentTags(); !maps.Equal(got, settings) || announcements != 0 {
 		t.Errorf("got %v; %d announcements", got, announcements)
 	}
 }
@@ -81,7 +81,7 @@ func TestChangesThatNoLongerFitTheSettingsAreDropped(t *testing.T) {
 	if err := o.Load(); err != nil {
 		t.Fatal(err)
 	}
-	if got := o.Current(); !maps.Equal(got, settings) {
+	if got := o.CurrentTags(); !maps.Equal(got, settings) {
 		t.Errorf("got %v, want those of the settings", got)
 	}
 }
@@ -99,7 +99,7 @@ func TestTagsOfSettingsAndClientsShareOneLimit(t *testing.T) {
 	if err := o.SetSettings(map[string]string{"a": long, "c": long[:MaxTagsSize/2-14]}); !errors.Is(err, ErrTags) {
 		t.Errorf("by the settings: got %v, want ErrRefused", err)
 	}
-	if got, want := o.Current(), map[string]string{"a": long, "b": "short"}; !maps.Equal(got, want) || announcements != 1 {
+	if got, want := o.CurrentTags(), map[string]string{"a": long, "b": "short"}; !maps.Equal(got, want) || announcements != 1 {
 		t.Errorf("got %d tags, want %d; %d announcements, want 1", len(got), len(want), announcements)
 	}
 }
@@ -117,7 +117,7 @@ func TestTagsAreCopiedFromAndToCallers(t *testing.T) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 	got["zone"] = "changed"
-	if got := o.Current()["zone"]; got != "1" {
+	if got := o.CurrentTags()["zone"]; got != "1" {
 		t.Errorf("the tag is %q, want 1", got)
 	}
 }

@@ -10,10 +10,10 @@ import (
 )
 
 func TestFeatureForAllWaitsForTheLastMember(t *testing.T) {
-	second := wire.Feature{Since: 2, NeedsAllMembers: true, Name: "x"}
+	second := wire.Feature{MinMinor: 2, NeedsAllMembers: true, Name: "x"}
 	all := Versions{"a": {Minor: 2}, "b": {Minor: 0}, "d": {Minor: 1}, "e": {Minor: 0}}
 	least, who := all.LowestVersion()
-	if least.Protocol() != "1.0" || least.Understands(second) || !slices.Equal(who, []string{"b", "e"}) {
+	if least.Protocol() != "1.0" || least.HasFeature(second) || !slices.Equal(who, []string{"b", "e"}) {
 		t.Errorf("the least version is %s, of %q; want 1.0, of b and e", least.Protocol(), who)
 	}
 	if got := all.HeldBack([]wire.Feature{second}); got["not available because of b, d, e (older version): x"] != "upgrade secgossip on b, d, e" {
@@ -53,7 +53,7 @@ func TestGoneMembersDoNotLowerTheLeastVersion(t *testing.T) {
 // A member that left receives the missed events when it returns, so its version counts. An evicted member
 // does not count.
 func TestFeatureForAllWaitsForThoseThatLeft(t *testing.T) {
-	newest := wire.Feature{Since: wire.Minor, NeedsAllMembers: true, Name: "x"}
+	newest := wire.Feature{MinMinor: wire.Minor, NeedsAllMembers: true, Name: "x"}
 	inLab(t, func(t *testing.T, l lab) {
 		for _, p := range l.world.Peers() {
 			p.Record.Boot = wire.NewBootNonce([8]byte{1}, wire.Version{Minor: wire.Minor})

@@ -8,10 +8,10 @@ import (
 )
 
 // Files writes the state files of a running node. It skips a write if the file already has the content, and
-// records each failure in Unwritten. Callers must not save the same file concurrently.
+// records each failure in WriteFailures. Callers must not save the same file concurrently.
 type Files struct {
-	Folder    Folder
-	Unwritten *Unwritten
+	Folder        Folder
+	WriteFailures *WriteFailures
 
 	digests sync.Map // SHA-256 of the content, by file name; nil after a failed write
 }
@@ -26,7 +26,7 @@ const (
 
 // NewFiles returns the Files of a folder.
 func NewFiles(folder Folder) *Files {
-	return &Files{Folder: folder, Unwritten: NewUnwritten(folder.Logger)}
+	return &Files{Folder: folder, WriteFailures: NewWriteFailures(folder.Logger)}
 }
 
 // Load is like Folder.Load. Save then skips the content that Load has read.
@@ -53,7 +53,7 @@ func (f *Files) Save(name string, content []byte, err error) error {
 	if err != nil {
 		f.digests.Store(name, nil)
 	}
-	f.Unwritten.Note(name, err)
+	f.WriteFailures.Note(name, err)
 	return err
 }
 
@@ -63,7 +63,7 @@ func (f *Files) Remove(name string) error {
 	if err == nil {
 		f.digests.Delete(name)
 	}
-	f.Unwritten.Note(name, err)
+	f.WriteFailures.Note(name, err)
 	return err
 }
 
@@ -74,7 +74,7 @@ func (f *Files) IsInUse(name string) bool {
 }
 
 // Run calls save every SaveEvery, and once more when ctx ends. Other files are written at once when they
-// change. While such a file is in Unwritten, Run calls its function in retries every RetryEvery.
+// change. While such a file is in WriteFailures, Run calls its function in retries every RetryEvery.
 func (f *Files) Run(ctx context.Context, save func(), retries map[string]func()) {
 	defer save()
 	saveTicks, retryTicks := time.Tick(SaveEvery), time.Tick(RetryEvery)
@@ -86,7 +86,7 @@ func (f *Files) Run(ctx context.Context, save func(), retries map[string]func())
 			save()
 		case <-retryTicks:
 			for name, retry := range retries {
-				if f.Unwritten.Has(name) {
+				if f.WriteFailures.Has(name) {
 					retry()
 				}
 			}

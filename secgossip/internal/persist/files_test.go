@@ -34,14 +34,14 @@ func TestUnchangedContentIsNotWrittenAgain(t *testing.T) {
 
 func TestFailedWriteIsRepeatedWithTheSameContent(t *testing.T) {
 	files := NewFiles(Folder{Path: filepath.Join(t.TempDir(), "state"), Logger: slog.New(slog.DiscardHandler)})
-	if err := files.Save("a", []byte("new"), nil); err == nil || !files.Unwritten.Has("a") {
-		t.Fatalf("without a folder: got %v and %q, want an error for a", err, files.Unwritten.List())
+	if err := files.Save("a", []byte("new"), nil); err == nil || !files.WriteFailures.Has("a") {
+		t.Fatalf("without a folder: got %v and %q, want an error for a", err, files.WriteFailures.List())
 	}
 	if err := os.Mkdir(files.Folder.Path, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := files.Save("a", []byte("new"), nil); err != nil || files.Unwritten.Has("a") {
-		t.Errorf("with a folder: got %v and %q, want no error", err, files.Unwritten.List())
+	if err := files.Save("a", []byte("new"), nil); err != nil || files.WriteFailures.Has("a") {
+		t.Errorf("with a folder: got %v and %q, want no error", err, files.WriteFailures.List())
 	}
 	if got, err := files.Folder.Read("a", 3); string(got) != "new" {
 		t.Errorf("got %q, %v, want %q", got, err, "new")

@@ -3,7 +3,7 @@
 //
 // A [Folder] holds small checksummed files that are replaced atomically. A [Journal] appends an entry for
 // each accepted event, so that no event is accepted twice. [Clocks] holds the Lamport clocks. [Files] writes
-// the state that has changed, and [Unwritten] tracks the files whose last write failed.
+// the state that has changed, and [WriteFailures] tracks the files whose last write failed.
 package persist
 
 import (

@@ -55,8 +55,8 @@ type Journal struct {
 
 // storedEntry holds the key of an event and its expiry in Unix milliseconds.
 type storedEntry struct {
-	key     Key
-	expires int64
+	key       Key
+	expiresAt int64
 }
 
 // Key identifies an event uniquely across all clients.
@@ -137,7 +137,7 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 func (j *Journal) beginLocked(now time.Time) { j.completeSince, j.isNew = now, true }
 
 // DamageError returns the damage that OpenJournal found in the file, or nil. Damage does not allow replays,
-// because Since then returns the startup time.
+// because StartTime then returns the startup time.
 func (j *Journal) DamageError() error { return j.damageErr }
 
 // OnWrite sets a function that is called with the result of each later write.
@@ -147,10 +147,10 @@ func (j *Journal) OnWrite(noted func(error)) {
 	j.onWrite = noted
 }
 
-// Since returns the time since which the journal contains all accepted events, or the zero time if none can
+// StartTime returns the time since which the journal contains all accepted events, or the zero time if none can
 // be missing. At that time the journal was new, damaged or emptied. The result is adjusted if now shows that
 // the host's clock was set after startup.
-func (j *Journal) Since(now time.Time) time.Time {
+func (j *Journal) StartTime(now time.Time) time.Time {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.followClockLocked(now)
@@ -161,7 +161,7 @@ func (j *Journal) Since(now time.Time) time.Time {
 // startup time, because the journal has all events of this run.
 func (j *Journal) followClockLocked(now time.Time) {
 	j.completeSince = j.loadedSince
-	if start := now.Add(-j.clock.elapsed()); j.isNew || j.loadedSince.After(start) {
+	if start := now.Add(-j.clock.elapsedTime()); j.isNew || j.loadedSince.After(start) {
 		j.completeSince = start
 	}
 }
@@ -175,8 +175,8 @@ func (j *Journal) Accept(key Key, expires, now time.Time) (bool, error) {
 
 // Entry holds the key and the expiry of an event.
 type Entry struct {
-	Key     Key
-	Expires time.Time
+	Key       Key
+	ExpiresAt time.Time
 }
 
 // CheckFresh reports for each event whether it would be accepted now. It returns an error if the journal has
@@ -193,7 +193,7 @@ func (j *Journal) freshLocked(entries []Entry, now time.Time) (fresh []bool, bat
 	for i, e := range entries {
 		_, twice := batch[e.Key]
 		if !j.hasLocked(e.Key) && !twice {
-			fresh[i], batch[e.Key] = true, e.Expires.UnixMilli()
+			fresh[i], batch[e.Key] = true, e.ExpiresAt.UnixMilli()
 		}
 	}
 	if len(batch) > 0 && len(j.acceptedEvents)+len(batch) > maxJournal {
@@ -217,7 +217,7 @@ func (j *Journal) Remember(entries []Entry) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, e := range entries {
-		j.acceptedEvents[e.Key] = e.Expires.UnixMilli()
+		j.acceptedEvents[e.Key] = e.ExpiresAt.UnixMilli()
 	}
 }
 
@@ -231,7 +231,7 @@ func (j *Journal) acceptEntries(entries []Entry, now time.Time, sync func(*os.Fi
 	var content []byte
 	for i, e := range entries {
 		if fresh[i] {
-			content = appendEntry(content, e.Key, e.Expires)
+			content = appendEntry(content, e.Key, e.ExpiresAt)
 		}
 	}
 	if j.file != nil {
@@ -271,7 +271,7 @@ func (j *Journal) expiredLocked() map[Key]int64 {
 		j.expiredEvents = make(map[Key]int64, len(j.unindexedEvents))
 	}
 	for _, e := range j.unindexedEvents {
-		j.expiredEvents[e.key] = e.expires
+		j.expiredEvents[e.key] = e.expiresAt
 	}
 	j.unindexedEvents = nil
 	trim(j.expiredEvents, maxJournal)
@@ -313,7 +313,7 @@ func (j *Journal) Expire(now time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.followClockLocked(now)
-	if j.clock.elapsed() >= maxEventLife {
+	if j.clock.elapsedTime() >= maxEventLife {
 		j.expiredEvents, j.unindexedEvents = nil, nil
 	}
 	if since := now.Sub(j.lastScan); len(j.acceptedEvents) == 0 || since >= 0 && since < expireEvery {

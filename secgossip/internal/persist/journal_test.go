@@ -89,7 +89,7 @@ func TestJournalThatBeganWithTheClockAheadFollowsTheClock(t *testing.T) {
 			time.Sleep(time.Minute)
 			for _, ahead := range []time.Duration{0, 2 * time.Hour, -time.Hour, 0} {
 				j.Expire(journalNow.Add(ahead + time.Minute))
-				if got, want := j.Since(journalNow.Add(ahead+time.Minute)), journalNow.Add(ahead); start == 0 && !got.Equal(want) || got.After(want) {
+				if got, want := j.StartTime(journalNow.Add(ahead+time.Minute)), journalNow.Add(ahead); start == 0 && !got.Equal(want) || got.After(want) {
 					t.Errorf("start %d, the clock %v ahead: complete since %v, want %v", start, ahead, got, want)
 				}
 			}
@@ -634,7 +634,7 @@ func TestJournalKnowsItsBeginningAfterASuspension(t *testing.T) {
 	j := openTestJournal(t, "", journalNow)
 	const night = 8 * time.Hour
 	j.clock.suspendedAtOpen -= night
-	if since := j.Since(journalNow.Add(night)); since.After(journalNow) {
+	if since := j.StartTime(journalNow.Add(night)); since.After(journalNow) {
 		t.Errorf("it is complete since %v, and began at %v", since, journalNow)
 	}
 }

@@ -57,7 +57,7 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 			// AcceptLogged.
 		case !ok:
 			// The event of a damaged entry is unknown, so all events from before this run must be rejected.
-			// See Since.
+			// See StartTime.
 			j.beginLocked(now)
 			damaged++
 		case expires.Equal(neverExpires):

@@ -167,8 +167,8 @@ func listOf(r wire.HealthReport, now time.Time) (list []Problem) {
 			Since: now.Add(-time.Duration(p.Seconds) * time.Second),
 		})
 	}
-	if r.Omitted > 0 {
-		list = append(list, Problem{Nodes: nodes, What: fmt.Sprintf("%d more problems", r.Omitted), Next: "`secgossip status` shows them", Severity: Warning, Kind: Other, Since: now})
+	if r.OmittedCount > 0 {
+		list = append(list, Problem{Nodes: nodes, What: fmt.Sprintf("%d more problems", r.OmittedCount), Next: "`secgossip status` shows them", Severity: Warning, Kind: Other, Since: now})
 	}
 	return list
 }

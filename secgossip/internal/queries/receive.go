@@ -158,7 +158,7 @@ func (x *Exchange) handleQuery(raw []byte) {
 // Threat C05: a replayed query is never accepted twice. After a loss of the journal, queries that are older
 // than the new journal are rejected.
 func (x *Exchange) acceptQuery(raw []byte, query Query) error {
-	if query.Issued.Before(x.journal.Since(x.config.Now()).Add(-pki.Tolerance)) {
+	if query.Issued.Before(x.journal.StartTime(x.config.Now()).Add(-pki.Tolerance)) {
 		return &refusal{"query is older than the journal of this node, so it may be a replay; ask again", persist.ErrStale}
 	}
 	h := &acceptedQuery{query: query, isForThisNode: query.For(string(x.config.Name), x.config.Members.OwnTags())}

@@ -94,7 +94,7 @@ func (x *Exchange) Delay(id ID, busy bool) error {
 
 // understandsReasons reports whether a node supports replies that explain a missing answer.
 func understandsReasons(p *guard.Peer) bool {
-	return p != nil && p.Record.Version().Understands(wire.ReplyReasons)
+	return p != nil && p.Record.Version().HasFeature(wire.ReplyReasons)
 }
 
 // Open returns a query that this node may still answer. The error is ErrNoQuery.
@@ -122,7 +122,7 @@ func (x *Exchange) concludeQuery(id ID, kind reply.Kind, payload []byte) error {
 	}
 	h.isAnswered = true
 	x.mu.Unlock()
-	if kind.Explains() && !understandsReasons(x.config.Roster.Get(pki.Name(h.query.Origin))) {
+	if kind.IsExplanation() && !understandsReasons(x.config.Roster.Get(pki.Name(h.query.Origin))) {
 		kind, payload = reply.Nothing, nil
 	}
 	x.sendOwnReply(h, kind, payload)
@@ -221,7 +221,7 @@ func (x *Exchange) sendByPacket(h *acceptedQuery, raw []byte, relays int) {
 // offerReply asks the origin to fetch a long reply in packets. It does nothing if the origin's version cannot
 // do that.
 func (x *Exchange) offerReply(origin *guard.Peer, out *outgoingReply) {
-	if !origin.Record.Version().Understands(wire.PayloadParts) {
+	if !origin.Record.Version().HasFeature(wire.PayloadParts) {
 		return
 	}
 	digest := sha256.Sum256(out.raw)

@@ -16,7 +16,7 @@ func (p *planner) chooseByTime() error {
 	members := make(map[pki.Name]*node)
 	for _, n := range p.nodes {
 		counts := p.trust.CheckListed(n.credential) == nil || n.EndedBy != pki.ListMark{} && p.isCurrent(n.EndedBy)
-		wasKnown := !n.Since().After(p.Since) && n.End.Add(pki.ReturnTime).After(p.Since) && n.Name != p.Name
+		wasKnown := !n.FirstSeenAt().After(p.Since) && n.End.Add(pki.ReturnTime).After(p.Since) && n.Name != p.Name
 		if counts && !p.trust.HasEnded(n.credential.SigningKey) && (wasKnown || p.isInvitedSince(n)) {
 			members[n.Name] = n // a later node replaces an earlier node with the same name
 		}
@@ -74,7 +74,7 @@ func (p *planner) findNamed(text string) (*node, error) {
 			return n, nil
 		}
 		found = append(found, n)
-		choices = append(choices, fmt.Sprintf("%s=%s (known here since %s)", name, key[:16], formatTime(n.Since())))
+		choices = append(choices, fmt.Sprintf("%s=%s (known here since %s)", name, key[:16], formatTime(n.FirstSeenAt())))
 	}
 	switch len(found) {
 	case 0:
@@ -105,7 +105,7 @@ func (p *planner) findEvictions(members map[pki.Name]*node) {
 		keeper := members[one.Keeper]
 		isByMember := keeper != nil && keeper.Key == one.KeeperKey
 		isByRoot := one.Keeper != p.Name && p.trust.IsRootKey(one.Signer)
-		isOld := !one.Since().After(p.Since)
+		isOld := !one.FirstSeenAt().After(p.Since)
 		if !p.isCurrent(one.EndedBy) || !isOld && (!isByMember && !isByRoot || p.records.IsRepetition(i)) {
 			continue
 		}
@@ -115,7 +115,7 @@ func (p *planner) findEvictions(members map[pki.Name]*node) {
 		p.evictions = append(p.evictions, one)
 	}
 	for _, n := range p.nodes {
-		if i := slices.IndexFunc(p.evictions, func(r firstseen.Revocation) bool { return r.Revokes(&n.Identity, n.issueTime()) }); i >= 0 {
+		if i := slices.IndexFunc(p.evictions, func(r firstseen.Revocation) bool { return r.RevokesIdentity(&n.Identity, n.issueTime()) }); i >= 0 {
 			n.eviction = &p.evictions[i]
 		}
 	}

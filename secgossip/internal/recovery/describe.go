@@ -12,7 +12,7 @@ import (
 // describe puts the nodes that stay on the list, and collects the identities and bans that the list invalidates.
 func (p *planner) describe() {
 	for _, n := range p.nodes {
-		one := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.Since(), IsKeeper: n.isKeeper()}
+		one := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.FirstSeenAt(), IsKeeper: n.isKeeper()}
 		if n.isStaying {
 			p.Plan.Stay = append(p.Plan.Stay, one)
 			p.List.Nodes = append(p.List.Nodes, pki.NodeEntry(n.Name, n.credential.SigningKey))
@@ -23,9 +23,9 @@ func (p *planner) describe() {
 	}
 	for _, one := range p.records.Identities {
 		stays := one.EndedBy == pki.ListMark{} && !p.EndsClients
-		isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool { return r.Revokes(&one, one.Since()) })
+		isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool { return r.RevokesIdentity(&one, one.FirstSeenAt()) })
 		if one.Kind == pki.KindClient && p.isCurrent(one.EndedBy) && one.End.After(p.now) && !stays && !isEvicted {
-			p.Ended = append(p.Ended, Identity{Kind: one.Kind, Name: one.Name, Key: one.Key, Since: one.Since()})
+			p.Ended = append(p.Ended, Identity{Kind: one.Kind, Name: one.Name, Key: one.Key, Since: one.FirstSeenAt()})
 		}
 	}
 	for _, r := range p.evictions {
@@ -43,14 +43,14 @@ func (p *planner) describe() {
 // before the theft.
 func (p *planner) endReason(n *node) string {
 	isStolen := slices.Contains(p.List.Ended, pki.KeyEntry(n.credential.SigningKey))
-	switch isNew := n.Since().After(p.Since); {
+	switch isNew := n.FirstSeenAt().After(p.Since); {
 	case isStolen, !p.isCurrent(n.EndedBy):
 		return ""
 	case p.Since.IsZero() && n.eviction == nil && n.End.Add(pki.ReturnTime).After(p.now):
 		return "not named"
 	case p.Since.IsZero():
 		return ""
-	case n.wasMember && n.eviction.Since().After(p.Since):
+	case n.wasMember && n.eviction.FirstSeenAt().After(p.Since):
 		return "evicted by " + string(n.eviction.Keeper)
 	case isNew && p.stayingNode(n.Name) != nil:
 		return "new; the " + string(n.Name) + " from before stays"

@@ -20,7 +20,7 @@ func (p *planner) endStolen() error {
 	if stolen == nil && len(issuers) == 0 {
 		return fmt.Errorf("%w: this host knows no node %s", ErrTheft, p.Name)
 	}
-	eviction := wire.Revocation{Subject: wire.Subject{Kind: wire.KindNode, Name: string(p.Name)}, Verb: wire.VerbEvict, Before: p.now}
+	eviction := wire.Revocation{Subject: wire.Subject{Kind: wire.KindNode, Name: string(p.Name)}, Verb: wire.VerbEvict, IssuedBefore: p.now}
 	if stolen != nil {
 		p.IsCorrection = p.trust.HasEnded(stolen.credential.SigningKey)
 		p.List.Ended = append(p.List.Ended, pki.KeyEntry(stolen.credential.SigningKey))
@@ -29,7 +29,7 @@ func (p *planner) endStolen() error {
 		p.IsCorrection = !slices.ContainsFunc(issuers, func(one pki.Description) bool { return !p.trust.HasEnded(one.Key) })
 	}
 	if p.IsCorrection {
-		eviction.Before = p.trust.MarkedSince() // a later host may have the same name
+		eviction.IssuedBefore = p.trust.MarkedSince() // a later host may have the same name
 	}
 	p.EndsClients, p.Evictions = !p.IsCorrection, append(p.Evictions, eviction)
 	return nil
@@ -42,7 +42,7 @@ func (p *planner) findStolen() (stolen *node) {
 	for _, n := range p.nodes {
 		switch {
 		case n.Name != p.Name:
-		case stolen == nil, !n.Since().After(p.Since):
+		case stolen == nil, !n.FirstSeenAt().After(p.Since):
 			stolen = n
 		case p.Since.IsZero() && !isNameKept && p.trust.CheckListed(stolen.credential) != nil && p.trust.CheckListed(n.credential) == nil:
 			stolen = n
@@ -74,7 +74,7 @@ func (p *planner) endIssuers() {
 		if n.eviction != nil && n.wasKeeperAt(p.Since) && !n.isStaying && !isKnown && n.Name != p.Name {
 			p.Evictions = append(p.Evictions, wire.Revocation{
 				Subject: wire.Subject{Kind: wire.KindNode, Name: string(n.Name), Key: n.Key}, Verb: wire.VerbEvict,
-				Before: time.UnixMilli(min(n.eviction.Before, p.now.UnixMilli())),
+				IssuedBefore: time.UnixMilli(min(n.eviction.IssuedBefore, p.now.UnixMilli())),
 			})
 		}
 	}
@@ -85,7 +85,7 @@ func (n *node) isSignedByOwn(issuer pki.Description) bool {
 	return issuer.Name == n.Name && cose.KeyIDOf(issuer.Key) == n.credential.Signer()
 }
 
-func (n *node) wasKeeperAt(then time.Time) bool { return n.isKeeper() && !n.Since().After(then) }
+func (n *node) wasKeeperAt(then time.Time) bool { return n.isKeeper() && !n.FirstSeenAt().After(then) }
 
 // keepsIssuer reports whether an issuing key stays valid. It can trust the date of the issuer, because the
 // root key has signed that date.
@@ -100,7 +100,7 @@ func (p *planner) keepsIssuer(issuer pki.Description, all []pki.Description) boo
 		}
 	}
 	isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool {
-		return r.Kind == pki.KindNode && r.Name == issuer.Name && issued.UnixMilli() < r.Before
+		return r.Kind == pki.KindNode && r.Name == issuer.Name && issued.UnixMilli() < r.IssuedBefore
 	})
 	isNew := !p.Since.IsZero() && issued.After(p.Since) || p.IsCorrection && !issued.Before(p.trust.MarkedSince())
 	return isNew && !isEvicted

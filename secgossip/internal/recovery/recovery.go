@@ -89,8 +89,8 @@ func NewPlan(theft Theft, trust *pki.Trust, records firstseen.Records, now time.
 		return nil, fmt.Errorf("%w: name either a time or the nodes that stay", ErrTheft)
 	case theft.Since.After(now):
 		return nil, fmt.Errorf("%w: %s is in the future", ErrTheft, formatTime(theft.Since))
-	case !theft.Since.IsZero() && theft.Since.Before(records.Began):
-		return nil, fmt.Errorf("%w: this host has records only since %s", ErrNoRecords, formatTime(records.Began.Add(time.Second)))
+	case !theft.Since.IsZero() && theft.Since.Before(records.StartedAt):
+		return nil, fmt.Errorf("%w: this host has records only since %s", ErrNoRecords, formatTime(records.StartedAt.Add(time.Second)))
 	}
 	for _, one := range records.Identities {
 		if credential, err := trust.ReadVerified(one.Credential); err == nil {

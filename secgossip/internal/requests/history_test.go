@@ -13,7 +13,7 @@ import (
 
 // readHistory fetches the whole log of another member and passes it to take.
 func (n *node) readHistory(t *testing.T, from *node, take func(items [][]byte, expired bool) error) error {
-	request := wire.HistoryRequest{Since: time.Now(), Summary: wire.Summary{To: [8]byte{0xff}}}
+	request := wire.HistoryRequest{StartTime: time.Now(), Summary: wire.Summary{LastOrigin: [8]byte{0xff}}}
 	return n.Service.History(t.Context(), from.peer, request, take)
 }
 

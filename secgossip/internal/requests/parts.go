@@ -99,7 +99,7 @@ func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]by
 		if first < 0 {
 			break
 		}
-		ask := wire.PartsRequest{Digest: digest, First: uint16(first), Bitmap: got.missingFrom(first)}
+		ask := wire.PartsRequest{Digest: digest, FirstPart: uint16(first), Bitmap: got.missingFrom(first)}
 		_ = d.config.Transport.Send(from, wire.PacketPartsRequest, ask.Append(nil)) // the loop retries
 		took, came, err := got.receiveParts(ctx, coming, first, within)
 		if err != nil {
@@ -205,16 +205,16 @@ func (d *Service) answerParts(from *guard.Peer, _ wire.PacketType, payload []byt
 }
 
 func (d *Service) sendParts(to *guard.Peer, ask wire.PartsRequest) {
-	part := wire.Part{DigestPrefix: [8]byte(ask.Digest[:]), Number: ask.First}
+	part := wire.Part{DigestPrefix: [8]byte(ask.Digest[:]), Number: ask.FirstPart}
 	content := d.config.Payload(ask.Digest)
 	if content == nil {
 		_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
 		return
 	}
 	for i := range partsAtOnce {
-		at := (int(ask.First) + i) * wire.PartSize
+		at := (int(ask.FirstPart) + i) * wire.PartSize
 		if ask.Bitmap&(1<<i) != 0 && at < len(content) {
-			part.Number = ask.First + uint16(i)
+			part.Number = ask.FirstPart + uint16(i)
 			part.Content = content[at:min(at+wire.PartSize, len(content))]
 			_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
 		}

@@ -50,7 +50,7 @@ func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 	if !d.config.Transport.CanDial(from) {
 		patience = 0
 	}
-	if from.Record.Version().Understands(wire.PayloadParts) {
+	if from.Record.Version().HasFeature(wire.PayloadParts) {
 		select {
 		case <-dialled:
 		case <-ctx.Done():

@@ -22,7 +22,7 @@ import (
 // document is complete. It must not import any package of this module.
 
 type document struct {
-	Why       string         `json:"why"`
+	Reason    string         `json:"why"`
 	Sender    sideParameters `json:"sender"`
 	Receiver  sideParameters `json:"receiver"`
 	Datagrams []struct {
@@ -172,7 +172,7 @@ func TestDocumentIsEnoughToOpenTheVectors(t *testing.T) {
 			for i, d := range v.Datagrams {
 				kind, payload, drop := r.open(d.Datagram)
 				if drop != d.Outcome || !bytes.Equal(payload, d.Payload) {
-					t.Errorf("datagram %d (%s): got %s with %x, want %s with %x", i, v.Why, drop, payload, d.Outcome, d.Payload)
+					t.Errorf("datagram %d (%s): got %s with %x, want %s with %x", i, v.Reason, drop, payload, d.Outcome, d.Payload)
 				}
 				if drop != "accepted" {
 					continue

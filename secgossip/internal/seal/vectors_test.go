@@ -23,7 +23,7 @@ var update = flag.Bool("update", false, "write the vectors in testdata anew")
 // A vector is a file in testdata, for authors of other implementations. It contains the parameters of sender
 // and receiver, and a sequence of datagrams with their expected results. See testdata/README.md.
 type vector struct {
-	Why       string `json:"why"`
+	Reason    string `json:"why"`
 	Sender    side   `json:"sender"`
 	Receiver  side   `json:"receiver"`
 	Datagrams []step `json:"datagrams"`
@@ -46,7 +46,7 @@ type side struct {
 	Hint      hexBytes `json:"hint"`
 }
 
-// A step is one datagram with the values from which it was sealed. The field Why of the vector describes any
+// A step is one datagram with the values from which it was sealed. The field Reason of the vector describes any
 // later modification.
 type step struct {
 	Type       byte     `json:"type"`
@@ -149,7 +149,7 @@ func (s scenario) vector() vector {
 		s.receiver(&receiver)
 	}
 	return vector{
-		Why:       s.purpose,
+		Reason:    s.purpose,
 		Sender:    sender.side(sender.alice.privateKey, sender.bob.publicKey),
 		Receiver:  receiver.side(receiver.bob.privateKey, receiver.alice.publicKey),
 		Datagrams: s.steps(sender.asSender()),
@@ -326,7 +326,7 @@ func TestVectors(t *testing.T) {
 		v := s.vector()
 		path := filepath.Join("testdata", s.name+".json")
 		files[path] = true
-		if v.fails() {
+		if v.isInvalid() {
 			failures++
 		}
 		written, err := json.MarshalIndent(v, "", "\t")
@@ -366,7 +366,7 @@ func TestVectors(t *testing.T) {
 	}
 }
 
-func (v vector) fails() bool {
+func (v vector) isInvalid() bool {
 	for _, s := range v.Datagrams {
 		if s.Outcome != Accepted.String() {
 			return true

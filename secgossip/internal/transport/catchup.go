@@ -66,7 +66,7 @@ func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) er
 // stateMessage returns the encoded epoch state of this node.
 func (t *Transport) stateMessage() []byte {
 	state := t.config.Ledger.State()
-	state.SealedCount = t.sessions.sealedCount(state.Primary)
+	state.SealedCount = t.sessions.sealedCount(state.PrimaryEpoch)
 	return wire.Ack(state).Append(nil)
 }
 

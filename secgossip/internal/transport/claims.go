@@ -27,7 +27,7 @@ type claimsSync struct {
 func (t *Transport) syncClaims(conn net.Conn, theirs wire.Hello) *claimsSync {
 	s := &claimsSync{Transport: t, conn: conn, split: len(wire.Claims{}.Digest)}
 	understand := func(f wire.Feature) bool {
-		return helloVersion(theirs).Understands(f) && versionOf(t.config.Party.Boot).Understands(f)
+		return helloVersion(theirs).HasFeature(f) && versionOf(t.config.Party.Boot).HasFeature(f)
 	}
 	if s.isEnabled = theirs.Purpose == wire.PurposeGossip && understand(wire.SignedClaims); s.isEnabled {
 		claims := t.checker.Claims()

@@ -11,7 +11,7 @@ import (
 func TestRemovalsGoOnlyToMembersThatUnderstandLeaveMessages(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		for minor, want := range map[uint8]bool{wire.SignedClaims.Since - 1: false, wire.LeaveMessages.Since - 1: false, wire.LeaveMessages.Since: true} {
+		for minor, want := range map[uint8]bool{wire.SignedClaims.MinMinor - 1: false, wire.LeaveMessages.MinMinor - 1: false, wire.LeaveMessages.MinMinor: true} {
 			record := b.signRecord(func(r *wire.Record) { r.Boot = wire.NewBootNonce([8]byte{}, wire.Version{Minor: minor}) })
 			s := a.syncClaims(nil, wire.Hello{Purpose: wire.PurposeGossip, Record: record})
 			if got := len(s.removals) > 0; got != want {

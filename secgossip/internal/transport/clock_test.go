@@ -18,7 +18,7 @@ func TestSyncExchangesSealedCountsAndClocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		// Node a has sealed at least the gossip packet.
-		if got := b.PeerStatus(b.peerOf(a)); got.State.Primary != 1 || got.State.SealedCount < 1 || got.State.SealedCount != a.SealedCount(1) || got.ClockOffset != -wrong {
+		if got := b.PeerStatus(b.peerOf(a)); got.State.PrimaryEpoch != 1 || got.State.SealedCount < 1 || got.State.SealedCount != a.SealedCount(1) || got.ClockOffset != -wrong {
 			t.Errorf("b knows of a %+v, want %d sealed and a clock %v behind", got, a.SealedCount(1), wrong)
 		}
 		if got := a.PeerStatus(a.peerOf(b)); got.State != state || state.SealedCount != b.SealedCount(1) || got.ClockOffset != wrong || got.StateTime.IsZero() {

@@ -81,7 +81,7 @@ func (t *Transport) CanDial(peer *guard.Peer) bool {
 }
 
 func (t *Transport) supportsForwarding(p *session) bool {
-	return versionOf(t.config.Party.Boot).Understands(wire.Forwarding) && p.peer.Load().Record.Version().Understands(wire.Forwarding)
+	return versionOf(t.config.Party.Boot).HasFeature(wire.Forwarding) && p.peer.Load().Record.Version().HasFeature(wire.Forwarding)
 }
 
 // forward seals a packet for a peer and asks other members to forward it. It returns false if the packet
@@ -99,7 +99,7 @@ func (t *Transport) forward(p *session, packet wire.FallbackPacket) bool {
 	if err != nil {
 		return false
 	}
-	payload := wire.Forward{To: wire.OriginHint(p.party.Key), Datagram: datagram}.Append(nil)
+	payload := wire.Forward{Receiver: wire.OriginHint(p.party.Key), Datagram: datagram}.Append(nil)
 	for _, by := range forwarders {
 		t.sendDirectly(by, wire.PacketForward, payload)
 	}
@@ -151,10 +151,10 @@ func (t *Transport) handleForward(from *guard.Peer, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if forward.To == wire.OriginHint(t.config.Party.Key) {
+	if forward.Receiver == wire.OriginHint(t.config.Party.Key) {
 		return t.openForwarded(from, forward.Datagram)
 	}
-	to := t.config.Roster.GetByKeyHint(forward.To)
+	to := t.config.Roster.GetByKeyHint(forward.Receiver)
 	if to == nil || !t.forwardRate.Allow(from.Name, t.now()) {
 		return nil
 	}

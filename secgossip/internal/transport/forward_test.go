@@ -20,7 +20,7 @@ func TestFewPacketsAreForwardedForOneMember(t *testing.T) {
 			t.Helper()
 			datagram := must(seals.Seal(nil, kind, payload))(t)
 			change(datagram)
-			if err := a.Send(a.peerOf(b), wire.PacketForward, wire.Forward{To: to, Datagram: datagram}.Append(nil)); err != nil {
+			if err := a.Send(a.peerOf(b), wire.PacketForward, wire.Forward{Receiver: to, Datagram: datagram}.Append(nil)); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()
@@ -35,7 +35,7 @@ func TestFewPacketsAreForwardedForOneMember(t *testing.T) {
 			"one for nobody":              {func() { forward(nobody, wire.PacketReceipt, receipt, nothing) }, 0},
 			"one that was changed":        {func() { forward(toD, wire.PacketReceipt, receipt, func(d []byte) { d[len(d)-1]++ }) }, 0},
 			"a question about direct ways": {func() {
-				forward(toD, wire.PacketForward, wire.Forward{To: toD, Datagram: make([]byte, wire.MinDatagram)}.Append(nil), nothing)
+				forward(toD, wire.PacketForward, wire.Forward{Receiver: toD, Datagram: make([]byte, wire.MinDatagram)}.Append(nil), nothing)
 			}, 0},
 			"packets without end": {func() {
 				for range 2 * maxForwardsPerSecond {

@@ -80,7 +80,7 @@ func (t *Transport) wallClockDrift() time.Duration {
 
 // recheckAllPaths requests a check of every path, because a suspended host may resume in another network.
 func (t *Transport) recheckAllPaths() {
-	for _, p := range t.sessions.all() {
+	for _, p := range t.sessions.allSessions() {
 		p.path.requestCheck()
 	}
 }
@@ -88,11 +88,11 @@ func (t *Transport) recheckAllPaths() {
 // checkPaths sends the challenges that are due on new, failing and blocked paths. If turn is true, it also
 // checks the working path with the oldest check, and reports whether it did.
 func (t *Transport) checkPaths(turn bool) (took bool) {
-	type working struct {
+	type workingPath struct {
 		*session
 		checked time.Duration
 	}
-	var waiting []working
+	var waiting []workingPath
 	sent, starved := 0, t.IsStarved(t.now())
 	for _, p := range t.usedPaths.pathsInUse(t.now()) {
 		if p.isCutOff.Load() {
@@ -101,7 +101,7 @@ func (t *Transport) checkPaths(turn bool) (took bool) {
 		switch due, checked := p.path.isChallengeDue(t.now(), starved); {
 		case !due:
 		case checked > 0:
-			waiting = append(waiting, working{p, checked})
+			waiting = append(waiting, workingPath{p, checked})
 		case sent < maxChallengesPerSecond && t.sendChallenge(p):
 			sent++
 		}
@@ -109,8 +109,8 @@ func (t *Transport) checkPaths(turn bool) (took bool) {
 	if !turn {
 		return false
 	}
-	slices.SortFunc(waiting, func(a, b working) int { return cmp.Compare(b.checked, a.checked) })
-	return slices.ContainsFunc(waiting, func(w working) bool { return t.sendChallenge(w.session) })
+	slices.SortFunc(waiting, func(a, b workingPath) int { return cmp.Compare(b.checked, a.checked) })
+	return slices.ContainsFunc(waiting, func(w workingPath) bool { return t.sendChallenge(w.session) })
 }
 
 // sendChallenge sends the next challenge to a peer, always by UDP. It returns false if there is no key or no

@@ -26,9 +26,9 @@ type PacketConn = interface {
 
 // Host is the Network that uses the sockets of the operating system.
 type Host struct {
-	// From is the source address for a dial that gets no answer from the default source address. See
+	// SourceAddr is the source address for a dial that gets no answer from the default source address. See
 	// sockets.DialFrom.
-	From netip.Addr
+	SourceAddr netip.Addr
 }
 
 // receiveBuffer is the requested size of the kernel's UDP receive buffer in bytes. It holds about 1,800 full
@@ -51,5 +51,5 @@ func (Host) Listen(addr netip.AddrPort) (net.Listener, error) { return sockets.L
 
 // Dial opens a TCP connection.
 func (h Host) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
-	return sockets.DialFrom(ctx, h.From, addr)
+	return sockets.DialFrom(ctx, h.SourceAddr, addr)
 }

@@ -52,7 +52,7 @@ type path struct {
 	isConfirmed   bool      // a response arrived since the path was reset or blocked
 	lastUse       time.Time
 	lastChallenge time.Time
-	tries         int                  // challenges since the last response
+	attempts      int                  // challenges since the last response
 	challenges    [pathTries]challenge // ring buffer of the latest challenges
 	nextIndex     int                  // next index in challenges
 }
@@ -73,14 +73,16 @@ func (p *path) resetPath() {
 }
 
 // resetTriesLocked discards the open challenges. Later responses to them are ignored.
-func (p *path) resetTriesLocked() { p.tries, p.nextIndex, p.challenges = 0, 0, [pathTries]challenge{} }
+func (p *path) resetTriesLocked() {
+	p.attempts, p.nextIndex, p.challenges = 0, 0, [pathTries]challenge{}
+}
 
 // useForPacket records that a packet is being sent, and reports whether UDP is blocked. If the path was idle,
 // an interrupted check starts again.
 func (p *path) useForPacket(now time.Time) (blocked bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if now.Sub(p.lastUse) > pathIdleTimeout && p.tries > 0 {
+	if now.Sub(p.lastUse) > pathIdleTimeout && p.attempts > 0 {
 		p.isConfirmed, p.lastChallenge = false, time.Time{}
 		p.resetTriesLocked()
 	}
@@ -99,7 +101,7 @@ func (p *path) isUsed(now time.Time) bool {
 func (p *path) requestCheck() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.isUDPBlocked && p.tries == 0 {
+	if !p.isUDPBlocked && p.attempts == 0 {
 		p.lastChallenge = time.Time{}
 	}
 }
@@ -121,8 +123,8 @@ func (p *path) block() {
 func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if starved && !p.isUDPBlocked && p.tries >= fallbackAnswerTry {
-		p.tries = 1 // responses to the stored challenges still count
+	if starved && !p.isUDPBlocked && p.attempts >= fallbackAnswerTry {
+		p.attempts = 1 // responses to the stored challenges still count
 	}
 	ago, wait := now.Sub(p.lastChallenge), time.Duration(0)
 	switch {
@@ -130,9 +132,9 @@ func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked ti
 		return false, 0
 	case p.isUDPBlocked:
 		wait = blockedRetryInterval
-	case p.tries > 0 && starved:
+	case p.attempts > 0 && starved:
 		wait = starvedChallengeInterval
-	case p.tries > 0:
+	case p.attempts > 0:
 		wait = challengeInterval
 	case p.isConfirmed && !p.lastChallenge.IsZero():
 		return ago >= pathCheckInterval-challengeInterval/2, ago
@@ -142,7 +144,7 @@ func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked ti
 	if ago < wait-challengeInterval/2 {
 		return false, 0
 	}
-	if p.tries >= pathTries {
+	if p.attempts >= pathTries {
 		p.isUDPBlocked, p.isConfirmed = true, false
 	}
 	return true, 0
@@ -152,11 +154,11 @@ func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked ti
 func (p *path) nextChallenge(now time.Time, token [8]byte, endpoints []netip.AddrPort) (wire.Challenge, netip.AddrPort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at := endpoints[p.tries%len(endpoints)]
+	at := endpoints[p.attempts%len(endpoints)]
 	p.challenges[p.nextIndex] = challenge{token, at, now}
 	p.nextIndex = (p.nextIndex + 1) % pathTries
-	c := wire.Challenge{Token: token, Try: uint8(min(p.tries, 255))}
-	p.tries++
+	c := wire.Challenge{Token: token, Try: uint8(min(p.attempts, 255))}
+	p.attempts++
 	p.lastChallenge = now
 	return c, at
 }

@@ -46,13 +46,13 @@ func (p *session) isPortOpen() bool {
 	if refused := p.port.refusedAt.Load(); refused != 0 && p.lastPacket.Load() > refused {
 		return false
 	}
-	return p.port.hasAccepted.Load() || !p.peer.Load().Record.Version().Understands(wire.PortCheck)
+	return p.port.hasAccepted.Load() || !p.peer.Load().Record.Version().HasFeature(wire.PortCheck)
 }
 
 // startPortCheck starts the port check of a peer, unless this run of the peer was checked before.
 func (t *Transport) startPortCheck(peer *guard.Peer) {
 	p := t.sessions.get(peer.Name)
-	if p == nil || peer.Record.Leaving || !peer.Record.Version().Understands(wire.PortCheck) || p.port.isChecked.Swap(true) {
+	if p == nil || peer.Record.IsLeaving || !peer.Record.Version().HasFeature(wire.PortCheck) || p.port.isChecked.Swap(true) {
 		return
 	}
 	t.startBackground(func() {

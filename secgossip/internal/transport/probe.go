@@ -151,7 +151,7 @@ func (t *Transport) handleReport(from *guard.Peer, payload []byte) error {
 	}
 	t.probes.updateProbe(report.Token, from, func(pending *probe) {
 		pending.once.Do(func() {
-			pending.result.From, pending.result.Routes = report.From, report.Routes
+			pending.result.From, pending.result.Routes = report.SourceAddr, report.Routes
 			for i, outcome := range report.DialResults[:min(len(report.DialResults), len(pending.result.Endpoints))] {
 				pending.result.Endpoints[i].DialResult = outcome
 			}
@@ -190,7 +190,7 @@ func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 	}
 	report := wire.Report{Token: question.Token, DialResults: make([]wire.DialResult, len(from.Record.Endpoints))}
 	if source := p.source.Load(); source != nil {
-		report.From = *source
+		report.SourceAddr = *source
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, probeTimeout)
 	defer cancel()
@@ -253,7 +253,7 @@ func (t *Transport) dialBack(ctx context.Context, name pki.Name, at netip.AddrPo
 
 // routeTo returns the route from this node to the node with the given key hint.
 func (t *Transport) routeTo(hint [8]byte) wire.Route {
-	all := t.sessions.all()
+	all := t.sessions.allSessions()
 	i := slices.IndexFunc(all, func(p *session) bool { return wire.OriginHint(p.party.Key) == hint })
 	if i < 0 {
 		return wire.RouteUnknown

@@ -24,7 +24,7 @@ var errReplaced = errors.New("its name was issued to another key")
 // sendRefusalProof sends a refusal and its proof to a peer whose hello was read. It sends nothing unless err
 // means that the peer is no longer a member.
 func (t *Transport) sendRefusalProof(conn *tls.Conn, peer pki.Identity, hello wire.Hello, err error) {
-	if !helloVersion(hello).Understands(wire.RefusalProof) {
+	if !helloVersion(hello).HasFeature(wire.RefusalProof) {
 		return
 	}
 	var issuers, revocations, records [][]byte
@@ -146,7 +146,7 @@ func (t *Transport) handleRejection(conn *tls.Conn, member pki.Identity, err err
 // sendsRefusalProofs reports whether a member's version sends a proof to nodes that are no longer members.
 func (t *Transport) sendsRefusalProofs(member pki.Name) bool {
 	peer := t.config.Roster.Get(member)
-	return peer != nil && peer.Record.Version().Understands(wire.RefusalProof)
+	return peer != nil && peer.Record.Version().HasFeature(wire.RefusalProof)
 }
 
 // isRecordReplaced reports whether the roster has rejected a peer's record because a newer node has the same

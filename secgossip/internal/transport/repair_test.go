@@ -69,7 +69,7 @@ func TestStreamThatRepairsIsClosedAfterwards(t *testing.T) {
 
 // Threat C10: a member sends a malformed summary, or malformed or oversized events.
 func TestRepairThatDoesNotParseEndsTheStream(t *testing.T) {
-	whole := must(wire.Summary{To: [8]byte{0xff}}.AppendFull(nil))(t)
+	whole := must(wire.Summary{LastOrigin: [8]byte{0xff}}.AppendFull(nil))(t)
 	for name, body := range map[string]struct{ summary, repair []byte }{
 		"half a summary":   {whole[:15], nil},
 		"an empty event":   {whole, []byte{0, 0}},

@@ -50,7 +50,7 @@ func (t *Transport) syncWithAll() {
 	var syncs sync.WaitGroup
 	defer syncs.Wait()
 	slots := make(chan struct{}, maxResumeSyncs)
-	all := t.sessions.all()
+	all := t.sessions.allSessions()
 	for _, i := range rand.Perm(len(all)) {
 		p := all[i]
 		if p.isCutOff.Load() || p.lastPacket.Load() == 0 {

@@ -56,7 +56,7 @@ func (s *sessions) dropRetiredLocked() {
 
 // allWithRetiredLocked returns the active and the retired sessions.
 func (s *sessions) allWithRetiredLocked() []*session {
-	all := s.all()
+	all := s.allSessions()
 	for _, p := range s.retiredSessions {
 		all = append(all, p)
 	}

@@ -246,10 +246,10 @@ func TestLeaveIsAcceptedOnlyWithTheLeaversRecord(t *testing.T) {
 		a.gossip(b, deadBy("b", "b"))
 		b.wantNoEffect("before d left")
 
-		d.publishRecord(func(r *wire.Record) { r.Leaving = true })
+		d.publishRecord(func(r *wire.Record) { r.IsLeaving = true })
 		a.addPeers(d)
 		a.gossip(b, deadBy("d", "d"))
-		if got := len(b.takeDelivered()); got != 1 || !b.peerOf(d).Record.Leaving {
+		if got := len(b.takeDelivered()); got != 1 || !b.peerOf(d).Record.IsLeaving {
 			t.Errorf("%d packets were delivered, want the leave", got)
 		}
 		// After d has returned, the old leave is ignored.

@@ -85,14 +85,14 @@ func (p *session) recordState(state State) {
 			break
 		}
 	}
-	if state.Primary > p.epoch.Load() {
-		p.epoch.Store(state.Primary)
+	if state.PrimaryEpoch > p.epoch.Load() {
+		p.epoch.Store(state.PrimaryEpoch)
 	}
 }
 
 // isNewerThan reports whether s is a later state of a node than before. Epoch numbers only increase.
 func (s State) isNewerThan(before State) bool {
-	return cmp.Or(cmp.Compare(s.Primary, before.Primary), cmp.Compare(s.Highest, before.Highest), cmp.Compare(s.Lowest, before.Lowest), cmp.Compare(s.SealedCount, before.SealedCount)) > 0
+	return cmp.Or(cmp.Compare(s.PrimaryEpoch, before.PrimaryEpoch), cmp.Compare(s.HighestEpoch, before.HighestEpoch), cmp.Compare(s.LowestEpoch, before.LowestEpoch), cmp.Compare(s.SealedCount, before.SealedCount)) > 0
 }
 
 // updateRecord stores a newer record of the peer. If the record lists other endpoints, the peer has moved.

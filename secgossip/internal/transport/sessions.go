@@ -57,8 +57,8 @@ func (s *sessions) get(name pki.Name) *session {
 	return s.peers[name]
 }
 
-// all returns every session, in random order.
-func (s *sessions) all() []*session {
+// allSessions returns every session, in random order.
+func (s *sessions) allSessions() []*session {
 	s.peersMu.RLock()
 	defer s.peersMu.RUnlock()
 	return slices.AppendSeq(make([]*session, 0, len(s.peers)), maps.Values(s.peers))
@@ -143,7 +143,7 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 			continue
 		}
 		s.epochs[number] = secret
-		for _, p := range s.all() {
+		for _, p := range s.allSessions() {
 			s.deriveKeysLocked(p, number)
 		}
 	}
@@ -151,14 +151,14 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 		s.runs.removeRunsBefore(numbers[0])
 	}
 	s.primaryEpoch = primary
-	for _, p := range s.all() {
+	for _, p := range s.allSessions() {
 		// A copy of the peer has run. Its epochs may be removed now, so try again to derive keys for the
 		// current record.
 		if removed && p.isCopy() {
 			s.setPeerLocked(p.peer.Load())
 		}
 	}
-	for _, p := range s.all() {
+	for _, p := range s.allSessions() {
 		p.primarySender.Store(p.senders[primary])
 	}
 	return removed
@@ -225,7 +225,7 @@ func (s *sessions) dropLocked(p *session) {
 func (s *sessions) cutOffRevoked() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, p := range s.all() {
+	for _, p := range s.allSessions() {
 		s.cutOffOrReadmitLocked(p)
 	}
 }

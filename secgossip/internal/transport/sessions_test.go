@@ -199,7 +199,7 @@ func TestOneRunOfAPeerKeepsOneSender(t *testing.T) {
 				b.publishRecord(func(*wire.Record) {})
 				a.addPeers(b)
 			},
-			"a leave":          func() { b.publishRecord(func(r *wire.Record) { r.Leaving = true }); a.addPeers(b) },
+			"a leave":          func() { b.publishRecord(func(r *wire.Record) { r.IsLeaving = true }); a.addPeers(b) },
 			"the record again": func() { a.addPeers(b) },
 			"another epoch":    func() { a.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{2}}) },
 			"the same epochs":  func() { a.SetEpochs(1, map[uint64]seal.EpochSecret{1: c.epoch, 2: epochSecret{2}}) },

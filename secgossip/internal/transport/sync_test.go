@@ -101,7 +101,7 @@ func TestSyncFetchesMissingEpochsInEitherDirection(t *testing.T) {
 			if open := counted.openCount.Load(); open != 0 || len(from.openConns.conns) != 0 {
 				t.Errorf("%s dials: %d connections are open after the sync, %d counted", dialler, open, len(from.openConns.conns))
 			}
-			if err != nil || state != (State{Lowest: 1, Highest: 2, Primary: 1}) {
+			if err != nil || state != (State{LowestEpoch: 1, HighestEpoch: 2, PrimaryEpoch: 1}) {
 				t.Errorf("%s dials: %+v, %v", dialler, state, err)
 			}
 			if handed := b.ledger.servedSecrets; len(handed) != 1 || !bytes.Equal(handed[0], make([]byte, 32)) {
@@ -155,7 +155,7 @@ func TestEpochThePeerHasDroppedIsNoError(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		a.ledger.wantedSecrets = []wire.SecretRequest{{Number: 7}}
-		if state, err := a.Sync(t.Context(), b.address()); err != nil || state != (State{Lowest: 1, Highest: 1, Primary: 1}) {
+		if state, err := a.Sync(t.Context(), b.address()); err != nil || state != (State{LowestEpoch: 1, HighestEpoch: 1, PrimaryEpoch: 1}) {
 			t.Errorf("%+v, %v", state, err)
 		}
 	})

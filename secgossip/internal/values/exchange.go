@@ -185,7 +185,7 @@ func (x *Exchange) compare(ctx context.Context) bool {
 	return errors.Join(errs...) == nil
 }
 
-func storesValues(member *guard.Peer) bool { return member.Record.Version().Understands(wire.Values) }
+func storesValues(member *guard.Peer) bool { return member.Record.Version().HasFeature(wire.Values) }
 
 // pickMembers returns up to count random live members that store values.
 func (x *Exchange) pickMembers(count int) []*guard.Peer {

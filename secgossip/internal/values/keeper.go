@@ -38,10 +38,10 @@ var (
 
 // Result is the answer of a keeper to a request.
 type Result struct {
-	Present *Value // the value that is stored after the request
-	Former  *Value // the value that the request has replaced; nil if there was none
+	CurrentValue *Value // the value that is stored after the request
+	FormerValue  *Value // the value that the request has replaced; nil if there was none
 
-	// IsAccepted is false if Present has a higher number than the request. The client then signs a new request.
+	// IsAccepted is false if CurrentValue has a higher number than the request. The client then signs a new request.
 	IsAccepted bool
 }
 
@@ -95,13 +95,13 @@ func (x *Exchange) askKeeper(ctx context.Context, keeper *guard.Peer, request []
 		return Result{}, true, errors.New("malformed answer")
 	}
 	present := items[len(items)-2:]
-	if result.Present, err = Verify(x.config.Trust, present[0], present[1], x.config.Now()); err != nil {
+	if result.CurrentValue, err = Verify(x.config.Trust, present[0], present[1], x.config.Now()); err != nil {
 		return Result{}, true, err
 	}
 	if len(items) == 4 {
-		result.Former, _ = Verify(x.config.Trust, items[0], items[1], x.config.Now()) // it is only shown to the client
+		result.FormerValue, _ = Verify(x.config.Trust, items[0], items[1], x.config.Now()) // it is only shown to the client
 	}
-	result.IsAccepted = result.Present.ID == req.ID
+	result.IsAccepted = result.CurrentValue.ID == req.ID
 	x.applyChanges(x.config.Store.merge(present, x.config.Now())...)
 	return result, true, nil
 }
@@ -122,7 +122,7 @@ func (x *Exchange) serveRequest(conn net.Conn, request []byte) error {
 		}
 		return wire.WriteFrame(conn, wire.FrameRefusal, body)
 	}
-	return writeValues(conn, slices.DeleteFunc([]*Value{result.Former, result.Present}, func(v *Value) bool { return v == nil })...)
+	return writeValues(conn, slices.DeleteFunc([]*Value{result.FormerValue, result.CurrentValue}, func(v *Value) bool { return v == nil })...)
 }
 
 // IsKeeper reports whether this node may sign values.
@@ -141,7 +141,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	x.compare(ctx)
 	now, stored := x.config.Now(), x.config.Store.Get(req.Name)
 	if stored != nil && stored.ID == req.ID {
-		return Result{Present: stored, IsAccepted: true}, nil
+		return Result{CurrentValue: stored, IsAccepted: true}, nil
 	}
 	// The client's clock may be ahead of this clock, and the Lamport time ahead of the client's clock.
 	if req.Number > uint64(now.Add(2*pki.Tolerance).UnixMilli()) && (stored == nil || req.Number > stored.Number+1) {
@@ -156,25 +156,25 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 		return Result{}, fmt.Errorf("%w: %w", err, ErrNotSet)
 	}
 	if stored != nil && stored.Number >= v.Number { // the id decides only between keepers that cannot reach each other
-		return Result{Present: stored}, nil
+		return Result{CurrentValue: stored}, nil
 	}
 	former, isStored, err := x.config.Store.addOwnValue(v)
 	if err != nil {
 		return Result{}, fmt.Errorf("%w: %w", err, ErrNotSet)
 	}
 	if !isStored {
-		return Result{Present: former, IsAccepted: former.ID == req.ID}, nil
+		return Result{CurrentValue: former, IsAccepted: former.ID == req.ID}, nil
 	}
 	x.applyChanges(change{v, former})
 	x.markCurrent()
 	x.compare(ctx)
-	return Result{Present: v, Former: former, IsAccepted: true}, nil
+	return Result{CurrentValue: v, FormerValue: former, IsAccepted: true}, nil
 }
 
 // signValue signs a value with the key of this node. It fails if other hosts would refuse the value, for example because
 // this node is not a keeper or was evicted.
 func (x *Exchange) signValue(v wire.Value, issued time.Time) (*Value, error) {
-	v.Keeper, v.Issued = string(x.config.Name), issued
+	v.Keeper, v.IssuedAt = string(x.config.Name), issued
 	raw, err := wire.SignValue(x.config.SigningKey, x.config.Trust.Cluster(), v)
 	if err != nil {
 		return nil, err
@@ -201,8 +201,8 @@ func (x *Exchange) renewSignatures() {
 			continue
 		}
 		issued := now
-		if !issued.After(v.Issued) {
-			issued = v.Issued.Add(time.Millisecond) // only a later signature replaces the stored signature
+		if !issued.After(v.IssuedAt) {
+			issued = v.IssuedAt.Add(time.Millisecond) // only a later signature replaces the stored signature
 		}
 		renewed, err := x.signValue(v.Value, issued)
 		isStored := false

@@ -38,10 +38,10 @@ func Verify(trust *pki.Trust, raw, credential []byte, now time.Time) (*Value, er
 	if err != nil {
 		return nil, err
 	}
-	if latest := now.Add(maxAhead); signed.Issued.After(latest) || signed.Number > uint64(latest.UnixMilli()) {
+	if latest := now.Add(maxAhead); signed.IssuedAt.After(latest) || signed.Number > uint64(latest.UnixMilli()) {
 		return nil, fmt.Errorf("the time or the number of the value is more than %v ahead", maxAhead)
 	}
-	keeper, err := trust.VerifyFormer(credential, signed.Issued)
+	keeper, err := trust.VerifyFormer(credential, signed.IssuedAt)
 	if err != nil {
 		return nil, fmt.Errorf("keeper of the value: %w", err)
 	}
@@ -95,7 +95,7 @@ func (v *Value) isEnded(trust *pki.Trust) bool {
 func compareValues(a, b wire.SignedValue) int {
 	return cmp.Or(
 		cmp.Compare(a.Number, b.Number), bytes.Compare(b.ID[:], a.ID[:]),
-		a.Issued.Compare(b.Issued), bytes.Compare(b.Digest[:], a.Digest[:]))
+		a.IssuedAt.Compare(b.IssuedAt), bytes.Compare(b.Digest[:], a.Digest[:]))
 }
 
 // Items returns values in the form in which hosts send them: each signed value, followed by its keeper's credential.

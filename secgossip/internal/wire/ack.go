@@ -9,15 +9,15 @@ import (
 // An Ack is the epoch state of a node. In a sync, a node sends an Ack to signal that it will request no more
 // secrets. An Ack is also the payload of a PacketState.
 type Ack struct {
-	Lowest      uint64 // lowest stored epoch; 0 for none
-	Highest     uint64 // highest stored epoch; 0 for none
-	Primary     uint64 // epoch that the node uses for sealing; 0 for none
-	SealedCount uint64 // datagrams sealed in the primary epoch during this run, for all peers
+	LowestEpoch  uint64 // lowest stored epoch; 0 for none
+	HighestEpoch uint64 // highest stored epoch; 0 for none
+	PrimaryEpoch uint64 // epoch that the node uses for sealing; 0 for none
+	SealedCount  uint64 // datagrams sealed in the primary epoch during this run, for all peers
 }
 
 // Append appends the body of a FrameAck, or the payload of a PacketState, to dst.
 func (a Ack) Append(dst []byte) []byte {
-	for _, number := range []uint64{a.Lowest, a.Highest, a.Primary, a.SealedCount} {
+	for _, number := range []uint64{a.LowestEpoch, a.HighestEpoch, a.PrimaryEpoch, a.SealedCount} {
 		dst = binary.BigEndian.AppendUint64(dst, number)
 	}
 	return dst
@@ -29,10 +29,10 @@ func ParseAck(body []byte) (Ack, error) {
 		return Ack{}, fmt.Errorf("ack: %d bytes, want %d", len(body), AckSize)
 	}
 	a := Ack{
-		Lowest: binary.BigEndian.Uint64(body), Highest: binary.BigEndian.Uint64(body[8:]),
-		Primary: binary.BigEndian.Uint64(body[16:]), SealedCount: binary.BigEndian.Uint64(body[24:]),
+		LowestEpoch: binary.BigEndian.Uint64(body), HighestEpoch: binary.BigEndian.Uint64(body[8:]),
+		PrimaryEpoch: binary.BigEndian.Uint64(body[16:]), SealedCount: binary.BigEndian.Uint64(body[24:]),
 	}
-	if a.Primary > a.Highest || a.Primary > 0 && a.Primary < a.Lowest || a.Lowest > a.Highest {
+	if a.PrimaryEpoch > a.HighestEpoch || a.PrimaryEpoch > 0 && a.PrimaryEpoch < a.LowestEpoch || a.LowestEpoch > a.HighestEpoch {
 		return Ack{}, errors.New("ack: primary epoch is outside the stored epochs")
 	}
 	return a, nil

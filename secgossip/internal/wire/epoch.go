@@ -39,13 +39,13 @@ func (a Action) String() string {
 // contains the number, predecessor and commitment of its epoch. So it is unambiguous even if two keepers have
 // chosen the same number. Protocol 3.6.
 type Statement struct {
-	Action     Action
-	Number     uint64   // the first epoch of a cluster is 1
-	Previous   [32]byte // digest of the previous epoch's install statement; zero for epoch 1
-	Commitment [32]byte // identifies the secret; see package keyring
-	Keeper     string   // name of the signing node
-	Issued     time.Time
-	Reason     string // 1 to MaxReason bytes: "init", "operator", ...
+	Action         Action
+	Number         uint64   // the first epoch of a cluster is 1
+	PreviousDigest [32]byte // digest of the previous epoch's install statement; zero for epoch 1
+	Commitment     [32]byte // identifies the secret; see package keyring
+	Keeper         string   // name of the signing node
+	IssuedAt       time.Time
+	Reason         string // 1 to MaxReason bytes: "init", "operator", ...
 
 	// RevocationsDigest covers all revocations that the keeper knew, and is zero if there were none.
 	// NamedRevocations lists the newest revocations. Only an install statement has these fields.
@@ -55,15 +55,15 @@ type Statement struct {
 
 // statementBody is the signed CBOR map.
 type statementBody struct {
-	Action     uint8    `cbor:"1,keyasint"`
-	Number     uint64   `cbor:"2,keyasint"`
-	Previous   [32]byte `cbor:"3,keyasint"`
-	Commitment [32]byte `cbor:"4,keyasint"`
-	Keeper     string   `cbor:"5,keyasint"`
-	Issued     uint64   `cbor:"6,keyasint"` // Unix seconds
-	Reason     string   `cbor:"7,keyasint"`
-	Revoked    []byte   `cbor:"8,keyasint,omitempty"`
-	Named      [][]byte `cbor:"9,keyasint,omitempty"`
+	Action           uint8    `cbor:"1,keyasint"`
+	Number           uint64   `cbor:"2,keyasint"`
+	PreviousDigest   [32]byte `cbor:"3,keyasint"`
+	Commitment       [32]byte `cbor:"4,keyasint"`
+	Keeper           string   `cbor:"5,keyasint"`
+	IssuedAt         uint64   `cbor:"6,keyasint"` // Unix seconds
+	Reason           string   `cbor:"7,keyasint"`
+	RevokedDigest    []byte   `cbor:"8,keyasint,omitempty"`
+	NamedRevocations [][]byte `cbor:"9,keyasint,omitempty"`
 }
 
 // A SignedStatement is a parsed statement with its signature. It is not authentic until Verify succeeds with
@@ -89,13 +89,13 @@ func ParseStatement(raw []byte) (SignedStatement, error) {
 		return SignedStatement{}, fmt.Errorf("epoch statement: %w", err)
 	}
 	s := Statement{
-		Action:     Action(body.Action),
-		Number:     body.Number,
-		Previous:   body.Previous,
-		Commitment: body.Commitment,
-		Keeper:     body.Keeper,
-		Issued:     time.Unix(int64(body.Issued), 0).UTC(), // check rejects a value that has overflowed
-		Reason:     body.Reason,
+		Action:         Action(body.Action),
+		Number:         body.Number,
+		PreviousDigest: body.PreviousDigest,
+		Commitment:     body.Commitment,
+		Keeper:         body.Keeper,
+		IssuedAt:       time.Unix(int64(body.IssuedAt), 0).UTC(), // check rejects a value that has overflowed
+		Reason:         body.Reason,
 	}
 	if err := s.readRevocations(body); err != nil {
 		return SignedStatement{}, fmt.Errorf("epoch statement: %w", err)
@@ -108,19 +108,19 @@ func ParseStatement(raw []byte) (SignedStatement, error) {
 
 func (s Statement) body() statementBody {
 	body := statementBody{
-		Action:     uint8(s.Action),
-		Number:     s.Number,
-		Previous:   s.Previous,
-		Commitment: s.Commitment,
-		Keeper:     s.Keeper,
-		Issued:     uint64(s.Issued.Unix()),
-		Reason:     s.Reason,
+		Action:         uint8(s.Action),
+		Number:         s.Number,
+		PreviousDigest: s.PreviousDigest,
+		Commitment:     s.Commitment,
+		Keeper:         s.Keeper,
+		IssuedAt:       uint64(s.IssuedAt.Unix()),
+		Reason:         s.Reason,
 	}
 	if s.RevocationsDigest != ([RevocationsDigestSize]byte{}) {
-		body.Revoked = s.RevocationsDigest[:]
+		body.RevokedDigest = s.RevocationsDigest[:]
 	}
 	for _, named := range s.NamedRevocations {
-		body.Named = append(body.Named, named.encode())
+		body.NamedRevocations = append(body.NamedRevocations, named.encode())
 	}
 	return body
 }
@@ -128,13 +128,13 @@ func (s Statement) body() statementBody {
 // readRevocations copies the revocation fields from body. A zero digest must be omitted, so an encoded zero
 // digest is an error.
 func (s *Statement) readRevocations(body statementBody) error {
-	if len(body.Revoked) > 0 {
-		if len(body.Revoked) != RevocationsDigestSize || bytes.Equal(body.Revoked, s.RevocationsDigest[:]) {
+	if len(body.RevokedDigest) > 0 {
+		if len(body.RevokedDigest) != RevocationsDigestSize || bytes.Equal(body.RevokedDigest, s.RevocationsDigest[:]) {
 			return errors.New("invalid digest of revocations")
 		}
-		s.RevocationsDigest = [RevocationsDigestSize]byte(body.Revoked)
+		s.RevocationsDigest = [RevocationsDigestSize]byte(body.RevokedDigest)
 	}
-	for _, raw := range body.Named {
+	for _, raw := range body.NamedRevocations {
 		named, err := parseNamedRevocation(raw)
 		if err != nil {
 			return err
@@ -151,7 +151,7 @@ func (s Statement) check() error {
 	if s.Number == 0 {
 		return errors.New("number is zero")
 	}
-	if first := s.Number == 1; first != (s.Previous == [32]byte{}) {
+	if first := s.Number == 1; first != (s.PreviousDigest == [32]byte{}) {
 		return errors.New("every epoch except the first needs a previous epoch, and the first must have none")
 	}
 	if s.Commitment == ([32]byte{}) {
@@ -160,7 +160,7 @@ func (s Statement) check() error {
 	if err := checkNameLength(s.Keeper); err != nil {
 		return err
 	}
-	if issued := s.Issued.Unix(); issued <= 0 || issued > maxUnixSeconds {
+	if issued := s.IssuedAt.Unix(); issued <= 0 || issued > maxUnixSeconds {
 		return errors.New("time out of range")
 	}
 	if len(s.Reason) == 0 || len(s.Reason) > MaxReason {

@@ -41,7 +41,7 @@ func TestEveryFlippedBitOfAStatementIsRefused(t *testing.T) {
 
 func TestFirstEpochHasNoPrevious(t *testing.T) {
 	s := testStatement()
-	s.Number, s.Previous = 1, [32]byte{}
+	s.Number, s.PreviousDigest = 1, [32]byte{}
 	if _, err := ParseStatement(mustStatement(t, s)); err != nil {
 		t.Errorf("the first epoch: %v", err)
 	}
@@ -55,15 +55,15 @@ func TestImpossibleStatementIsRefused(t *testing.T) {
 	}{
 		{"no action", func(s *Statement) { s.Action = 0 }},
 		{"unknown action", func(s *Statement) { s.Action = 4 }},
-		{"number zero", func(s *Statement) { s.Number, s.Previous = 0, [32]byte{} }},
+		{"number zero", func(s *Statement) { s.Number, s.PreviousDigest = 0, [32]byte{} }},
 		{"a first epoch with a previous one", func(s *Statement) { s.Number = 1 }},
-		{"a later epoch without a previous one", func(s *Statement) { s.Previous = [32]byte{} }},
+		{"a later epoch without a previous one", func(s *Statement) { s.PreviousDigest = [32]byte{} }},
 		{"no commitment", func(s *Statement) { s.Commitment = [32]byte{} }},
 		{"no keeper", func(s *Statement) { s.Keeper = "" }},
 		{"long keeper", func(s *Statement) { s.Keeper = strings.Repeat("k", MaxName+1) }},
-		{"no time", func(s *Statement) { s.Issued = time.Unix(0, 0) }},
-		{"a time after the year 9999", func(s *Statement) { s.Issued = time.Unix(maxUnixSeconds+1, 0) }},
-		{"a time before 1970, or that overflows", func(s *Statement) { s.Issued = time.Unix(-1, 0) }},
+		{"no time", func(s *Statement) { s.IssuedAt = time.Unix(0, 0) }},
+		{"a time after the year 9999", func(s *Statement) { s.IssuedAt = time.Unix(maxUnixSeconds+1, 0) }},
+		{"a time before 1970, or that overflows", func(s *Statement) { s.IssuedAt = time.Unix(-1, 0) }},
 		{"no reason", func(s *Statement) { s.Reason = "" }},
 		{"long reason", func(s *Statement) { s.Reason = strings.Repeat("r", MaxReason+1) }},
 	} {
@@ -73,7 +73,7 @@ func TestImpossibleStatementIsRefused(t *testing.T) {
 			t.Errorf("%s: signed", test.name)
 		}
 		payload := must(t)(cose.Marshal(statementBody{
-			uint8(s.Action), s.Number, s.Previous, s.Commitment, s.Keeper, uint64(s.Issued.Unix()), s.Reason, nil, nil,
+			uint8(s.Action), s.Number, s.PreviousDigest, s.Commitment, s.Keeper, uint64(s.IssuedAt.Unix()), s.Reason, nil, nil,
 		}))
 		raw := must(t)(cose.Sign(testKey(1), cose.Context(epochLabel, testCluster), payload))
 		if _, err := ParseStatement(raw); err == nil {

@@ -69,13 +69,13 @@ func largestRecord() Record {
 
 func testStatement() Statement {
 	return Statement{
-		Action:     ActionInstall,
-		Number:     7,
-		Previous:   [32]byte(bytes.Repeat([]byte{0x06}, 32)),
-		Commitment: [32]byte(bytes.Repeat([]byte{0x07}, 32)),
-		Keeper:     "keeper-1",
-		Issued:     testTime,
-		Reason:     "operator",
+		Action:         ActionInstall,
+		Number:         7,
+		PreviousDigest: [32]byte(bytes.Repeat([]byte{0x06}, 32)),
+		Commitment:     [32]byte(bytes.Repeat([]byte{0x07}, 32)),
+		Keeper:         "keeper-1",
+		IssuedAt:       testTime,
+		Reason:         "operator",
 	}
 }
 
@@ -84,30 +84,30 @@ func statementWithRevocations() Statement {
 	s := testStatement()
 	s.RevocationsDigest = [16]byte(bytes.Repeat([]byte{0x0d}, 16))
 	for i := range MaxNamedRevocations {
-		s.NamedRevocations = append(s.NamedRevocations, NamedRevocation{Subject: [16]byte{byte(i + 1)}, Issued: testTime.Add(time.Duration(i) * time.Millisecond)})
+		s.NamedRevocations = append(s.NamedRevocations, NamedRevocation{Subject: [16]byte{byte(i + 1)}, IssuedAt: testTime.Add(time.Duration(i) * time.Millisecond)})
 	}
 	return s
 }
 
 func testRevocation() Revocation {
 	return Revocation{
-		Verb:    VerbEvict,
-		Subject: Subject{Kind: KindNode, Name: "web-1", Key: [32]byte(bytes.Repeat([]byte{0x5b}, 32))},
-		Before:  testTime.Add(123 * time.Millisecond),
-		Keeper:  "keeper-1",
-		Issued:  testTime.Add(124 * time.Millisecond),
-		Reason:  "stolen",
+		Verb:         VerbEvict,
+		Subject:      Subject{Kind: KindNode, Name: "web-1", Key: [32]byte(bytes.Repeat([]byte{0x5b}, 32))},
+		IssuedBefore: testTime.Add(123 * time.Millisecond),
+		Keeper:       "keeper-1",
+		IssuedAt:     testTime.Add(124 * time.Millisecond),
+		Reason:       "stolen",
 	}
 }
 
 func testHello() Hello {
 	return Hello{
-		Purpose: PurposeEpoch,
-		Record:  []byte("a signed node record"),
-		Roster:  [32]byte(bytes.Repeat([]byte{0x44}, 32)),
-		Highest: 7,
-		Primary: 6,
-		Time:    testTime,
+		Purpose:      PurposeEpoch,
+		Record:       []byte("a signed node record"),
+		Roster:       [32]byte(bytes.Repeat([]byte{0x44}, 32)),
+		HighestEpoch: 7,
+		PrimaryEpoch: 6,
+		Time:         testTime,
 	}
 }
 
@@ -305,8 +305,8 @@ func codecs() []codec {
 			return q.Append(nil), err
 		}},
 		{name: "history request", isOpenEnded: true, example: func(t testing.TB) []byte {
-			return must(t)(HistoryRequest{Since: testTime, Summary: Summary{To: [8]byte{0xff}, Entries: []SummaryEntry{
-				{Origin: Origin{Node: [8]byte{1}, RunID: 2}, Next: 3, Bitmap: 4},
+			return must(t)(HistoryRequest{StartTime: testTime, Summary: Summary{LastOrigin: [8]byte{0xff}, Entries: []SummaryEntry{
+				{Origin: Origin{Node: [8]byte{1}, RunID: 2}, NextSequence: 3, Bitmap: 4},
 			}}}.Append(nil))
 		}, roundTrip: func(raw []byte) ([]byte, error) {
 			r, err := ParseHistoryRequest(raw)
@@ -316,7 +316,7 @@ func codecs() []codec {
 			return r.Append(nil)
 		}},
 		{name: "ack", example: func(testing.TB) []byte {
-			return Ack{Lowest: 5, Highest: 7, Primary: 6, SealedCount: 4}.Append(nil)
+			return Ack{LowestEpoch: 5, HighestEpoch: 7, PrimaryEpoch: 6, SealedCount: 4}.Append(nil)
 		}, roundTrip: func(raw []byte) ([]byte, error) {
 			a, err := ParseAck(raw)
 			return a.Append(nil), err
@@ -383,7 +383,7 @@ func codecs() []codec {
 		}},
 		{name: "report", isOpenEnded: true, example: func(testing.TB) []byte {
 			return Report{
-				Token: [8]byte{1, 2}, From: netip.MustParseAddrPort("203.0.113.7:7946"),
+				Token: [8]byte{1, 2}, SourceAddr: netip.MustParseAddrPort("203.0.113.7:7946"),
 				DialResults: []DialResult{DialSucceeded, DialWrongPeer}, Routes: []Route{RouteNone, RouteUDP},
 			}.Append(nil)
 		}, roundTrip: func(raw []byte) ([]byte, error) {
@@ -412,13 +412,13 @@ func codecs() []codec {
 			return c.Append(nil)
 		}},
 		{name: "forward", example: func(testing.TB) []byte {
-			return Forward{To: [8]byte{1}, Datagram: make([]byte, MinDatagram)}.Append(nil)
+			return Forward{Receiver: [8]byte{1}, Datagram: make([]byte, MinDatagram)}.Append(nil)
 		}, roundTrip: func(raw []byte) ([]byte, error) {
 			f, err := ParseForward(raw)
 			return f.Append(nil), err
 		}},
 		{name: "ask parts", example: func(testing.TB) []byte {
-			return PartsRequest{Digest: [32]byte{1}, First: 2, Bitmap: 3}.Append(nil)
+			return PartsRequest{Digest: [32]byte{1}, FirstPart: 2, Bitmap: 3}.Append(nil)
 		}, roundTrip: func(raw []byte) ([]byte, error) {
 			a, err := ParsePartsRequest(raw)
 			return a.Append(nil), err

@@ -15,11 +15,11 @@ const healthLabel = "secgossip/1 health"
 
 // A HealthReport lists the problems of one host, so that operators see them on every host. Protocol 3.12.
 type HealthReport struct {
-	Name     string
-	Boot     [BootSize]byte // boot nonce of the node's record; reports of earlier runs are ignored
-	Number   uint64         // increases with each report of a run
-	Problems []HealthProblem
-	Omitted  uint32 // number of problems that did not fit
+	Name         string
+	Boot         [BootSize]byte // boot nonce of the node's record; reports of earlier runs are ignored
+	Number       uint64         // increases with each report of a run
+	Problems     []HealthProblem
+	OmittedCount uint32 // number of problems that did not fit
 }
 
 // A HealthProblem is a fault that an operator should fix on the reporting host.
@@ -35,11 +35,11 @@ type HealthProblem struct {
 
 // healthBody is the signed CBOR map.
 type healthBody struct {
-	Name    string          `cbor:"1,keyasint"`
-	Boot    []byte          `cbor:"2,keyasint"`
-	Number  uint64          `cbor:"3,keyasint"`
-	List    []HealthProblem `cbor:"4,keyasint,omitempty"`
-	Omitted uint32          `cbor:"5,keyasint,omitempty"`
+	Name         string          `cbor:"1,keyasint"`
+	Boot         []byte          `cbor:"2,keyasint"`
+	Number       uint64          `cbor:"3,keyasint"`
+	List         []HealthProblem `cbor:"4,keyasint,omitempty"`
+	OmittedCount uint32          `cbor:"5,keyasint,omitempty"`
 }
 
 // A SignedHealthReport is a parsed health report with its signature. It is not authentic until Verify
@@ -61,7 +61,7 @@ func SignHealthReport(key crypto.Signer, cluster [32]byte, r HealthReport) ([]by
 			return raw, err
 		}
 		r.Problems = r.Problems[:len(r.Problems)-1] // a report without problems always fits
-		r.Omitted++
+		r.OmittedCount++
 	}
 }
 
@@ -75,7 +75,7 @@ func ParseHealthReport(raw []byte) (SignedHealthReport, error) {
 	if err != nil {
 		return SignedHealthReport{}, fmt.Errorf("health report: %w", err)
 	}
-	r := HealthReport{body.Name, [BootSize]byte(body.Boot), body.Number, body.List, body.Omitted}
+	r := HealthReport{body.Name, [BootSize]byte(body.Boot), body.Number, body.List, body.OmittedCount}
 	if err := r.check(); err != nil {
 		return SignedHealthReport{}, fmt.Errorf("health report: %w", err)
 	}
@@ -83,7 +83,7 @@ func ParseHealthReport(raw []byte) (SignedHealthReport, error) {
 }
 
 func (r HealthReport) toBody() healthBody {
-	return healthBody{r.Name, r.Boot[:], r.Number, r.Problems, r.Omitted}
+	return healthBody{r.Name, r.Boot[:], r.Number, r.Problems, r.OmittedCount}
 }
 
 func (r HealthReport) check() error {

@@ -29,8 +29,8 @@ func TestHealthReportOmitsProblemsWithoutRoom(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(got.Problems) < 4 || len(got.Problems)+int(got.Omitted) != 40 || got.Problems[0].Description != r.Problems[0].Description {
-		t.Errorf("%d problems and %d omitted in %d bytes", len(got.Problems), got.Omitted, len(raw))
+	if len(got.Problems) < 4 || len(got.Problems)+int(got.OmittedCount) != 40 || got.Problems[0].Description != r.Problems[0].Description {
+		t.Errorf("%d problems and %d omitted in %d bytes", len(got.Problems), got.OmittedCount, len(raw))
 	}
 	if _, err := BatchHealth.Append(nil, [][]byte{raw}); err != nil {
 		t.Errorf("the report does not fit a packet: %v", err)

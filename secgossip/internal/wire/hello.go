@@ -39,22 +39,22 @@ func (p Purpose) IncludesRepair() bool {
 // A Hello is the first frame from each side of a stream. It identifies the sender and summarizes its state,
 // so that the peer sends only missing data. Protocol 7.4.
 type Hello struct {
-	Purpose Purpose
-	Record  []byte    // the sender's signed node record
-	Roster  [32]byte  // digest of the sender's records, revocations and issuers
-	Highest uint64    // highest stored epoch; 0 for none
-	Primary uint64    // epoch that the sender uses for sealing; 0 for none
-	Time    time.Time // the sender's clock, in whole milliseconds
+	Purpose      Purpose
+	Record       []byte    // the sender's signed node record
+	Roster       [32]byte  // digest of the sender's records, revocations and issuers
+	HighestEpoch uint64    // highest stored epoch; 0 for none
+	PrimaryEpoch uint64    // epoch that the sender uses for sealing; 0 for none
+	Time         time.Time // the sender's clock, in whole milliseconds
 }
 
 // helloBody is the CBOR map. It needs no signature, because TLS authenticates it.
 type helloBody struct {
-	Purpose uint8    `cbor:"1,keyasint"`
-	Record  []byte   `cbor:"2,keyasint"`
-	Roster  [32]byte `cbor:"3,keyasint"`
-	Highest uint64   `cbor:"4,keyasint"`
-	Primary uint64   `cbor:"5,keyasint"`
-	Millis  uint64   `cbor:"6,keyasint"` // Unix milliseconds
+	Purpose      uint8    `cbor:"1,keyasint"`
+	Record       []byte   `cbor:"2,keyasint"`
+	Roster       [32]byte `cbor:"3,keyasint"`
+	HighestEpoch uint64   `cbor:"4,keyasint"`
+	PrimaryEpoch uint64   `cbor:"5,keyasint"`
+	Millis       uint64   `cbor:"6,keyasint"` // Unix milliseconds
 }
 
 // Append appends the body of a FrameHello to dst.
@@ -63,7 +63,7 @@ func (h Hello) Append(dst []byte) ([]byte, error) {
 		return dst, fmt.Errorf("hello: %w", err)
 	}
 	raw, err := cose.Marshal(helloBody{
-		Purpose: uint8(h.Purpose), Record: h.Record, Roster: h.Roster, Highest: h.Highest, Primary: h.Primary,
+		Purpose: uint8(h.Purpose), Record: h.Record, Roster: h.Roster, HighestEpoch: h.HighestEpoch, PrimaryEpoch: h.PrimaryEpoch,
 		Millis: uint64(h.Time.UnixMilli()),
 	})
 	if err != nil {
@@ -83,7 +83,7 @@ func ParseHello(body []byte) (Hello, error) {
 		return Hello{}, fmt.Errorf("hello: %w", err)
 	}
 	h := Hello{
-		Purpose: Purpose(b.Purpose), Record: b.Record, Roster: b.Roster, Highest: b.Highest, Primary: b.Primary,
+		Purpose: Purpose(b.Purpose), Record: b.Record, Roster: b.Roster, HighestEpoch: b.HighestEpoch, PrimaryEpoch: b.PrimaryEpoch,
 		Time: fromMillis(b.Millis),
 	}
 	if err := h.check(); err != nil {
@@ -99,7 +99,7 @@ func (h Hello) check() error {
 	if len(h.Record) == 0 || len(h.Record) > MaxRecord {
 		return fmt.Errorf("a record of %d bytes, want 1 to %d", len(h.Record), MaxRecord)
 	}
-	if h.Primary > h.Highest {
+	if h.PrimaryEpoch > h.HighestEpoch {
 		return errors.New("primary epoch is above the highest epoch")
 	}
 	return checkClock(h.Time)

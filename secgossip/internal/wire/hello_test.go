@@ -14,7 +14,7 @@ func TestImpossibleHelloIsRefused(t *testing.T) {
 		{"unknown purpose", func(h *Hello) { h.Purpose = 11 }},
 		{"no record", func(h *Hello) { h.Record = nil }},
 		{"long record", func(h *Hello) { h.Record = make([]byte, MaxRecord+1) }},
-		{"seals with what it does not know", func(h *Hello) { h.Primary = h.Highest + 1 }},
+		{"seals with what it does not know", func(h *Hello) { h.PrimaryEpoch = h.HighestEpoch + 1 }},
 		{"a clock before 1970", func(h *Hello) { h.Time = time.Unix(-1, 0) }},
 		{"no clock", func(h *Hello) { h.Time = time.Time{} }},
 	} {
@@ -33,7 +33,7 @@ func TestImpossibleHelloIsRefused(t *testing.T) {
 // A new node has no epoch yet.
 func TestNewcomersHelloIsAccepted(t *testing.T) {
 	h := testHello()
-	h.Highest, h.Primary = 0, 0
+	h.HighestEpoch, h.PrimaryEpoch = 0, 0
 	if _, err := ParseHello(must(t)(h.Append(nil))); err != nil {
 		t.Error(err)
 	}

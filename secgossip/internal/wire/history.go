@@ -7,18 +7,18 @@ import (
 )
 
 // A HistoryRequest asks a member for the events in its log that are missing from Summary. The answer includes
-// events that expired after Since. It is the body of a FrameHistoryRequest. Protocol 7.12.
+// events that expired after StartTime. It is the body of a FrameHistoryRequest. Protocol 7.12.
 type HistoryRequest struct {
-	Since   time.Time // in whole milliseconds
-	Summary Summary   // at most MaxFullSummaryEntries entries
+	StartTime time.Time // in whole milliseconds
+	Summary   Summary   // at most MaxFullSummaryEntries entries
 }
 
 // Append appends the body of a FrameHistoryRequest to dst.
 func (r HistoryRequest) Append(dst []byte) ([]byte, error) {
-	if err := checkClock(r.Since); err != nil {
+	if err := checkClock(r.StartTime); err != nil {
 		return dst, fmt.Errorf("request for history: %w", err)
 	}
-	return r.Summary.AppendFull(binary.BigEndian.AppendUint64(dst, uint64(r.Since.UnixMilli())))
+	return r.Summary.AppendFull(binary.BigEndian.AppendUint64(dst, uint64(r.StartTime.UnixMilli())))
 }
 
 // ParseHistoryRequest reads the body of a FrameHistoryRequest.
@@ -27,8 +27,8 @@ func ParseHistoryRequest(body []byte) (HistoryRequest, error) {
 		return HistoryRequest{}, fmt.Errorf("request for history: %d bytes", len(body))
 	}
 	millis := binary.BigEndian.Uint64(body)
-	r := HistoryRequest{Since: time.UnixMilli(int64(millis)).UTC()}
-	if err := checkClock(r.Since); err != nil {
+	r := HistoryRequest{StartTime: time.UnixMilli(int64(millis)).UTC()}
+	if err := checkClock(r.StartTime); err != nil {
 		return HistoryRequest{}, fmt.Errorf("request for history: %w", err)
 	}
 	var err error

@@ -44,7 +44,7 @@ func TestLargestSignedMessagesFitTheirLimits(t *testing.T) {
 
 	s := statementWithRevocations()
 	for i := range s.NamedRevocations {
-		s.NamedRevocations[i].Issued = Forever
+		s.NamedRevocations[i].IssuedAt = Forever
 	}
 	s.Number = 1<<64 - 1
 	s.Keeper = strings.Repeat("k", MaxName)
@@ -55,7 +55,7 @@ func TestLargestSignedMessagesFitTheirLimits(t *testing.T) {
 	}
 
 	r := testRevocation()
-	r.Verb, r.Before, r.Issued = VerbBan, Forever, Forever
+	r.Verb, r.IssuedBefore, r.IssuedAt = VerbBan, Forever, Forever
 	r.Name, r.Keeper, r.Reason = strings.Repeat("n", MaxName), s.Keeper, s.Reason
 	if revocation := mustRevocation(t, r); len(revocation) > MaxRevocation {
 		t.Errorf("the largest revocation: got %d bytes, limit %d", len(revocation), MaxRevocation)
@@ -63,7 +63,7 @@ func TestLargestSignedMessagesFitTheirLimits(t *testing.T) {
 
 	h := testHello()
 	h.Record = make([]byte, MaxRecord)
-	h.Highest, h.Primary = 1<<64-1, 1<<64-1
+	h.HighestEpoch, h.PrimaryEpoch = 1<<64-1, 1<<64-1
 	h.Time = time.Unix(maxUnixSeconds, 0)
 	hello := must(t)(h.Append(nil))
 	if len(hello) > MaxHello {

@@ -10,16 +10,16 @@ import (
 // A PartsRequest asks for up to 16 parts of a large payload. Each part except the last has PartSize bytes.
 // Protocol 5.14.
 type PartsRequest struct {
-	Digest [32]byte // SHA-256 of the payload
-	First  uint16
-	Bitmap uint16 // bit i requests part First+i
+	Digest    [32]byte // SHA-256 of the payload
+	FirstPart uint16
+	Bitmap    uint16 // bit i requests part FirstPart+i
 }
 
 var errParts = errors.New("parts: the request is empty or out of range")
 
 // Append appends the payload of a PacketPartsRequest.
 func (a PartsRequest) Append(dst []byte) []byte {
-	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(append(dst, a.Digest[:]...), a.First), a.Bitmap)
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(append(dst, a.Digest[:]...), a.FirstPart), a.Bitmap)
 }
 
 // ParsePartsRequest reads the payload of a PacketPartsRequest.
@@ -28,7 +28,7 @@ func ParsePartsRequest(payload []byte) (a PartsRequest, err error) {
 		return PartsRequest{}, fmt.Errorf("parts: %d bytes, want %d", len(payload), PartsRequestSize)
 	}
 	a = PartsRequest{[32]byte(payload), binary.BigEndian.Uint16(payload[32:]), binary.BigEndian.Uint16(payload[34:])}
-	if a.Bitmap == 0 || int(a.First)+bits.Len16(a.Bitmap) > MaxParts {
+	if a.Bitmap == 0 || int(a.FirstPart)+bits.Len16(a.Bitmap) > MaxParts {
 		return PartsRequest{}, errParts
 	}
 	return a, nil

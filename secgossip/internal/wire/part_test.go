@@ -8,8 +8,8 @@ func TestPartsRequestStaysWithinTheLargestPayload(t *testing.T) {
 		ask PartsRequest
 		ok  bool
 	}{
-		{PartsRequest{First: 0, Bitmap: 1}, true}, {PartsRequest{First: last, Bitmap: 1}, true}, {PartsRequest{First: last - 15, Bitmap: 0xffff}, true},
-		{PartsRequest{First: last, Bitmap: 2}, false}, {PartsRequest{First: last - 14, Bitmap: 0xffff}, false}, {PartsRequest{First: 0xffff, Bitmap: 1}, false}, {PartsRequest{}, false},
+		{PartsRequest{FirstPart: 0, Bitmap: 1}, true}, {PartsRequest{FirstPart: last, Bitmap: 1}, true}, {PartsRequest{FirstPart: last - 15, Bitmap: 0xffff}, true},
+		{PartsRequest{FirstPart: last, Bitmap: 2}, false}, {PartsRequest{FirstPart: last - 14, Bitmap: 0xffff}, false}, {PartsRequest{FirstPart: 0xffff, Bitmap: 1}, false}, {PartsRequest{}, false},
 	} {
 		if got, err := ParsePartsRequest(test.ask.Append(nil)); (err == nil) != test.ok || test.ok && got != test.ask {
 			t.Errorf("%+v: got %+v, %v, want accepted: %t", test.ask, got, err, test.ok)

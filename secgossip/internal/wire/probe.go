@@ -96,7 +96,7 @@ const (
 // A Report answers a Probe. It is the payload of a PacketReport. Protocol 6.
 type Report struct {
 	Token       [8]byte
-	From        netip.AddrPort // source address of the prober's datagrams; invalid if none arrived
+	SourceAddr  netip.AddrPort // source address of the prober's datagrams; invalid if none arrived
 	DialResults []DialResult   // one result for each endpoint in the prober's record, in order
 	Routes      []Route        // one route for each of Probe.Subjects, in order
 }
@@ -105,8 +105,8 @@ type Report struct {
 func (r Report) Append(dst []byte) []byte {
 	dst = append(dst, r.Token[:]...)
 	var from []byte
-	if r.From.IsValid() {
-		from = appendEndpoint(nil, r.From)
+	if r.SourceAddr.IsValid() {
+		from = appendEndpoint(nil, r.SourceAddr)
 	}
 	dst = append(append(dst, byte(len(from))), from...)
 	dst = append(dst, byte(len(r.DialResults)))
@@ -132,7 +132,7 @@ func ParseReport(payload []byte) (Report, error) {
 			return Report{}, errors.New("report: truncated")
 		}
 		var err error
-		if r.From, err = parseEndpoint(rest[:size]); err != nil {
+		if r.SourceAddr, err = parseEndpoint(rest[:size]); err != nil {
 			return Report{}, fmt.Errorf("report: %w", err)
 		}
 		rest = rest[size:]

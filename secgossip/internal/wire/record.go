@@ -22,7 +22,7 @@ type Record struct {
 	Boot       [BootSize]byte
 	Endpoints  []netip.AddrPort // 1 to MaxEndpoints addresses, in order of preference
 	Credential []byte           // encoded pki.Credential of at most MaxCredential bytes
-	Leaving    bool             // the node is leaving voluntarily; set in its last record
+	IsLeaving  bool             // the node is leaving voluntarily; set in its last record
 }
 
 // recordBody is the signed CBOR map.
@@ -32,7 +32,7 @@ type recordBody struct {
 	Boot       [BootSize]byte `cbor:"3,keyasint"`
 	Endpoints  [][]byte       `cbor:"4,keyasint"`
 	Credential []byte         `cbor:"5,keyasint"`
-	Leaving    bool           `cbor:"6,keyasint,omitempty"`
+	IsLeaving  bool           `cbor:"6,keyasint,omitempty"`
 }
 
 // A SignedRecord is a parsed record with its signature. It is not authentic until Verify succeeds.
@@ -56,7 +56,7 @@ func ParseRecord(raw []byte) (SignedRecord, error) {
 	if err != nil {
 		return SignedRecord{}, fmt.Errorf("node record: %w", err)
 	}
-	r := Record{Name: body.Name, Sequence: body.Sequence, Boot: body.Boot, Credential: body.Credential, Leaving: body.Leaving}
+	r := Record{Name: body.Name, Sequence: body.Sequence, Boot: body.Boot, Credential: body.Credential, IsLeaving: body.IsLeaving}
 	for _, packed := range body.Endpoints {
 		endpoint, err := parseEndpoint(packed)
 		if err != nil {
@@ -71,7 +71,7 @@ func ParseRecord(raw []byte) (SignedRecord, error) {
 }
 
 func (r Record) body() recordBody {
-	body := recordBody{Name: r.Name, Sequence: r.Sequence, Boot: r.Boot, Credential: r.Credential, Leaving: r.Leaving}
+	body := recordBody{Name: r.Name, Sequence: r.Sequence, Boot: r.Boot, Credential: r.Credential, IsLeaving: r.IsLeaving}
 	for _, endpoint := range r.Endpoints {
 		body.Endpoints = append(body.Endpoints, appendEndpoint(nil, endpoint))
 	}

@@ -51,7 +51,7 @@ const (
 	KindClient Kind = 2
 )
 
-// Forever is the Before time of a ban. It is later than the issue time of every certificate.
+// Forever is the IssuedBefore time of a ban. It is later than the issue time of every certificate.
 var Forever = time.UnixMilli(maxUnixSeconds * 1000).UTC()
 
 // A Subject is the identity that a revocation applies to. If Key is zero, only the name counts.
@@ -73,22 +73,22 @@ func (s Subject) Hash() (hash [SubjectSize]byte) {
 type Revocation struct {
 	Verb Verb
 	Subject
-	Before time.Time // in whole milliseconds, like Issued
-	Keeper string    // name of the signing node
-	Issued time.Time
-	Reason string // 1 to MaxReason bytes
+	IssuedBefore time.Time // in whole milliseconds, like IssuedAt
+	Keeper       string    // name of the signing node
+	IssuedAt     time.Time
+	Reason       string // 1 to MaxReason bytes
 }
 
 // revocationBody is the signed CBOR map.
 type revocationBody struct {
-	Verb   uint8    `cbor:"1,keyasint"`
-	Kind   uint8    `cbor:"2,keyasint"`
-	Name   string   `cbor:"3,keyasint"`
-	Key    [32]byte `cbor:"4,keyasint"`
-	Before uint64   `cbor:"5,keyasint"` // Unix milliseconds
-	Keeper string   `cbor:"6,keyasint"`
-	Issued uint64   `cbor:"7,keyasint"` // Unix milliseconds
-	Reason string   `cbor:"8,keyasint"`
+	Verb         uint8    `cbor:"1,keyasint"`
+	Kind         uint8    `cbor:"2,keyasint"`
+	Name         string   `cbor:"3,keyasint"`
+	Key          [32]byte `cbor:"4,keyasint"`
+	IssuedBefore uint64   `cbor:"5,keyasint"` // Unix milliseconds
+	Keeper       string   `cbor:"6,keyasint"`
+	IssuedAt     uint64   `cbor:"7,keyasint"` // Unix milliseconds
+	Reason       string   `cbor:"8,keyasint"`
 }
 
 // A SignedRevocation is a parsed revocation with its signature. It is not authentic until Verify succeeds
@@ -114,12 +114,12 @@ func ParseRevocation(raw []byte) (SignedRevocation, error) {
 		return SignedRevocation{}, fmt.Errorf("revocation: %w", err)
 	}
 	r := Revocation{
-		Verb:    Verb(body.Verb),
-		Subject: Subject{Kind: Kind(body.Kind), Name: body.Name, Key: body.Key},
-		Before:  time.UnixMilli(int64(body.Before)).UTC(), // check rejects a value that has overflowed
-		Keeper:  body.Keeper,
-		Issued:  time.UnixMilli(int64(body.Issued)).UTC(),
-		Reason:  body.Reason,
+		Verb:         Verb(body.Verb),
+		Subject:      Subject{Kind: Kind(body.Kind), Name: body.Name, Key: body.Key},
+		IssuedBefore: time.UnixMilli(int64(body.IssuedBefore)).UTC(), // check rejects a value that has overflowed
+		Keeper:       body.Keeper,
+		IssuedAt:     time.UnixMilli(int64(body.IssuedAt)).UTC(),
+		Reason:       body.Reason,
 	}
 	if err := r.check(); err != nil {
 		return SignedRevocation{}, fmt.Errorf("revocation: %w", err)
@@ -129,14 +129,14 @@ func ParseRevocation(raw []byte) (SignedRevocation, error) {
 
 func (r Revocation) body() revocationBody {
 	return revocationBody{
-		Verb:   uint8(r.Verb),
-		Kind:   uint8(r.Kind),
-		Name:   r.Name,
-		Key:    r.Key,
-		Before: uint64(r.Before.UnixMilli()),
-		Keeper: r.Keeper,
-		Issued: uint64(r.Issued.UnixMilli()),
-		Reason: r.Reason,
+		Verb:         uint8(r.Verb),
+		Kind:         uint8(r.Kind),
+		Name:         r.Name,
+		Key:          r.Key,
+		IssuedBefore: uint64(r.IssuedBefore.UnixMilli()),
+		Keeper:       r.Keeper,
+		IssuedAt:     uint64(r.IssuedAt.UnixMilli()),
+		Reason:       r.Reason,
 	}
 }
 
@@ -152,12 +152,12 @@ func (r Revocation) check() error {
 			return err
 		}
 	}
-	for _, at := range []time.Time{r.Before, r.Issued} {
+	for _, at := range []time.Time{r.IssuedBefore, r.IssuedAt} {
 		if ms := at.UnixMilli(); ms <= 0 || ms > maxUnixSeconds*1000 {
 			return errors.New("time out of range")
 		}
 	}
-	if (r.Verb == VerbBan) != r.Before.Equal(Forever) {
+	if (r.Verb == VerbBan) != r.IssuedBefore.Equal(Forever) {
 		return errors.New("a ban must be permanent, and other revocations must not be")
 	}
 	if len(r.Reason) == 0 || len(r.Reason) > MaxReason {
@@ -169,12 +169,12 @@ func (r Revocation) check() error {
 // A NamedRevocation is a reference to a revocation in an install statement. A member serves the epoch's
 // secret only if it has that revocation, or a later revocation of the same subject.
 type NamedRevocation struct {
-	Subject [SubjectSize]byte
-	Issued  time.Time // in whole milliseconds
+	Subject  [SubjectSize]byte
+	IssuedAt time.Time // in whole milliseconds
 }
 
 func (n NamedRevocation) encode() []byte {
-	return binary.BigEndian.AppendUint64(bytes.Clone(n.Subject[:]), uint64(n.Issued.UnixMilli()))
+	return binary.BigEndian.AppendUint64(bytes.Clone(n.Subject[:]), uint64(n.IssuedAt.UnixMilli()))
 }
 
 func parseNamedRevocation(raw []byte) (NamedRevocation, error) {
@@ -182,7 +182,7 @@ func parseNamedRevocation(raw []byte) (NamedRevocation, error) {
 		return NamedRevocation{}, fmt.Errorf("a named revocation of %d bytes, want %d", len(raw), NamedRevocationSize)
 	}
 	issued := binary.BigEndian.Uint64(raw[SubjectSize:])
-	return NamedRevocation{Subject: [SubjectSize]byte(raw), Issued: time.UnixMilli(int64(issued)).UTC()}, nil
+	return NamedRevocation{Subject: [SubjectSize]byte(raw), IssuedAt: time.UnixMilli(int64(issued)).UTC()}, nil
 }
 
 // checkRevocations validates the revocation fields of a statement. Named revocations require a digest, and
@@ -198,7 +198,7 @@ func (s Statement) checkRevocations() error {
 		return errors.New("named revocations without a digest")
 	}
 	for i, named := range s.NamedRevocations {
-		if ms := named.Issued.UnixMilli(); ms <= 0 || ms > maxUnixSeconds*1000 {
+		if ms := named.IssuedAt.UnixMilli(); ms <= 0 || ms > maxUnixSeconds*1000 {
 			return errors.New("time of a named revocation out of range")
 		}
 		if i > 0 && bytes.Compare(s.NamedRevocations[i-1].Subject[:], named.Subject[:]) >= 0 {

@@ -51,12 +51,12 @@ func TestImpossibleRevocationIsRefused(t *testing.T) {
 		{"no name", func(r *Revocation) { r.Name = "" }},
 		{"long name", func(r *Revocation) { r.Name = strings.Repeat("n", MaxName+1) }},
 		{"no keeper", func(r *Revocation) { r.Keeper = "" }},
-		{"no time", func(r *Revocation) { r.Issued = time.UnixMilli(0) }},
-		{"a time after the year 9999", func(r *Revocation) { r.Issued = Forever.Add(time.Millisecond) }},
-		{"a time before 1970, or that overflows", func(r *Revocation) { r.Before = time.UnixMilli(-1) }},
+		{"no time", func(r *Revocation) { r.IssuedAt = time.UnixMilli(0) }},
+		{"a time after the year 9999", func(r *Revocation) { r.IssuedAt = Forever.Add(time.Millisecond) }},
+		{"a time before 1970, or that overflows", func(r *Revocation) { r.IssuedBefore = time.UnixMilli(-1) }},
 		{"a ban that ends", func(r *Revocation) { r.Verb = VerbBan }},
-		{"an eviction for ever", func(r *Revocation) { r.Before = Forever }},
-		{"the end of a ban for ever", func(r *Revocation) { r.Verb, r.Before = VerbUnban, Forever }},
+		{"an eviction for ever", func(r *Revocation) { r.IssuedBefore = Forever }},
+		{"the end of a ban for ever", func(r *Revocation) { r.Verb, r.IssuedBefore = VerbUnban, Forever }},
 		{"no reason", func(r *Revocation) { r.Reason = "" }},
 		{"long reason", func(r *Revocation) { r.Reason = strings.Repeat("r", MaxReason+1) }},
 	} {
@@ -66,7 +66,7 @@ func TestImpossibleRevocationIsRefused(t *testing.T) {
 			t.Errorf("%s: signed", test.name)
 		}
 		payload := must(t)(cose.Marshal(revocationBody{
-			uint8(r.Verb), uint8(r.Kind), r.Name, r.Key, uint64(r.Before.UnixMilli()), r.Keeper, uint64(r.Issued.UnixMilli()), r.Reason,
+			uint8(r.Verb), uint8(r.Kind), r.Name, r.Key, uint64(r.IssuedBefore.UnixMilli()), r.Keeper, uint64(r.IssuedAt.UnixMilli()), r.Reason,
 		}))
 		raw := must(t)(cose.Sign(testKey(1), cose.Context(revocationLabel, testCluster), payload))
 		if _, err := ParseRevocation(raw); err == nil {

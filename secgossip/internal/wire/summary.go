@@ -9,23 +9,23 @@ import (
 )
 
 // A Summary is a version vector that lists which events its sender has from each origin. It covers the
-// origins whose key hints lie between From and To. If such an origin has no entry, the sender has none of its
+// origins whose key hints lie between FirstOrigin and LastOrigin. If such an origin has no entry, the sender has none of its
 // events. Protocol 5.8.
 type Summary struct {
-	From, To [8]byte
-	Entries  []SummaryEntry // sorted by origin; at most MaxSummaryEntries in a packet
+	FirstOrigin, LastOrigin [8]byte
+	Entries                 []SummaryEntry // sorted by origin; at most MaxSummaryEntries in a packet
 }
 
 // A SummaryEntry lists the sequences that the sender has from one origin.
 type SummaryEntry struct {
 	Origin
-	Next   uint32 // lowest sequence that the sender lacks; never 0
-	Bitmap uint64 // bit i is set if the sender has Next+i; bit 0 is never set
+	NextSequence uint32 // lowest sequence that the sender lacks; never 0
+	Bitmap       uint64 // bit i is set if the sender has NextSequence+i; bit 0 is never set
 }
 
 // Has reports whether the sender has this sequence.
 func (e SummaryEntry) Has(sequence uint32) bool {
-	return sequence < e.Next || sequence-e.Next < 64 && e.Bitmap>>(sequence-e.Next)&1 == 1
+	return sequence < e.NextSequence || sequence-e.NextSequence < 64 && e.Bitmap>>(sequence-e.NextSequence)&1 == 1
 }
 
 // CompareOrigins compares two origins in the order of summary entries: by key hint, then by run ID.
@@ -43,11 +43,11 @@ func (t Summary) append(dst []byte, most int) ([]byte, error) {
 	if err := t.checkFields(most); err != nil {
 		return dst, fmt.Errorf("event summary: %w", err)
 	}
-	dst = append(append(dst, t.From[:]...), t.To[:]...)
+	dst = append(append(dst, t.FirstOrigin[:]...), t.LastOrigin[:]...)
 	for _, e := range t.Entries {
 		dst = append(dst, e.Node[:]...)
 		dst = binary.BigEndian.AppendUint32(dst, e.RunID)
-		dst = binary.BigEndian.AppendUint32(dst, e.Next)
+		dst = binary.BigEndian.AppendUint32(dst, e.NextSequence)
 		dst = binary.BigEndian.AppendUint64(dst, e.Bitmap)
 	}
 	return dst, nil
@@ -66,12 +66,12 @@ func parseSummary(raw []byte, most int) (Summary, error) {
 	if len(raw) < 16 || (len(raw)-16)%SummaryEntrySize != 0 {
 		return Summary{}, fmt.Errorf("event summary: %d bytes", len(raw))
 	}
-	t := Summary{From: [8]byte(raw[:8]), To: [8]byte(raw[8:16])}
+	t := Summary{FirstOrigin: [8]byte(raw[:8]), LastOrigin: [8]byte(raw[8:16])}
 	for rest := raw[16:]; len(rest) > 0; rest = rest[SummaryEntrySize:] {
 		t.Entries = append(t.Entries, SummaryEntry{
-			Origin: Origin{Node: [8]byte(rest[:8]), RunID: binary.BigEndian.Uint32(rest[8:])},
-			Next:   binary.BigEndian.Uint32(rest[12:]),
-			Bitmap: binary.BigEndian.Uint64(rest[16:]),
+			Origin:       Origin{Node: [8]byte(rest[:8]), RunID: binary.BigEndian.Uint32(rest[8:])},
+			NextSequence: binary.BigEndian.Uint32(rest[12:]),
+			Bitmap:       binary.BigEndian.Uint64(rest[16:]),
 		})
 	}
 	if err := t.checkFields(most); err != nil {
@@ -81,7 +81,7 @@ func parseSummary(raw []byte, most int) (Summary, error) {
 }
 
 func (t Summary) checkFields(most int) error {
-	if bytes.Compare(t.From[:], t.To[:]) > 0 {
+	if bytes.Compare(t.FirstOrigin[:], t.LastOrigin[:]) > 0 {
 		return errors.New("range ends before it begins")
 	}
 	if len(t.Entries) > most {
@@ -89,9 +89,9 @@ func (t Summary) checkFields(most int) error {
 	}
 	for i, e := range t.Entries {
 		switch {
-		case e.Next == 0 || e.Bitmap&1 != 0:
+		case e.NextSequence == 0 || e.Bitmap&1 != 0:
 			return errors.New("next sequence is zero or marked as present")
-		case bytes.Compare(e.Node[:], t.From[:]) < 0 || bytes.Compare(e.Node[:], t.To[:]) > 0:
+		case bytes.Compare(e.Node[:], t.FirstOrigin[:]) < 0 || bytes.Compare(e.Node[:], t.LastOrigin[:]) > 0:
 			return errors.New("origin out of range")
 		case i > 0 && CompareOrigins(t.Entries[i-1].Origin, e.Origin) >= 0:
 			return errors.New("origins out of order")

@@ -8,24 +8,24 @@ import (
 
 func testSummary() Summary {
 	return Summary{
-		From: [8]byte{1}, To: [8]byte{9},
+		FirstOrigin: [8]byte{1}, LastOrigin: [8]byte{9},
 		Entries: []SummaryEntry{
-			{Origin: Origin{Node: [8]byte{1}, RunID: 5}, Next: 1},
-			{Origin: Origin{Node: [8]byte{1}, RunID: 6}, Next: 9, Bitmap: 0b1010},
-			{Origin: Origin{Node: [8]byte{9}, RunID: 1}, Next: 1<<32 - 1, Bitmap: 1 << 63},
+			{Origin: Origin{Node: [8]byte{1}, RunID: 5}, NextSequence: 1},
+			{Origin: Origin{Node: [8]byte{1}, RunID: 6}, NextSequence: 9, Bitmap: 0b1010},
+			{Origin: Origin{Node: [8]byte{9}, RunID: 1}, NextSequence: 1<<32 - 1, Bitmap: 1 << 63},
 		},
 	}
 }
 
 func TestInvalidSummaryIsRefused(t *testing.T) {
 	for name, change := range map[string]func(*Summary){
-		"next is zero":                func(t *Summary) { t.Entries[0].Next = 0 },
+		"next is zero":                func(t *Summary) { t.Entries[0].NextSequence = 0 },
 		"next is there":               func(t *Summary) { t.Entries[0].Bitmap = 1 },
 		"an origin twice":             func(t *Summary) { t.Entries[1].RunID = 5 },
 		"out of order":                func(t *Summary) { t.Entries[0].RunID = 7 },
-		"below the range":             func(t *Summary) { t.From = [8]byte{2} },
-		"above the range":             func(t *Summary) { t.To = [8]byte{8} },
-		"range ends before it begins": func(t *Summary) { t.Entries = nil; t.To = [8]byte{} },
+		"below the range":             func(t *Summary) { t.FirstOrigin = [8]byte{2} },
+		"above the range":             func(t *Summary) { t.LastOrigin = [8]byte{8} },
+		"range ends before it begins": func(t *Summary) { t.Entries = nil; t.LastOrigin = [8]byte{} },
 	} {
 		summary := testSummary()
 		change(&summary)
@@ -49,10 +49,10 @@ func TestInvalidSummaryIsRefused(t *testing.T) {
 
 // A summary on a stream may have MaxFullSummaryEntries entries, and a summary in a packet may not.
 func TestFullSummaryHasItsOwnLimit(t *testing.T) {
-	whole := Summary{To: [8]byte{255, 255, 255, 255, 255, 255, 255, 255}}
+	whole := Summary{LastOrigin: [8]byte{255, 255, 255, 255, 255, 255, 255, 255}}
 	for i := range MaxFullSummaryEntries {
 		origin := Origin{Node: [8]byte{byte(i >> 11), byte(i >> 3)}, RunID: uint32(i % 8)}
-		whole.Entries = append(whole.Entries, SummaryEntry{Origin: origin, Next: 1})
+		whole.Entries = append(whole.Entries, SummaryEntry{Origin: origin, NextSequence: 1})
 	}
 	raw := must(t)(whole.AppendFull(nil))
 	if got, err := ParseFullSummary(raw); err != nil || len(raw) != MaxSummaryBody || len(got.Entries) != MaxFullSummaryEntries {
@@ -61,7 +61,7 @@ func TestFullSummaryHasItsOwnLimit(t *testing.T) {
 	if _, err := ParseFullSummary(append(raw, make([]byte, SummaryEntrySize)...)); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("an entry more: got %v, want ErrTooLarge", err)
 	}
-	whole.Entries = append(whole.Entries, SummaryEntry{Origin: Origin{Node: whole.To}, Next: 1})
+	whole.Entries = append(whole.Entries, SummaryEntry{Origin: Origin{Node: whole.LastOrigin}, NextSequence: 1})
 	if _, err := whole.AppendFull(nil); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("appending an entry more: got %v, want ErrTooLarge", err)
 	}

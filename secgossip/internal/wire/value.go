@@ -27,8 +27,8 @@ type Value struct {
 	TokenBegin  time.Time // start of the token's validity, in whole seconds
 	TokenSigner [16]byte  // id of the key that signed the token
 
-	Keeper string    // name of the node that signs
-	Issued time.Time // when that node signed, in whole milliseconds
+	Keeper   string    // name of the node that signs
+	IssuedAt time.Time // when that node signed, in whole milliseconds
 }
 
 // valueBody is the signed CBOR map of a Value.
@@ -44,7 +44,7 @@ type valueBody struct {
 	TokenBegin  uint64   `cbor:"9,keyasint"` // Unix seconds
 	TokenSigner [16]byte `cbor:"10,keyasint"`
 	Keeper      string   `cbor:"11,keyasint"`
-	Issued      uint64   `cbor:"12,keyasint"` // Unix milliseconds
+	IssuedAt    uint64   `cbor:"12,keyasint"` // Unix milliseconds
 }
 
 // A SignedValue is a parsed value whose signature is not verified yet.
@@ -76,7 +76,7 @@ func ParseValue(raw []byte) (SignedValue, error) {
 		Name: body.Name, Text: body.Text, Number: body.Number, ID: body.ID, Time: time.UnixMilli(int64(body.Time)).UTC(),
 		Client: body.Client, ClientKey: body.ClientKey, Token: body.Token,
 		TokenBegin: time.Unix(int64(body.TokenBegin), 0).UTC(), TokenSigner: body.TokenSigner,
-		Keeper: body.Keeper, Issued: time.UnixMilli(int64(body.Issued)).UTC(),
+		Keeper: body.Keeper, IssuedAt: time.UnixMilli(int64(body.IssuedAt)).UTC(),
 	}, signed}, nil
 }
 
@@ -84,7 +84,7 @@ func (v Value) toBody() valueBody {
 	return valueBody{
 		Name: v.Name, Text: v.Text, Number: v.Number, ID: v.ID, Time: uint64(v.Time.UnixMilli()),
 		Client: v.Client, ClientKey: v.ClientKey, Token: v.Token, TokenBegin: uint64(v.TokenBegin.Unix()), TokenSigner: v.TokenSigner,
-		Keeper: v.Keeper, Issued: uint64(v.Issued.UnixMilli()),
+		Keeper: v.Keeper, IssuedAt: uint64(v.IssuedAt.UnixMilli()),
 	}
 }
 
@@ -95,7 +95,7 @@ func (b valueBody) checkFields() error {
 		return fmt.Errorf("a name of %d bytes, want 1 to %d", len(b.Name), MaxEventName)
 	case len(b.Text) > MaxValueText:
 		return fmt.Errorf("a text of %d bytes, want at most %d", len(b.Text), MaxValueText)
-	case min(b.Number, b.Time, b.Issued) == 0 || max(b.Number, b.Time, b.Issued) > maxMillis || b.TokenBegin > maxUnixSeconds:
+	case min(b.Number, b.Time, b.IssuedAt) == 0 || max(b.Number, b.Time, b.IssuedAt) > maxMillis || b.TokenBegin > maxUnixSeconds:
 		return errors.New("number or time out of range")
 	}
 	return errors.Join(checkNameLength(b.Client), checkNameLength(b.Keeper))

@@ -11,7 +11,7 @@ func largestValue() Value {
 	end, name := time.Unix(maxUnixSeconds, 0), strings.Repeat("n", MaxName)
 	return Value{
 		Name: strings.Repeat("v", MaxEventName), Text: bytes.Repeat([]byte("x"), MaxValueText), Number: uint64(end.UnixMilli()),
-		Time: end, Client: name, TokenBegin: end, Keeper: name, Issued: end,
+		Time: end, Client: name, TokenBegin: end, Keeper: name, IssuedAt: end,
 	}
 }
 

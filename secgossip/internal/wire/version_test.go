@@ -30,14 +30,14 @@ func TestBootNonceWithoutTheMagicMeansTheFirstVersion(t *testing.T) {
 }
 
 func TestVersionUnderstandsAllEarlierFeatures(t *testing.T) {
-	second := Feature{Since: 2}
+	second := Feature{MinMinor: 2}
 	for minor, want := range []bool{false, false, true, true} {
-		if got := (Version{Minor: uint8(minor)}).Understands(second); got != want {
+		if got := (Version{Minor: uint8(minor)}).HasFeature(second); got != want {
 			t.Errorf("version 1.%d understands what came with 1.2: got %t", minor, got)
 		}
 	}
 	for _, f := range Features {
-		if f.Since == 0 || f.Since > Minor || f.Name == "" {
+		if f.MinMinor == 0 || f.MinMinor > Minor || f.Name == "" {
 			t.Errorf("%+v: want a name, and a version from 1.1 to this one, 1.%d", f, Minor)
 		}
 	}

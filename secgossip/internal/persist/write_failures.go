@@ -12,9 +12,9 @@ import (
 	"github.com/secgossip/secgossip/internal/disk"
 )
 
-// Unwritten tracks the state files whose last write failed. Their content is still in effect in memory, but
+// WriteFailures tracks the state files whose last write failed. Their content is still in effect in memory, but
 // is lost unless the operator frees disk space before the next restart.
-type Unwritten struct {
+type WriteFailures struct {
 	logger *slog.Logger
 
 	mu    sync.Mutex
@@ -29,9 +29,9 @@ type failedFile struct {
 // logRepeatInterval is the interval at which the log repeats that a file cannot be written.
 const logRepeatInterval = time.Hour
 
-// NewUnwritten returns an empty Unwritten.
-func NewUnwritten(logger *slog.Logger) *Unwritten {
-	return &Unwritten{logger: logger, files: make(map[string]failedFile)}
+// NewWriteFailures returns an empty WriteFailures.
+func NewWriteFailures(logger *slog.Logger) *WriteFailures {
+	return &WriteFailures{logger: logger, files: make(map[string]failedFile)}
 }
 
 // KeyringFile is the name under which write errors of the keyring are recorded.
@@ -39,7 +39,7 @@ const KeyringFile = "keyring"
 
 // Note records the result of writing a file. A nil error clears an earlier failure. Note logs a failure at most
 // once an hour, and logs when the file can be written again.
-func (u *Unwritten) Note(file string, err error) {
+func (u *WriteFailures) Note(file string, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	failure, recovery := "state file cannot be written: its old version stays, and the agent retries", "state file can be written again"
@@ -61,21 +61,21 @@ func (u *Unwritten) Note(file string, err error) {
 }
 
 // Has reports whether the last write of a file failed.
-func (u *Unwritten) Has(file string) bool {
+func (u *WriteFailures) Has(file string) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.files[file].err != nil
 }
 
 // Count returns the number of files whose last write failed.
-func (u *Unwritten) Count() int {
+func (u *WriteFailures) Count() int {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return len(u.files)
 }
 
 // List returns the error text of each failed file, by file name.
-func (u *Unwritten) List() map[string]string {
+func (u *WriteFailures) List() map[string]string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	all := make(map[string]string)
@@ -87,7 +87,7 @@ func (u *Unwritten) List() map[string]string {
 
 // Remedy returns advice on how to fix the write error of the first failed file by name, or "" if no write has
 // failed.
-func (u *Unwritten) Remedy() string {
+func (u *WriteFailures) Remedy() string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, file := range slices.Sorted(maps.Keys(u.files)) {
@@ -97,7 +97,7 @@ func (u *Unwritten) Remedy() string {
 }
 
 // Reasons is like List, but shortens system errors to the text of their errno, without paths.
-func (u *Unwritten) Reasons() map[string]string {
+func (u *WriteFailures) Reasons() map[string]string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	all := make(map[string]string)
