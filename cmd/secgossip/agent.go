@@ -117,7 +117,7 @@ func (e *env) settingsOfFlags(flags *pflag.FlagSet) (values settings.Values, err
 	return values, err
 }
 
-// warnOfCopies prints a warning for each copy of a settings file.
+// warnOfCopies prints a warning for each settings file that is not read because its name looks like a backup copy.
 func (e *env) warnOfCopies(files *settings.Files) {
 	for _, path := range files.ListCopies() {
 		e.warn(safeText(path) + " is not read, because its name looks like a backup copy")

@@ -95,7 +95,7 @@ func auditLine(r audit.Record, another bool) string {
 }
 
 // readAudit verifies the audit log of this host and passes every record to the callback. It returns the node name
-// and the head of the log.
+// and the head of the log, which is the number and hash of the latest record.
 func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string, head audit.Head, err error) {
 	at, dir, err := e.homeWithStateDir()
 	if err != nil {
@@ -181,7 +181,8 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 	}
 }
 
-// askWitnesses returns the heads of a node's audit log that other members have stored, and the members that did not answer.
+// askWitnesses returns the heads (record numbers with their hashes) of a node's audit log that other members have
+// stored. It also returns the members that did not answer.
 func (e *env) askWitnesses(ctx context.Context, node string) (witnessed map[string][]audit.Head, missing []string, err error) {
 	s, err := e.connect()
 	if err != nil {

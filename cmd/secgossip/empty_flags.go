@@ -14,9 +14,9 @@ import (
 // emptyTextFlags are the flags whose value is free text, so that an empty text has a meaning.
 var emptyTextFlags = []string{"reason", "head", "then"}
 
-// checkEmptyFlags returns an error if a flag has an empty value. Without this check, `--node "$HOST"` would
-// mean all hosts if the variable is unset. The agent's settings cause only a warning, because an empty
-// setting selects the default.
+// checkEmptyFlags returns an error if a flag that is not in emptyTextFlags has an empty value. Without this check,
+// `--node "$HOST"` would mean all hosts if the variable is unset. The agent's settings cause only a warning,
+// because an empty setting selects the default.
 func (e *env) checkEmptyFlags(cmd *cobra.Command) error {
 	var empty []string
 	cmd.Flags().Visit(func(flag *pflag.Flag) {

@@ -175,7 +175,8 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 	return silentNodesError(missing, "`secgossip members` shows their status; a host that is back before the event expires receives it then")
 }
 
-// explainUnanswered extends an error of Fire with a warning that the agent may have sent the event anyway.
+// explainUnanswered extends an error of Fire with a warning that the agent may have sent the event anyway. If the
+// event has no ID, it returns err unchanged.
 func explainUnanswered(event client.Event, err error) error {
 	if event.ID == "" {
 		return err

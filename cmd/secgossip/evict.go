@@ -89,8 +89,9 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	return view.asError()
 }
 
-// revokeSigned sends the agent a host's revocations, which the root key has signed. It also asks the agent to
-// revoke the client of that name, because other keepers would otherwise renew that client.
+// revokeSigned sends the agent a host's revocations, which the root key has signed. Unless host is true or the verb
+// is unban, it also asks the agent to revoke the client of that name. Other keepers would otherwise renew that
+// client.
 func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool) error {
 	if host || req.GetVerb() == "unban" {
 		return e.revoke(ctx, s, req)

@@ -38,12 +38,14 @@ var (
 	errForbidden = errors.New("not permitted")
 	// errNotReached is returned if some nodes were not reached.
 	errNotReached = errors.New("some nodes were not reached")
-	// errUnanswered is returned if some nodes received a query but did not answer it.
+	// errUnanswered is returned if some nodes received a query but did not answer it, or have not completed the
+	// value of `set --wait`.
 	errUnanswered = errors.New("some nodes did not answer")
 	// errIssuerAccepted is returned if some members still accept certificates from the CA of an evicted
 	// keeper.
 	errIssuerAccepted = errors.New("some members go on to accept what its issuing CA signs")
-	// errMembersTooOld is returned if some members ignore a trust list because of their version.
+	// errMembersTooOld is returned if some members are too old to apply a trust list, which names the hosts that
+	// stay trusted after a theft.
 	errMembersTooOld = errors.New("some hosts are too old for trust lists, and may still accept the attacker")
 )
 
@@ -111,7 +113,8 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// hintsOf returns the distinct hints of err and of all errors that it wraps, in the format of package shell.
+// hintsOf returns the distinct hints of err and of the errors that it wraps, in the format of package shell. It
+// does not unwrap an error that has a Step method.
 func hintsOf(err error) (hints []string) {
 	switch e := err.(type) {
 	case interface{ Step() string }:

@@ -61,8 +61,8 @@ func (w *watcher) pollFailedRuns(ctx context.Context) {
 	}
 }
 
-// failingHosts returns the hosts whose handlers have a problem, and a description that callers compare to
-// detect changes.
+// failingHosts returns at most maxFailingHosts hosts whose handlers have a problem, and a description that callers
+// compare to detect changes.
 func failingHosts(h healthView) (hosts []string, problems string) {
 	for _, warning := range slices.Concat(h.Warnings, h.Advice) {
 		if warning.kind != "handlers" {
@@ -79,8 +79,8 @@ func failingHosts(h healthView) (hosts []string, problems string) {
 	return hosts[:min(len(hosts), maxFailingHosts)], problems
 }
 
-// failingRuns fetches the failed runs of hosts. It asks the agent directly for the agent's own host, and
-// sends a query to the other hosts.
+// failingRuns fetches the failed runs of hosts. It asks the agent directly for the agent's own host, and sends a
+// query to the other hosts. It omits the query if the session has no client or a member is too old.
 func (s *session) failingRuns(ctx context.Context, now clusterView, hosts []string) ([]failingRun, error) {
 	req := &secgossipv1.ListRunsRequest{Failing: true, Limit: maxFailedRunsPerHost}
 	var all []failingRun

@@ -43,7 +43,7 @@ type warningView struct {
 	StartTime *time.Time `json:"since,omitempty"`
 
 	kind string // category that the agent reports, such as "handlers"
-	step string // Next, plus the host on which each command runs; see package shell
+	step string // NextStep, plus the host on which each command runs; see package shell
 	code error  // error that determines the exit code
 }
 

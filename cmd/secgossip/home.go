@@ -26,7 +26,8 @@ func (e *env) homeWithStateDir() (at home.Home, dir home.StateDir, err error) {
 	return at, dir, err
 }
 
-// keySourceOf returns the result of unlockOf and the state directory. A command needs both to read the node's keys.
+// keySourceOf returns the source of the secret that decrypts the node's key files, and the state directory. A
+// command needs both to read the node's keys.
 func keySourceOf(at home.Home, flags home.Unlock) (unlock home.Unlock, dir home.StateDir, err error) {
 	if unlock, err = unlockOf(at, flags); err == nil {
 		dir, err = settings.StateDirOf(at)

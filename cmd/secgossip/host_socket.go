@@ -34,9 +34,9 @@ func (e *env) ownSocket() string {
 	return ""
 }
 
-// useHostSocket sends the calls of hostCalls through the local agent's socket, unless the client is an admin.
-// This helps only a user who may open the socket, and the audit log records that user. All other calls still
-// use the client.
+// useHostSocket sends the calls of socketCalls through the local agent's socket, unless the client is an admin.
+// This helps only a user who may open the socket, and the audit log records that user. All other calls still use
+// the client.
 func (s *session) useHostSocket(hostSocket func() string) {
 	if !s.isLocalAgent || s.isGranted(rpcauth.Admin) {
 		return
@@ -49,7 +49,7 @@ func (s *session) useHostSocket(hostSocket func() string) {
 	s.AgentServiceClient = hostCalls{s.host, clientCalls{s.AgentServiceClient}}
 }
 
-// isUnknownProcedure reports whether err means that the agent is too old for a procedure of hostCalls. On its
+// isUnknownProcedure reports whether err means that the agent is too old for a procedure of socketCalls. On its
 // socket, an agent answers an unknown procedure with "permission denied".
 func (s *session) isUnknownProcedure(err error) bool {
 	usesSocket := s.host != nil || s.operator == nil

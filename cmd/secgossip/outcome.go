@@ -138,8 +138,8 @@ func checkVersions(minor int, members []memberView) error {
 	return nil
 }
 
-// membersOlderThan returns the members whose protocol is older than the given minor version. It skips members
-// that have left or were evicted.
+// membersOlderThan returns the members whose protocol version is unknown or older than the given minor version. It
+// skips members that have left or were evicted.
 func membersOlderThan(minor int, members []memberView) []string {
 	return namesWhere(members, func(m memberView) (string, bool) {
 		_, text, _ := strings.Cut(m.Protocol, ".")

@@ -293,7 +293,8 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 	return members, err
 }
 
-// isOlderProgram reports whether a member is a Go program that will never report its progress.
+// isOlderProgram reports whether a member seems to be a Go program that embeds an older version of this module.
+// Such a member has acknowledged two queries in a row without reporting its progress.
 func (r *rootRotation) isOlderProgram(node string) bool { return r.programs[node] >= 2 }
 
 // checkWithout returns a usage error if --without names no member, because a typo would skip the wrong host.

@@ -35,8 +35,8 @@ func (e *env) translateSerfSettings(theirs config.Config, at home.Home) (setting
 	return ours.Values, err
 }
 
-// nodeOf returns the name of the node of a home, or "" if the home has no node. The certificate in the home may have
-// expired, because the agent stores renewed certificates in its state directory.
+// nodeOf returns the name of the node of a home, or "" if the home has no readable node certificate. It accepts an
+// expired certificate, because the agent stores renewed certificates in its state directory.
 func nodeOf(at home.Home) string {
 	signer, err := at.Signer(at.DefaultStateDir())
 	if err != nil {

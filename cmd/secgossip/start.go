@@ -80,8 +80,8 @@ func advertisedAddresses(flag string) []string {
 	return []string{flag}
 }
 
-// checkStartable returns an error if --start is set, but the home has no systemd service. Callers check this before
-// they create any file.
+// checkStartable returns an error if --start is set, but the user is not root or the home has no systemd service.
+// Callers check this before they create any file.
 func (a *agentSetup) checkStartable(at home.Home) error {
 	isRoot := os.Geteuid() == 0
 	if !a.isService || isRoot && hasService(at) {

@@ -116,8 +116,9 @@ func (s *session) waitUntil(ctx context.Context, reached func(healthView) bool) 
 	}
 }
 
-// warnOfClient adds a warning to v if the renewal of the calling client is overdue and did not succeed during
-// this command. Without the warning, all commands would stop working without notice when the client expires.
+// warnOfClient adds a warning to v if the renewal of the calling client is overdue and did not succeed during this
+// command. Without the warning, all commands would stop working without notice when the client expires. If the
+// renewal is overdue, warnOfClient closes s to wait for the renewal.
 func (e *env) warnOfClient(s *session, v *healthView) {
 	now := time.Now()
 	if s.operator == nil {
@@ -188,8 +189,8 @@ func (v healthView) clockText() string {
 	return fmt.Sprintf("%d s from the cluster's", v.ClockOffsetS)
 }
 
-// summaryText returns a one-line summary for a cluster without warnings. It returns "" if warnings or advice
-// are printed instead.
+// summaryText returns a one-line summary for a cluster without warnings. It returns "" if the cluster has warnings,
+// or has advice and no suspected member.
 func (v healthView) summaryText() string {
 	suspects := v.Members["suspect"]
 	switch {

@@ -165,8 +165,8 @@ func recordText(v recordView) string {
 	return text
 }
 
-// payloadText formats a payload for one line: as text if it is printable, else as hexadecimal. A large
-// payload appears as its size and hash.
+// payloadText formats a payload for one line: as text if it is printable, else its first 32 bytes as hexadecimal. A
+// large payload appears as its size and hash.
 func payloadText(payload []byte) string {
 	if len(payload) > rpcauth.MaxEventPayload {
 		return fmt.Sprintf("%d bytes, SHA-256 %x", len(payload), sha256.Sum256(payload))

@@ -30,7 +30,7 @@ type theftCommand struct {
 
 	home   home.Home
 	keeper home.KeeperOrder
-	agent  *session             // uses the host socket, because the attacker may have revoked all clients
+	agent  *session             // uses the host socket, because a stolen keeper may have revoked all clients
 	values []*secgossipv1.Value // the values that the agent stored before the trust list
 }
 
@@ -125,8 +125,8 @@ func (c *theftCommand) openHost() (err error) {
 	return nil
 }
 
-// checkAgent returns an error unless the local agent can accept a trust list. The call also makes the agent
-// write its records to disk.
+// checkAgent returns an error unless the local agent can accept a trust list. It stores the agent's values in
+// c.values. The call also makes the agent write its records to disk.
 func (c *theftCommand) checkAgent(ctx context.Context) error {
 	if err := client.CheckSocket(c.keeper.StateDir.Socket()); err != nil {
 		return &home.Problem{

@@ -13,10 +13,11 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// maxTheftRows is the maximum number of rows in a table of identities. An attacker can sign any number of them.
+// maxTheftRows limits the invalidated identities in the text output. An attacker who has a keeper's key can sign
+// any number of identities.
 const maxTheftRows = 20
 
-// theftView is the JSON output of `evict --since`.
+// theftView is the JSON output of `evict --since` and `evict --stay`.
 type theftView struct {
 	Name                  string       `json:"name"`
 	DryRun                bool         `json:"dry_run"`
@@ -153,7 +154,8 @@ func showIdentities(w io.Writer, title string, all []listedView, limit int) {
 	}
 }
 
-// showNextSteps prints the commands that restore the identities and bans that the trust list has invalidated.
+// showNextSteps prints the commands that restore the identities, values and bans that the trust list has
+// invalidated.
 func (view *theftView) showNextSteps(w io.Writer) {
 	var invitations []string
 	for _, one := range view.InvalidatedIdentities[:min(len(view.InvalidatedIdentities), maxTheftRows)] {

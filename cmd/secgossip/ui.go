@@ -107,8 +107,8 @@ func pageOf(now clusterView, mayFire bool) pageView {
 	return out
 }
 
-// isGranted reports whether the client's token has a grant for verb. Callers use it to avoid calls that the
-// agent would refuse and audit.
+// isGranted reports whether the session has a client whose token has the admin grant or a grant for verb. Callers
+// use it to avoid calls that the agent would refuse and audit.
 func (s *session) isGranted(verb rpcauth.Verb) bool {
 	if s.operator == nil {
 		return false

@@ -52,8 +52,8 @@ func centerPoints(points [][]float64) [][]float64 {
 	return out
 }
 
-// principalAxis returns the direction in which the points spread most. If not is given, the result is
-// orthogonal to it. The method is power iteration on the covariance matrix.
+// principalAxis returns the direction in which the points spread most. If the last argument is not nil, the result
+// is orthogonal to that axis. The method is power iteration on the covariance matrix.
 func principalAxis(points [][]float64, not []float64) []float64 {
 	if len(points) == 0 {
 		return nil

@@ -9,7 +9,8 @@ import (
 	"github.com/secgossip/secgossip/internal/retry"
 )
 
-// pollValues updates the values in the view, with the progress of each host, until ctx ends.
+// pollValues updates the values in the view, with the progress of each host, until ctx ends. It returns early if
+// the session has no client, or the client may not list values.
 func (w *watcher) pollValues(ctx context.Context) {
 	if w.session.operator == nil {
 		return // a query needs the signature of a client

@@ -21,7 +21,8 @@ import (
 // errValuesIgnored is returned if a value is set, but some agents are too old to store it.
 var errValuesIgnored = errors.New("some hosts have an older version that ignores values")
 
-// valueView is the JSON output for a value.
+// valueView is the JSON output for a value. A value is a named text that `set` stores in the cluster, and that each
+// host passes to its handlers.
 type valueView struct {
 	Name      string    `json:"name"`
 	Value     string    `json:"value"`                  // empty after unset
@@ -34,7 +35,7 @@ type valueView struct {
 
 	ReplacedValue *valueView       `json:"replaces,omitempty"`
 	OlderNodes    []string         `json:"too_old,omitempty"`
-	Hosts         *[]hostValueView `json:"hosts,omitempty"` // only for `get` and `set --wait`
+	Hosts         *[]hostValueView `json:"hosts,omitempty"` // only for `get NAME`, `set --wait` and `ui`
 }
 
 func newValueView(v *secgossipv1.Value) *valueView {
@@ -51,7 +52,7 @@ func newValueView(v *secgossipv1.Value) *valueView {
 	return view
 }
 
-// describe returns the text of the value with its client and its time.
+// describe returns the text of the value, the name of the client that set the value, and the time of that change.
 func (v *valueView) describe() string {
 	return fmt.Sprintf("%s, set by %s at %s", safeText(v.Value), safeText(v.SetBy), v.SetAt.UTC().Format(time.RFC3339))
 }

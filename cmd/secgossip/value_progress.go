@@ -88,8 +88,8 @@ func (e *env) showValue(ctx context.Context, s *session, name string) error {
 	})
 }
 
-// awaitValue polls the hosts until no live host is busy with the value, or until the time limit has passed. It
-// prints the result.
+// awaitValue polls the hosts until no live host is busy with the value, the value is replaced, or the time limit
+// has passed. It prints the result.
 func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Value, view *valueView, limit time.Duration) error {
 	isBusy := func(h client.HostProgress) bool {
 		return slices.Contains([]string{completion.StateRunning, completion.StateStarting, client.StateOtherValue, client.StateNoAnswer}, h.State)
