@@ -31,8 +31,8 @@ func channelOf(conn Conn) ([32]byte, error) {
 	return [32]byte(out), nil
 }
 
-// maskKnockSecret masks or unmasks the cluster's knock secret in place, by XOR with bytes from the TLS
-// exporter. This keeps the plain secret out of the buffers of crypto/tls, which cannot be wiped.
+// maskKnockSecret masks or unmasks the cluster's knock secret (the key of connection preambles) in place, by XOR with
+// bytes from the TLS exporter. This keeps the plain secret out of the buffers of crypto/tls, which cannot be wiped.
 func maskKnockSecret(conn Conn, secret []byte) error {
 	state := conn.ConnectionState()
 	pad, err := state.ExportKeyingMaterial(maskLabel, nil, knockSecretSize)

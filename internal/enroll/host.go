@@ -323,7 +323,7 @@ func isConnectionClosed(err error) bool {
 	return false
 }
 
-// clientRefusalError returns the error and the hint for a refusal to a host that is already a node and asked
+// clientRefusalError returns the error and the hint for a NotNow refusal to a host that is already a node and asked
 // only for a client identity.
 func clientRefusalError(a *Answer) error {
 	return &shell.Problem{

@@ -74,7 +74,8 @@ func AgentAt(c *Client, addr string) Agent {
 	return Agent{Addr: addr}
 }
 
-// StoreAgent adds or replaces the entry for a.Addr in client/agents. It fails if the home is read-only.
+// StoreAgent adds or replaces the entry for a.Addr in client/agents. It fails if the client's folder is read-only. It
+// does nothing if c was not loaded from a home.
 func StoreAgent(c *Client, a Agent) error {
 	if c.home == "" {
 		return nil

@@ -87,8 +87,8 @@ func (h Home) tryLockRoot() (release func(), err error) {
 	}, nil
 }
 
-// removeBorrowedRoot removes a borrowed root key. The caller must hold LockRoot. During a root key
-// replacement, both keys stay, because they are needed to complete it.
+// removeBorrowedRoot removes a root key that was temporarily restored from a backup. The caller must hold LockRoot.
+// During a root key replacement, both keys stay, because they are needed to complete it.
 func (h Home) removeBorrowedRoot() error {
 	if err := os.RemoveAll(h.rawPath(rootDraft)); err != nil {
 		return err
@@ -113,7 +113,8 @@ func (h Home) removeBorrowedRoot() error {
 	})
 }
 
-// recoverRoot removes a borrowed root key that a killed command has left, unless a command is using it.
+// recoverRoot removes a root key that a killed command had temporarily restored from a backup. It does nothing while
+// another command holds LockRoot.
 func (h Home) recoverRoot() error {
 	if !homeFileExists(h.filePath(fileRootBorrowed)) && !homeFileExists(h.rawPath(rootDraft)) {
 		return nil

@@ -201,7 +201,7 @@ func syncFolders(path string) error {
 	})
 }
 
-// writeFile creates and syncs a new file in a draft, and creates its parent folders.
+// writeFile creates and syncs a new file in a draft (a home under construction), and creates its parent folders.
 func (h Home) writeFile(name string, content []byte, mode fs.FileMode) error {
 	path := h.filePath(name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

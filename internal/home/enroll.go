@@ -75,9 +75,9 @@ func (h Home) CheckInvitation(invitation enroll.Invitation) error {
 	return err
 }
 
-// Redeem calls Enroll with the keeper that has made the invitation. name is empty unless the invitation is shared.
-// onRetry, if not nil, receives the reason for each repeated request. complete may set RPCAddr and Config before the
-// files are written.
+// Redeem uses an invitation to obtain an identity from its keeper, and writes the files with Enroll. name is empty
+// unless the invitation is for several hosts. onRetry, if not nil, receives the reason for each repeated request.
+// complete may set RPCAddr and Config before the files are written.
 func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki.Name, onRetry func(error),
 	complete func(*enroll.Admission, *IssuedIdentity) error,
 ) (got *enroll.Admission, err error) {

@@ -80,8 +80,8 @@ const (
 	dirRunner           = "runner"
 )
 
-// filePath returns the path from which to read the named file. It takes into account transactions and reseals
-// that a crash has interrupted.
+// filePath returns the path from which to read the named file. That path differs from the usual path if a crash has
+// interrupted a transaction or a re-encryption of node/.
 func (h Home) filePath(name string) string {
 	if below, ok := strings.CutPrefix(name, "client/"); ok {
 		return disk.Locate(h.clientFolder(), below)

@@ -242,7 +242,8 @@ type Client struct {
 // LoadClient loads and checks this home's client. It checks only the syntax of the token, because the agent
 // verifies tokens. CheckToken does further local checks.
 func (h Home) LoadClient(now time.Time) (*Client, error) {
-	// For the first private key of a process, crypto/ed25519 computes a table. That takes as long as all other files.
+	// Read the key concurrently, because crypto/ed25519 computes a table for the first private key of a process. That
+	// takes as long as loading all other files.
 	var key *keyring.SigningKey
 	var keyErr error
 	var reading sync.WaitGroup

@@ -79,8 +79,9 @@ func (f *ClientFiles) Write(c *Client) error {
 	})
 }
 
-// ClientRenewAt returns when to renew a client. See pki.Term.RenewAt for chance. It returns the zero time if
-// the token expires before the certificate, because such a token was deliberately issued for a shorter time.
+// ClientRenewAt returns when to renew a client. chance is a random number from 0 to 1, which spreads the renewals.
+// ClientRenewAt returns the zero time if the token is malformed or expires before the certificate. Such a short token
+// was deliberately issued for a limited time.
 func ClientRenewAt(c *Client, chance float64) time.Time {
 	token, err := inspectToken(c.Token)
 	if err != nil || token.NotAfter.Before(c.Certificate.Leaf.NotAfter) {

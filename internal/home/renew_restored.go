@@ -64,7 +64,8 @@ func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time
 	return h.renewRestoredClient(restored, by, now)
 }
 
-// renewRestoredIdentity renews the node or the client of a restored home, and adds its name to restored.
+// renewRestoredIdentity renews the node or the client of a restored home, and adds its name to restored. It skips a
+// revoked or invalidated identity, and a client whose renewal fails.
 func (h Home) renewRestoredIdentity(restored *RestoreResult, name string, by *pki.Authority, order issue.Order, now time.Time) error {
 	issued, err := issue.Issue(by, order, now)
 	_, isClient := order.(issue.ClientRenewal)
@@ -181,7 +182,7 @@ func (h Home) renewRestoredClient(restored *RestoreResult, by *pki.Authority, no
 	return h.renewRestoredIdentity(restored, "client "+string(order.Token.Subject), by, order, now)
 }
 
-// replaceFile overwrites a file in a draft and keeps its mode.
+// replaceFile overwrites a file in a draft (a home under construction) and keeps its mode. It is not atomic.
 func (h Home) replaceFile(name string, content []byte) error {
 	info, err := os.Stat(h.filePath(name))
 	if err != nil {

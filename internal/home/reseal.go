@@ -64,7 +64,7 @@ func (h Home) Reseal(dir StateDir, oldSecret, newSecret Unlock) (with string, er
 	return locker.String(), err
 }
 
-// isInNodeFolder reports whether file is directly in node/, even if the path uses links.
+// isInNodeFolder reports whether file is directly in node/, even if the path of its folder uses symbolic links.
 func (h Home) isInNodeFolder(file string) bool {
 	if file == "" {
 		return false

@@ -222,7 +222,7 @@ func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) 
 	return about, files[1:], nil
 }
 
-// unpack writes the files of a backup to a draft.
+// unpack writes the files of a backup to a draft (a home under construction).
 func (h Home) unpack(files []backupEntry) error {
 	for _, file := range files {
 		var err error

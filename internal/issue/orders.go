@@ -63,8 +63,9 @@ func (o Client) signIdentity(by *pki.Authority, now time.Time) (Identity, error)
 
 func (o Client) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Inviter) }
 
-// ClientRenewal is an Order that extends the expiry of a verified client. The name, key, grants and NotBefore stay
-// the same.
+// ClientRenewal is an Order that extends the expiry of a verified client. The name, key, grants and NotBefore stay the
+// same. A token that expires before its certificate is never extended. It is only signed again if its signer was
+// revoked.
 type ClientRenewal struct {
 	Certificate *x509.Certificate
 	Token       *rpcauth.Token

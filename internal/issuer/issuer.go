@@ -181,8 +181,8 @@ func (i *Issuer) Invite(raw []byte) error {
 	return i.saveLocked(next)
 }
 
-// listMark returns the mark of the trust lists, or nil if there is no list. An invitation becomes invalid if the mark
-// changes.
+// listMark returns the pki.ListMark that identifies the stored trust lists, or nil if there is no list. An invitation
+// becomes invalid if that value changes.
 func (i *Issuer) listMark() []byte {
 	if mark := i.authority.Trust().ListMark(); mark != (pki.ListMark{}) {
 		return mark[:]
@@ -190,8 +190,8 @@ func (i *Issuer) listMark() []byte {
 	return nil
 }
 
-// checkEnd returns an error if an invitation lasts too long. An invitation for a client may last only
-// enroll.Life.
+// checkEnd returns an error if an invitation lasts too long, or outlasts the inviting client by more than enroll.Life.
+// An invitation for a client may last only enroll.Life.
 func checkEnd(order *rpcauth.Invitation, now time.Time) error {
 	most := enroll.MaxLife
 	if order.Kind == pki.KindClient {
@@ -213,8 +213,9 @@ func (b *invitationBook) hasHost(host []byte) bool {
 		slices.ContainsFunc(b.usedInvitations, func(old usedInvitation) bool { return slices.Equal(old.Host, host) })
 }
 
-// closeUsedInvitations closes the oldest used invitations until at most MaxInvitations are open. A used invitation stays
-// open as long as possible, so that its host can fetch a lost answer again.
+// closeUsedInvitations closes the oldest used invitations until at most MaxInvitations are open. A used invitation
+// stays open as long as possible, so that its host can fetch a lost answer again. A used single-host invitation
+// without a stored answer is always closed.
 func (b *invitationBook) closeUsedInvitations() {
 	tooMany := len(b.openInvitations) - MaxInvitations
 	b.openInvitations = slices.DeleteFunc(b.openInvitations, func(one invitation) bool {

@@ -30,7 +30,8 @@ const (
 	cgroupThreads = 16
 )
 
-// EnterCgroup moves the processes of the agent to a leaf cgroup, so that runs can get sibling groups with limits.
+// EnterCgroup moves the processes of the agent to a leaf cgroup, so that runs can get sibling groups with limits. It
+// does nothing unless systemd has delegated a cgroup to the agent.
 func EnterCgroup() {
 	_, _ = delegatedCgroup() // New gets the same error and reports it in the layers
 }
@@ -84,8 +85,8 @@ func ownCgroup(own, mounts string) (string, error) {
 // processes in a group whose children have limits.
 const agentLeaf = "agent"
 
-// enterCgroup moves all processes of root to a leaf, because one process in root would prevent all limits. The network
-// process starts before this call.
+// enterCgroup moves all processes of the cgroup root to a leaf, because one process in root would prevent all limits.
+// That includes the agent's network process, which is already running.
 func enterCgroup(root string) (*cgroups, error) {
 	leaf := filepath.Join(root, agentLeaf)
 	if err := os.Mkdir(leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {

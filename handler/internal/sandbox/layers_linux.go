@@ -127,8 +127,9 @@ func (c *Confinement) whyUncounted() string {
 		"fix: Delegate=pids memory in the agent's unit"
 }
 
-// missingLayers describes the required layers that are not enforced. A layer is optional if an ordinary user
-// cannot set it up, if it needs a namespace that is unavailable, or if the settings disable it.
+// missingLayers describes the required layers that are not enforced. A layer is optional if an ordinary user cannot
+// set it up, if it needs a namespace that is unavailable, or if the settings disable it. The cgroup layer is always
+// optional.
 func (c *Confinement) missingLayers(layers []Layer) (names []string) {
 	must := map[string]bool{
 		layerPrivileges: true, layerDescriptors: true, layerLimits: true, layerFiles: true, layerCalls: true,

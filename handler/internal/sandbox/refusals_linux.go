@@ -54,7 +54,8 @@ const (
 	respSize  = 24
 )
 
-// refuseNext waits for one call and refuses it. It returns false when the listener is closed.
+// refuseNext waits for one system call on the seccomp listener and refuses it. It returns false if the listener is
+// closed or fails.
 func refuseNext(listener *os.File) (ok bool) {
 	conn, err := listener.SyscallConn()
 	if err != nil {

@@ -179,8 +179,8 @@ func (s *shim) readReport(first string) (string, error) {
 	return string(said[:n]) + string(rest), err
 }
 
-// readExit sets the outcome in r from the shim's status text and wait status. The program did not start unless
-// the shim sent readyMark.
+// readExit sets the outcome in r from the shim's status text and wait status. The program has started only if the shim
+// sent readyMark and no error.
 func (r *Result) readExit(ctx context.Context, status string, wait unix.WaitStatus) {
 	ready, end, problem := parseStatus(status)
 	r.HasStarted = ready && problem == ""

@@ -48,8 +48,8 @@ type trial struct {
 	try                func() error
 }
 
-// trials returns the operations to try, a subset of the escape tests. Trials that use up the resources of the
-// self-test program come last.
+// trials returns the forbidden operations that the self-test program tries. Trials that use up the resources of that
+// program come last.
 func (p *plan) trials() []trial {
 	file := filepath.Join(p.OutsideDir, "file")
 	list := []trial{

@@ -92,8 +92,8 @@ func becomeHandler(control *os.File) error {
 	return execProgram(spec, control)
 }
 
-// confineSelf applies and verifies all restrictions except the last limits. It returns the seccomp listener for
-// socketRefuser, or -1.
+// confineSelf applies and verifies all restrictions except the resource limits of setLastLimits. It returns the
+// seccomp listener for socketRefuser, or -1.
 func confineSelf(spec *spec) (listener int, err error) {
 	// Prevent other processes of this user from reading the shim's memory and descriptors. The exec of the
 	// program resets this flag.
@@ -216,7 +216,7 @@ func checkScriptMode(spec *spec, script int, access uint32) error {
 	return nil
 }
 
-// verifyConfinement reads the restrictions of this process back from the kernel, because a step can return no
+// verifyConfinement reads the restrictions of this process back from the kernel, because a system call can return no
 // error and still have no effect.
 func verifyConfinement(spec *spec, hasListener bool) error {
 	ruid, euid, suid := unix.Getresuid()

@@ -16,8 +16,8 @@ import (
 // as the agent.
 const smallShimName = "secgossip-shim"
 
-// smallShimSum is the SHA-256 of the small shim, in hex. The Makefile sets it through the linker. It is empty
-// after a plain go build.
+// smallShimSum is the SHA-256 of the program secgossip-shim, in hex. The Makefile sets it through the linker. It is
+// empty after a plain go build.
 var smallShimSum string
 
 // openShimFile returns the executable that runs as the shim. The caller must not close it.
