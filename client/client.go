@@ -48,9 +48,8 @@ const DefaultTimeout = 10 * time.Second
 
 // Client calls one agent. Create it with Open. It is safe for concurrent use.
 //
-// Fire, Ask and Remove sign their requests with the client's key, because every host verifies the sender. All
-// other calls come from package api/secgossip/v1, which documents the grant (permission) that each call
-// needs.
+// Fire, Ask, Set, Unset and Remove sign their requests with the client's key, because every host verifies the sender.
+// The embedded calls come from package api/secgossip/v1, which documents the grant (permission) that each call needs.
 //
 // While it is open, a Client renews its certificate and token. It also stores them in its folder if that is
 // writable.
@@ -59,7 +58,8 @@ type Client struct {
 	// connectrpc.com/connect/v2. IsRemote distinguishes an error of the agent from a failed connection.
 	secgossipv1connect.AgentServiceClient
 
-	// Timeout limits each request of Fire, Members and the other methods that this package adds. Zero means DefaultTimeout. Set it before the first call.
+	// Timeout limits each request of Fire, Members and Get. Ask, Wait, Set and Unset add it to their own time limits.
+	// Remove and LeaveAndStop ignore it. Zero means DefaultTimeout. Set it before the first call.
 	Timeout time.Duration
 
 	// Busy, if not nil, is called before Fire retries an event. It receives the agent's reason and the length
@@ -120,8 +120,8 @@ func New(operator *home.Client, addr string) *Client {
 // isClosed reports whether Close was called.
 func (c *Client) isClosed() bool { return c.ctx != nil && c.ctx.Err() != nil }
 
-// orClosed replaces err with ErrClosed if Close has probably caused it, by interrupting a call or by erasing
-// the key.
+// orClosed replaces err with ErrClosed if Close has probably caused it, by interrupting a call or by erasing the key.
+// It keeps a refusal from the agent.
 func (c *Client) orClosed(err error) error {
 	if err != nil && c.isClosed() && !isRefused(err) {
 		return ErrClosed

@@ -17,9 +17,9 @@ import (
 // months without another call. A failed renewal does not fail the call, and is retried later.
 
 const (
-	// renewTime limits one attempt, and therefore how long Close waits for it.
+	// renewTime limits one renewal attempt, and therefore how long Close waits for it.
 	renewTime = 3 * time.Second
-	// renewPause is the longest pause between two attempts.
+	// renewPause is the longest pause after a failed renewal, and between two checks for a due renewal.
 	renewPause = time.Hour
 	// memoryRenewalDelay is how long a client must be open before it requests a renewal that it cannot store
 	// on disk. Such a renewal is useless for a short command.
@@ -84,8 +84,8 @@ func (r *renewalState) stopTimer() {
 	}
 }
 
-// renewAtOnce starts a renewal because the agent has requested it. Until the renewal, nodes that do not know
-// this client refuse it.
+// renewAtOnce starts a renewal that the agent has requested, except during the pause after a failed attempt. Until the
+// renewal, nodes that do not know this client refuse it.
 func (c *Client) renewAtOnce() {
 	r := &c.renewals
 	r.mu.Lock()
@@ -129,7 +129,7 @@ func (c *Client) signingToken(ctx context.Context, now time.Time) ([]byte, error
 	return files.SigningToken(c.currentIdentity.Load(), now)
 }
 
-// renewLocked starts an attempt, unless an attempt is already running. The caller must hold renewals.mu.
+// renewLocked starts a renewal attempt, unless an attempt is already running. The caller must hold renewals.mu.
 func (c *Client) renewLocked() {
 	r := &c.renewals
 	if r.attemptDone == nil && r.tasks.runTask(c.renewIdentity) {

@@ -107,7 +107,7 @@ func (c *sharedAction) runAction(r *Runner, run *actionRun, asker []any) {
 }
 
 // actionsFor returns the actions that the handler spec may request, by name. It reuses an identical action of
-// a current handler or of others, so that runs of that action never overlap, even across a reload.
+// a current handler or of a worker in others, so that runs of that action never overlap, even across a reload.
 func (r *Runner) actionsFor(spec Spec, others []*worker) map[string]*sharedAction {
 	commands := make(map[string]*sharedAction)
 	for name, line := range spec.Settings.Actions {

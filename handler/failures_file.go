@@ -20,7 +20,8 @@ type failuresFile struct {
 	isDropDue atomic.Bool // a write for dropped events is scheduled
 }
 
-// savedFailure is an entry of the file: a failure, or the count of dropped events with the time of the latest drop.
+// savedFailure is an entry of Config.FailuresFile. It holds a failure, or the count of dropped events with the time of
+// the latest drop.
 type savedFailure struct {
 	Failure
 	DroppedCount uint64 `json:"Dropped,omitempty"`
@@ -31,26 +32,27 @@ const (
 	// events for the same time.
 	dropLifetime = time.Hour
 
-	// dropSaveDelay is the delay between a dropped event and the write of the file, so that an overflow
+	// dropSaveDelay is the delay between a dropped event and the write of Config.FailuresFile, so that an overflow
 	// causes few writes.
 	dropSaveDelay = time.Second
 )
 
-// scheduleSave schedules a write of the file. It does not wait, so the caller may hold the lock of a queue.
+// scheduleSave schedules a write of Config.FailuresFile after a dropped event. It does not wait, so the caller may hold
+// the lock of a queue.
 func (r *Runner) scheduleSave() {
 	if r.config.FailuresFile != "" && !r.failuresFile.isDropDue.Swap(true) {
 		time.AfterFunc(dropSaveDelay, r.saveDrops)
 	}
 }
 
-// saveDrops writes the file if a write for dropped events is scheduled.
+// saveDrops writes Config.FailuresFile if a write for dropped events is scheduled.
 func (r *Runner) saveDrops() {
 	if r.failuresFile.isDropDue.Swap(false) {
 		r.saveFailures()
 	}
 }
 
-// failuresRetry is the pause before the next attempt to write the file, for example to a full disk.
+// failuresRetry is the pause before the next attempt after a failed write of Config.FailuresFile or Config.ValuesFile.
 const failuresRetry = 30 * time.Second
 
 // saveFailures writes the failures of all handlers to FailuresFile, keyed by handler title, because a restart

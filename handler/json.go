@@ -56,7 +56,7 @@ func inputFor(form Input, e Event) ([]byte, error) {
 	return standardInput(e), nil
 }
 
-// environmentFor returns the environment of a run. Threat C12: with InputJSON there are only six variables,
+// environmentFor returns the environment of a run. Threat C12: with InputJSON it returns only seven variables,
 // and none contains free text from the network.
 func environmentFor(form Input, e Event, home string) ([]string, error) {
 	if form != InputJSON {

@@ -79,8 +79,8 @@ const (
 // selects the default limits.
 //
 // A handler never runs as root. If the agent is root, handlers run as another user without supplementary
-// groups, unless Groups is set. Otherwise they run as the agent's user. A handler has no capabilities and cannot gain any, even
-// through set-uid programs.
+// groups, unless Groups is set. If the agent is not root, handlers run as its user. A handler has no capabilities and
+// cannot gain any, even through set-uid programs.
 //
 // By default, a handler can read and execute the same files as its user, except Config.Private. It can write
 // only to its temporary directory and /dev/null. It can use Unix sockets, but no network. System calls that

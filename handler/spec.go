@@ -18,7 +18,7 @@ import (
 //	query:load=/usr/local/lib/secgossip/load.sh  the output answers the query
 //
 // The filters of Serf are member-join, member-leave, member-failed, member-update, member-reap, user,
-// user:NAME, query, query:NAME, set:NAME and *. secgossip adds member-evict, member-quarantine and epoch. A handler
+// user:NAME, query, query:NAME and *. secgossip adds member-evict, member-quarantine, epoch and set:NAME. A handler
 // runs at most once per event, even if several filters match. Serf would run x twice for
 // "user,user:deploy=x".
 //
@@ -48,9 +48,9 @@ type Spec struct {
 	Settings Settings
 }
 
-// Filter selects events by kind and, for user events and queries, by name.
+// Filter selects events by kind and, for user events, queries and values, by name.
 type Filter struct {
-	Kind Kind   // the value "*" matches all kinds
+	Kind Kind   // the value "*" matches all kinds except KindValue
 	Name string // pattern with * and ?; empty matches all names
 }
 

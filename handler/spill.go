@@ -65,7 +65,7 @@ func (p *diskPayload) readSpilled() ([]byte, error) {
 	return payload, err
 }
 
-// releaseFile releases the payload. It does nothing if p is nil.
+// releaseFile frees the payload, and closes its file if that was the file's last payload. It does nothing if p is nil.
 func (p *diskPayload) releaseFile() {
 	if p == nil {
 		return

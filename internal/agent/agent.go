@@ -1,4 +1,4 @@
-// Package agent starts an agent, which consists of two processes. The runner (package runner) may be root,
+// Package agent starts an agent, which consists of two processes on Linux. The runner (package runner) may be root,
 // runs handlers and opens no network socket. The network process (package network) has the node's keys and
 // the sockets, and drops all privileges that it does not need.
 //
@@ -41,7 +41,8 @@ type Source struct {
 }
 
 // Run runs an agent until a signal, a client or an error stops it. This process becomes the runner and starts
-// the network process. Both write to log. release is the program version that other members see.
+// the network process. The runner writes to log. On Linux, the network process writes to standard error. release is the
+// program version that other members see.
 func Run(release string, at home.Home, settings settings.Settings, source Source, log io.Writer, signals <-chan os.Signal) error {
 	stopTrim := func() {}
 	defer func() { stopTrim() }()

@@ -17,20 +17,21 @@ import (
 // lock of the home, the Go runtime and files in use. That makes 822 without handlers and 958 with 8 handlers,
 // within the usual default limit of 1,024.
 const (
-	// descriptorsPerHandler is the peak for one run. It covers the shim's spec, the program and its
-	// interpreter, the scratch lock, the cgroup, both ends of three pipes and of the control socket, three
-	// descriptors for starting the process, and the seccomp listener.
+	// descriptorsPerHandler is the peak number of descriptors for one run of a handler. It covers the shim's spec, the
+	// program and its interpreter, the scratch lock, the cgroup, both ends of three pipes and of the control socket,
+	// three descriptors for starting the process, and the seccomp listener.
 	descriptorsPerHandler = 17
 	otherDescriptors      = 32
 )
 
-// descriptorsNeeded returns the maximum number of descriptors that an agent with this many handlers uses.
+// descriptorsNeeded returns the maximum number of descriptors that an agent with this many concurrent handler runs
+// uses.
 func descriptorsNeeded(handlers int) uint64 {
 	return uint64(secgossip.Descriptors + rpc.Descriptors + metrics.Descriptors + descriptorsPerHandler*handlers + otherDescriptors)
 }
 
-// checkDescriptors returns an error if an agent with this many handlers could run out of descriptors. It can
-// check the soft limit, because the Go runtime raises that to the hard limit at startup.
+// checkDescriptors returns an error if an agent with this many concurrent handler runs could run out of descriptors. It
+// can check the soft limit, because the Go runtime raises that to the hard limit at startup.
 func checkDescriptors(handlers int) error {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

@@ -21,7 +21,7 @@ const (
 	maxPause   = time.Hour
 
 	// maxAhead is how far the number of a value can be ahead of the clock if all clocks are right. A higher number
-	// comes from a wrong clock or a stolen keeper, and must not block later values and events.
+	// comes from a wrong clock or from an attacker who controls a keeper. It must not block later values and events.
 	maxAhead = 10 * time.Minute
 
 	// maxNames is the maximum number of names in a Tracker. It exceeds the number of names that a host stores.

@@ -2,7 +2,7 @@ package confine
 
 import "golang.org/x/sys/unix"
 
-// Offsets in struct seccomp_data. Both architectures are little-endian, so the lower half
+// Offsets in struct seccomp_data. amd64 and arm64 are little-endian, so the lower half
 // of an argument comes first.
 const (
 	dataNumber   = 0

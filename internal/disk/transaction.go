@@ -408,8 +408,8 @@ func hashContent(content []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// hashFile returns the SHA-256 of a file in hex, or "" if path is missing or not a regular file. An error
-// means that the content is unknown, not that it is wrong.
+// hashFile returns the SHA-256 of a file in hex, or "" if path is missing or not a regular file. It reads at most
+// maxTransactionFile bytes. An error means that the content is unknown, not that it is wrong.
 func hashFile(path string) (string, error) {
 	info, err := os.Lstat(path)
 	if err == nil && !info.Mode().IsRegular() {

@@ -98,7 +98,8 @@ func (b *Bundle) addSettings(text string) {
 // text.
 const minSecretLength = 5
 
-// Hide marks the words of text as secret. Encode removes them from the whole bundle.
+// Hide marks the words of text as secret. Encode removes them from the whole bundle. Hide skips words shorter than
+// minSecretLength, and absolute paths of existing files.
 func (b *Bundle) Hide(text string) {
 	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\"'`=,;:[]{}()<>|&\\", r) }) {
 		if len(word) < minSecretLength || slices.Contains(b.secrets, word) {

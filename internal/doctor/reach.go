@@ -22,12 +22,12 @@ type EndpointResult struct {
 	Endpoint       string `json:"endpoint"`
 	HasShortPacket bool   `json:"udp"`      // a short UDP packet arrived
 	HasFullPacket  bool   `json:"udp_full"` // a UDP packet of maximum size arrived
-	Stream         string `json:"tcp"`      // TCP result: yes, refused, silent, stranger, or empty if not tried
+	Stream         string `json:"tcp"`      // yes, refused, silent, stranger (another host); empty if untried
 }
 
-// CheckReachability returns a finding for each address of the host that members cannot fully reach. A probe
-// counts as successful if it succeeds from any member. A failure of only some members is a problem of their
-// path, which the reachability table shows.
+// CheckReachability returns a finding for each address of the host that members cannot fully reach. It skips a private
+// address without TCP if members see the host at another address. A probe counts as successful if it succeeds from any
+// member. A failure of only some members is a problem of their path, which the reachability table shows.
 func CheckReachability(heard []ProbeReport) (found []Finding) {
 	byEndpoint := make(map[string][]EndpointResult)
 	var order, seen []string
