@@ -42,7 +42,7 @@ func NewError(err error) *Error {
 
 func (e *Error) Error() string { return e.Text }
 
-// Step returns the next step with the labels that name the host for each command.
+// Step returns the hint for the operator, including the labels that name the host on which each command must run.
 func (e *Error) Step() string { return e.Hint }
 
 // Is reports whether target is ErrSetup and the original error wraps it.

@@ -19,7 +19,7 @@ const (
 const (
 	// MaxList is the maximum number of elements in any list, as in package cose.
 	MaxList = 4096
-	// MaxName limits names, kinds and event ids, in bytes.
+	// MaxName limits names, kinds and event ids, in bytes. It also limits the number of entries in some short lists.
 	MaxName = 256
 	// MaxText limits an error or a hint, in bytes. It is large because one error can list many invalid settings.
 	MaxText = 8 << 10

@@ -2,8 +2,8 @@ package link
 
 import "github.com/secgossip/secgossip/internal/outcome"
 
-// This file declares the messages that the runner sends. The network process trusts the runner, so only the size of a
-// frame is limited.
+// This file declares the messages that the runner sends. The network process trusts the runner, so the fields of these
+// messages have no size limits. Only the size of a frame is limited.
 
 // StartConfig is the runner's first message. It configures the network process.
 type StartConfig struct {
@@ -89,5 +89,5 @@ type Invitation struct {
 	MayReplace    bool     // the inviting client may evict the current owner of Name
 	Hosts         int      // number of hosts, if several; Name is then a glob
 	UsedCount     int      // number of hosts that have used the invitation
-	Mark          [4]byte  // mark of the trust list at the time of the invitation
+	Mark          [4]byte  // pki.ListMark of the trust lists when the invitation was created
 }

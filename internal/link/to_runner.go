@@ -129,10 +129,11 @@ type AcceptedIdentities struct{ All []byte }
 
 func (m *AcceptedIdentities) isValid() bool { return len(m.All) <= MaxAccepted }
 
-// Values holds all values of the cluster. The runner verifies them.
+// Values carries all values of the cluster to the runner, which verifies them. A value is a named text that a client
+// has set and a keeper has signed.
 type Values struct {
 	Items     [][]byte // each signed value, followed by the credential of its keeper
-	IsCurrent bool     // the node has compared its values since its start
+	IsCurrent bool     // the node has compared its values with other members since startup
 }
 
 func (m *Values) isValid() bool {

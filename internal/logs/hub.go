@@ -43,6 +43,7 @@ const (
 	maxReaders = 16
 )
 
+// NewHub returns a Hub without stored lines or readers.
 func NewHub() *Hub { return &Hub{readers: make(map[*Reader]struct{})} }
 
 // Handler returns the slog.Handler that feeds the hub.

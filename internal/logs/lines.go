@@ -44,6 +44,7 @@ const (
 	closeTimeout = time.Second
 )
 
+// NewLines returns a Lines and starts its writer goroutine. The caller must call Close.
 func NewLines(to io.Writer) *Lines {
 	l := &Lines{output: to, wake: make(chan struct{}, 1), doneCh: make(chan struct{})}
 	go l.run()

@@ -184,8 +184,8 @@ func (l *deferredListener) Addr() net.Addr {
 	return l.listener.Addr()
 }
 
-// listenError adds a hint to an error from opening a listener. It wraps link.ErrSetup, unless the port is in
-// use or startup was cancelled.
+// listenError converts an error from opening a listener, and adds a hint if the port is in use or privileged. The
+// result wraps link.ErrSetup, unless the port is in use or startup was cancelled.
 func listenError(flag string, at netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, link.ErrStartCanceled):

@@ -88,12 +88,12 @@ func (a *auditor) add(r audit.Record) {
 	a.log.Add(r)
 }
 
-// unauditedPrefixes lists the prefixes of RPC method names that get no audit record when the gate allows a
-// call. These methods are read-only, or they are recorded later with more details.
+// unauditedPrefixes lists the prefixes of RPC method names whose allowed calls get no audit record without a target.
+// These methods are read-only, or they are recorded later with more details.
 var unauditedPrefixes = []string{"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke", "SetValue"}
 
-// auditCallDecision records the authorization decision for a call. target is the name that the call affects,
-// or empty if that is unknown.
+// auditCallDecision records the authorization decision for a call. target is the name that the call affects, or empty
+// if that is unknown. An allowed call without a target is not recorded if its method matches unauditedPrefixes.
 func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
 	what := r.What[strings.LastIndexByte(r.What, '/')+1:]
 	record := audit.Record{Action: what, Actor: string(r.Who), Token: r.Token, Name: target, Detail: "from " + r.Source}
@@ -112,8 +112,9 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
 	a.add(record)
 }
 
-// auditSigned records an event or query that this host has accepted. If the client signed a batch of events,
-// count is the size of the batch and id belongs to the first event.
+// auditSigned records an event or query that this host has accepted. If the client exceeds maxRecordsPerClient,
+// auditSigned only counts the event for a summary record. If the client signed a batch of events, count is the size of
+// the batch and id belongs to the first event.
 func (a *auditor) auditSigned(what string, client caller, name string, id [16]byte, count int, origin string) {
 	if a.log == nil {
 		return

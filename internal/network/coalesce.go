@@ -25,17 +25,17 @@ const (
 type batchTimer struct {
 	wake      chan struct{} // signals that an event was added
 	deliver   func()        // delivers all pending events
-	isStopped atomic.Bool   // set by stop; later events are delivered immediately
+	isStopped atomic.Bool   // set by stopBatching; later events are delivered immediately
 
-	deliverMu sync.Mutex // held during a delivery, so that stop waits for it
+	deliverMu sync.Mutex // held during a delivery, so that stopBatching waits for it
 }
 
 func newBatchTimer(deliver func()) *batchTimer {
 	return &batchTimer{wake: make(chan struct{}, 1), deliver: deliver}
 }
 
-// schedule arranges the delivery of a new pending event with the current batch. After stop, it delivers
-// immediately. Add the event before calling schedule, so that a concurrent stop cannot miss it.
+// schedule arranges the delivery of a new pending event with the current batch. After stopBatching, it delivers
+// immediately. Add the event before calling schedule, so that a concurrent stopBatching cannot miss it.
 func (w *batchTimer) schedule() {
 	if w.isStopped.Load() {
 		w.flush()
@@ -56,7 +56,7 @@ func (w *batchTimer) stopBatching() {
 	w.flush()
 }
 
-// deliverBatches delivers batches until ctx is cancelled. Call stop to deliver the remaining events.
+// deliverBatches delivers batches until ctx is cancelled. Call stopBatching to deliver the remaining events.
 func (w *batchTimer) deliverBatches(ctx context.Context) {
 	for {
 		select {
@@ -127,7 +127,8 @@ func newMemberCoalescer(tell func(kind string, members []secgossip.Member)) *mem
 	return c
 }
 
-// addMemberEvent queues a member event. It replaces the pending event with the same key.
+// addMemberEvent queues a member event, which replaces the pending event with the same key. As an exception, a
+// member-update is merged into a pending event of another kind.
 func (c *memberCoalescer) addMemberEvent(kind string, m secgossip.Member) {
 	key := pendingKey{member: m.Name}
 	if kind == kindEvict || kind == kindQuarantine {
@@ -204,8 +205,9 @@ func (c *eventCoalescer) canCoalesce(e secgossip.Event, now time.Time) bool {
 	return e.Coalesce && e.Expires.After(now.Add(coalescePeriod+quiescentPeriod))
 }
 
-// mustPrecede reports whether the pending events must be delivered before an event that is not coalesced. An earlier
-// event of the same name would undo the event, and the events that a host has missed keep their order.
+// mustPrecede reports whether the pending events must be delivered before e, an event that is not coalesced. That is
+// the case if a pending event has the same name, because its later run would undo the effect of e. It is also the case
+// if e is at least quiescentPeriod old, so that events that this host receives late keep their order.
 func (c *eventCoalescer) mustPrecede(e secgossip.Event, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -214,7 +216,7 @@ func (c *eventCoalescer) mustPrecede(e secgossip.Event, now time.Time) bool {
 }
 
 // addUserEvent queues e and drops the events of the same name that have an older Lamport time. If a newer event is
-// pending, add drops e.
+// pending, addUserEvent drops e.
 func (c *eventCoalescer) addUserEvent(e secgossip.Event) {
 	c.mu.Lock()
 	newest, ok := c.latestLTime[e.Name]

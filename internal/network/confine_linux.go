@@ -16,7 +16,7 @@ import (
 )
 
 // newConfineFunc returns a function that drops privileges on all threads of this process. The function
-// switches to another user if order.Switch is set. It drops all capabilities, forbids new privileges, and
+// switches to another user if order.SwitchUser is set. It drops all capabilities, forbids new privileges, and
 // protects the memory from other processes. It restricts files and system calls as far as the kernel allows.
 // Finally it reads the state back from the kernel and fails on any difference.
 //

@@ -18,8 +18,8 @@ const historyFile = "history"
 // historyInterval is the pause between two writes of historyFile. A crash loses the records of this time.
 const historyInterval = time.Minute
 
-// keepHistory restores the history of hub, and then stores each change until the agent stops. The history is only
-// displayed, so errors do not stop the agent.
+// keepHistory restores the event history of hub from historyFile. If the history has changed, a goroutine stores it
+// every historyInterval and when the agent stops. The history is only displayed, so errors do not stop the agent.
 func (a *agent) keepHistory(hub *service.Hub) {
 	path := filepath.Join(a.stateDir.State(), historyFile)
 	encoded, err := os.ReadFile(path)

@@ -18,10 +18,10 @@ import (
 
 // Join joins the cluster in the background. It may be called only once.
 //
-// First it contacts the addresses of the join setting once. That fails if no address answers, but an answer
-// from a program that is not a member is only a warning. Then it tries the retry-join addresses until a
-// member answers or retry-max is reached. The channel receives the result of each of these steps. Afterwards
-// Join keeps looking for missing members until the agent stops.
+// First it contacts the addresses of the join setting once. That fails if no address answers, but an answer from a
+// program that is not a member is only a warning. Then it tries the retry-join addresses until a member answers or
+// retry-max is reached. The channel receives the result of each of these steps. Unless a step has failed, Join then
+// keeps looking for missing members until the agent stops.
 func (a *agent) Join() <-chan error {
 	joined := make(chan error, 2)
 	a.goroutines.Go(func() {
@@ -196,8 +196,9 @@ func (a *agent) retryJoin() error {
 	}
 }
 
-// rejoinLoop joins the targets again whenever this node is alone or members are missing. The stored addresses
-// of these members may be outdated, so that only a new lookup finds them.
+// rejoinLoop periodically joins the targets again while this node is alone or members are missing. The stored addresses
+// of these members may be outdated, so that only a new lookup finds them. A node that the cluster has rejected makes no
+// attempt.
 func (a *agent) rejoinLoop(places []string) {
 	series := joiner{agent: a, targets: places}
 	for len(places) > 0 && retry.Sleep(a.ctx, withJitter(a.settings.RetryInterval)) {

@@ -88,7 +88,7 @@ func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {
 // requestRenewalAfterExpiry sends a renewal request before the node runs. On a keeper it tries the local
 // issuer first. Then it tries the stored member addresses and the configured join addresses.
 func (a *agent) requestRenewalAfterExpiry(ctx context.Context, request []byte) ([]byte, error) {
-	// ReadKnown also loads the stored trust lists, which the issuer needs before it signs.
+	// ReadSavedState also loads the stored trust lists, which the issuer needs before it signs.
 	known := secgossip.ReadSavedState(a.stateDir.State(), a.identity.Trust, time.Now()).Addresses()
 	var own error
 	if a.mayHaveIssuer() {

@@ -105,8 +105,8 @@ func (r *runnerClient) Invite(ctx context.Context, raw []byte) error {
 	return err
 }
 
-// callIssuer makes a call that issues or stores a certificate. It sends the revocations first, so that an identity that
-// was just revoked gets no certificate.
+// callIssuer calls the runner for an invitation, an enrollment list, or a certificate to issue or store. It sends the
+// revocations first, so that an identity that was just revoked gets no certificate.
 func callIssuer[R any](ctx context.Context, r *runnerClient, request link.Request[R]) (result R, err error) {
 	if err := r.sendTrust(); err != nil {
 		return result, err

@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// noteValues writes new values to the audit log, and wakes forwardValues.
+// noteValues records in the audit log that clients have set or unset these values, and wakes forwardValues.
 func (a *agent) noteValues(news []secgossip.Value) {
 	for _, v := range news {
 		record := audit.Record{

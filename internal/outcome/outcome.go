@@ -27,7 +27,7 @@ type Outcome struct {
 	DroppedCount uint32 // handlers whose queue was full
 	RemovedCount uint32 // handlers that a reload has removed
 
-	MissedCount uint32 // 1 if the event expired before this host received it
+	MissedCount uint32 // 1 if the event expired before its handlers began, or a restart interrupted a run
 }
 
 const (
@@ -98,7 +98,8 @@ func (b *Book) Acknowledge(keys ...[16]byte) {
 	}
 }
 
-// Change calls f to update the outcome of an event, and returns the new outcome.
+// Change calls f to update the outcome of an event, and returns the new outcome. If the Book is full, the outcome of a
+// new event is not stored.
 func (b *Book) Change(id ID, f func(*Outcome)) Outcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -118,8 +119,8 @@ func (b *Book) Change(id ID, f func(*Outcome)) Outcome {
 	return now.Outcome
 }
 
-// finishLocked adds an event to the ring of finished events. If the ring is full, it removes the oldest
-// event.
+// finishLocked adds an event to the ring of finished events. If the ring is full, it removes the oldest event, but
+// keeps the outcome of that event if a handler is waiting again.
 func (b *Book) finishLocked(id ID) {
 	if len(b.finishedRing) < maxFinished {
 		b.finishedRing = append(b.finishedRing, id)

@@ -103,7 +103,8 @@ func FirstUnprivileged() uint16 {
 	return uint16(port)
 }
 
-// Process returns the name and ID of a process, formatted for logs and errors.
+// Process returns the name and ID of a process, formatted for logs and errors. It returns "" if the process is not
+// visible.
 func Process(pid string) string {
 	name, err := os.ReadFile("/proc/" + pid + "/comm")
 	if err != nil {

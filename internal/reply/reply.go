@@ -2,7 +2,7 @@
 //
 // A [Reply] travels to the node that collects replies for the client, possibly through relays, and from there
 // to the client. These nodes cannot forge or alter a reply, because the client itself verifies the signature
-// ([Signed.Verify]).
+// ([SignedReply.Verify]).
 package reply
 
 import (
@@ -41,8 +41,8 @@ const (
 	Failed  Kind = 6 // a handler failed, and the payload has the reason; final
 )
 
-// IsExplanation reports whether the kind gives a reason for a missing answer: Running, Busy or Failed. Protocol
-// 5.7.
+// IsExplanation reports whether the kind gives a reason for a missing answer: Running, Busy or Failed. See section 5.7
+// of docs/delivery.md.
 func (k Kind) IsExplanation() bool { return k >= Running }
 
 func (k Kind) String() string {

@@ -20,7 +20,7 @@ import (
 // certificate, because the permissions of the socket and its folder control access and prevent a fake socket.
 // Such calls change nothing outside this host, unless the root key has signed their content.
 
-// hostProcedures lists the procedures that the host socket allows. hostCalls in cmd/secgossip lists the
+// hostProcedures lists the procedures that the host socket allows. socketCalls in cmd/secgossip lists the
 // subset that needs no root key.
 var hostProcedures = [...]string{
 	secgossipv1connect.AgentServiceListMembersProcedure, secgossipv1connect.AgentServiceGetInfoProcedure,

@@ -86,8 +86,8 @@ func dynamicAccount(at home.Home) (Account, error) {
 	return Account{}, errors.New("no user is free for the network process; make an account and name it by --agent-user")
 }
 
-// lookUpUser finds an account by name or uid. A number without an account, as is common in containers, is
-// used as both uid and gid.
+// lookUpUser finds an account by name or uid. A number without an account, as is common in containers, is used as both
+// uid and gid. If DefaultHandlerUser has no account, both are nobodyUID.
 func lookUpUser(name string) (uid, gid int, err error) {
 	found, err := accounts.User(name)
 	number, notNumber := strconv.ParseUint(name, 10, 31)

@@ -48,8 +48,8 @@ func (r *Runner) dispatchEvent(e handler.Event) {
 // maxFilterNames is the maximum number of names in a link.EventFilter. With more names, all events are forwarded.
 const maxFilterNames = 128
 
-// sendEventFilter sends the names of the user events that have a handler, so that the network process
-// forwards only these events.
+// sendEventFilter sends the names of the user events that have a handler, so that the network process forwards only
+// these events. If a filter matches several names, or there are more than maxFilterNames, it requests all events.
 func sendEventFilter(l *link.Link, handlers []handler.Spec) error {
 	m := new(link.EventFilter)
 	for _, spec := range handlers {

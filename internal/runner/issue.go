@@ -150,8 +150,8 @@ func (i *issuerService) logExpiredRenewal(node string, ended time.Time, refused 
 	logger.Info("expired certificate of a node renewed")
 }
 
-// sendInvitations sends the valid invitations to the network process. That process silently closes the
-// connections of hosts with other invitations.
+// sendInvitations sends the valid invitations to the network process, if there are any. That process silently closes
+// the connections of hosts with other invitations.
 func (i *issuerService) sendInvitations() {
 	l := i.link()
 	if l == nil || i.issuer.Load() == nil {

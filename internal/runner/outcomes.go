@@ -42,8 +42,8 @@ type storedOutcome struct {
 }
 
 const (
-	// maxStoredOutcomes is the maximum number of events that are read from the file. It equals the capacity
-	// of an outcome.Book.
+	// maxStoredOutcomes is the maximum number of events that are read from the file. It equals the number of finished
+	// events that an outcome.Book stores.
 	maxStoredOutcomes = 4096
 
 	// maxOutcomeLines is the number of lines at which the file is compacted.
@@ -72,8 +72,8 @@ func parseOutcomeLine(line []byte) (s storedOutcome, err error) {
 	return s, nil
 }
 
-// read returns the latest outcome of each event, oldest first. It skips damaged lines, because a crash may
-// have truncated a line.
+// read returns the latest outcome of each of the last maxStoredOutcomes events, oldest first. It skips damaged lines,
+// because a crash may have truncated a line.
 func (f *outcomeFile) read() ([]storedOutcome, error) {
 	if f.path == "" {
 		return nil, nil

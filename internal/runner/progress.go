@@ -36,8 +36,8 @@ type progress struct {
 	isScheduled      bool               // a report is scheduled
 }
 
-// interruption counts the handlers of an event that had not ended when the agent stopped. The network process delivers the event
-// again until it expires.
+// interruption counts the handlers of an event that had not ended when the agent stopped. The network process delivers
+// the event again until it expires.
 type interruption struct {
 	handlers  uint32
 	expiresAt time.Time
@@ -182,7 +182,7 @@ func (p *progress) noteCutShort(e handler.Event) {
 	})
 }
 
-// noteRefused records an event as dropped because it failed verification.
+// noteRefused records an event as dropped because it failed verification, unless the event already has an outcome.
 func (p *progress) noteRefused(raw []byte) {
 	id, err := rpcauth.EventID(raw)
 	if err != nil {
@@ -195,7 +195,7 @@ func (p *progress) noteRefused(raw []byte) {
 	})
 }
 
-// noteRunEnded records the result of a run.
+// noteRunEnded records the result of a run. It ignores a run that ended because the agent is stopping.
 func (p *progress) noteRunEnded(result handler.Result) {
 	if errors.Is(result.Err, handler.ErrClosed) {
 		return // after the restart, the run is repeated or counted as missed
@@ -228,7 +228,7 @@ func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 // finishHandler decrements the waiting handlers of an event and applies f to its outcome.
 func (p *progress) finishHandler(e handler.Event, f func(*outcome.Outcome)) {
 	p.changeOutcome(e, func(_ outcome.ID, o *outcome.Outcome) {
-		o.WaitingCount = max(1, o.WaitingCount) - 1 // Waiting is 0 if the Book has evicted the event
+		o.WaitingCount = max(1, o.WaitingCount) - 1 // WaitingCount is 0 if the Book has evicted the event
 		f(o)
 	})
 }

@@ -87,7 +87,8 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 	return list, errors.Join(problems...)
 }
 
-// runProvider runs a provider of the settings and returns its addresses. The end of ctx kills the provider.
+// runProvider runs a provider of the settings and returns its addresses. If the provider ran within providerPause,
+// runProvider returns the previous result instead. The end of ctx kills the provider.
 func (r *Runner) runProvider(ctx context.Context, m *link.Discover) (link.DiscoverResult, error) {
 	if m.Provider >= uint(len(r.providers)) {
 		return link.DiscoverResult{}, fmt.Errorf("%w: provider %d of %d", link.ErrInvalid, m.Provider, len(r.providers))

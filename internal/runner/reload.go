@@ -94,7 +94,8 @@ func (r *Runner) awaitStartup(ctx context.Context) error {
 }
 
 // reloadBoth reads the settings, the node's identity and the trusted roots again, for both processes. It also opens the
-// issuing key of a new keeper. If a process refuses any part, nothing changes.
+// issuing key of a new keeper. If a process refuses any part during the checks, nothing changes and the error wraps
+// ErrUnchanged. Any other error means that the reload is incomplete.
 func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, error) {
 	unchanged := func(what string, err error) (ReloadResult, error) {
 		if what == "settings" {

@@ -25,8 +25,9 @@ type homeClient struct {
 	nextCheck time.Time // earliest time of the next renewal check
 }
 
-// renewClient returns the client's renewal request if two thirds of its lifetime have passed, or if
-// its keeper was revoked. If m contains the answer of a keeper, it stores the renewed client instead.
+// renewClient returns the client's renewal request if two thirds of its lifetime have passed, or if its keeper was
+// revoked. If m contains the answer of a keeper, it stores the renewed client instead. A client whose token expires
+// before its certificate is never renewed.
 func (c *homeClient) renewClient(_ context.Context, m *link.RenewClient) ([]byte, error) {
 	now := time.Now()
 	if len(m.Answer) == 0 && now.Before(c.nextCheck) {

@@ -238,7 +238,7 @@ const (
 	finishTime = 60 * time.Second
 )
 
-// drain waits for the handlers to finish. A second signal ends the wait.
+// drain waits up to drainTime plus finishTime for the handlers to finish. A second stop signal ends the wait.
 func (r *Runner) drain(log io.Writer, signals <-chan os.Signal) {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime+finishTime)
 	defer cancel()

@@ -93,7 +93,7 @@ func (j *eventVerifier) verifyQuery(raw []byte, tags map[string]string) (*rpcaut
 // for concurrent use.
 func (j *eventVerifier) checkTrustList(e handler.Event) error {
 	var id [16]byte
-	raw, _ := hex.DecodeString(e.TokenID) // a malformed id has no trust list mark
+	raw, _ := hex.DecodeString(e.TokenID) // a malformed id counts as a token from before the first trust list
 	copy(id[:], raw)
 	if _, err := j.trust.CheckList(pki.KindClient, pki.Name(e.Principal), nil, e.Issuer, rpcauth.TokenMark(id)); err != nil {
 		return fmt.Errorf("not run: client %q was %w", e.Principal, err)
@@ -101,8 +101,8 @@ func (j *eventVerifier) checkTrustList(e handler.Event) error {
 	return nil
 }
 
-// admitOnce records a verified event or query as seen. It returns an error if the event targets other nodes,
-// is too old or is a duplicate.
+// admitOnce records a verified event or query as seen, unless maxSeen entries are stored. It returns an error if the
+// event targets other nodes, is too old or is a duplicate.
 func (j *eventVerifier) admitOnce(key eventKey, here, old bool, expires, now time.Time) error {
 	_, seen := j.acceptedEvents[key]
 	switch {
