@@ -17,8 +17,8 @@ const (
 	// KeepEvery is the interval at which a keeper checks for due work.
 	KeepEvery = 5 * time.Second
 
-	// UnfinishedAfter is the age at which a rotation counts as abandoned, even if its keeper is alive. By
-	// then the deadlines of two steps have passed.
+	// UnfinishedAfter is the age at which a rotation counts as abandoned, even if its keeper is alive. By then the
+	// deadlines for installing and for activating the new epoch have passed.
 	UnfinishedAfter = 2 * RotateDeadline
 
 	// finishEvery is the interval between attempts to finish a rotation that some members have not followed.
@@ -76,7 +76,7 @@ func (r *Rotator) Keep() {
 	}
 }
 
-// keepersToWaitFor returns how many of the preceding keepers can see that a rotation is due. It returns 0 if
+// keepersToWaitFor returns the number of keepers that may start a due rotation before this node. It returns 0 if
 // the primary epoch is dated in the future, because nodes with correct clocks have rejected that epoch.
 func (r *Rotator) keepersToWaitFor(before int, now time.Time) int {
 	if r.isFromFuture(now) {

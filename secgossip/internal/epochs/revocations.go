@@ -77,7 +77,7 @@ const (
 	// MaxRevocationsFile is the maximum size of the content of RevocationsFile, in bytes.
 	MaxRevocationsFile = 2 * wire.MaxRevocations * (wire.LengthSize + wire.MaxRevocation)
 
-	// Retention is how long a revocation is stored after its cutoff time (Before). It is the longest
+	// Retention is how long a revocation is stored after its cutoff time (IssuedBefore). It is the longest
 	// certificate lifetime plus a margin for wrong clocks and old backups.
 	Retention = pki.RootLife + 30*24*time.Hour
 
@@ -210,10 +210,10 @@ func (f *revocationSet) addRevocation(r *VerifiedRevocation) {
 	f.list = append(f.list, r)
 }
 
-// activeSet returns the revocations that are in effect, applying them in the order in which they were issued.
-// It ignores a revocation if a trust list has invalidated it, its keeper was already revoked, or Retention has
-// passed. In the first two cases, the former revocation of the same subject applies instead. Above
-// wire.MaxRevocations, it drops the oldest spare revocations.
+// activeSet returns the revocations that are in effect, applying them in the order in which they were issued. It
+// ignores a revocation if a trust list has invalidated it, its keeper was already revoked, or Retention has passed.
+// In the first two cases, the former revocation of the same subject applies instead. Above wire.MaxRevocations, it
+// drops the oldest revocations that are no longer needed (see isSpare).
 //
 // Threat K17: revocations by the root key are applied first, so that a keeper cannot undo its eviction by
 // backdating.
@@ -269,7 +269,8 @@ func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now t
 }
 
 // isSpare reports whether a revocation may be dropped to make room for a later revocation. This applies to
-// evictions whose certificates have expired, and to evictions of a name that no known node had.
+// revocations that are older than spareAfter, and to revocations of a node name without a key. It never applies to
+// a ban, a revocation by the root key, or an identity that a keeper could still renew.
 func (r *Revocations) isSpare(one *VerifiedRevocation, now time.Time) bool {
 	isOfRootKey := one.isByRoot && (one.Keeper == RootKeeper || one.Keeper == OtherRootKeeper)
 	isUnused := one.Kind == wire.KindNode && one.Key == [32]byte{}
@@ -284,8 +285,8 @@ func (f *revocationSet) hasRevoked(keeper *pki.Credential) bool {
 	return f.isIdentityRevoked(wire.KindNode, string(keeper.Name), keeper.SigningKey, keeper.NotBefore.Add(pki.Backdate))
 }
 
-// computeDigests sets digest, sum and issued. The sum covers the trust lists, because a changed sum makes a
-// keeper create a new epoch.
+// computeDigests sets the fields digest, sum and issueTimes. The sum covers the trust lists, because a changed sum
+// makes a keeper create a new epoch.
 func (f *revocationSet) computeDigests(lists [32]byte) {
 	f.issueTimes = make(map[[wire.SubjectSize]byte]time.Time, len(f.list))
 	var statements, contents [][]byte

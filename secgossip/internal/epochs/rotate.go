@@ -46,7 +46,7 @@ type Progress struct {
 	Step Step
 }
 
-// Rotation is the result of a rotation or of one of its steps.
+// Rotation is the result of a rotation or of one of its three steps (install, use, remove).
 type Rotation struct {
 	Epoch       uint64 // number of the new epoch
 	Previous    uint64 // number of the previous epoch
@@ -58,8 +58,8 @@ type Rotation struct {
 	Removed bool // whether all live nodes have removed the previous epoch
 }
 
-// RotateDeadline limits each step of a rotation. Nodes that have not followed by then are reported as
-// missing.
+// RotateDeadline limits each of the three steps of a key rotation (install, use, remove). Nodes that have not
+// followed by then are reported as missing.
 const RotateDeadline = 20 * time.Second
 
 // Rotate replaces the gossip key in three steps. All live nodes install a new epoch, then encrypt with it,
@@ -189,8 +189,8 @@ func (r *Rotator) signAndApply(s wire.Statement, action wire.Action) (*Statement
 	return signed, nil
 }
 
-// describeStep returns the step that a statement orders, and a function that reports whether a member has taken
-// this step or a later step.
+// describeStep returns the rotation step (install, use or remove) that a statement orders, and a function that
+// reports whether a member has taken this step or a later step.
 func describeStep(s *Statement) (Step, func(transport.State) bool) {
 	switch s.Action {
 	case wire.ActionInstall:

@@ -42,8 +42,8 @@ type Rotator struct {
 	epochsToKeep   chan struct{} // wakes Keep when the epochs have changed
 	progress       chan struct{} // wakes Distribute when a member has reported its state
 
-	rotateMu sync.Mutex // held during a rotation or a single step
-	signMu   sync.Mutex // held during a rotation, a step, or the cleanup after a rotation
+	rotateMu sync.Mutex // held during a rotation, or a manual Install, Use or Remove
+	signMu   sync.Mutex // held while this node signs and distributes epoch statements
 	revokeMu sync.Mutex // held while a revocation is signed and stored
 
 	followMu   sync.Mutex

@@ -12,10 +12,11 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// This file runs the steps of a rotation separately, so that an operator can inspect the cluster in between.
-// Each step is as durable as a full rotation, and the next rotation continues after the last completed step.
+// This file runs the three steps of a key rotation (install, use, remove) separately, so that an operator can
+// inspect the cluster in between. Each step is as durable as a full rotation, and the next rotation continues after
+// the last completed step.
 
-// ErrStep is returned if an epoch is not stored or is in the wrong state for the requested step.
+// ErrStep is returned if an epoch is not stored or is in the wrong state for a manual Use or Remove.
 var ErrStep = errors.New("not possible for this epoch")
 
 // reasonByHand is the reason in a manual rotation. Until the next rotation is due, keepers neither activate

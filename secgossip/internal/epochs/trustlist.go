@@ -18,8 +18,8 @@ type SpreadResult struct {
 	Missing   []string // members that were not reached
 }
 
-// SpreadTrustList syncs with the named members until all hold the trust lists of this node, or until ctx ends. Each sync
-// begins with the exchange of trust lists.
+// SpreadTrustList syncs with the named members until all hold the trust lists of this node, or until ctx ends. It
+// does not wait for members whose version ignores trust lists. Each sync begins with the exchange of trust lists.
 func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread SpreadResult) {
 	begin := time.Now()
 	synced := map[pki.Name]bool{r.config.Name: true}
@@ -28,8 +28,10 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 		spread = SpreadResult{}
 		for _, name := range slices.Sorted(slices.Values(names)) {
 			p := r.config.Roster.Get(pki.Name(name))
+			// An attacker who stole a keeper's key may have enrolled another host under a member's name. The roster
+			// holds the revoked record of that host until the real member connects, so ignore the record.
 			if p != nil && r.config.Roster.IsRevoked(p) {
-				p = nil // the attacker's node has this name until the real member connects
+				p = nil
 			}
 			// A member behind NAT opens the sync itself. Count only syncs that ended more than syncTimeout
 			// after begin, because an earlier sync may have missed the list.

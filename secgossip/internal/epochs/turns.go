@@ -17,8 +17,8 @@ import (
 // TakeoverDelay longer than its predecessor and then acts, too. If two keepers act at once, the ledger
 // selects one of their epochs.
 
-// TakeoverDelay is how long a keeper waits for each preceding keeper to do a due task. It exceeds the two
-// steps of RotateDeadline that a rotation needs to activate an epoch.
+// TakeoverDelay is how long a keeper waits for each preceding keeper to do a due task. It exceeds twice
+// RotateDeadline, which is the longest time for installing and activating an epoch.
 const TakeoverDelay = time.Minute
 
 // task is a kind of work that keepers do automatically.

@@ -88,8 +88,8 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 	return flush()
 }
 
-// readHistory fetches missing events from a member's log and queues them for verification. It covers the
-// origins whose hints are between first and last.
+// readHistory fetches missing events from a member's log and queues them for verification. It covers the origins
+// whose key hints (short identifiers of node keys) are between first and last.
 func (b *Bus) readHistory(from *guard.Peer, since time.Time, first, last [8]byte) error {
 	request := wire.HistoryRequest{StartTime: since, Summary: b.store.historySummary(first, last)}
 	return b.transport.History(b.ctx, from, request, func(items [][]byte, expired bool) error {

@@ -11,7 +11,8 @@ import (
 // This file caches the valid events of earlier runs for repair. Members usually have these events. So the node reads
 // them from the log only when the first member lacks one of them.
 
-// eventsLackedBy is store.eventsLackedBy, including the events of earlier runs.
+// eventsLackedBy returns the cached events that are missing from a member's summary, like store.eventsLackedBy. If
+// the member may lack an event of an earlier run, it first loads these events from the log.
 func (b *Bus) eventsLackedBy(t wire.Summary, most int, age time.Duration) (items [][]byte, lacking bool) {
 	if b.store.isUncachedEventLacked(t) {
 		b.cacheOnce.Do(b.cacheLoggedEvents)

@@ -10,12 +10,13 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// This file lets a start skip the obsolete beginning of the log. An event is obsolete if it has expired, the
-// observer has acknowledged it, and SummaryFile lists it. Only members that were down still read such events.
+// This file lets the node skip the obsolete beginning of the event log at startup. An event is obsolete if it has
+// expired, the observer has acknowledged it, and SummaryFile lists it. Only members that were down still read such
+// events.
 
 const (
 	// logIndexFile is the name of the state file that lists the obsolete parts of the log. The file is only a
-	// cache. Without it, a start reads the whole log.
+	// cache. Without it, the node reads the whole log at startup.
 	logIndexFile = "events.index"
 
 	// maxLogIndexSize is the maximum size of logIndexFile in bytes. It allows 4,096 log files.

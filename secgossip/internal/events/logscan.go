@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// logContent holds the events of a log that are still needed at a start.
+// logContent holds the events of a log that are still needed at startup.
 type logContent struct {
 	unacknowledgedEvents []loggedEvent   // not acknowledged, also if expired; in the order of acceptance
 	validEntries         []persist.Entry // not expired; an event that was written again is listed twice
@@ -23,7 +23,7 @@ type logScan struct {
 
 	validEntries         []persist.Entry
 	unacknowledgedEvents map[persist.Key]scannedEvent
-	addedCount           int      // number of events that were added to waiting
+	addedCount           int      // number of events that were added to unacknowledgedEvents
 	spareBuffers         [][]byte // buffers of acknowledged events
 }
 

@@ -87,7 +87,8 @@ func (m *missedList) removeMissed(over func(persist.MissedEvent) bool) bool {
 }
 
 // MissedEvents returns the events that this node should have delivered but did not, oldest entry first. An entry is
-// removed after KeepMissed, or when a newer event of the same name is delivered.
+// removed after KeepMissed, or when a newer event of the same name is delivered. If that event targets named hosts,
+// it must also have the same payload.
 func (b *Bus) MissedEvents() []persist.MissedEvent {
 	now := b.config.Now()
 	b.missedEvents.removeMissed(func(one persist.MissedEvent) bool { return now.Sub(one.NotedAt) >= KeepMissed })
@@ -109,8 +110,8 @@ func (b *Bus) recordMissed(event Event) {
 	}
 }
 
-// recordLost adds events that no member could supply to the list of missed events. Only their origin and
-// number are known.
+// recordLost adds events that no member could supply to the list of missed events. Only their origin and count are
+// known.
 func (b *Bus) recordLost(lost lostEvents) {
 	name := b.origins.originName(lost.origin)
 	now := b.config.Now()

@@ -8,8 +8,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// origins maps the hints in origin signatures to nodes. It also tracks which origins were running before this
-// node started.
+// origins maps the key hints (short identifiers of node keys) in origin signatures to nodes. It also tracks which
+// origins were running before this node started.
 type origins struct {
 	roster       *guard.Roster
 	now          func() time.Time
@@ -63,8 +63,9 @@ func (o *origins) forgetLocked(hint [8]byte) {
 	delete(o.earlierRuns, hint)
 }
 
-// baselineFor returns the baseline for an origin whose first received event is m. Events from before the
-// first run of this node do not count as missed.
+// baselineFor returns which earlier events of an origin this node need not wait for or report as missed. m is the
+// first event that this node has received from the origin. Events from before the first run of this node do not
+// count as missed.
 func (o *origins) baselineFor(m wire.OriginSequence) (known baseline) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

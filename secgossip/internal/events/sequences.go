@@ -30,7 +30,7 @@ func (s *sequences) add(sequence uint32) {
 		return
 	}
 	joinsLast := i > 0 && all[i-1].lastSequence+1 == sequence
-	joinsNext := i < len(all) && all[i].firstSequence == sequence+1 // no overflow, because all[i].first > sequence
+	joinsNext := i < len(all) && all[i].firstSequence == sequence+1 // no overflow: span i begins after sequence
 	switch {
 	case joinsLast && joinsNext:
 		all[i-1].lastSequence = all[i].lastSequence

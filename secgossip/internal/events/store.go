@@ -45,23 +45,23 @@ type share struct {
 	bytes int
 }
 
-// weight returns the part of the store that a share uses, in bytes. It scales the event count to bytes, and
-// returns the larger measure.
+// weight returns how much of the store the events of one node use, in bytes. It scales the event count to bytes,
+// and returns the larger measure.
 func (s *share) weight() int { return max(s.bytes, s.byAge.Len()*(maxStoredBytes/maxStoredEvents)) }
 
 // originEvents holds the ordering state and the stored events of one origin.
 type originEvents struct {
 	nextSequence    uint32    // lowest missing sequence number
-	laterSequences  sequences // received sequence numbers above next
+	laterSequences  sequences // received sequence numbers above nextSequence
 	missedFrom      uint32    // gaps below this number do not count as missed events
 	oldBelow        uint32    // events below this number were fired before this run
-	waitFrom        uint32    // delivery does not wait for events below this number; at least next
+	waitFrom        uint32    // delivery does not wait for events below this number; at least nextSequence
 	firstSeen       time.Time // when the first event of this run arrived; zero before that
 	bySequence      map[uint32]*storedEvent
 	waitingEvents   []waitingEvent       // undelivered events that wait for earlier events or their payload, sorted
 	unsavedExpiries map[uint32]time.Time // expiry times of events that are not on disk yet, by sequence number
 	lastGapFilled   time.Time            // last arrival of an event with a lower sequence number than all waiting events
-	missingSince    time.Time            // when the gap at next was first noticed; zero without a gap
+	missingSince    time.Time            // when the gap at nextSequence was first noticed; zero without a gap
 	lostCount       uint64               // number of skipped events that tick has not reported yet
 	lastActive      time.Time            // latest arrival or expiry time of an event of this origin
 	isIdle          bool                 // no event is stored, and none arrived for OriginLifetime
@@ -177,7 +177,7 @@ func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time)
 }
 
 // addEvent stores an event whose origin signature was verified. It returns the events that are now ready for
-// delivery, in order. If wanted is false, add records the sequence number, but does not deliver or store the
+// delivery, in order. If wanted is false, addEvent records the sequence number, but does not deliver or store the
 // event. fresh is false if the event is already stored under any origin signature.
 func (s *store) addEvent(m wire.OriginEvent, raw []byte, event Event, wanted bool, before baseline, now time.Time) (ready []Event, fresh bool) {
 	s.mu.Lock()
@@ -325,7 +325,7 @@ func (s *store) addSequenceLocked(o *originEvents, sequence uint32) {
 	}
 }
 
-// advanceLocked moves next past all consecutive received sequence numbers.
+// advanceLocked moves nextSequence past all consecutive received sequence numbers.
 func (s *store) advanceLocked(o *originEvents) {
 	if next := o.laterSequences.firstMissing(o.nextSequence); next > o.nextSequence {
 		o.nextSequence, o.missingSince = next, time.Time{} // the next gap gets its own timeout
@@ -334,7 +334,7 @@ func (s *store) advanceLocked(o *originEvents) {
 	o.stopWaitingLocked(o.nextSequence)
 }
 
-// skipGapLocked moves next past the first gap, and counts the events in the gap as lost.
+// skipGapLocked moves nextSequence past the first gap, and counts the events in the gap as lost.
 func (s *store) skipGapLocked(o *originEvents) {
 	to := o.laterSequences[0].firstSequence
 	if from := max(o.nextSequence, o.missedFrom); to > from {
@@ -437,8 +437,9 @@ func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key
 	}
 }
 
-// shareToEvictLocked returns a share of at least average weight. It returns own if that exceeds an equal part
-// of the store, which is the fast case in a flood. Otherwise it returns the heaviest share.
+// shareToEvictLocked chooses the node whose oldest event is evicted from a full store, and returns its stored
+// events. It returns own if that exceeds an equal part of the store, which is the fast case in a flood. Otherwise
+// it chooses the node that uses the most space.
 //
 // Threat C10: a flooding member displaces only its own events.
 func (s *store) shareToEvictLocked(own *share) *share {
@@ -467,7 +468,8 @@ func (s *store) releaseLocked(h *storedEvent) {
 	}
 }
 
-// dropLocked forgets a run. Its waiting events become ready, because the store no longer tracks their gaps.
+// dropLocked forgets an origin, which is one run of a node. Its waiting events become ready, because the store no
+// longer tracks their gaps.
 func (s *store) dropLocked(origin wire.Origin) {
 	o := s.origins[origin]
 	for _, h := range o.bySequence {
@@ -587,13 +589,14 @@ func (s *store) lacksSequence(m wire.OriginSequence) (lacking, known bool) {
 	return o == nil || m.Sequence >= o.missedFrom && !o.hasSequence(m.Sequence), o != nil
 }
 
-// isInRange reports whether an origin is in the range of hints that a summary covers.
+// isInRange reports whether an origin is in the range of nodes that a summary covers. The range consists of key
+// hints (short identifiers of node keys).
 func isInRange(origin wire.Origin, t wire.Summary) bool {
 	return bytes.Compare(origin.Node[:], t.FirstOrigin[:]) >= 0 && bytes.Compare(origin.Node[:], t.LastOrigin[:]) <= 0
 }
 
-// historySummary returns the summary for a history request, for the origin hints from first to last. It hides
-// the gaps that do not count as missed events.
+// historySummary returns the summary for a history request, for the origins whose key hints are between first and
+// last. It hides the gaps that do not count as missed events.
 func (s *store) historySummary(first, last [8]byte) wire.Summary {
 	return s.buildSummary(first, last, func(o *originEvents, origin wire.Origin) wire.SummaryEntry { return o.entryFrom(origin, o.missedFrom) })
 }
@@ -644,7 +647,7 @@ func (s *store) savedSummary() wire.Summary {
 	return s.buildSummary(fullHintRange[0], fullHintRange[1], (*originEvents).savedEntry)
 }
 
-// buildSummary returns one summary with an entry for each origin whose hint is between first and last. If there
+// buildSummary returns one summary with an entry for each origin whose key hint is between first and last. If there
 // are too many origins, it narrows the range and omits the highest hints.
 func (s *store) buildSummary(first, last [8]byte, entry func(*originEvents, wire.Origin) wire.SummaryEntry) wire.Summary {
 	s.mu.Lock()

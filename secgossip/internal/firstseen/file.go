@@ -29,8 +29,8 @@ type Records struct {
 	Revocations []Revocation
 }
 
-// IsRepetition reports whether a revocation only repeats an earlier revocation of another keeper. Keepers and the root key
-// sign the revocations of an evicted keeper again, also those of a stolen keeper.
+// IsRepetition reports whether a revocation only repeats an earlier revocation of another keeper. Keepers and the
+// root key sign the revocations of an evicted keeper again, even if that keeper was stolen.
 func (r Records) IsRepetition(index int) bool {
 	one := &r.Revocations[index]
 	return slices.ContainsFunc(r.Revocations, func(other Revocation) bool {
@@ -88,8 +88,8 @@ func (s *Store) Save() {
 	_ = s.files.Save(File, body, err) // the next call repeats a failed write
 }
 
-// Load reads the records of earlier runs. Errors are those of persist.Folder.Load. Without a file, or with a damaged file, the
-// store begins to record now.
+// Load reads the records of earlier runs. It returns the errors of persist.Folder.Load. Without a file, or with a
+// damaged file, the store begins to record now.
 func (s *Store) Load() error {
 	return s.files.Load(File, maxFile, func(body []byte) error {
 		records, err := parse(body, s.now())

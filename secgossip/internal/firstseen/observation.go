@@ -11,7 +11,7 @@ import (
 // observation holds the time at which this host created a record, and the effect of trust lists on the record.
 type observation struct {
 	Milli   int64        // milliseconds since 1970, by the host's clock
-	Mark    pki.ListMark // the mark of the trust lists at that time
+	Mark    pki.ListMark // identifies the trust lists that this host had then; zero if none
 	EndedBy pki.ListMark // identifies the first trust list that invalidated the record; zero if none
 	isNew   bool         // created in this run, so a clock correction applies to the record
 }
@@ -23,8 +23,9 @@ func (s *Store) seenNow() observation {
 	return observation{Milli: s.now().UnixMilli(), Mark: s.trust.ListMark(), isNew: true}
 }
 
-// ApplyTrustLists marks the records that the current trust lists have invalidated. It keeps the mark of an earlier
-// list, so that a corrected list cannot restore the nodes of an earlier theft.
+// ApplyTrustLists sets EndedBy in the records that the current trust lists invalidate, and clears it in the other
+// records. If an earlier list has already invalidated a record, EndedBy still identifies that list. So a correction
+// of the latest list cannot restore the nodes that were removed after an earlier theft of a keeper.
 func (s *Store) ApplyTrustLists() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,8 +52,9 @@ func (s *Store) ApplyTrustLists() {
 	}
 }
 
-// correctLocked applies a correction of the host's clock to the records of this run. A host may start with a clock that is
-// weeks behind, and a time server corrects it later. Without the correction, new identities would seem to be weeks old.
+// correctLocked applies a correction of the host's clock to the records of this run. A host may start with a clock
+// that is weeks behind, and a time server corrects it later. Without the correction, new identities would seem to
+// be weeks old.
 func (s *Store) correctLocked() {
 	passed := time.Since(s.openedAt) + suspend.Total() - s.suspendedAtOpen
 	shown := s.now().Round(0).Add(-passed)

@@ -1,7 +1,8 @@
 // Package firstseen records when this host first verified each identity, and when it first learned of each revocation.
 //
-// After the theft of a keeper, the operator names a time at which the keeper was safe. Only these records show which
-// identities existed by then, because an attacker with an issuing key chooses all dates inside identities and revocations.
+// After the theft of a keeper, the operator names a time at which the keeper was safe. Only these records show
+// which identities existed by then, because an attacker with an issuing key chooses all dates inside identities and
+// revocations.
 package firstseen
 
 import (
@@ -81,7 +82,7 @@ type Store struct {
 	identities       map[identityKey]*Identity
 	revocations      map[revocationKey]*Revocation
 	isChanged        bool
-	wallAtOpen       time.Time // host's clock at opened, including all later corrections
+	wallAtOpen       time.Time // host's clock at openedAt, including all later corrections
 
 	saveMu sync.Mutex // held during a write
 }
@@ -183,8 +184,8 @@ func (s *Store) HasRenewableIdentity(kind pki.Kind, name pki.Name) bool {
 	return false
 }
 
-// EvictedNodes returns the nodes whose names a keeper has evicted and that no trust list has invalidated. It omits
-// nodes that no keeper would renew any more.
+// EvictedNodes returns the nodes whose names appear in any recorded revocation, even if it no longer applies. It
+// omits nodes that have no address, that a trust list has invalidated, or that no keeper would renew any more.
 func (s *Store) EvictedNodes() (all []Identity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

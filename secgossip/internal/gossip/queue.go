@@ -58,8 +58,9 @@ const (
 	// after an interval, and is omitted during a burst.
 	maxSendsPerMember = 2
 
-	// retryPeriod is how long an item stays queued after a failed send, for example to a member without
-	// session keys. After that time, the member has learned the current state from other members.
+	// retryPeriod is how long an item stays queued after a failed send, for example to a member without session
+	// keys. After that time, the member has learned the current state from other members. An item with its own
+	// deadline keeps that deadline.
 	retryPeriod = time.Minute
 )
 
@@ -67,7 +68,8 @@ const (
 // encoded batch.
 func (q *Queue) Spread(items ...[]byte) []byte { return q.SpreadUntil(time.Time{}, items...) }
 
-// SpreadEach calls Spread for each statement in items. A statement has as many items as were passed to Store.
+// SpreadEach calls Spread for each statement in items. The itemCount argument of Store sets the number of items per
+// statement.
 func (q *Queue) SpreadEach(items [][]byte) {
 	for statement := range slices.Chunk(items, q.itemCount) {
 		q.Spread(statement...)

@@ -19,8 +19,8 @@ type receivedPacket struct {
 	items  [][]byte
 }
 
-// Store sets the function that verifies and stores received statements, and spreads the new statements. Each
-// statement consists of itemCount items. Call Store before Spreader.Run.
+// Store sets the handler for received statements. The handler must verify and store them, and spread the new
+// statements. Each statement consists of itemCount items. Call Store before Spreader.Run.
 //
 // Each queue calls its function in a goroutine of its own, so that a slow call delays no other packet type.
 func (q *Queue) Store(itemCount int, store func(from *guard.Peer, items [][]byte)) {

@@ -38,7 +38,8 @@ func (m *Monitor) OverdueCount() int {
 	return count
 }
 
-// overdueOthers returns the credentials of other members that are overdue for renewal.
+// overdueOthers returns the credentials of other members that are overdue for renewal. It omits members that have
+// left.
 func (m *Monitor) overdueOthers(now time.Time) (all []*pki.Credential) {
 	for _, p := range m.config.Roster.ValidPeers() {
 		if p.Name == m.config.Name || !isRenewalOverdue(p.Credential, now) {
@@ -74,8 +75,9 @@ func (m *Monitor) Authorities() (all []pki.Description) {
 	return all
 }
 
-// expiringCertificates returns problems for overdue or expired certificates of this node, other members and
-// the authorities. It includes other members, because their operator may look only at this host.
+// expiringCertificates returns problems for overdue or expired certificates of this node, other members and the
+// authorities. It includes other members, because their operator may look only at this host. It omits an expired
+// certificate of this node, which ShutOut reports.
 func (m *Monitor) expiringCertificates() []problem {
 	now := m.config.Now()
 	var all []problem

@@ -76,9 +76,9 @@ func (m *Monitor) hasLasted(key string) bool {
 	return time.Since(m.problemTimes.sinceWhen(key)) >= clockLogDelay
 }
 
-// memberClockProblems returns a problem for each member whose clock differs from the local clock. These problems
-// are only for the log, because each member shares the problem of its own clock. They are not logged while the
-// local clock is unconfirmed.
+// memberClockProblems returns a problem for each member whose clock differs from the local clock by more than
+// pki.Tolerance. These problems are only for the log, because each member shares the problem of its own clock. They
+// are not logged while the local clock is unconfirmed.
 func (m *Monitor) memberClockProblems() (all []problem) {
 	isSure := m.config.Clock.View().IsSure()
 	for _, p := range m.config.Roster.ValidPeers() {

@@ -91,7 +91,8 @@ type Trust interface {
 	Authorities() []pki.Description
 	// IsRootChanging reports whether a root rotation is in progress.
 	IsRootChanging() bool
-	// IssuerRevoked reports whether the keeper that issued a credential is revoked.
+	// IssuerRevoked reports whether the keeper that issued a credential is revoked. It is also true for a keeper's
+	// credential that was issued without the current trust lists.
 	IssuerRevoked(c *pki.Credential) bool
 	// CheckRevoked returns an error if the identity is revoked.
 	CheckRevoked(kind pki.Kind, name pki.Name, key ed25519.PublicKey, notBefore time.Time) error
@@ -152,8 +153,8 @@ func New(config Config) *Monitor {
 	return &Monitor{config: config, startedAt: config.Now(), loggedProblems: make(problemLog)}
 }
 
-// problem is a condition that an operator should fix. `secgossip status` shows all current problems, and the
-// log repeats each problem once a day.
+// problem is a condition that an operator should fix. `secgossip status` shows all current problems, and the log
+// repeats most problems once a day (see isLogged).
 type problem struct {
 	key     string // stable identifier; the summary may change while the problem lasts
 	summary string
@@ -328,8 +329,8 @@ type loggedProblem struct {
 	isOpen   bool // "problem solved" has not been logged yet
 }
 
-// logChanged logs new problems, solved problems, and problems that were last logged a day ago. A problem that
-// comes and goes is also logged only once a day.
+// logChanged logs new problems, solved problems, and problems that were last logged a day ago. A problem that comes
+// and goes is also logged only once a day. A problem with isDerived is logged only if isLogged is set.
 func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
 	now := time.Now()
 	there := make(map[string]bool)

@@ -59,9 +59,9 @@ var (
 	ErrRefused = errors.New("refused by the members")
 )
 
-// ShutOut returns why the other members do not accept this node, or nil if no reason is known. A reason needs proof: a
-// signed revocation, a trust list, or the record of the node that has the name now. If all members close the connections
-// without a reason, the error reports only that.
+// ShutOut returns why the other members do not accept this node, or nil if no reason is known. A reason needs
+// proof: a signed revocation, a trust list, or the record of the node that has the name now. If all members close
+// the connections without a reason, the error reports only that.
 func (m *Monitor) ShutOut() *ShutOut {
 	standing := m.config.Transport.Acceptance()
 	if s := m.findRevoked(standing.IsDismissed || isRefusedByAll(standing)); s != nil {

@@ -59,8 +59,8 @@ func (m *Monitor) trustListProblems() (all []problem) {
 	return all
 }
 
-// endedInvitations describes the identities that this keeper enrolled after the root key had signed the list, and
-// that were not invited again.
+// endedInvitations describes the identities that this keeper enrolled after the root key had signed the trust list,
+// and that were not invited again.
 func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) (names []string) {
 	var own []cose.KeyID
 	for _, one := range m.config.Trust.Authorities() {
@@ -82,7 +82,8 @@ func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) 
 	return names
 }
 
-// endedEvictions names the nodes that this keeper had evicted, and that are members again.
+// endedEvictions describes the evictions by this keeper that the trust list has cancelled, so that the evicted
+// nodes are valid again.
 func (m *Monitor) endedEvictions(records firstseen.Records) (names []string) {
 	for i, one := range records.Revocations {
 		if one.EndedBy != m.config.Trust.ListMark() || one.Keeper != m.config.Name || one.Kind != pki.KindNode || records.IsRepetition(i) {
