@@ -209,7 +209,8 @@ func (k *Keyring) List() []EpochInfo {
 // Knock returns the cluster's knock secret, which authenticates connection preambles.
 func (k *Keyring) Knock() *Secret { return k.knockSecret }
 
-// Destroy wipes every secret of the keyring. It is safe to call twice.
+// Destroy wipes every secret of the keyring. It is safe to call twice. On the draft of File.Update it wipes
+// nothing, and makes the update fail.
 func (k *Keyring) Destroy() {
 	k.change.Lock()
 	defer k.change.Unlock()

@@ -113,8 +113,8 @@ func WriteClientKeyFile(path string, k *SigningKey) error {
 	return writeNew(path, text.buffer.Bytes())
 }
 
-// ReadClientKeyFile reads a client's key that WriteClientKeyFile or "openssl genpkey -algorithm ed25519"
-// wrote. The errors are those of CheckSecretFile, ErrTooLarge and ErrForeign.
+// ReadClientKeyFile reads a client's key that WriteClientKeyFile or "openssl genpkey -algorithm ed25519" wrote. The
+// errors are those of CheckSecretFile, ErrDamaged for an empty file, ErrTooLarge, ErrForeign and ErrLockedMemory.
 func ReadClientKeyFile(path string) (*SigningKey, error) {
 	raw, err := readLocked(path, checkSecret)
 	if err != nil {

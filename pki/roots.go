@@ -145,7 +145,7 @@ func (r roots) withCertificate(cert *x509.Certificate) (roots, bool, error) {
 	return newRoots(all), true, nil
 }
 
-// signerOf returns the id of the key that has signed the certificate of a root.
+// signerOf returns the id of the key that has signed a certificate.
 func signerOf(cert *x509.Certificate) []byte {
 	if len(cert.AuthorityKeyId) == 0 {
 		return cert.SubjectKeyId // self-signed

@@ -60,7 +60,8 @@ func (t *Trust) IsMarked(c *Credential) bool {
 	return mark == ListMark{} || mark == c.mark()
 }
 
-// HasIssuingKey reports whether the named keeper has an issuing key that is neither ended nor revoked.
+// HasIssuingKey reports whether the named keeper has an issuing key that is neither revoked nor invalidated by a
+// trust list.
 func (t *Trust) HasIssuingKey(keeper Name) bool {
 	return slices.ContainsFunc(t.unendedIssuers(keeper), func(issuer *x509.Certificate) bool { return !t.keeperRevoked(issuer) })
 }
@@ -79,9 +80,9 @@ func (t *Trust) IsKeeper(c *Credential) bool {
 	return c.Kind == KindNode && c.HasRole(RoleKeeper) && (t.ListMark() == ListMark{} || t.IsByRoot(c) || len(t.unendedIssuers(c.Name)) > 0)
 }
 
-// CountsEviction reports whether evictions that a keeper signs with this credential are valid. If there is a
-// trust list, the credential needs the mark, because the keeper may have obeyed an attacker's client before
-// it had the list.
+// CountsEviction reports whether evictions that a keeper signs with this credential are valid. If there is a trust
+// list, the credential must have been signed under that list. Before the keeper had the list, it may have obeyed a
+// client that an attacker issued with a stolen keeper key.
 func (t *Trust) CountsEviction(keeper *Credential) bool {
 	return t.ListMark() == ListMark{} || t.IsMarked(keeper) && t.CheckListed(keeper) == nil
 }

@@ -32,8 +32,8 @@ type listSet struct {
 	markedAt  time.Time
 }
 
-// combineLists returns the set of lists that no other list replaces. Lists of a later root key replace all
-// lists of earlier root keys. The result does not depend on the order of the lists.
+// combineLists returns the set of trust lists that no other list replaces, cut to MaxTrustLists. Lists of a later
+// root key replace all lists of earlier root keys. The result does not depend on the order of the lists.
 func combineLists(all []*signedList, known roots) (set listSet) {
 	rootOf := func(list *signedList) int { return known.findRoot(list.message.KeyID[:]) }
 	for _, list := range all {
@@ -139,6 +139,6 @@ func (t *Trust) HasTrustList(id ListEntry) bool {
 // each new identity, to prove that the identity was signed after the lists.
 func (t *Trust) ListMark() ListMark { return t.storedLists().mark }
 
-// MarkedSince returns the first full second after the root key signed a list with the present mark. It is the zero time
-// without a list.
+// MarkedSince returns the first full second after the root key signed the first trust list with the current
+// ListMark. It is the zero time without a list.
 func (t *Trust) MarkedSince() time.Time { return t.storedLists().markedAt }

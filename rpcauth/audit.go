@@ -24,7 +24,7 @@ type Verdict string
 
 const (
 	Allowed           Verdict = "allowed"
-	Unauthenticated   Verdict = "unauthenticated"    // caller not authenticated; the response has no reason
+	Unauthenticated   Verdict = "unauthenticated"    // caller has no valid certificate and token
 	PermissionDenied  Verdict = "permission_denied"  // grant missing; the response names the grant
 	Unimplemented     Verdict = "unimplemented"      // caller authenticated, but the procedure does not exist
 	ResourceExhausted Verdict = "resource_exhausted" // refused without a check after too many failures

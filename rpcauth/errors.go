@@ -14,8 +14,8 @@ import (
 var (
 	// ErrMalformed is returned if the bytes are not a token or a signed request of this protocol version.
 	ErrMalformed = errors.New("malformed")
-	// ErrUnknownSigner is returned if neither the root key of the cluster nor a known issuer signed the
-	// token. Every token of another cluster causes this error.
+	// ErrUnknownSigner is returned if neither the root key of the cluster nor a known issuer signed the token, or
+	// if the signer's certificate is outside its validity period. Every token of another cluster causes this error.
 	ErrUnknownSigner = pki.ErrUnknownSigner
 	// ErrSignature is returned if the signature does not verify with the required key.
 	ErrSignature = cose.ErrSignature

@@ -211,9 +211,9 @@ func (b *eventBody) sign(key crypto.Signer, cluster pki.ClusterID) ([]byte, erro
 // VerifyEvent returns the event in raw if a client of this cluster signed it, has the grant for it, and the
 // event is valid at now. The caller must check for replays and whether the local node is a target.
 //
-// The error is ErrMalformed, ErrUnknownSigner or ErrSignature if raw is not an authentic event of this
-// cluster. It is ErrNotYetValid or ErrExpired outside the validity period, pki.ErrRevoked if the client was
-// revoked, and a *GrantError if the grant is missing.
+// The error is ErrMalformed, ErrUnknownSigner or ErrSignature if raw is not an authentic event of this cluster. It
+// is ErrNotYetValid or ErrExpired outside the validity period, pki.ErrRevoked if the client was revoked,
+// pki.ErrSignerRevoked if the signer of the token is no longer trusted, and a *GrantError if the grant is missing.
 func (v *Verifier) VerifyEvent(raw []byte, now time.Time) (*Event, error) {
 	var body eventBody
 	raw, payload := SplitEvent(raw)

@@ -18,9 +18,10 @@ type Rule struct {
 	// the glob. The procedure must call Token.Require after it has read the name.
 	AnyOf []Verb
 	// Anyone admits every client with a valid token, regardless of its grants. It also admits a client whose
-	// issuing keeper was revoked, so that the client can renew. AnyOf must then be empty.
+	// issuing keeper was revoked, so that the client can renew, and a client that a trust list has invalidated.
+	// AnyOf must then be empty.
 	Anyone bool
-	// Mutates makes the gate audit allowed calls, too. Refusals are always audited.
+	// Mutates makes the gate audit allowed calls, too. Refusals are audited regardless of this field.
 	Mutates bool
 }
 
@@ -31,9 +32,9 @@ const RenewHeader = "Secgossip-Renew"
 // Gate is HTTP middleware that authenticates and authorizes every RPC. It uses only the connection and the
 // headers, so the body of a refused call is never read.
 //
-// An unauthenticated caller receives "unauthenticated" without a reason; the reason is in the audit record.
-// An authenticated caller that lacks a grant receives the name of the grant. The gate rate-limits callers
-// that fail, but not callers that have succeeded.
+// An unauthenticated caller receives "unauthenticated" without a reason; the reason is in the audit record. Only a
+// client that a trust list has invalidated receives the reason. An authenticated caller that lacks a grant receives
+// the name of the grant. The gate rate-limits callers that fail, but not callers that have succeeded.
 type Gate struct {
 	config  GateConfig
 	limiter *limiter

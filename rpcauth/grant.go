@@ -14,15 +14,15 @@ type Verb string
 // agent never misinterprets a new verb.
 const (
 	MembersRead Verb = "members:read" // list members, read an agent's statistics
-	Monitor     Verb = "monitor"      // follow events and logs
-	FireEvent   Verb = "event:"       // fire events whose name matches the glob
+	Monitor     Verb = "monitor"      // follow events and logs, read handler output and values
+	FireEvent   Verb = "event:"       // fire events and set values whose name matches the glob
 	AskQuery    Verb = "query:"       // send queries whose name matches the glob
 	AnswerQuery Verb = "answer:"      // answer matching queries on behalf of a node
 	KeysRead    Verb = "keys:read"    // list epochs (gossip key generations), never the keys
 	KeysRotate  Verb = "keys:rotate"  // start, use and remove epochs
 	NodeTags    Verb = "node:tags"    // change an agent's tags
 	NodeJoin    Verb = "node:join"    // make an agent join addresses
-	NodeLeave   Verb = "node:leave"   // make an agent leave and stop
+	NodeLeave   Verb = "node:leave"   // make an agent leave and stop, force-leave members
 	NodeEvict   Verb = "node:evict"   // evict, ban and unban members
 	TokenMint   Verb = "token:mint"   // invite clients with at most the same grants
 	EnrollMint  Verb = "enroll:mint"  // invite nodes, and clients as with TokenMint

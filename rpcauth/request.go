@@ -27,8 +27,8 @@ func LamportTime(now time.Time, seen uint64) uint64 {
 	return max(own, min(seen, own+MaxLamportAhead))
 }
 
-// requestKind holds the limits and checks for one kind of signed request: events or queries. Each kind has
-// its own signature label, so that one kind is never accepted as the other.
+// requestKind holds the limits and checks for one kind of signed request: events, queries or value changes. Each
+// kind has its own signature label, so that one kind is never accepted as another.
 type requestKind struct {
 	noun            string // prefix of error messages, such as "event"
 	nounWithArticle string // for error messages, such as "an event"
@@ -41,7 +41,7 @@ type requestKind struct {
 	checkGrant      func(token *Token, name string) error // returns a *GrantError if the grant is missing
 }
 
-// requestBody holds the encoded fields that events and queries have in common.
+// requestBody holds the encoded fields that events, queries and value changes have in common.
 type requestBody struct {
 	ID        []byte   `cbor:"1,keyasint"`
 	Name      string   `cbor:"2,keyasint"`
@@ -53,7 +53,7 @@ type requestBody struct {
 	Token     []byte   `cbor:"9,keyasint"`
 }
 
-// signedBody is an eventBody or a queryBody.
+// signedBody is the payload of a signed request: an eventBody, a queryBody or a valueBody.
 type signedBody interface {
 	commonFields() *requestBody
 	// checkSpecific validates the fields that are not in requestBody.

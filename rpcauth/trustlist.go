@@ -9,11 +9,13 @@ import (
 // ErrUnknownList is returned if a client was issued under a trust list that this host lacks.
 var ErrUnknownList = errors.New("this host has not received the latest trust list yet")
 
-// markOffset is the position of the trust list mark in a token id. The complement of the mark follows, so
-// that a host without the trust list can distinguish a mark from random bytes. Protocol 3.13.
+// markOffset is the position of the pki.ListMark in a token id. The mark proves that the issuer had the trust list.
+// The complement of the mark follows, so that a host without the trust list can distinguish a mark from random
+// bytes. Protocol 3.13.
 const markOffset = 4
 
-// setMark writes the mark of a trust list into the id of a new token. Without a list the id stays random.
+// setMark writes a pki.ListMark, which identifies the current trust list, into the id of a new token. Without a
+// list the id stays random.
 func setMark(id *[16]byte, mark pki.ListMark) {
 	if mark == (pki.ListMark{}) {
 		return

@@ -85,8 +85,8 @@ func (v *Verifier) VerifyToken(raw []byte, now time.Time) (*Token, error) {
 	return known.token, err
 }
 
-// checkToken checks the validity period of a token, and whether its client or its signer was
-// revoked. It reports the client of a valid token to the trust.
+// checkToken checks the validity period of a token, and whether its client or its signer was revoked. It passes the
+// client of a valid token to the callback of pki.Trust.OnClient.
 func (v *Verifier) checkToken(t *Token, now time.Time) error {
 	if err := t.checkTimes(now); err != nil {
 		return err

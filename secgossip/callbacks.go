@@ -30,7 +30,7 @@ func (c Callbacks) UserEvent(e Event) {
 	}
 }
 
-// Query calls OnQuery.
+// Query calls OnQuery, or declines the query if OnQuery is nil.
 func (c Callbacks) Query(q Query) {
 	if c.OnQuery != nil {
 		c.OnQuery(q)

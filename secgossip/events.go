@@ -22,6 +22,7 @@ import (
 //	Principal string    name of the client that signed the event
 //	ClientKey [32]byte  Ed25519 key of the client
 //	TokenID   [16]byte  id of the client's token
+//	Issuer    [16]byte  id of the key that signed the token
 //	Raw       []byte    the signed event, for later verification; read-only
 //	Origin    string    name of the node that accepted the event from the client
 //	Digest    [32]byte  SHA-256 of a large payload, which is transferred separately
@@ -36,17 +37,18 @@ import (
 //	Key() [16]byte  returns the key for Node.Acknowledge
 type Event = events.Event
 
-// Fire and Follow return these errors.
+// Fire, FireLarge and FireAll return these errors. Follow also returns ErrBusy and ErrNotYours.
 var (
-	// ErrBusy is returned if events arrive faster than this node can accept them. The event was not accepted,
-	// so it is safe to fire it again.
+	// ErrBusy is returned if events arrive faster than this node can accept them. The event was not accepted, so it
+	// is safe to fire it again. Follow returns ErrBusy if too many calls of Follow are waiting.
 	ErrBusy = events.ErrBusy
 
 	// ErrTooLarge is returned if an event does not fit in one datagram. The event contains the token, so a
 	// shorter payload or fewer grants help.
 	ErrTooLarge = events.ErrTooLarge
 
-	// ErrPayload is returned if a payload does not match the digest and size in its event.
+	// ErrPayload is returned if a payload does not match the digest and size in its event. Fire and FireAll return
+	// it for an event with a large payload, which needs FireLarge.
 	ErrPayload = events.ErrPayload
 
 	// ErrTogether is returned for a batch of events if a member is too old to accept batches. The client can
@@ -68,11 +70,11 @@ var (
 )
 
 // Fire sends a signed event to the members, and delivers it locally if this node is a target. raw is the result of
-// rpcauth.SignEvent, and client is the signer's public key. On success, the event is on disk. A node from home.Start
-// has a simpler Fire, which also signs the event.
+// rpcauth.SignEvent, and client is the signer's public key. On success, the event is on disk if Config.StateDir is
+// set. A node from home.Start has a simpler Fire, which also signs the event.
 //
-// The error is ErrNotYours, ErrBusy, ErrDuplicate, ErrStale, ErrTooLarge, ErrTogether, ErrPunctuation, a
-// verification error or a disk error.
+// The error is ErrNotYours, ErrBusy, ErrDuplicate, ErrStale, ErrTooLarge, ErrTogether, ErrPunctuation, ErrPayload,
+// a verification error or a disk error.
 func (n *Node) Fire(raw []byte, client ed25519.PublicKey) (Event, error) {
 	if n.isClosed() {
 		return Event{}, ErrClosed
@@ -80,8 +82,8 @@ func (n *Node) Fire(raw []byte, client ed25519.PublicKey) (Event, error) {
 	return n.events.Fire(raw, nil, client)
 }
 
-// FireLarge is like Fire, for an event with a separate large payload. On success, the payload is on disk too.
-// It can also return ErrPayload.
+// FireLarge is like Fire, for an event with a separate large payload. The payload is stored with the event. It
+// returns ErrPayload if the payload does not match the event.
 func (n *Node) FireLarge(raw, payload []byte, client ed25519.PublicKey) (Event, error) {
 	if n.isClosed() {
 		return Event{}, ErrClosed
@@ -106,7 +108,8 @@ func (n *Node) TakesTogether() bool { return n.members.Understand(wire.SignedBat
 // for. Then it calls onReceipt for each confirmation, on the calling goroutine.
 //
 // Follow returns early if ctx ends, onReceipt returns an error, the event expires or all remaining targets have
-// failed. The result is the sorted list of the targets that are absent or have not confirmed.
+// failed. The result is the sorted list of the targets that are absent or have not confirmed. The error is
+// ErrNotYours, ErrBusy, ErrChoosing, ErrClosed, a verification error or the error of onReceipt.
 func (n *Node) Follow(ctx context.Context, raw []byte, client ed25519.PublicKey, targets func([]string), onReceipt func(node string) error) (missing []string, err error) {
 	if n.isClosed() {
 		return nil, ErrClosed

@@ -23,8 +23,8 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 	return &Journal{j}, nil
 }
 
-// Accept records the event with the given key until it expires, and reports whether it was new. If the result
-// is true, the entry is on disk.
+// Accept records the event with the given key until it expires, and reports whether it was new. If the result is
+// true, the entry is on disk, unless the journal is in memory or closed.
 func (j *Journal) Accept(key [16]byte, expires, now time.Time) (bool, error) {
 	return j.journal.Accept(key, expires, now)
 }

@@ -64,7 +64,7 @@ type PendingQuery = queries.Asked
 //	Kind       string ack, answer or nothing; in Unanswered: running, busy, failed (see Payload) or ack
 type Reply = queries.Reply
 
-// Ask, Answer, NoAnswer and OpenQuery return these errors, in addition to the errors of Fire.
+// The methods that ask and answer queries return these errors. Ask also returns some errors of Fire.
 var (
 	// ErrNoQuery is returned if a query is unknown, has passed its deadline, or was already answered by this
 	// node.

@@ -17,8 +17,9 @@ import (
 // ErrNoKeeper is returned if no live keeper can serve a request.
 var ErrNoKeeper = errors.New("no live keeper can serve the request")
 
-// AskKeeper sends a request for a new certificate to Config.Renew, and then to the live keepers, until a keeper answers. The
-// caller must verify the answer.
+// AskKeeper sends a request for a new certificate to Config.Renew, and then to the live keepers, until a keeper
+// answers. If the certificate of this node has expired, it uses AskToReturn instead of the live keepers. The caller
+// must verify the answer.
 func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, err error) {
 	if n.isClosed() {
 		return nil, ErrClosed

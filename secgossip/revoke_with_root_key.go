@@ -20,9 +20,9 @@ import (
 // RevokeByRoot uses the root key to sign the revocations that evict, ban or unban a node. Pass them to
 // Node.TakeRevocations.
 //
-// The revocations that an evicted keeper has signed become invalid, so RevokeByRoot signs them again. It
-// omits revocations of other keepers, because an attacker evicts these first. valid holds the names of these
-// keepers. After the theft of a keeper, use PlanRecovery instead.
+// The revocations that an evicted keeper has signed become invalid, so RevokeByRoot signs them again. It omits
+// revocations against other keepers, because an attacker who controls a keeper evicts the other keepers first.
+// valid holds the names of these keepers. After the theft of a keeper, use PlanRecovery instead.
 func (k *SavedState) RevokeByRoot(root *pki.Authority, order RevocationRequest, now time.Time) (signed [][]byte, valid []string, err error) {
 	refused := func(what string) ([][]byte, []string, error) { return nil, nil, fmt.Errorf("%w: %s", ErrRevoke, what) }
 	if !root.IsRoot() || order.Client || !slices.Contains([]Verb{VerbEvict, VerbBan, VerbUnban}, order.Verb) {
@@ -118,7 +118,7 @@ func (k *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revoc
 				one.IssuedAt = held.IssuedAt.Add(time.Millisecond)
 			}
 		}
-		life = max(life, one.IssuedAt.Sub(now)+pki.MinLife) // the credential must be valid at Issued
+		life = max(life, one.IssuedAt.Sub(now)+pki.MinLife) // the credential must be valid at IssuedAt
 	}
 	issued, err := root.Node(pki.NodeRequest{
 		Name: name, SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: agreement.Public(), Roles: []pki.Role{pki.RoleKeeper}, Life: life,

@@ -19,9 +19,9 @@ const (
 	seekBatchSize = 4
 )
 
-// seekEvicted contacts nodes that an attacker may have evicted, until ctx ends. The roster drops evicted
-// nodes at a restart, so these nodes would otherwise never be contacted again. If this node is evicted
-// itself, it asks them for a trust list.
+// seekEvicted contacts nodes that an attacker with a stolen keeper key may have evicted, until ctx ends. The roster
+// drops evicted nodes at a restart, so these nodes would otherwise never be contacted again. If this node is
+// evicted itself, it asks them for a trust list.
 func (n *Node) seekEvicted(ctx context.Context) {
 	for retry.Sleep(ctx, seekPause) {
 		isEvicted := n.roster.IsRevoked(n.roster.Get(n.config.Identity.Name))
