@@ -33,8 +33,8 @@ type suspicion struct {
 }
 
 const (
-	// maxReminders is how often a suspicion is sent to its subject, once a second. memberlist waits at least
-	// 4 seconds before it declares a suspect dead.
+	// maxReminders is the maximum number of times that a suspicion is sent to the suspected member, once a second.
+	// memberlist waits at least 4 seconds before it declares a suspect dead.
 	//
 	// The limit does not apply if the local memberlist is the accuser, because the subject may return from a
 	// longer outage in time. Such suspicions are rare, because memberlist probes one member a second.

@@ -7,9 +7,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// ReceiveVouch handles one step of a signed indirect probe. As the relay it forwards the vouch, as the
-// subject it signs the vouch, and as the asker it passes an ack to memberlist. It sends at most one packet,
-// and only to a member.
+// ReceiveVouch handles a vouch, which is one hop of a signed indirect probe. As the relay it forwards the vouch, as
+// the subject it signs the vouch, and as the asker it passes an ack to memberlist. It sends at most one packet, and
+// only to a member.
 func (c *Checker) ReceiveVouch(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	v, err := wire.ParseVouch(payload)
 	if err != nil {

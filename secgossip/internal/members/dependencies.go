@@ -65,9 +65,11 @@ type Transport interface {
 	PeerStatus(*guard.Peer) transport.PeerStatus
 	// IdleTime returns the time since the last packet from a node. It returns false if no packet has arrived.
 	IdleTime(p *guard.Peer) (time.Duration, bool)
-	// ReassignedEndpoint returns the address of a node if a different node answered the latest dial to that address.
+	// ReassignedEndpoint returns an endpoint of a node where a dial was closed before the handshake. Another host
+	// may have that address now. Each such dial is reported once.
 	ReassignedEndpoint(p *guard.Peer) (netip.AddrPort, bool)
-	// RefusesConnections reports whether every endpoint of a member refuses connections.
+	// RefusesConnections reports whether every endpoint of a member refuses connections, although the member
+	// accepted them before.
 	RefusesConnections(ctx context.Context, member *guard.Peer) bool
 	// ClockOffset returns how far a member's clock was ahead of this host's clock, and the time of the sample. at
 	// is zero if there is no sample.

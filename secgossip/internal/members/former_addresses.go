@@ -31,8 +31,9 @@ func isUnverified(err error) bool {
 	return errors.Is(err, pki.ErrUnknownSigner) || errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid)
 }
 
-// admitFormer accepts the record of a node whose certificate has expired while the node was away. The node can still renew
-// its certificate and return, so it counts as a member that is down.
+// admitFormer accepts the record of a node whose certificate has expired while the node was away. The node can still
+// renew its certificate and return, so it counts as a member that is down. If the certificate expired at least
+// pki.ReturnTime ago, admitFormer returns the error expired.
 func (f *Finder) admitFormer(raw []byte, r wire.SignedRecord, expired error) error {
 	credential, err := pki.InspectCredential(r.Credential) // Admit verifies the credential
 	if err != nil || f.config.Now().Sub(credential.NotAfter) >= pki.ReturnTime {

@@ -21,8 +21,7 @@ const (
 // Statuses lists all values of Status.
 var Statuses = []Status{StatusAlive, StatusSuspect, StatusFailed, StatusLeaving, StatusLeft, StatusEvicted}
 
-// IsLive reports whether the status is alive, suspect or leaving. This node sends packets only to such
-// members.
+// IsLive reports whether the status is alive, suspect or leaving.
 func (s Status) IsLive() bool { return s == StatusAlive || s == StatusSuspect || s == StatusLeaving }
 
 // Path is the route by which packets travel from this node to a member. It is empty for this node, for

@@ -14,7 +14,7 @@ type State string
 // These states have no Status of the same name. Every Status is also a State.
 const (
 	StateAway   State = "away"   // the agent was stopped, as for a reboot, and is expected back
-	StateUnseen State = "unseen" // known from an earlier run of this node, but not seen in this run
+	StateUnseen State = "unseen" // known from an earlier run or from other members, but not seen in this run
 	StateGone   State = "gone"   // left for good, or was removed
 )
 

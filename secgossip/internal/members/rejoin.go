@@ -156,7 +156,7 @@ func (f *Finder) tryIfFree(reach func() bool) {
 }
 
 // startTry calls reach in a goroutine and signals a success on reached. The caller must have put a token into
-// tries.
+// attemptSlots.
 func (f *Finder) startTry(reach func() bool, reached chan<- struct{}) {
 	f.tasks.Go(func() {
 		defer func() { <-f.attemptSlots }()

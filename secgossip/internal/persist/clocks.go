@@ -42,13 +42,13 @@ const (
 	MaxClocksFile = 64
 )
 
-// NewClocks returns clocks that start at 1. now returns the cluster time.
+// NewClocks returns clocks that start at 1. now returns the time of the host's clock.
 func NewClocks(folder Folder, now func() time.Time) *Clocks {
 	return &Clocks{folder: folder, now: now, times: Times{1, 1, 1}}
 }
 
-// maxAcceptedTime returns the cluster time plus pki.Tolerance, in milliseconds. Later times are capped at
-// this value, so that a client cannot push the clocks far into the future.
+// maxAcceptedTime returns the time of the host's clock plus pki.Tolerance, in milliseconds. Later times are capped
+// at this value, so that a client cannot push the clocks far into the future.
 func (c *Clocks) maxAcceptedTime() uint64 { return uint64(c.now().Add(pki.Tolerance).UnixMilli()) }
 
 // WitnessEvent advances the event clock past the time of a verified event.

@@ -40,8 +40,8 @@ func (f *Files) Load(name string, limit int, parse func([]byte) error) error {
 	})
 }
 
-// Save writes a file if its content has changed or its last write failed. err is the error of encoding the
-// content, and counts as a failed write. Save logs the error and returns it.
+// Save writes a file if its content has changed or its last write failed. err is the error of encoding the content,
+// and counts as a failed write. Save records the error in WriteFailures and returns it.
 func (f *Files) Save(name string, content []byte, err error) error {
 	digest := sha256.Sum256(content)
 	if err == nil {
@@ -57,7 +57,7 @@ func (f *Files) Save(name string, content []byte, err error) error {
 	return err
 }
 
-// Remove removes a file. It logs the error and returns it.
+// Remove removes a file. It records the error in WriteFailures and returns it.
 func (f *Files) Remove(name string) error {
 	err := f.Folder.Remove(name)
 	if err == nil {

@@ -28,10 +28,10 @@ import (
 // the time since which the journal is complete. This entry preserves, across restarts, that a new or damaged
 // journal lacks earlier events.
 //
-// OpenJournal drops a partial last entry, because the event of that entry has not run. After other damage it
-// keeps the file as NAME.bad and uses the readable entries. The file is rewritten at startup and when it has
-// grown. The rewrite at startup omits events that expired more than a day ago, because expired events are
-// rejected anyway.
+// OpenJournal drops a partial last entry, because the event of that entry has not run. After other damage it keeps
+// the file as NAME.bad and uses the readable entries. The file is rewritten when it has grown, and at startup if it
+// is damaged or mostly obsolete. The rewrite at startup omits events that expired more than a day ago, because
+// expired events are rejected anyway.
 type Journal struct {
 	path    string // if empty, the journal is in memory only
 	cluster pki.ClusterID
@@ -41,12 +41,12 @@ type Journal struct {
 	expiredEvents   map[Key]int64 // events that seemed expired at startup; kept for an hour in case the clock was ahead
 	unindexedEvents []storedEntry // further expired events, which expiredLocked moves to expiredEvents
 	clock           steadyClock   // decides when events expire, despite jumps of the host's clock
-	lastScan        time.Time     // when expired events were last dropped from seen
+	lastScan        time.Time     // when expired events were last dropped from acceptedEvents
 	file            *os.File      // nil if the journal is in memory only
 	size            int64         // total size of the complete entries in file, in bytes
 	compactAt       int64         // file size that triggers a rewrite
 	completeSince   time.Time     // events accepted before this time may be missing; zero if complete
-	loadedSince     time.Time     // value of since at startup
+	loadedSince     time.Time     // value of completeSince at startup
 	isNew           bool          // the journal was new or damaged at startup
 
 	damageErr error       // damage that OpenJournal found, or nil
@@ -125,7 +125,7 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 	if isReusable && disk.SyncFolder(filepath.Dir(path)) == nil && j.reopenJournal() {
 		return j, nil
 	}
-	// A full disk takes no new file.
+	// If the rewrite fails, for example on a full disk, continue with the old file.
 	if err := j.rewriteLocked(); err != nil && !j.reopenJournal() {
 		j.Close()
 		return nil, fmt.Errorf("event journal: %w", err)
@@ -157,7 +157,7 @@ func (j *Journal) StartTime(now time.Time) time.Time {
 	return j.completeSince
 }
 
-// followClockLocked recomputes since after a change of the host's clock. since is never later than the
+// followClockLocked recomputes completeSince after a change of the host's clock. That time is never later than the
 // startup time, because the journal has all events of this run.
 func (j *Journal) followClockLocked(now time.Time) {
 	j.completeSince = j.loadedSince

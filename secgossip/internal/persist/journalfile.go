@@ -20,8 +20,8 @@ import (
 
 // This file reads, rewrites and appends to the journal file.
 
-// loadEntries reads the file into memory, and returns the number of damaged entries. The file is reusable
-// if it is intact, its since entry needs no correction, and at least half of its entries are still needed.
+// loadEntries reads the file into memory, and returns the number of damaged entries. The file is reusable if it is
+// intact, its entry with sinceKey needs no correction, and at least half of its entries are still needed.
 func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err error) {
 	file, err := os.Open(j.path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -112,7 +112,7 @@ func readEntry(in *bufio.Reader) ([]byte, error) {
 	return entry, err
 }
 
-// trim reduces all to the most entries that expire last. The dropped entries are those that can be replayed
+// trim removes the entries that expire first, until the map is within the given limit. These entries can be replayed
 // for the shortest time.
 func trim(all map[Key]int64, most int) {
 	if len(all) <= most {

@@ -21,7 +21,7 @@ type Problem struct {
 	What     string
 	Cause    string            // likely cause; empty if unknown on this host
 	Next     string            // next step for the operator
-	Commands map[string]string // host on which each secgossip command in Next must run, by its first word; see package shell
+	Commands map[string]string // host for each secgossip subcommand in Next; see shell.ReadStep
 	Severity Severity
 	Kind     Kind
 	Since    time.Time
@@ -79,7 +79,7 @@ func kindOf(number uint8) Kind {
 // String returns the description of the problem, preceded by the names in Nodes.
 func (p Problem) String() string { return p.hostPrefix("") + p.What }
 
-// Step returns the next step, preceded by the names in Nodes.
+// Step returns the operator's next step, preceded by the names in Nodes.
 func (p Problem) Step() string { return p.hostPrefix("on ") + p.Next }
 
 func (p Problem) hostPrefix(preposition string) string {
@@ -122,7 +122,7 @@ func Merge(self string, own, others []Problem) []Problem {
 	return byUrgency(all)
 }
 
-// remoteCommands returns the commands in a next step, each marked to run on another host.
+// remoteCommands returns the secgossip subcommands in a hint for the operator, each marked to run on another host.
 func remoteCommands(next string) map[string]string {
 	_, commands := shell.ReadStep(next)
 	for command := range commands {

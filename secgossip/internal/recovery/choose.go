@@ -85,7 +85,8 @@ func (p *planner) findNamed(text string) (*node, error) {
 	return nil, fmt.Errorf("%w: %d nodes are called %s; name one of %s", ErrTheft, len(found), name, strings.Join(choices[:min(len(choices), 5)], ", "))
 }
 
-// addOwn adds the node of this host. Its identity comes from the home, so the attacker cannot have chosen it.
+// addOwn adds the node of this host. Its identity comes from the home, so an attacker who has stolen a keeper cannot
+// have chosen it.
 func (p *planner) addOwn(members map[pki.Name]*node) {
 	i := slices.IndexFunc(p.nodes, p.isOwn)
 	if i < 0 {

@@ -9,7 +9,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// describe puts the nodes that stay on the list, and collects the identities and bans that the list invalidates.
+// describe puts the nodes that stay on the trust list, and collects the identities and bans that the list
+// invalidates.
 func (p *planner) describe() {
 	for _, n := range p.nodes {
 		one := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.FirstSeenAt(), IsKeeper: n.isKeeper()}
@@ -60,7 +61,8 @@ func (p *planner) endReason(n *node) string {
 	return ""
 }
 
-// describeIssuer returns a remark about the issuing key of a keeper that is not on the list. It is empty for other nodes.
+// describeIssuer returns a remark about the issuing key of a keeper that is not on the trust list. It is empty for
+// other nodes.
 func (p *planner) describeIssuer(n *node) string {
 	issuers := p.issuers()
 	i := slices.IndexFunc(issuers, n.isSignedByOwn)

@@ -35,8 +35,8 @@ func (p *planner) endStolen() error {
 	return nil
 }
 
-// findStolen returns the stolen node, or nil. Several nodes may have its name, because the attacker can sign
-// more nodes and the operator may have set up a replacement.
+// findStolen returns the stolen node, or nil. Several nodes may have its name, because an attacker who has stolen a
+// keeper can issue more nodes. The operator may also have set up a replacement.
 func (p *planner) findStolen() (stolen *node) {
 	isNameKept := slices.ContainsFunc(p.Theft.Stay, func(text string) bool { return strings.Split(text, "=")[0] == string(p.Name) })
 	for _, n := range p.nodes {

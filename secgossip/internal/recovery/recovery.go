@@ -1,9 +1,10 @@
 // Package recovery decides which nodes stay in the cluster after the theft of a keeper. A keeper is a host that issues
 // certificates.
 //
-// NewPlan compares the time that the operator names with the records of this host (package firstseen). The Plan holds
-// the trust list for the root key to sign, and the identities that the list invalidates. Dates in identities and
-// revocations are never used for this, because the attacker chooses them.
+// NewPlan compares the time that the operator names with the records of this host (package firstseen). The Plan
+// holds the trust list for the root key to sign, and the identities that the list invalidates. The plan uses the
+// times at which this host first saw each identity and revocation. An attacker who has the keeper's keys can choose
+// the signed dates.
 package recovery
 
 import (
@@ -33,7 +34,7 @@ type Plan struct {
 	Bans  []Identity // names whose bans end
 
 	IsCorrection bool // an earlier trust list has already excluded the stolen node
-	EndsClients  bool // the trust list mark changes, which invalidates all clients
+	EndsClients  bool // the trust list invalidates all clients
 	HasKeeper    bool // at least one keeper stays
 
 	List      pki.TrustList
@@ -67,7 +68,7 @@ type planner struct {
 	now     time.Time
 
 	nodes     []*node                // known nodes, oldest first
-	evictions []firstseen.Revocation // revocations that the attacker has not signed
+	evictions []firstseen.Revocation // trusted revocations; see findEvictions
 }
 
 // node is a node that this host has verified.

@@ -29,7 +29,7 @@ func (w *window) check(counter uint64) bool {
 		return false
 	}
 	word, bit := bitOfCounter(counter)
-	return w.bits[word]&bit == 0 // in range, because counter is below next
+	return w.bits[word]&bit == 0 // in range, because counter is below nextCounter
 }
 
 // mark records a counter that has passed check.

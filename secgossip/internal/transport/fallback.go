@@ -107,7 +107,7 @@ func (c *fallback) streamLocked() *fallbackConn {
 	return c.streams[len(c.streams)-1]
 }
 
-// dropQueue empties the queue after a failed dial, and allows the next dial at the time again. It returns the
+// dropQueue empties the queue after a failed dial, and sets the earliest time of the next dial. It returns the
 // number of dropped packets.
 func (c *fallback) dropQueue(again time.Time) (dropped int) {
 	c.mu.Lock()

@@ -85,8 +85,8 @@ func (t *Transport) recheckAllPaths() {
 	}
 }
 
-// checkPaths sends the challenges that are due on new, failing and blocked paths. If turn is true, it also
-// checks the working path with the oldest check, and reports whether it did.
+// checkPaths sends the challenges that are due on new, failing and blocked paths. If the argument turn is true, it
+// also checks the working path with the oldest check, and reports whether it did.
 func (t *Transport) checkPaths(turn bool) (took bool) {
 	type workingPath struct {
 		*session

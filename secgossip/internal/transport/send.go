@@ -46,8 +46,9 @@ func (t *Transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 	return t.now(), nil
 }
 
-// SendUntracked sends a memberlist packet with its evidence to a member, without marking the path as used. So
-// a packet to a dead member starts no path checks. The packet may be lost.
+// SendUntracked sends a memberlist packet with its evidence to a member, without marking the path as used. So a
+// packet to a dead member starts no path checks. Evidence that does not fit into the packet is omitted. The packet
+// may be lost.
 func (t *Transport) SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte) {
 	p := t.sessions.get(to.Name)
 	payload, _, err := packGossip(packet, evidence)

@@ -53,7 +53,8 @@ func (t *Transport) sendSighting(p *session, preamble wire.Preamble, remote net.
 		return
 	}
 	payload := wire.Sighting{Millis: preamble.Millis, Random: preamble.Random, Source: source}.Append(nil)
-	// All endpoints get the report, because the attacker can redirect the current endpoint by a datagram.
+	// All endpoints get the report, because an attacker with a copy of the peer's home can redirect the current
+	// endpoint by a datagram.
 	for _, at := range t.sessions.udpEndpoints(p) {
 		_ = t.sealAndWrite(p, sender, at, wire.PacketSighting, payload) // the next stream is reported again
 	}

@@ -44,7 +44,7 @@ const (
 	lagLimit = 2 * time.Minute
 )
 
-// Config holds what an Exchange needs from its node.
+// Config holds the identity of a node and the dependencies of its Exchange.
 type Config struct {
 	Name       pki.Name
 	SigningKey crypto.Signer

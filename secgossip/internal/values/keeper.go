@@ -41,7 +41,8 @@ type Result struct {
 	CurrentValue *Value // the value that is stored after the request
 	FormerValue  *Value // the value that the request has replaced; nil if there was none
 
-	// IsAccepted is false if CurrentValue has a higher number than the request. The client then signs a new request.
+	// IsAccepted is false if CurrentValue comes from another request with the same or a higher number. The client
+	// then signs a new request.
 	IsAccepted bool
 }
 
@@ -131,9 +132,9 @@ func (x *Exchange) IsKeeper() bool {
 	return err == nil && x.config.Trust.IsKeeper(own)
 }
 
-// Accept signs a verified request on a keeper, unless a value with a higher number exists. It first compares its
-// values with other hosts, because another keeper may have accepted a value, or this keeper may have been restored.
-// It syncs again before it returns, so that the value survives the loss of this host.
+// Accept signs a verified request on a keeper, unless the stored value has the same or a higher number. It first
+// compares its values with other hosts, because another keeper may have accepted a value, or this keeper may have
+// been restored. It syncs again before it returns, so that the value survives the loss of this host.
 func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result, error) {
 	if err := x.config.AwaitTrustList(ctx, req.Token); err != nil {
 		return Result{}, fmt.Errorf("%w: %w", err, ErrNotSet)

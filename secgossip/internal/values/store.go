@@ -150,7 +150,8 @@ func putValue(byName map[string]*Value, v *Value) bool {
 	return oldest != v
 }
 
-// removeEnded removes the values that a trust list has invalidated. An attacker may have set them.
+// removeEnded removes the values that a trust list has invalidated. An attacker who has stolen a keeper may have set
+// them.
 func (s *Store) removeEnded() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

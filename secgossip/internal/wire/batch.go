@@ -15,7 +15,7 @@ var (
 	BatchEvents = Batch{"events", 1, MaxPacketItems, MaxOriginEvent, MaxPayload}
 	// BatchEpochs is the payload of PacketEpochs: signed epoch statements, each followed by a credential.
 	BatchEpochs = Batch{"epoch statements", 1, MaxPacketItems, MaxEpochStatement, MaxPayload}
-	// BatchRecords is the payload of PacketRecords: signed node records.
+	// BatchRecords is the payload of PacketRecords: signed node records and claims.
 	BatchRecords = Batch{"node records", 1, MaxPacketItems, MaxRecord, MaxPayload}
 	// BatchRoster is the body of FrameRoster: signed node records.
 	BatchRoster = Batch{"node records", 0, MaxRecords, MaxRecord, MaxRoster}
@@ -31,7 +31,7 @@ var (
 	BatchQueries = Batch{"queries", 1, MaxPacketItems, MaxQueryRaw, MaxPayload}
 	// BatchReplies is the payload of PacketReplies and PacketRelay: signed replies.
 	BatchReplies = Batch{"replies", 1, MaxPacketItems, MaxPacketReply, MaxPayload}
-	// BatchRemovals is the payload of PacketRemovals: signed removals.
+	// BatchRemovals is the payload of PacketRemovals: signed removals and leave messages.
 	BatchRemovals = Batch{"removals", 1, MaxPacketItems, MaxEventRaw, MaxPayload}
 	// BatchHealth is the payload of PacketHealth: signed health reports.
 	BatchHealth = Batch{"health reports", 1, MaxPacketItems, MaxHealthReport, MaxPayload}

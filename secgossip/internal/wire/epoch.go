@@ -73,7 +73,7 @@ type SignedStatement struct {
 	SignedMessage
 }
 
-// SignStatement signs s with the keeper's node key, for one cluster. Issued is truncated to seconds.
+// SignStatement signs s with the keeper's node key, for one cluster. IssuedAt is truncated to seconds.
 func SignStatement(key crypto.Signer, cluster [32]byte, s Statement) ([]byte, error) {
 	if err := s.check(); err != nil {
 		return nil, fmt.Errorf("epoch statement: %w", err)

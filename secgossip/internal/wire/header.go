@@ -27,7 +27,7 @@ const (
 	PacketReplies  PacketType = 14 // signed replies to the receiver's queries
 	PacketRelay    PacketType = 15 // signed replies that the receiver relays to the query's origin
 	PacketReplyAck PacketType = 16 // a ReplyAck: a reply has arrived
-	PacketRemovals PacketType = 17 // signed removals
+	PacketRemovals PacketType = 17 // signed removals and leave messages
 
 	PacketReceiptRequest PacketType = 18 // a Receipt: asks whether the receiver has an event
 	PacketReceipt        PacketType = 19 // a Receipt: confirms that the sender has the event

@@ -113,8 +113,8 @@ const (
 	// be readable.
 	MaxProbeSubjects = 32
 
-	// ReceiptSize is the size of an event's key, a truncated hash of the client's key and the event id. Among
-	// the 2^18 events of a journal, keys collide with a probability of 2^-93.
+	// ReceiptSize is the size of an event's key, a truncated hash of the client's key and the event id. Among the
+	// 2^19 events of a full journal, keys collide with a probability of 2^-91.
 	ReceiptSize = 16
 
 	// AuditHeadSize is the size of an AuditHead: a record number and a hash.

@@ -46,8 +46,8 @@ func EndpointTarget(endpoint netip.AddrPort) Target {
 // connections.
 func PortCheckTarget(name string) Target { return append(Target{3}, name...) }
 
-// NewPreamble returns a preamble for one target in one cluster at the time now. random must be fresh random
-// bytes.
+// NewPreamble returns a preamble for one target in one cluster at the time now. random must be fresh random bytes,
+// except in a port check.
 func NewPreamble(mac MAC, cluster [32]byte, target Target, now time.Time, random [8]byte) Preamble {
 	k := Preamble{Millis: uint64(now.UnixMilli()), Random: random}
 	k.MAC = k.computeMAC(mac, cluster, target)

@@ -9,7 +9,7 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// valueLabel is the context of the signature of a value.
+// valueLabel is the domain separation label for the signature of a value.
 const valueLabel = "secgossip/1 value"
 
 // A Value is a named text that all hosts store. A keeper signs it after it has verified the request of a

@@ -13,8 +13,8 @@ import (
 // vouchLabel is the domain separation label for the signature of a Vouch.
 const vouchLabel = "secgossip/1 vouch"
 
-// A Vouch is one step of a signed indirect probe. The request travels from the asker through a relay to the
-// subject. The subject signs it, and the answer returns through the relay. Protocol 5.12.
+// A Vouch is one hop of a signed indirect probe. The request travels from the asker through a relay to the subject.
+// The subject signs it, and the answer returns through the relay. Protocol 5.12.
 type Vouch struct {
 	Step  VouchStep
 	Peer  [8]byte         // OriginHint of the subject between asker and relay, otherwise of the asker
