@@ -49,8 +49,8 @@ type system interface {
 	// kill kills an agent, like a power cut. revive starts it again.
 	kill(agent int) error
 	revive(ctx context.Context, agent int) error
-	// command returns a command-line invocation that calls the first agent. If hasAddress is false, the command finds
-	// the agent as it does on the agent's own host.
+	// command returns a command-line invocation that calls the first agent. If hasAddress is false, a secgossip command
+	// finds the agent's address in the settings. Serf's commands always get the address.
 	command(ctx context.Context, hasAddress bool, args ...string) *exec.Cmd
 	// outputFile returns the file to which an agent's handler writes one line per payload.
 	outputFile(agent int) string

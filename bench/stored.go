@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// storedEvents is the number of events that are fired before the second series of starts. Each has its own signature.
+	// storedEvents is the number of events that are fired before the second series of starts. Each has its own
+	// signature.
 	storedEvents = 65_000
 
 	// storedRest is the time after the last event until all events have expired and the agent has saved its state.
@@ -20,7 +21,8 @@ const (
 	startRest = 200 * time.Millisecond
 )
 
-// measureStoredEvents measures the processor time of a start, first without events and then with expired events on disk.
+// measureStoredEvents measures the processor time of a start, first without events and then with expired events on
+// disk.
 func measureStoredEvents(ctx context.Context, s system) ([]figure, error) {
 	without, err := medianStartCost(ctx, s)
 	if err != nil {

@@ -119,7 +119,7 @@ func recordOf(one *secgossipv1.EventRecord, remember func(query string) uint64) 
 // read only 32 bits.
 func lamportSeconds(ltime uint64) uint64 { return ltime / 1000 }
 
-// ErrLevel is returned if Serf does not have a log level. Serf's clients expect this text.
+// ErrLevel is returned if the requested log level does not exist in Serf. Serf's clients expect this text.
 var ErrLevel = errors.New("Unknown log level")
 
 // Monitor calls line for the recent lines of the agent's log, and then for each new line until ctx ends. It

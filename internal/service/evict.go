@@ -126,8 +126,8 @@ func (s *service) askKeepersForEnrollments(r *revocation) {
 	r.enrollments, r.unreachableKeepers = all.Merge(unlistedHosts(all, s.Node.Members())...), silent
 }
 
-// unlistedHosts returns enrollments for the members that are in no keeper's list. Such hosts were enrolled by
-// an earlier version, or their certificates were issued with a command.
+// unlistedHosts returns enrollments for the members that are in no keeper's list, except for keepers and evicted
+// members. Such hosts were enrolled by an earlier version, or their certificates were issued with a command.
 func unlistedHosts(all enrollments.List, members []secgossip.Member) (hosts enrollments.List) {
 	for _, m := range members {
 		isListed := slices.ContainsFunc(all, func(one enrollments.Enrollment) bool { return one.Key == m.Key })
@@ -189,8 +189,8 @@ func (r *revocation) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked
 	}
 }
 
-// orders returns the revocation orders for the name. They also revoke the keys of the node and the client, so
-// that these keys cannot be used under another name.
+// orders returns the revocation requests for the name. They also revoke the keys of the node and the client, so that
+// these keys cannot be used under another name.
 func (r *revocation) orders() (orders []secgossip.RevocationRequest) {
 	if r.isNode {
 		orders = r.ordersFor(pki.KindNode)
@@ -213,7 +213,7 @@ func (r *revocation) ordersFor(kind pki.Kind) []secgossip.RevocationRequest {
 		}
 	}
 	if hasRecord := isNode && r.nodeKey != [32]byte{}; hasRecord || len(byKey) == 0 {
-		return append([]secgossip.RevocationRequest{byName}, byKey...) // the order by name covers the key in the node's record
+		return append([]secgossip.RevocationRequest{byName}, byKey...) // the request by name covers the key in the node's record
 	}
 	return byKey
 }
@@ -232,8 +232,8 @@ func (r *revocation) filterValid(all enrollments.List) enrollments.List {
 	return slices.DeleteFunc(slices.Clone(all), func(one enrollments.Enrollment) bool { return !one.IsUsable(r.trust, r.now) })
 }
 
-// ordersForInvited returns eviction orders for the client's invitees. The orders do not affect identities
-// that received one of these names later.
+// ordersForInvited returns eviction requests for the hosts and clients that the revoked client has invited. The
+// requests do not affect identities that received one of these names later.
 func (r *revocation) ordersForInvited() (orders []secgossip.RevocationRequest) {
 	if !r.isClient || r.verb == secgossip.VerbUnban {
 		return nil

@@ -28,7 +28,8 @@ type history struct {
 	changes         uint64 // number of records added so far
 }
 
-// addRecord stores a shortened copy of a record, if the history has records of that kind.
+// addRecord stores a shortened copy of a user event, or of the failure, leave or return of a member. It ignores all
+// other records.
 func (h *history) addRecord(record *secgossipv1.EventRecord) {
 	push := func(list *[]*secgossipv1.EventRecord, short *secgossipv1.EventRecord) {
 		short.Seen = record.GetSeen()
@@ -80,8 +81,8 @@ func (h *history) listRecords(filters []handler.Filter, now time.Time) []*secgos
 	return all
 }
 
-// noteEventForOthers records an event that a client of this agent has sent only to other hosts, such as a canary. Only
-// streams with the history receive it, because other clients expect only the events for this host.
+// noteEventForOthers records an event that a client of this agent has addressed only to other hosts. Only streams that
+// requested the history receive it, because other clients expect only the events for this host.
 func (h *Hub) noteEventForOthers(seen time.Time, e secgossip.Event) {
 	record := userRecord(seen, e)
 	h.mu.Lock()

@@ -111,8 +111,8 @@ func (s *service) RotateKeys(ctx context.Context, req *secgossipv1.RotateKeysReq
 	}
 }
 
-// rotationFunc returns the function that performs the requested operation, which is a whole rotation or a
-// single step.
+// rotationFunc returns the function that performs the requested operation. That is a whole rotation of the gossip key,
+// or one of its steps: install, use or remove.
 func (s *service) rotationFunc(req *secgossipv1.RotateKeysRequest) (func(context.Context, func(secgossip.Progress)) (secgossip.Rotation, error), error) {
 	type report = func(secgossip.Progress)
 	number := req.GetEpoch()

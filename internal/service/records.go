@@ -42,7 +42,7 @@ func (h *Hub) publishMembers(seen time.Time, kind string, messages []*secgossipv
 	})
 }
 
-// Epoch publishes that an epoch was installed, became primary or was removed.
+// Epoch publishes that an epoch (a generation of the gossip key) was installed, became primary or was removed.
 func (h *Hub) Epoch(seen time.Time, e secgossip.EpochEvent) {
 	h.publishRecord(handler.Event{Kind: handler.KindEpoch}, &secgossipv1.EventRecord{
 		Seen: timestamppb.New(seen),

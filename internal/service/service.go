@@ -46,8 +46,8 @@ type Config struct {
 	// SetTags changes the node's tags and returns all of them.
 	SetTags func(set map[string]string, deleted []string) (map[string]string, error)
 
-	// StartLeaving makes the agent leave the cluster and then stop. It is called at most once. Left is closed
-	// when the node has left.
+	// StartLeaving makes the agent leave the cluster and then stop. It is called at most once. LeaveCh is closed when
+	// the node has left.
 	StartLeaving func()
 	LeaveCh      <-chan struct{}
 

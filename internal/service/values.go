@@ -15,7 +15,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// SetValue passes a signed request to a keeper. On a keeper it also accepts a request without a signature.
+// SetValue sets or unsets a value, which is a named text that all hosts store. It passes a signed request to a keeper.
+// On a keeper it also accepts a request without a signature.
 func (s *service) SetValue(ctx context.Context, req *secgossipv1.SetValueRequest) (*secgossipv1.SetValueResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
@@ -74,8 +75,8 @@ func (s *service) ListValues(ctx context.Context, req *secgossipv1.ListValuesReq
 	return answer, nil
 }
 
-// readableValues returns the values that the caller's grants cover. A call without a client comes from root on this
-// host, which can read the state folder anyway.
+// readableValues returns the values that the caller's grants cover. A call without a client gets all values. Such a
+// call comes through the agent's Unix socket, from root, the agent's own user or a member of local-group.
 func (s *service) readableValues(ctx context.Context) (all []*secgossipv1.Value) {
 	principal, hasClient := rpcauth.PrincipalFrom(ctx)
 	for _, v := range s.Node.Values() {
@@ -86,7 +87,8 @@ func (s *service) readableValues(ctx context.Context) (all []*secgossipv1.Value)
 	return all
 }
 
-// differsFromValue reports whether a value has the same name as the event, and a text that differs from the payload.
+// differsFromValue reports whether a stored cluster value has the same name as the event, and a text that differs from
+// the event's payload.
 func (s *service) differsFromValue(event secgossip.Event) bool {
 	v, exists := s.Node.Value(event.Name)
 	return exists && !bytes.Equal(v.Text, event.Payload)

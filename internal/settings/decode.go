@@ -52,8 +52,8 @@ type pair struct{ key, value *yaml.Node }
 // maxMergeDepth limits the nesting of YAML merge keys (<<).
 const maxMergeDepth = 8
 
-// mappingPairs returns the keys and values of a mapping, with the keys normalized by spelled. It records
-// duplicate keys as mistakes. A merge key (<<) adds only keys that the mapping does not define itself.
+// mappingPairs returns the keys and values of a YAML mapping. The function spelled normalizes each key. Duplicate keys
+// are recorded as mistakes. A merge key (<<) adds only keys that the mapping does not define itself.
 func (d *decoder) mappingPairs(node *yaml.Node, spelled func(string) string, depth int) (all []pair) {
 	lines := make(map[string]int)
 	var below []*yaml.Node
@@ -150,7 +150,8 @@ func (d *decoder) placeOf(node *yaml.Node) string {
 	return fmt.Sprintf("%s: line %d: ", d.path, node.Line)
 }
 
-// decodeMapping decodes a mapping whose keys are in a table of settings. wanted describes the expected content for errors.
+// decodeMapping decodes a mapping whose keys are in a table of settings. wanted describes the expected content for
+// errors.
 func (d *decoder) decodeMapping(node *yaml.Node, keys []key, wanted string) (values Values) {
 	if isNull(node) {
 		return nil

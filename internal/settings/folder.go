@@ -31,8 +31,9 @@ const maxFolderEntries = 256
 // the copies that editors and package managers leave never run.
 var programNamePattern = pattern.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
 
-// ListFolder returns the files in the folder of handlers, sorted by name. It follows links. It omits empty files,
-// because a file is empty when a copy begins, and an empty script would complete a value.
+// ListFolder returns up to maxFolderEntries files in the folder of handlers, sorted by name. It follows links. It omits
+// empty files, because a file is empty when a copy begins. An empty script would succeed, so a changed cluster value
+// would count as handled.
 func ListFolder(at home.Home) (files []FolderEntry) {
 	folder, _ := filepath.Abs(at.Handlers()) // if Abs fails, ReadDir fails too
 	entries, _ := os.ReadDir(folder)         // the folder is optional

@@ -141,8 +141,8 @@ func parseFilter(text string) (handler.Filter, error) {
 func parseWord[T ~string](text string) (T, error) { return T(scalar.Fold(text)), nil }
 
 // CheckFilters reports each handler with an empty `on` or an empty event name. Such a handler runs for all events or
-// names, but the usual cause is a template with an unset variable. Earlier releases accepted these settings, so the agent
-// starts with a warning.
+// names, but the usual cause is a template with an unset variable. Earlier releases accepted these settings, so the
+// agent starts with a warning.
 func (v Values) CheckFilters() error {
 	var problems []error
 	for i, entry := range v.itemsOf("handlers") {

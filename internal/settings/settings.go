@@ -57,8 +57,8 @@ type Settings struct {
 	values         Values // source of the fields, for file names and line numbers in errors
 }
 
-// keys returns the table of all settings. Parse processes the rows in order, so the rights and the actions precede the
-// handlers that use them.
+// keys returns the table of all settings. Parse processes the rows in order, so the handler-* rows and actions precede
+// the rows of the handlers that use them.
 func (s *Settings) keys() []key {
 	return []key{
 		{"bind", single(&s.Bind, parseBind, ":7946"), atRestart, "listen for gossip on `ADDRESS[:PORT]`, UDP and TCP"},
@@ -124,7 +124,8 @@ func (s Settings) KeysNeedingRestart(before Settings) (names []string) {
 	return names
 }
 
-// Providers returns the distinct exec: targets in join and retry-join. Both processes refer to them by index.
+// Providers returns the distinct exec: targets in join and retry-join, which are programs that print addresses. The
+// runner and the network process refer to them by index.
 func (s Settings) Providers() (targets []string) {
 	for _, target := range slices.Concat(s.Join, s.RetryJoin) {
 		if _, _, ok := discover.Provider(target); ok && !slices.Contains(targets, target) {

@@ -41,7 +41,8 @@ func (v Values) AddTags(tags map[string]string) Values {
 	return v
 }
 
-// Merge returns v followed by over. An unlock method in over replaces both methods in v, because at most one may be set.
+// Merge returns v followed by over. An unlock method in over replaces both methods in v, because at most one may be
+// set.
 func (v Values) Merge(over Values) Values {
 	if over.Text("unlock-passphrase-file")+over.Text("unlock-identity-file") != "" {
 		v = v.Add("unlock-passphrase-file", "").Add("unlock-identity-file", "")

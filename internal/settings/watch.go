@@ -38,11 +38,12 @@ func (w *Watcher) Check() error {
 	return w.result
 }
 
-// locatedPattern matches a mistake from its line number to the first character that can begin a value.
+// locatedPattern matches an error message about a settings file, from its line number to the first character that can
+// begin a value.
 var locatedPattern = pattern.New("line [0-9]+: [^\"`';:]*")
 
-// WithoutValue shortens the text of a mistake to its file, line and key. It returns a text without a line
-// number unchanged.
+// WithoutValue shortens an error message about a settings file to its file, line and key. It returns a message without
+// a line number unchanged.
 func WithoutValue(mistake string) string {
 	if found := locatedPattern().FindStringIndex(mistake); found != nil {
 		return strings.TrimRight(mistake[:found[1]], ": ")

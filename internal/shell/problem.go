@@ -17,16 +17,19 @@ type Problem struct {
 func (p *Problem) Error() string { return p.Err.Error() }
 func (p *Problem) Unwrap() error { return p.Err }
 
-// Hint returns the next step as plain text, without host labels.
+// Hint returns the advice for the operator as plain text. It removes the labels, such as "keeper: ", that name the host
+// on which a command must run.
 func (p *Problem) Hint() string {
 	text, _ := ReadStep(p.Next)
 	return text
 }
 
-// Step returns the next step with the labels that name the host for each command.
+// Step returns the advice for the operator. Unlike Hint, it keeps the labels, such as "keeper: ", that name the host on
+// which a command must run.
 func (p *Problem) Step() string { return cmp.Or(p.labeledNext, p.Next) }
 
-// StepOf returns the step of an error with its host labels, or "" if the error has no hint.
+// StepOf returns the advice for the operator that err carries, or "" if err has none. A command in the advice that must
+// run on another host begins with a label such as "keeper: ".
 func StepOf(err error) string {
 	var problem interface{ Step() string }
 	if errors.As(err, &problem) {
@@ -35,8 +38,9 @@ func StepOf(err error) string {
 	return ""
 }
 
-// RemoveHostLabels removes the host labels from the field Next of each Problem in err, and returns err. Public packages
-// call it, because no shell can run a command with a label. Step still returns the labels.
+// RemoveHostLabels removes labels such as "keeper: " from the commands in the field Next of each Problem in err, and
+// returns err. Public packages call it, because no shell can run a command with a label. Problem.Step still returns the
+// labels.
 func RemoveHostLabels(err error) error {
 	switch e := err.(type) {
 	case *Problem:

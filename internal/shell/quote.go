@@ -1,6 +1,6 @@
-// Package shell formats the commands in hints, which operators paste into a shell. [Quote] quotes an
-// argument. [ReadStep] and [WriteStep] convert between the plain text of a hint and a form that marks the
-// host of each command.
+// Package shell formats the commands in hints, which operators paste into a shell. [Quote] quotes an argument.
+// [ReadStep] and [WriteStep] remove and add the labels, such as "keeper: ", that name the host on which a command must
+// run.
 package shell
 
 import "strings"

@@ -6,14 +6,14 @@ import (
 	"github.com/secgossip/secgossip/internal/pattern"
 )
 
-// A step is a hint that describes how to fix an error or a problem. Its commands are in backquotes. If a
-// command must run on another host, it has a host prefix: "`keeper: secgossip invite web-2`".
+// A hint describes how to fix an error or a problem. Its commands are in backquotes. If a command must run on another
+// host, it begins with a host label: "`keeper: secgossip invite web-2`".
 
-// Host prefixes of commands.
+// These labels name the host on which a command in a hint must run.
 const (
 	Keeper = "keeper" // any keeper
 	Root   = "root"   // the host that has the root key
-	Other  = "other"  // another host, which the text of the step describes
+	Other  = "other"  // another host, which the text of the hint describes
 )
 
 var (
@@ -23,8 +23,8 @@ var (
 	programCall = pattern.New(`\bsecgossip ([a-z][a-z-]*)`)
 )
 
-// ReadStep returns the text of a step without host prefixes, and a map from each secgossip subcommand to its
-// host. The host is "" for the local host.
+// ReadStep removes the host labels, such as "keeper: ", from the commands in a hint. It also returns a map from each
+// secgossip subcommand to its label. The label is "" for the local host.
 func ReadStep(written string) (text string, commands map[string]string) {
 	commands = make(map[string]string)
 	text = quotedCommand().ReplaceAllStringFunc(written, func(part string) string {
@@ -37,7 +37,8 @@ func ReadStep(written string) (text string, commands map[string]string) {
 	return text, commands
 }
 
-// WriteStep is the inverse of ReadStep. A subcommand that is missing from commands gets the prefix Other.
+// WriteStep adds host labels, such as "keeper: ", to the secgossip commands in a hint. commands maps each subcommand to
+// its label, as ReadStep returns them. A subcommand that is missing from commands gets the label Other.
 func WriteStep(text string, commands map[string]string) string {
 	return quotedCommand().ReplaceAllStringFunc(text, func(part string) string {
 		called := programCall().FindStringSubmatch(part)
@@ -55,8 +56,8 @@ func WriteStep(text string, commands map[string]string) string {
 	})
 }
 
-// AddFlags returns the text of a step without host prefixes, and inserts flags into the commands for the
-// local host. flagsOf returns the flags for a subcommand, with a trailing space.
+// AddFlags inserts flags into the secgossip commands of a hint that run on the local host. It removes the host labels,
+// such as "keeper: ", from the other commands. flagsOf returns the flags for a subcommand, with a trailing space.
 func AddFlags(written string, flagsOf func(command string) string) string {
 	return quotedCommand().ReplaceAllStringFunc(written, func(part string) string {
 		found := quotedCommand().FindStringSubmatch(part)

@@ -33,8 +33,8 @@ type Conn struct {
 // Source returns the source prefix of the peer. See SourceOf.
 func (c *Conn) Source() netip.Prefix { return c.source }
 
-// MarkHello records that the peer has sent a valid first message, such as a TLS ClientHello. Connections
-// without this mark are evicted first.
+// MarkHello records that the peer has sent a valid first message, such as a TLS ClientHello. In the older half of a
+// full pool, connections that have not sent such a message are evicted first.
 func (c *Conn) MarkHello() {
 	c.pool.mu.Lock()
 	defer c.pool.mu.Unlock()

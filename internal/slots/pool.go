@@ -17,9 +17,10 @@ type Limits struct {
 
 // Pool manages the slots for the unauthenticated connections of one listener.
 //
-// If no slot is free, the pool closes an old connection instead of refusing the new one. It evicts the oldest
-// silent connection in the older half, or else the oldest connection. An honest peer authenticates within a
-// few round trips, so an attacker cannot lock it out just by holding slots.
+// If no slot is free, the pool closes an old connection instead of refusing the new one. It refuses only an unknown
+// source while known sources occupy all slots. It evicts the oldest connection in the older half that has sent no valid
+// first message, or else the oldest connection. An honest peer authenticates within a few round trips, so an attacker
+// cannot lock it out just by holding slots.
 //
 // The attacker would have to replace half of the slots within one round trip, before the honest peer sends
 // its first bytes. Alternatively, it would have to replace all slots with valid first messages during the
@@ -93,9 +94,9 @@ func (p *Pool) allocate(raw net.Conn) (taken, victim *Conn) {
 	return c, victim
 }
 
-// pickVictimLocked returns the matching connection to evict, or nil if none matches. It picks the oldest
-// silent connection in the older half, or else the oldest connection. The younger half is spared, because
-// every connection is silent at first.
+// pickVictimLocked returns the matching connection to evict, or nil if none matches. It picks the oldest connection in
+// the older half that has sent no valid first message, or else the oldest connection. The younger half is spared,
+// because a new connection has had no time to send that message.
 func (p *Pool) pickVictimLocked(match func(*Conn) bool) *Conn {
 	var all []*Conn
 	for _, h := range p.conns {

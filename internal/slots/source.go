@@ -32,8 +32,9 @@ func sourceOf(remote net.Addr) netip.Prefix {
 	return SourceOf(tcp.AddrPort().Addr())
 }
 
-// RecentSources is a set of sources whose entries expire after one to two hours. It stores at most two
-// generations of 1,024 entries, with about 100 bytes per entry. The zero value is ready to use.
+// RecentSources is a set of source prefixes whose entries expire after one to three hours, or earlier if the set is
+// full. It stores at most two generations of 1,024 entries, with about 100 bytes per entry. The zero value is ready to
+// use.
 type RecentSources struct {
 	mu              sync.Mutex
 	currentSources  map[netip.Prefix]struct{}

@@ -50,8 +50,8 @@ func (m *Manager) NotifyReady(status string) {
 // aliveEvery is the interval between watchdog pings while the service waits.
 const aliveEvery = 10 * time.Second
 
-// NotifyWaiting reports that the service waits for a precondition, and pings the watchdog until NotifyReady or NotifyStopping
-// is called. It already sends READY=1, because a long startup would block the boot and fail after
+// NotifyWaiting reports that the service waits for a precondition, and pings the watchdog until NotifyReady or
+// NotifyStopping is called. It already sends READY=1, because a long startup would block the boot and fail after
 // TimeoutStartSec=. The blocked boot might even delay the precondition.
 func (m *Manager) NotifyWaiting(status string) {
 	if m == nil {

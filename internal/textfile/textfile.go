@@ -1,5 +1,5 @@
-// Package textfile normalizes text that editors and shells have saved in different ways. It accepts UTF-8
-// with or without a byte-order mark, UTF-16 with a mark, and LF, CRLF or CR line endings.
+// Package textfile normalizes text that editors and shells have saved in different ways. It accepts UTF-8 with or
+// without a byte-order mark, UTF-16 with a byte-order mark, and LF, CRLF or CR line endings.
 //
 // Every file that a user may have edited is read through this package. [Decode] converts a whole file, and
 // [Lines] converts a stream.
@@ -24,8 +24,8 @@ const byteOrderMark = '\uFEFF'
 // with two bytes in UTF-16 can need three bytes in UTF-8.
 func Room(size int) int { return size + size/2 }
 
-// Decode converts text to UTF-8 without a byte-order mark and with \n line endings. It recognizes UTF-16 only
-// by its mark. Errors wrap ErrEncoding.
+// Decode converts text to UTF-8 without a byte-order mark and with \n line endings. It recognizes UTF-16 only by its
+// byte-order mark. Errors wrap ErrEncoding.
 func Decode(raw []byte) ([]byte, error) {
 	return Append(make([]byte, 0, Room(len(raw))), raw)
 }
@@ -43,7 +43,7 @@ func Append(dst, raw []byte) ([]byte, error) {
 	line, previous := 1, '\n'
 	for len(raw) > 0 {
 		r, size := next(raw)
-		if size == 0 || r == 0 { // NUL indicates a binary file or UTF-16 without a mark
+		if size == 0 || r == 0 { // NUL indicates a binary file or UTF-16 without a byte-order mark
 			return nil, fmt.Errorf("line %d: %w", line, ErrEncoding)
 		}
 		raw = raw[size:]

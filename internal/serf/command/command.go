@@ -21,7 +21,7 @@ type Host struct {
 
 	// Connect returns the agent at addr. An empty addr selects the agent of the home.
 	Connect func(addr string) (serf.Agent, error)
-	// Hint returns the next step for an error, or "".
+	// Hint returns advice on how to fix an error, or "".
 	Hint func(error) string
 	// RunAgent runs an agent and returns its exit code. flags holds Serf's settings from the command line,
 	// and files lists Serf's settings files and folders.

@@ -22,8 +22,8 @@ type call struct {
 	stop    context.CancelFunc
 }
 
-// followCall runs a call in the background until it ends or is stopped. It returns as soon as the reply was
-// sent.
+// followCall runs a stream, monitor or query in the background until it ends or is stopped. It returns as soon as the
+// reply to the request was sent.
 func (c *connection) followCall(command string, seq uint64, run func(ctx context.Context, began func()) error) {
 	ctx, stop := context.WithCancel(c.ctx)
 	this := &call{command: command, seq: seq, stop: stop}

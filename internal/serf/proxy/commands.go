@@ -95,8 +95,8 @@ func (r *handshake) answer(c *connection, seq uint64) {
 
 type auth struct{ AuthKey string }
 
-// A wrong key delays the reply by a second and closes the connection. This limits an attacker to about 32
-// guesses per second.
+// answer checks the auth key. If the key is wrong, it delays the reply by at least a second and closes the connection.
+// With maxUnauthenticated connections, a local attacker can make about 32 guesses per second.
 func (r *auth) answer(c *connection, seq uint64) {
 	if !c.isAuthKey(r.AuthKey) {
 		c.drainInput()

@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
-// Timeouts for a program. An authenticated program may be idle between requests without limit.
+// Timeouts for a connected Serf client program. After authentication, it may be idle between requests without limit.
 const (
 	authTimeout    = 10 * time.Second // for the handshake and authentication
 	requestTimeout = 10 * time.Second // for the rest of a request after its first byte
@@ -103,7 +103,7 @@ func (c *connection) serveRequests() {
 		}
 		switch {
 		case !c.isAuthenticated && head.Command != "handshake" && head.Command != "auth":
-			c.reply(head.Seq, errAuth) // the only error reply that never has a body
+			c.reply(head.Seq, errAuth) // this error reply has no body, regardless of the command
 		case err != nil:
 			c.reply(head.Seq, err, what.errorBody...)
 		case what.isMutating && !c.allowedCommands[head.Command]:

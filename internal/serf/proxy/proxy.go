@@ -144,8 +144,8 @@ func (p *Proxy) Serve(ctx context.Context, listener net.Listener) {
 	listener.Close()
 }
 
-// keepClientRenewed calls the agent once a minute, because calls trigger the client's renewal. A program may
-// follow a stream for months without another call.
+// keepClientRenewed calls the agent once a minute. Each call starts the renewal of the client's certificate and token
+// if it is due. A connected program may follow a stream for months without another call.
 func (p *Proxy) keepClientRenewed(ctx context.Context) {
 	for wait(ctx, time.Minute); ctx.Err() == nil; wait(ctx, time.Minute) {
 		_, _ = p.agent.Coordinate(ctx, "") // the cheapest call; the result does not matter

@@ -60,7 +60,7 @@ func (c *cluster) start(ctx context.Context) error {
 	return nil
 }
 
-// awaitEpoch waits until want is the keeper's only epoch.
+// awaitEpoch waits until want is the keeper's only epoch (generation of the gossip key).
 func (c *cluster) awaitEpoch(ctx context.Context, want epoch) error {
 	return lab.Await(ctx, func(ctx context.Context) error {
 		var got epochs

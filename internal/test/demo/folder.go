@@ -31,7 +31,8 @@ type folder struct {
 	writableDir string
 }
 
-// newFolder creates the lab and the file granted, which must not exist. If it fails, it removes both.
+// newFolder creates the lab, and at the path granted the file that handler.sh writes. That file must not exist. If
+// newFolder fails, it removes the files that it has created.
 func newFolder(bin, granted string) (f *folder, err error) {
 	handlers, err := lab.HandlerAccount()
 	if err != nil {

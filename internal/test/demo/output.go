@@ -18,7 +18,7 @@ type narrator struct {
 	steps  int
 }
 
-// step begins the next numbered step.
+// step prints the first line of the next numbered section of the demo.
 func (n *narrator) step(format string, args ...any) {
 	n.steps++
 	n.line(fmt.Sprintf("%d. ", n.steps), format, args)

@@ -53,7 +53,7 @@ func boot(ctx context.Context, kernel, image, tests, reportFile string, console 
 	return seen, nil
 }
 
-// printableWriter removes control characters from the text that it writes.
+// printableWriter removes ASCII control characters, except for newlines and tabs, from the text that it writes.
 type printableWriter struct{ io.Writer }
 
 func (p printableWriter) Write(text []byte) (int, error) {

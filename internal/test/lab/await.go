@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Patience is the timeout for a step that takes less than a second on an idle machine. Under tenfold overload
-// such a step has taken 40 s.
+// Patience is the timeout for an operation that takes less than a second on an idle machine. Under tenfold overload
+// such an operation has taken 40 s.
 const Patience = 2 * time.Minute
 
 // Await polls check until it returns nil. After [Patience] it returns the last error. It returns a
