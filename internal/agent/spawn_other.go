@@ -25,5 +25,5 @@ func spawn(_, _ *os.File, _ string, log io.Writer) (*runner.Network, error) {
 		_ = l.Close() // the link has ended even if Close fails
 		exited <- nil
 	}()
-	return &runner.Network{Pipe: ours, Exited: exited, Kill: func() { theirs.Close() }}, nil
+	return &runner.Network{Pipe: ours, ExitCh: exited, Kill: func() { theirs.Close() }}, nil
 }
