@@ -13,7 +13,7 @@ import (
 // writeBundle writes a support bundle with the findings, settings, statistics and log to a new file.
 func (e *env) writeBundle(ctx context.Context, path string, view doctorView) error {
 	at := home.Home(view.Home)
-	b := &doctor.Bundle{CreatedAt: time.Now().UTC().Format(time.RFC3339), Release: version, System: doctor.System(), Findings: view}
+	b := &doctor.Bundle{CreatedAt: time.Now().UTC().Format(time.RFC3339), Release: release(), System: doctor.System(), Findings: view}
 	b.AddHome(at)
 	if view.Agent == "running" {
 		if err := e.addAgent(ctx, at, b); err != nil {

@@ -131,13 +131,17 @@ func (b *Bundle) addFiles(dir string) {
 	})
 }
 
-// outputAttributes matches the log attributes that contain a handler's output or command line.
-var outputAttributes = pattern.New(` (stdout|stderr|notes|program)=("(\\.|[^"\\])*"|\S*)`)
+// These patterns match the log attributes that contain a handler's output or command line, in both log formats.
+var (
+	textOutputPattern = pattern.New(` (stdout|stderr|notes|program)=("(\\.|[^"\\])*"|\S*)`)
+	jsonOutputPattern = pattern.New(`"(stdout|stderr|notes|program)":"(\\.|[^"\\])*"`)
+)
 
 // AddLog adds the lines of an agent's log, without handler output.
 func (b *Bundle) AddLog(text string) {
 	for line := range strings.Lines(text) {
-		b.Log = append(b.Log, outputAttributes().ReplaceAllString(strings.TrimRight(line, "\n"), " $1="+redactedText))
+		line = jsonOutputPattern().ReplaceAllString(strings.TrimRight(line, "\n"), `"$1":"`+redactedText+`"`)
+		b.Log = append(b.Log, textOutputPattern().ReplaceAllString(line, " $1="+redactedText))
 	}
 }
 

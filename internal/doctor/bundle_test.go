@@ -24,6 +24,7 @@ log-level: debug
 `)
 	b.AddLog(`level=WARN msg="handler failed" program="/bin/true planted8" stderr="payload \"planted10\" of it" exit=3 error="planted7 was wrong"
 level=INFO msg=joined answered=2
+{"level":"WARN","msg":"handler failed","stdout":"a \"planted11\" b","notes":"planted12","exit":4}
 `)
 	text, err := b.Encode()
 	if err != nil {
@@ -32,7 +33,7 @@ level=INFO msg=joined answered=2
 	if strings.Contains(string(text), "planted") {
 		t.Errorf("it has a secret:\n%s", text)
 	}
-	for _, want := range []string{"bind: 203.0.113.7", "exec:/bin/ask", "event-handler: (left out)", "encrypt_key: (left out)", "log-level: debug", "/bin/true", "exit=3", "msg=joined answered=2"} {
+	for _, want := range []string{"bind: 203.0.113.7", "exec:/bin/ask", "event-handler: (left out)", "encrypt_key: (left out)", "log-level: debug", "/bin/true", "exit=3", `exit\":4`, "msg=joined answered=2"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("it lacks %q:\n%s", want, text)
 		}
