@@ -399,10 +399,10 @@ func (r *Revocations) NamedRevocations(now time.Time) (sum [wire.RevocationsDige
 		named = append(named, wire.NamedRevocation{Subject: list, IssuedAt: time.UnixMilli(1)})
 	}
 	for _, one := range slices.Backward(f.list) {
-		if len(named) == wire.MaxNamedRevocations || one.IssuedAt.Before(now.Add(-maxNamedAge)) {
-			break
+		// A recent revocation by the root key may precede old revocations by keepers, so the loop visits all entries.
+		if len(named) < wire.MaxNamedRevocations && !one.IssuedAt.Before(now.Add(-maxNamedAge)) {
+			named = append(named, wire.NamedRevocation{Subject: one.Hash(), IssuedAt: one.IssuedAt})
 		}
-		named = append(named, wire.NamedRevocation{Subject: one.Hash(), IssuedAt: one.IssuedAt})
 	}
 	slices.SortFunc(named, func(a, b wire.NamedRevocation) int { return bytes.Compare(a.Subject[:], b.Subject[:]) })
 	return f.sum, named

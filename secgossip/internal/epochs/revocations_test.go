@@ -147,6 +147,16 @@ func TestRootRevocationSurvivesALaterKeeperRevocation(t *testing.T) {
 	}
 }
 
+func TestOldRevocationHidesNoRecentRevocationByTheRootKey(t *testing.T) {
+	c := newCluster(t, "demo")
+	keepers, r := c.keepers(), c.revocations()
+	r.Learn(c.sign(keepers["a"], parseRevocation("a evict x 1")))
+	r.Learn(c.sign(keepers["root"], parseRevocation("root evict k 5")))
+	if _, named := r.NamedRevocations(now.Add(maxNamedAge + 3*time.Millisecond)); len(named) != 1 {
+		t.Errorf("got %d named revocations, want only the revocation by the root key", len(named))
+	}
+}
+
 // Keepers revoke each other at random, and all nodes reach the same state. A revocation is ignored only if a
 // later revocation has the same subject or an earlier revocation has revoked its keeper.
 func TestRandomRevocationsConvergeInAnyOrder(t *testing.T) {
