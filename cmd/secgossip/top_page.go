@@ -169,7 +169,7 @@ func (p page) recentEventLines() []string {
 
 // outcomeText summarizes the handler results of an event across hosts, as in "[running on 1, ran on 3] ".
 func outcomeText(hosts []hostOutcome) string {
-	var ran, busy, dropped int
+	var ran, busy, dropped, missed int
 	var failed []string
 	for _, h := range hosts {
 		switch {
@@ -179,6 +179,8 @@ func outcomeText(hosts []hostOutcome) string {
 			busy++
 		case h.DroppedCount+h.RemovedCount > 0:
 			dropped++
+		case h.MissedCount > 0:
+			missed++
 		case h.Runs > 0:
 			ran++
 		}
@@ -195,6 +197,9 @@ func outcomeText(hosts []hostOutcome) string {
 	}
 	if dropped > 0 {
 		parts = append(parts, fmt.Sprintf("dropped on %d", dropped))
+	}
+	if missed > 0 {
+		parts = append(parts, fmt.Sprintf("missed on %d", missed))
 	}
 	if ran > 0 {
 		parts = append(parts, fmt.Sprintf("ran on %d", ran))

@@ -146,3 +146,10 @@ func TestTopFitsEveryTerminalWithHostileText(t *testing.T) {
 		}
 	}
 }
+
+func TestInterruptedHandlersAreNotShownAsRun(t *testing.T) {
+	got := outcomeText([]hostOutcome{{Runs: 1, MissedCount: 1}, {Runs: 1}})
+	if want := "[missed on 1, ran on 1] "; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
