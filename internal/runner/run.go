@@ -114,7 +114,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	}
 	err = network.startProcess(r.stateDir, func(dir home.Home) (*os.File, error) { return awaitLock(dir, link.InUseTimeout, logger, signals) })
 	if err != nil {
-		return errors.Join(err, r.Close())
+		return errors.Join(ignoreCanceledStart(err), r.Close())
 	}
 	l := network.link
 	err = l.Send(&link.StartConfig{
