@@ -88,7 +88,7 @@ func ParseSpec(text string) (Spec, error) {
 }
 
 var errFilter = errors.New("filters are member-join, member-leave, member-failed, member-update, " +
-	"member-reap, member-evict, member-quarantine, epoch, user, user:NAME, query, query:NAME and *")
+	"member-reap, member-evict, member-quarantine, epoch, user, user:NAME, query, query:NAME, set:NAME and *")
 
 // ParseFilter parses one filter, such as "user:deploy". In a name, * matches any sequence of characters and ?
 // matches one character.
