@@ -26,10 +26,10 @@ import (
 var ErrOtherNode = errors.New("another node than expected")
 
 const (
-	// trustTime limits how long a call waits for the agent's revocations.
-	trustTime = 5 * time.Second
-	// trustPause is the delay before the next attempt after fetching the revocations failed.
-	trustPause = time.Minute
+	// trustFetchTimeout limits how long a call waits for the agent's revocations.
+	trustFetchTimeout = 5 * time.Second
+	// trustRetryPause is the delay before the next attempt after fetching the revocations failed.
+	trustRetryPause = time.Minute
 )
 
 // agentPin records which node the client expects at the agent's address. Threat K19: without the pin, any
@@ -86,13 +86,13 @@ func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response)
 	if !c.needsFetch(shown) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(call.Context(), trustTime)
+	ctx, cancel := context.WithTimeout(call.Context(), trustFetchTimeout)
 	defer cancel()
 	trust, err := c.fetch(ctx, new(secgossipv1.FetchTrustRequest))
 	if err != nil {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.pausedUntil = time.Now().Add(trustPause)
+		c.pausedUntil = time.Now().Add(trustRetryPause)
 		return nil
 	}
 	chain := answer.TLS.PeerCertificates
@@ -103,7 +103,7 @@ func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response)
 	}
 	known := files.Agent{Addr: c.expectedAgent.Addr, Node: c.expectedAgent.Node, Revocations: shown} // safe without mu, because writers also hold fetchMu
 	if known.Node == "" {
-		known.Node = c.patternFor(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
+		known.Node = c.choosePinPattern(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
 	}
 	_ = files.StoreAgent(c.operator, known) // the home may be read-only
 	c.mu.Lock()
@@ -124,10 +124,10 @@ func (c *agentPin) needsFetch(shown string) bool {
 // anyNode is the pattern that accepts every node at an address.
 const anyNode = "*"
 
-// patternFor returns the node pattern to pin after node has answered. If the dialed address belongs to node,
+// choosePinPattern returns the node pattern to pin after node has answered. If the dialed address belongs to node,
 // the pattern is its name. Otherwise it is anyNode, because a load balancer or tunnel may lead to another
 // node next time.
-func (c *agentPin) patternFor(ctx context.Context, node string, addresses []string) string {
+func (c *agentPin) choosePinPattern(ctx context.Context, node string, addresses []string) string {
 	host, _, err := net.SplitHostPort(c.expectedAgent.Addr)
 	if err != nil {
 		return anyNode

@@ -74,7 +74,7 @@ func (c *cluster) serve(addr string, a *fakeAgent) (at string, stop func()) {
 	listener, err := net.Listen("tcp", addr)
 	c.check(err)
 	own := func() (*tls.Certificate, error) { return node.Identity.Certificate() }
-	server := rpc.NewServer(rpc.ShowRevocations(rpc.Handler(a, slog.New(slog.DiscardHandler)), func() string { return a.state }))
+	server := rpc.NewServer(rpc.WithRevocationsHeader(rpc.Handler(a, slog.New(slog.DiscardHandler)), func() string { return a.state }))
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)

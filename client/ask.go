@@ -74,7 +74,7 @@ func (c *Client) Ask(ctx context.Context, req rpcauth.QueryRequest, to QueryCall
 		return nil, fmt.Errorf("%w: %w", ErrQuery, err)
 	}
 	missing, err = c.queryAgent(ctx, req, to)
-	return missing, c.orClosed(err)
+	return missing, c.replaceErrorIfClosed(err)
 }
 
 func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to QueryCallbacks) (missing []string, err error) {
@@ -82,7 +82,7 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	if _, err := c.signingToken(ctx, now); err != nil {
 		return nil, err
 	}
-	about, err := callWithin(ctx, c.timeout(), c.PrepareQuery, new(secgossipv1.PrepareQueryRequest))
+	about, err := callWithTimeout(ctx, c.timeout(), c.PrepareQuery, new(secgossipv1.PrepareQueryRequest))
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	}
 	for {
 		batch, err := stream.Receive()
-		if hasStopped(err) {
+		if isAgentStopError(err) {
 			return nil, fmt.Errorf("the agent stopped before the query ended%.0w", io.EOF)
 		}
 		if err != nil {
@@ -134,7 +134,7 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 		if summary := batch.GetSummary(); summary != nil {
 			for _, said := range summary.GetUnanswered() {
 				if to.Unanswered != nil {
-					to.Unanswered(c.readReason(said, id, to))
+					to.Unanswered(c.verifyUnansweredReason(said, id, to))
 				}
 			}
 			missing = append(missing, summary.GetMissing()...)
@@ -144,16 +144,16 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	}
 }
 
-// hasStopped reports whether the agent stopped during a call. An agent that shuts down cancels its calls.
-func hasStopped(err error) bool {
+// isAgentStopError reports whether the agent stopped during a call. An agent that shuts down cancels its calls.
+func isAgentStopError(err error) bool {
 	var answer *connect.Error
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.As(err, &answer) && answer.IsRemote() && answer.Code() == connect.CodeCanceled
 }
 
-// readReason returns the reason why a node did not answer. It ignores a reason without a valid signature of
+// verifyUnansweredReason returns the reason why a node did not answer. It ignores a reason without a valid signature of
 // that node.
-func (c *Client) readReason(said *secgossipv1.QueryReply, id rpcauth.QueryID, to QueryCallbacks) Reply {
+func (c *Client) verifyUnansweredReason(said *secgossipv1.QueryReply, id rpcauth.QueryID, to QueryCallbacks) Reply {
 	none := Reply{Query: id, Node: said.GetNode(), Kind: Ack}
 	if len(said.GetSigned()) == 0 {
 		return none

@@ -40,7 +40,7 @@ func TestEventIsFiredAgainWhileTheAgentIsBusy(t *testing.T) {
 		"refused":                        {[]error{busy, other}, other, 2, busyPause},
 		"not an answer":                  {[]error{context.DeadlineExceeded}, context.DeadlineExceeded, 1, 0},
 		"a message too long for our end": {[]error{connect.NewError(connect.CodeResourceExhausted, "x")}, errAny, 1, 0},
-		"busy for ever":                  {always, errAny, busyTries, 63 * busyPause},
+		"busy for ever":                  {always, errAny, maxBusyAttempts, 63 * busyPause},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			begun, fired, said := time.Now(), 0, 0

@@ -111,7 +111,7 @@ func New(operator *home.Client, addr string) *Client {
 	own := func() (*tls.Certificate, error) { return c.currentIdentity.Load().Certificate, nil }
 	pin := newAgentPin(operator, addr)
 	c.connection = rpc.NewClient(pin.tlsConfig(own), pin.expectedAgent.Addr, c.token)
-	c.connection.Renew, c.connection.CheckResponse, pin.fetch = c.renewAtOnce, pin.checkAnsweringNode, c.connection.FetchTrust
+	c.connection.Renew, c.connection.CheckResponse, pin.fetch = c.renewOnAgentRequest, pin.checkAnsweringNode, c.connection.FetchTrust
 	c.AgentServiceClient = c.connection.AgentServiceClient
 	c.renewByTimer()
 	return c
@@ -120,9 +120,9 @@ func New(operator *home.Client, addr string) *Client {
 // isClosed reports whether Close was called.
 func (c *Client) isClosed() bool { return c.ctx != nil && c.ctx.Err() != nil }
 
-// orClosed replaces err with ErrClosed if Close has probably caused it, by interrupting a call or by erasing the key.
+// replaceErrorIfClosed replaces err with ErrClosed if Close has probably caused it, by interrupting a call or by erasing the key.
 // It keeps a refusal from the agent.
-func (c *Client) orClosed(err error) error {
+func (c *Client) replaceErrorIfClosed(err error) error {
 	if err != nil && c.isClosed() && !isRefused(err) {
 		return ErrClosed
 	}

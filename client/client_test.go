@@ -23,7 +23,7 @@ import (
 
 // An agent starts this program again as its network process.
 func TestMain(m *testing.M) {
-	agent.Become()
+	agent.RunIfChildProcess()
 	os.Exit(m.Run())
 }
 

@@ -63,7 +63,7 @@ func (k *eventClock) requestTime(request *clockRequest, c *Client) {
 	// Report an invalid token before calling the agent.
 	_, err := c.signingToken(c.ctx, time.Now())
 	if err == nil {
-		answer, err = callWithin(c.ctx, c.timeout(), c.PrepareEvent, new(secgossipv1.PrepareEventRequest))
+		answer, err = callWithTimeout(c.ctx, c.timeout(), c.PrepareEvent, new(secgossipv1.PrepareEventRequest))
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

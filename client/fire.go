@@ -45,7 +45,7 @@ func (c *Client) Fire(ctx context.Context, req rpcauth.EventRequest) (Event, err
 		return Event{}, fmt.Errorf("%w: it has several payloads, which are for FireAll", ErrEvent)
 	}
 	event, err := c.fire(ctx, req)
-	return event, c.orClosed(err)
+	return event, c.replaceErrorIfClosed(err)
 }
 
 // ExpectOnlyEvents makes the next call of Fire faster if the program makes no other calls and the agent is on this
@@ -58,7 +58,7 @@ func (c *Client) fire(ctx context.Context, req rpcauth.EventRequest) (Event, err
 		return Event{}, err
 	}
 	if together && !req.Coalesce && len(req.Payload) <= rpcauth.MaxEventPayload {
-		if !c.queue.claimSender() {
+		if !c.queue.tryBecomeSender() {
 			fired := c.fireQueued(ctx, []rpcauth.EventRequest{req})[0]
 			return fired.Event, fired.Err
 		}
@@ -93,7 +93,7 @@ func (c *Client) FireAll(ctx context.Context, req rpcauth.EventRequest) []Fired 
 		case !together:
 			all[i].Event, all[i].Err = c.fire(ctx, reqs[i])
 		}
-		all[i].Err = c.orClosed(all[i].Err)
+		all[i].Err = c.replaceErrorIfClosed(all[i].Err)
 	}
 	return all
 }
@@ -120,7 +120,7 @@ func (c *Client) fireAlone(ctx context.Context, req rpcauth.EventRequest) (Event
 	}
 	event := Event{ID: id, LTime: req.LTime, Signed: signed}
 	err = c.retryWhileBusy(ctx, func() error {
-		answer, err := callWithin(ctx, c.timeout(), c.FireEvent, message)
+		answer, err := callWithTimeout(ctx, c.timeout(), c.FireEvent, message)
 		if err == nil {
 			event.LTime, event.DiffersFromValue = answer.GetLtime(), answer.GetDiffersFromValue()
 		}
@@ -142,21 +142,21 @@ func isRefused(err error) bool {
 
 func (c *Client) timeout() time.Duration { return cmp.Or(c.Timeout, DefaultTimeout) }
 
-// callWithin makes one call of the API within a time limit.
-func callWithin[Request, Response any](ctx context.Context, limit time.Duration, call func(context.Context, Request) (Response, error), request Request) (Response, error) {
+// callWithTimeout makes one call of the API within a time limit.
+func callWithTimeout[Request, Response any](ctx context.Context, limit time.Duration, call func(context.Context, Request) (Response, error), request Request) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return call(ctx, request)
 }
 
 const (
-	// busyTries is the maximum number of attempts while the agent is busy. busyPause is the first pause
+	// maxBusyAttempts is the maximum number of attempts while the agent is busy. busyPause is the first pause
 	// between attempts. The pause doubles each time, for a total of 6.3 s.
-	busyTries = 7
-	busyPause = 100 * time.Millisecond
+	maxBusyAttempts = 7
+	busyPause       = 100 * time.Millisecond
 )
 
-// retryWhileBusy calls fire up to busyTries times while the agent answers that it is busy. Retries are safe,
+// retryWhileBusy calls fire up to maxBusyAttempts times while the agent answers that it is busy. Retries are safe,
 // because a node accepts each event only once.
 func (c *Client) retryWhileBusy(ctx context.Context, fire func() error) error {
 	begun := time.Now()
@@ -171,7 +171,7 @@ func (c *Client) retryWhileBusy(ctx context.Context, fire func() error) error {
 			return nil // an earlier attempt succeeded, although the agent reported busy
 		case code != connect.CodeResourceExhausted:
 			return err
-		case try == busyTries:
+		case try == maxBusyAttempts:
 			return &home.Problem{
 				Err:  fmt.Errorf("the agent stayed busy: fired %d times within %v, and it says: %s", try, time.Since(begun).Round(100*time.Millisecond), answer.Message()),
 				Next: "the event counts as not sent; fire fewer at a time, or later. `secgossip info` shows event_queue",

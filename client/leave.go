@@ -9,8 +9,8 @@ import (
 	"github.com/secgossip/secgossip/internal/retry"
 )
 
-// leavePause is the interval at which LeaveAndStop checks whether the agent has stopped.
-const leavePause = 200 * time.Millisecond
+// leavePollInterval is the interval at which LeaveAndStop checks whether the agent has stopped.
+const leavePollInterval = 200 * time.Millisecond
 
 // LeaveAndStop makes the agent leave the cluster permanently, and waits until the agent has stopped. It
 // polls, because agents of release 0.1 answer Leave before they have left.
@@ -18,7 +18,7 @@ func (c *Client) LeaveAndStop(ctx context.Context) error {
 	if _, err := c.Leave(ctx, new(secgossipv1.LeaveRequest)); err != nil {
 		return err
 	}
-	for retry.Sleep(ctx, leavePause) {
+	for retry.Sleep(ctx, leavePollInterval) {
 		if _, err := c.Leave(ctx, new(secgossipv1.LeaveRequest)); err != nil && ctx.Err() == nil {
 			if c.isClosed() {
 				return ErrClosed // the agent may still be leaving

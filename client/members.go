@@ -39,8 +39,8 @@ type MemberFilter struct {
 
 // Members returns the members that match the filter, ordered by name. It needs the grant members:read.
 func (c *Client) Members(ctx context.Context, filter MemberFilter) ([]*Member, error) {
-	listed, err := callWithin(ctx, c.timeout(), c.ListMembers, &secgossipv1.ListMembersRequest{Name: filter.Name, Status: filter.Status, Tags: filter.Tags})
-	return listed.GetMembers(), c.orClosed(err)
+	listed, err := callWithTimeout(ctx, c.timeout(), c.ListMembers, &secgossipv1.ListMembersRequest{Name: filter.Name, Status: filter.Status, Tags: filter.Tags})
+	return listed.GetMembers(), c.replaceErrorIfClosed(err)
 }
 
 // WatchMembers yields the result of Members at once, and again when a member joins, leaves, fails or changes its tags.
@@ -51,7 +51,7 @@ func (c *Client) Members(ctx context.Context, filter MemberFilter) ([]*Member, e
 func (c *Client) WatchMembers(ctx context.Context, filter MemberFilter) iter.Seq2[[]*Member, error] {
 	return func(yield func([]*Member, error) bool) {
 		for pause := firstReconnectPause; ; pause = min(2*pause, maxReconnectPause) {
-			err := c.orClosed(c.streamMembers(ctx, filter, func(members []*Member) bool {
+			err := c.replaceErrorIfClosed(c.streamMembers(ctx, filter, func(members []*Member) bool {
 				pause = firstReconnectPause
 				return yield(members, nil)
 			}))
@@ -79,7 +79,7 @@ func (c *Client) streamMembers(ctx context.Context, filter MemberFilter, yield f
 	for {
 		// The first message shows that the stream is open, so no change after the first list is lost.
 		_, err := stream.Receive()
-		if hasStopped(err) {
+		if isAgentStopError(err) {
 			return fmt.Errorf("the agent has stopped%.0w", io.EOF)
 		}
 		if err != nil {

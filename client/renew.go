@@ -17,8 +17,8 @@ import (
 // months without another call. A failed renewal does not fail the call, and is retried later.
 
 const (
-	// renewTime limits one renewal attempt, and therefore how long Close waits for it.
-	renewTime = 3 * time.Second
+	// renewalTimeout limits one renewal attempt, and therefore how long Close waits for it.
+	renewalTimeout = 3 * time.Second
 	// renewPause is the longest pause after a failed renewal, and between two checks for a due renewal.
 	renewPause = time.Hour
 	// memoryRenewalDelay is how long a client must be open before it requests a renewal that it cannot store
@@ -84,9 +84,9 @@ func (r *renewalState) stopTimer() {
 	}
 }
 
-// renewAtOnce starts a renewal that the agent has requested, except during the pause after a failed attempt. Until the
+// renewOnAgentRequest starts a renewal that the agent has requested, except during the pause after a failed attempt. Until the
 // renewal, nodes that do not know this client refuse it.
-func (c *Client) renewAtOnce() {
+func (c *Client) renewOnAgentRequest() {
 	r := &c.renewals
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -109,7 +109,7 @@ func (c *Client) awaitRenewal(ctx context.Context) bool {
 		underWay := r.attemptDone
 		r.mu.Unlock()
 		select {
-		case <-underWay: // takes at most renewTime
+		case <-underWay: // takes at most renewalTimeout
 		case <-ctx.Done():
 		}
 		r.mu.Lock()
@@ -138,7 +138,7 @@ func (c *Client) renewLocked() {
 }
 
 func (c *Client) renewIdentity() {
-	ctx, cancel := context.WithTimeout(context.Background(), renewTime)
+	ctx, cancel := context.WithTimeout(context.Background(), renewalTimeout)
 	defer cancel()
 	own := c.currentIdentity.Load()
 	renewed, err := c.fetchRenewal(ctx, own, time.Now())
@@ -168,7 +168,7 @@ func (c *Client) renewIdentity() {
 // fetchRenewal returns the identity with a new certificate and token. It also stores them in the client's
 // files if possible.
 func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Time) (*home.Client, error) {
-	kept, notKept := files.OpenClientFiles(own)
+	kept, notKept := files.LockClientFiles(own)
 	if notKept == nil {
 		defer kept.Close()
 	}
@@ -187,7 +187,7 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 	if notKept != nil && !asked && now.Sub(c.renewals.openedAt) < memoryRenewalDelay {
 		return nil, notKept
 	}
-	request, err := files.ClientRenewal(own, now)
+	request, err := files.SignClientRenewal(own, now)
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +195,7 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 	if err != nil {
 		return nil, err
 	}
-	renewed, err := files.RenewedClient(own, response.GetAnswer(), now)
+	renewed, err := files.VerifyClientRenewal(own, response.GetAnswer(), now)
 	if err == nil && notKept == nil {
 		_ = c.saveRenewedIdentity(kept, renewed) // use the renewal even if it cannot be stored
 	}

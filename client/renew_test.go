@@ -49,7 +49,7 @@ func TestClientIsRenewedByACall(t *testing.T) {
 		}
 	}
 	before := load()
-	files, err := home.OpenClientFiles(before)
+	files, err := home.LockClientFiles(before)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,9 +37,9 @@ type pendingEvent struct {
 	doneCh chan struct{} // closed when result is final
 }
 
-// claimSender makes the caller the sender and returns true, unless a request is in progress. The sender must
+// tryBecomeSender makes the caller the sender and returns true, unless a request is in progress. The sender must
 // call sendPending when it has finished.
-func (v *sendQueue) claimSender() bool {
+func (v *sendQueue) tryBecomeSender() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.isSending {
@@ -59,7 +59,7 @@ func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []
 	c.queue.pendingEvents = append(c.queue.pendingEvents, events...)
 	idle := !c.queue.isSending
 	c.queue.mu.Unlock()
-	if idle && c.queue.claimSender() {
+	if idle && c.queue.tryBecomeSender() {
 		c.sendPending()
 	}
 	all := make([]Fired, len(reqs))
@@ -91,10 +91,10 @@ func (s *pendingEvent) isFinished() bool {
 func (v *sendQueue) finishEvents(events []*pendingEvent, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	finishLocked(events, err)
+	finishEventsLocked(events, err)
 }
 
-func finishLocked(events []*pendingEvent, err error) {
+func finishEventsLocked(events []*pendingEvent, err error) {
 	for _, s := range events {
 		if s.result.Err = err; isRefused(err) {
 			s.result.Event = Event{}
@@ -115,7 +115,7 @@ func (c *Client) sendPending() {
 		c.signAndSend(events)
 	})
 	if !c.queue.isSending {
-		finishLocked(events, ErrClosed)
+		finishEventsLocked(events, ErrClosed)
 	}
 }
 
@@ -203,7 +203,7 @@ func (c *Client) sendBatches(batches []signedBatch) {
 		for _, s := range batches {
 			message.Events = append(message.Events, s.raw)
 		}
-		answer, err := callWithin(c.ctx, c.timeout(), c.FireEvents, &message)
+		answer, err := callWithTimeout(c.ctx, c.timeout(), c.FireEvents, &message)
 		if err != nil {
 			return err
 		}
@@ -211,7 +211,7 @@ func (c *Client) sendBatches(batches []signedBatch) {
 			return errors.New("the agent returned the wrong number of answers")
 		}
 		for _, a := range answer.GetAnswers() {
-			err := answerError(a)
+			err := convertAnswerToError(a)
 			switch code := connect.CodeOf(err); {
 			case err == nil, code == connect.CodeAlreadyExists && tries > 1:
 				c.queue.finishEvents(batches[0].events, nil)
@@ -243,9 +243,9 @@ func (c *Client) fireEach(events []*pendingEvent) {
 	}
 }
 
-// answerError converts an EventAnswer to the error that FireEvent would return. It returns nil for an
+// convertAnswerToError converts an EventAnswer to the error that FireEvent would return. It returns nil for an
 // accepted event.
-func answerError(a *secgossipv1.EventAnswer) error {
+func convertAnswerToError(a *secgossipv1.EventAnswer) error {
 	if a.GetCode() == "" {
 		return nil
 	}

@@ -18,9 +18,9 @@ const (
 	// maxSetTries limits how often a request is signed again while other clients set the same name.
 	maxSetTries = 8
 
-	// keeperTime is added to the client's timeout for a call that the agent forwards to keepers. The agent needs
+	// extraKeeperTimeout is added to the client's timeout for a call that the agent forwards to keepers. The agent needs
 	// this time to try keepers that are down.
-	keeperTime = 20 * time.Second
+	extraKeeperTimeout = 20 * time.Second
 
 	// progressTimeout is how long hosts have to report their progress. A healthy host needs milliseconds.
 	progressTimeout = 3 * time.Second
@@ -58,13 +58,13 @@ type HostProgress struct {
 // Set returns ErrValue or an error of the call SetValue. The code FailedPrecondition means that nothing has changed.
 func (c *Client) Set(ctx context.Context, name string, text []byte) (*secgossipv1.SetValueResponse, error) {
 	answer, err := c.changeValue(ctx, rpcauth.ValueRequest{Name: name, Text: text})
-	return answer, c.orClosed(err)
+	return answer, c.replaceErrorIfClosed(err)
 }
 
 // Unset removes the value of a name. Hosts undo nothing. The errors are those of Set.
 func (c *Client) Unset(ctx context.Context, name string) (*secgossipv1.SetValueResponse, error) {
 	answer, err := c.changeValue(ctx, rpcauth.ValueRequest{Name: name, Unset: true})
-	return answer, c.orClosed(err)
+	return answer, c.replaceErrorIfClosed(err)
 }
 
 // changeValue signs a request, and signs it again with a higher number if the keeper stores a later value.
@@ -75,7 +75,7 @@ func (c *Client) changeValue(ctx context.Context, req rpcauth.ValueRequest) (*se
 	if _, err := c.clock.fetchTime(ctx, c); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.timeout()+keeperTime)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout()+extraKeeperTimeout)
 	defer cancel()
 	for range maxSetTries {
 		now := time.Now()
@@ -113,8 +113,8 @@ func (c *Client) listValue(ctx context.Context, name string) (listed *secgossipv
 	if err := (rpcauth.ValueRequest{Name: name, Unset: true}).Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrValue, err)
 	}
-	listed, err = callWithin(ctx, c.timeout(), c.ListValues, &secgossipv1.ListValuesRequest{Name: name})
-	return listed, c.orClosed(err)
+	listed, err = callWithTimeout(ctx, c.timeout(), c.ListValues, &secgossipv1.ListValuesRequest{Name: name})
+	return listed, c.replaceErrorIfClosed(err)
 }
 
 // Progress asks all hosts once for the state of their handlers for a value from Set or Get. It returns an entry for

@@ -16,8 +16,8 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// waitPoll is the pause between two queries for the results of handlers.
-const waitPoll = 200 * time.Millisecond
+// resultPollInterval is the pause between two queries for the results of handlers.
+const resultPollInterval = 200 * time.Millisecond
 
 // WaitOptions holds the options of WaitWith. The zero value selects the behavior of Wait.
 type WaitOptions struct {
@@ -57,7 +57,7 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 		err = ctx.Err()
 	}
 	byName := func(a, b HostResult) int { return cmp.Compare(a.Node, b.Node) }
-	return slices.SortedFunc(maps.Values(w.hosts), byName), c.orClosed(err)
+	return slices.SortedFunc(maps.Values(w.hosts), byName), c.replaceErrorIfClosed(err)
 }
 
 // eventWait holds the state of one call of WaitWith.
@@ -107,7 +107,7 @@ func (w *eventWait) awaitReceipts(ctx context.Context, signed []byte, limit time
 	}
 	for {
 		batch, err := stream.Receive()
-		if hasStopped(err) {
+		if isAgentStopError(err) {
 			return fmt.Errorf("the agent stopped before the hosts had confirmed the event%.0w", io.EOF)
 		}
 		if err != nil {
@@ -136,9 +136,9 @@ func (w *eventWait) awaitHandlers(ctx context.Context, id outcome.ID) error {
 			return nil
 		}
 		if w.programs == nil && w.hasState(StateUnknown) {
-			w.findPrograms(ctx)
+			w.findOlderLibraryHosts(ctx)
 		}
-		if !retry.Sleep(ctx, waitPoll) {
+		if !retry.Sleep(ctx, resultPollInterval) {
 			return ctx.Err()
 		}
 	}
@@ -148,7 +148,7 @@ func (w *eventWait) awaitHandlers(ctx context.Context, id outcome.ID) error {
 // host may have answered before it matched the event to its handlers, so the caller asks once more.
 func (w *eventWait) askHosts(ctx context.Context, id outcome.ID) (isDoubtful bool, err error) {
 	query := rpcauth.QueryRequest{
-		Name: rpcauth.OutcomeQuery, Payload: outcome.Question([]outcome.ID{id}), Ack: len(w.programs) > 0,
+		Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion([]outcome.ID{id}), Ack: len(w.programs) > 0,
 		Timeout: min(w.client.timeout(), progressTimeout),
 	}
 	var reachedPrograms []string
@@ -157,7 +157,7 @@ func (w *eventWait) askHosts(ctx context.Context, id outcome.ID) (isDoubtful boo
 		if !isTarget || before.State == StateNotReceived {
 			return
 		}
-		counts, err := outcome.Read(r.Payload, 1)
+		counts, err := outcome.DecodeAnswer(r.Payload, 1)
 		if r.Kind != Answer || err != nil {
 			if w.programs[r.Node] {
 				reachedPrograms = append(reachedPrograms, r.Node)
@@ -176,9 +176,9 @@ func (w *eventWait) askHosts(ctx context.Context, id outcome.ID) (isDoubtful boo
 	return isDoubtful, err
 }
 
-// findPrograms records the hosts that do not answer and may be Go programs with an older library. If the client may
+// findOlderLibraryHosts records the hosts that do not answer and may be Go programs with an older library. If the client may
 // not list members, it finds none.
-func (w *eventWait) findPrograms(ctx context.Context) {
+func (w *eventWait) findOlderLibraryHosts(ctx context.Context) {
 	w.programs = make(map[string]bool)
 	members, _ := w.client.Members(ctx, MemberFilter{})
 	for _, m := range members {

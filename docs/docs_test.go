@@ -219,7 +219,7 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 		{"../README.md", "Events expire after 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
 		{"troubleshooting.md", "at most an hour", "../rpcauth", "MaxEventLife", int64(time.Hour)},
 		{"troubleshooting.md", "Events expire after 5 minutes", "../rpcauth", "DefaultEventLife", int64(5 * time.Minute)},
-		{"troubleshooting.md", "or after 3 days", "../secgossip/internal/events", "KeepMissed", int64(3 * 24 * time.Hour)},
+		{"troubleshooting.md", "or after 3 days", "../secgossip/internal/events", "MissedEventRetention", int64(3 * 24 * time.Hour)},
 		{"add-host.md", "for this name, within 10 minutes", "../rpcauth", "InvitationLife", int64(10 * time.Minute)},
 		{"certificates.md", "| client | 90 days |", "../pki", "ClientLife", int64(90 * 24 * time.Hour)},
 		{"remove-host.md", "as `evicted` for 24 hours", "../secgossip", "DefaultReap", int64(24 * time.Hour)},
@@ -310,7 +310,7 @@ func TestVariablesAreThoseOfTheHandlers(t *testing.T) {
 }
 
 func TestKeysOfTheDocumentAreThoseOfTheHandlers(t *testing.T) {
-	_, document, _ := strings.Cut(read(t, "../handler/json.go"), "type document struct {")
+	_, document, _ := strings.Cut(read(t, "../handler/json.go"), "type jsonEvent struct {")
 	document, _, _ = strings.Cut(document, "\n}")
 	var got []string
 	for _, row := range rows(t, "handlers.md", "## JSON") {

@@ -88,19 +88,19 @@ func (c *sharedAction) runAction(r *Runner, run *actionRun, asker []any) {
 	c.mu.Unlock()
 	begin := time.Now()
 	defer time.AfterFunc(actionPause, func() { c.slot <- struct{}{} })
-	if err := checkPrograms(c.Line); err != nil {
+	if err := checkActionPrograms(c.Line); err != nil {
 		run.outcome = action.NotCompleted("not run: " + err.Error())
 	} else {
 		var output []byte
 		run.outcome, output = c.Run(r.ctx, limit, r.stopCh)
-		asker = append(asker, "stdout", forLog(string(output[max(0, len(output)-256):])))
+		asker = append(asker, "stdout", escapeForLog(string(output[max(0, len(output)-256):])))
 	}
 	level := slog.LevelInfo
 	if run.outcome.ExitCode != 0 {
 		level = slog.LevelWarn
 	}
 	if run.outcome.Problem != "" {
-		asker = append(asker, "err", forLog(run.outcome.Problem))
+		asker = append(asker, "err", escapeForLog(run.outcome.Problem))
 	}
 	attrs := append([]any{"action", c.Name, "exit", run.outcome.ExitCode, "duration", time.Since(begin)}, asker...)
 	r.logger().Log(context.Background(), level, "action done", attrs...)
@@ -142,7 +142,7 @@ func (w *worker) openActionSocket(r *Runner, e *Event, run *sandbox.Run) (a *act
 		outcome := action.NotCompleted("its handler may not ask for it; fix: add it to actions in the handler's settings")
 		outcome.Forbidden = true
 		if c := w.actions[name]; c != nil {
-			asker := []any{"handler", w.number.Load(), "program", w.spec.Program, "event", e.filterText()}
+			asker := []any{"handler", w.number.Load(), "program", w.spec.Program, "event", e.formatKindAndName()}
 			if e.EventID != "" {
 				asker = append(asker, "event_id", e.EventID)
 			}
@@ -192,20 +192,20 @@ func (a *actionRequests) endRequests(result *Result) {
 func (c Config) checkActions(s Spec) error {
 	var problems []error
 	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
-		if err := checkPrograms(s.Settings.Actions[name]); err != nil {
+		if err := checkActionPrograms(s.Settings.Actions[name]); err != nil {
 			problems = append(problems, fmt.Errorf("action %q: %w", name, err))
 		}
 	}
-	return errors.Join(append(problems, c.checkRewritable(s))...)
+	return errors.Join(append(problems, c.checkActionsNotWritable(s))...)
 }
 
-// checkRewritable returns an error if the program of an action lies in a writable path of any handler.
-func (c Config) checkRewritable(s Spec) error {
+// checkActionsNotWritable returns an error if the program of an action lies in a writable path of any handler.
+func (c Config) checkActionsNotWritable(s Spec) error {
 	var problems []error
 	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
-		for _, program := range programsIn(s.Settings.Actions[name]) {
+		for _, program := range findAbsoluteExecutables(s.Settings.Actions[name]) {
 			for _, other := range c.Specs {
-				i := slices.IndexFunc(other.Settings.Writable, func(path string) bool { return sandbox.IsWithin(program, sandbox.Resolve(path)) })
+				i := slices.IndexFunc(other.Settings.Writable, func(path string) bool { return sandbox.IsPathWithin(program, sandbox.Resolve(path)) })
 				if i >= 0 {
 					problems = append(problems, fmt.Errorf("action %q: its program %q lies in the writable path %q: a handler could rewrite it",
 						name, program, other.Settings.Writable[i]))
@@ -216,10 +216,10 @@ func (c Config) checkRewritable(s Spec) error {
 	return joinDistinct(problems...)
 }
 
-// checkPrograms applies the checks for a handler's program to each program that a command line names by path.
+// checkActionPrograms applies the checks for a handler's program to each program that a command line names by path.
 // The operator must protect all other programs that the line runs.
-func checkPrograms(line string) error {
-	programs, err := programsOf(line)
+func checkActionPrograms(line string) error {
+	programs, err := parseCommandPrograms(line)
 	if err != nil {
 		return err
 	}
@@ -231,7 +231,7 @@ func checkPrograms(line string) error {
 			return err
 		}
 	}
-	for _, program := range programsIn(line) {
+	for _, program := range findAbsoluteExecutables(line) {
 		if err := sandbox.Check(program, os.Geteuid()); err != nil {
 			return err
 		}
@@ -239,10 +239,10 @@ func checkPrograms(line string) error {
 	return nil
 }
 
-// programsIn returns the executable files that a command line names by absolute path, with symlinks resolved.
-func programsIn(line string) (programs []string) {
+// findAbsoluteExecutables returns the executable files that a command line names by absolute path, with symlinks resolved.
+func findAbsoluteExecutables(line string) (programs []string) {
 	words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(shellMetacharacters, r) })
-	known, _ := programsOf(line) // checkPrograms reports the error
+	known, _ := parseCommandPrograms(line) // checkActionPrograms reports the error
 	for _, p := range known {
 		words = append(words, p.path)
 	}

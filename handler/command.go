@@ -45,7 +45,7 @@ func (s Spec) checkCommand() error {
 	if !s.Shell {
 		return nil
 	}
-	programs, err := programsOf(s.Program)
+	programs, err := parseCommandPrograms(s.Program)
 	for _, p := range programs {
 		err = errors.Join(err, p.check())
 	}

@@ -56,7 +56,7 @@ func environment(e Event, home string) ([]string, error) {
 		vars["SECGOSSIP_EPOCH_REASON"] = e.Epoch.Reason
 		vars["SECGOSSIP_EPOCH_KEEPER"] = e.Epoch.Keeper
 	}
-	if e.Kind.hasName() {
+	if e.Kind.carriesNameAndPayload() {
 		vars["SECGOSSIP_PRINCIPAL"] = e.Principal
 		vars["SECGOSSIP_TOKEN_ID"] = e.TokenID
 		vars["SECGOSSIP_EVENT_ID"] = e.EventID

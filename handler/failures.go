@@ -48,13 +48,13 @@ func (f *failures) noteResult(r Result) (changed bool) {
 			return false // ValueProgress reports the failure until a run succeeds
 		}
 		// The value has replaced an event of the same name that failed.
-		event := Event{Kind: KindUser, Name: r.Event.Name}.filterText()
+		event := Event{Kind: KindUser, Name: r.Event.Name}.formatKindAndName()
 		if _, failed := f.byEvent[event]; failed {
 			delete(f.byEvent, event)
 			defer func() { changed = true }()
 		}
 	}
-	event := r.Event.filterText()
+	event := r.Event.formatKindAndName()
 	before, failed := f.byEvent[event]
 	if r.Done() && !r.isIncomplete && r.failedAction == "" {
 		delete(f.byEvent, event)
@@ -66,7 +66,7 @@ func (f *failures) noteResult(r Result) (changed bool) {
 	why := fmt.Sprintf("exit code %d", r.ExitCode)
 	switch {
 	case r.Err != nil:
-		why = textOf(r.Err)
+		why = formatErrorForLog(r.Err)
 	case r.Done() && r.failedAction != "":
 		why = fmt.Sprintf("action %q failed", r.failedAction)
 	case r.Done():
@@ -86,7 +86,7 @@ func (f *failures) noteResult(r Result) (changed bool) {
 // noteUnfinished stores a failure for a run that was interrupted and is not repeated. It keeps an earlier
 // failure for the same event.
 func (r *Runner) noteUnfinished(w *worker, e Event, at time.Time) {
-	if e.Kind != KindQuery && w.recentFailures.addIfAbsent(Failure{Event: e.filterText(), At: at}) {
+	if e.Kind != KindQuery && w.recentFailures.addIfAbsent(Failure{Event: e.formatKindAndName(), At: at}) {
 		r.saveFailures()
 	}
 }

@@ -28,9 +28,9 @@ type savedFailure struct {
 }
 
 const (
-	// dropLifetime is how long the count of dropped events survives a restart. `status` reports dropped
+	// dropCountLifetime is how long the count of dropped events survives a restart. `status` reports dropped
 	// events for the same time.
-	dropLifetime = time.Hour
+	dropCountLifetime = time.Hour
 
 	// dropSaveDelay is the delay between a dropped event and the write of Config.FailuresFile, so that an overflow
 	// causes few writes.
@@ -52,8 +52,8 @@ func (r *Runner) saveDrops() {
 	}
 }
 
-// failuresRetry is the pause before the next attempt after a failed write of Config.FailuresFile or Config.ValuesFile.
-const failuresRetry = 30 * time.Second
+// saveRetryInterval is the pause before the next attempt after a failed write of Config.FailuresFile or Config.ValuesFile.
+const saveRetryInterval = 30 * time.Second
 
 // saveFailures writes the failures of all handlers to FailuresFile, keyed by handler title, because a restart
 // fixes no failure. After an error it retries until the agent stops.
@@ -69,7 +69,7 @@ func (r *Runner) saveFailures() {
 		for _, one := range w.recentFailures.listFailures() {
 			all[w.title] = append(all[w.title], savedFailure{Failure: one})
 		}
-		if at := w.queue.lastDropped(); time.Since(at) < dropLifetime {
+		if at := w.queue.lastDropped(); time.Since(at) < dropCountLifetime {
 			_, count, _ := w.queue.counts()
 			all[w.title] = append(all[w.title], savedFailure{Failure{Event: "dropped events", At: at}, count})
 		}
@@ -86,7 +86,7 @@ func (r *Runner) saveFailures() {
 		r.failuresFile.retry = nil
 	case err != nil && retry == nil:
 		r.logger().Warn("cannot save the failures of handlers, and a restart would forget them", "error", err)
-		r.failuresFile.retry = time.AfterFunc(failuresRetry, r.retrySavingFailures)
+		r.failuresFile.retry = time.AfterFunc(saveRetryInterval, r.retrySavingFailures)
 	}
 }
 
@@ -98,7 +98,7 @@ func (r *Runner) retrySavingFailures() {
 	r.failuresFile.mu.Lock()
 	defer r.failuresFile.mu.Unlock()
 	if r.failuresFile.retry != nil {
-		r.failuresFile.retry.Reset(failuresRetry)
+		r.failuresFile.retry.Reset(saveRetryInterval)
 	}
 }
 
@@ -121,18 +121,18 @@ func (r *Runner) loadFailures() {
 	}
 	for title, saved := range all {
 		if w := r.findWorker(title); w != nil {
-			w.restoreSaved(saved)
+			w.restoreFailuresAndDrops(saved)
 		}
 	}
 }
 
-// restoreSaved restores the failures and the recently dropped events of a handler.
-func (w *worker) restoreSaved(saved []savedFailure) {
+// restoreFailuresAndDrops restores the failures and the recently dropped events of a handler.
+func (w *worker) restoreFailuresAndDrops(saved []savedFailure) {
 	var failing []Failure
 	for _, one := range saved {
 		if one.DroppedCount == 0 {
 			failing = append(failing, one.Failure)
-		} else if time.Since(one.At).Abs() < dropLifetime {
+		} else if time.Since(one.At).Abs() < dropCountLifetime {
 			w.queue.restoreDropped(one.DroppedCount, one.At)
 		}
 	}

@@ -52,11 +52,11 @@ func TestFailureIsSavedWhenTheDiskHasSpaceAgain(t *testing.T) {
 	w := r.handlers[0]
 	synctest.Test(t, func(t *testing.T) {
 		w.recordResult(r, Result{Event: Event{Kind: KindUser, Name: "deploy"}, Started: true, ExitCode: 1, Begin: time.Now()})
-		time.Sleep(3 * failuresRetry)
+		time.Sleep(3 * saveRetryInterval)
 		if err := os.Mkdir(filepath.Dir(file), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(failuresRetry)
+		time.Sleep(saveRetryInterval)
 		synctest.Wait()
 		w.recentFailures.restoreFailures(nil)
 		r.loadFailures()

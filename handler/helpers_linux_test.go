@@ -15,10 +15,10 @@ import (
 const patience = fixture.Patience
 
 var (
-	folder, writableFolder, giveToHandlerUser = fixture.Folder, fixture.WritableDir, fixture.Give
+	folder, writableFolder, giveToHandlerUser = fixture.Folder, fixture.WritableDir, fixture.ChownToHandlerUser
 	script, install                           = fixture.Script, fixture.Install
 	write, read                               = fixture.Write, fixture.Read
-	fileExists, isEmpty                       = fixture.PathExists, fixture.IsEmpty
+	fileExists, isEmpty                       = fixture.PathExists, fixture.CheckDirEmpty
 	mkdir, symlink                            = fixture.Mkdir, fixture.Symlink
 	needRoot, waitUntil                       = fixture.NeedRoot, fixture.WaitUntil
 	countProcesses, skipIfShort               = fixture.CountRunning, fixture.SkipIfShort
@@ -36,7 +36,7 @@ var canConfineFiles = sync.OnceValue(func() bool {
 		panic(err)
 	}
 	var layers []Layer
-	confine, err := config.confine(config.Specs[0])
+	confine, err := config.newConfinement(config.Specs[0])
 	if err == nil {
 		layers, err = confine.SelfTest()
 	}

@@ -46,7 +46,7 @@ func TestHostileTextsAreReadButNeverExecuted(t *testing.T) {
 	if serf != string(standardInput(all)) {
 		t.Error("the members that a program read are not those that were sent")
 	}
-	var d document
+	var d jsonEvent
 	if err := json.Unmarshal([]byte(line), &d); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ func TestHostileTextsAreReadButNeverExecuted(t *testing.T) {
 		if serf != string(standardInput(Event{Kind: KindUser, Payload: []byte(texts[i])})) {
 			t.Errorf("payload %q was read as %q", texts[i], serf)
 		}
-		var d document
+		var d jsonEvent
 		if err := json.Unmarshal([]byte(line), &d); err != nil || string(d.Payload) != texts[i] {
 			t.Errorf("payload %q was read as %q, %v", texts[i], d.Payload, err)
 		}

@@ -29,7 +29,7 @@ func TestHostileTextsReachAHandlerUnchangedOrNotAtAll(t *testing.T) {
 		if got := standardInput(e); string(got) != want {
 			t.Errorf("payload %q is read as %q", text, got)
 		}
-		var d document
+		var d jsonEvent
 		line, err := jsonInput(e)
 		if err != nil || json.Unmarshal(line, &d) != nil || string(d.Payload) != text || bytes.Count(line, []byte("\n")) != 1 {
 			t.Errorf("payload %q is read as %q, %v", text, line, err)
@@ -47,7 +47,7 @@ func TestHostileTextsReachAHandlerUnchangedOrNotAtAll(t *testing.T) {
 		if lines[0] != escaped+"\t\t"+escaped+"\t"+escaped+"="+escaped+"\n" {
 			t.Errorf("member %q is read as %q", text, lines[0])
 		}
-		d = document{}
+		d = jsonEvent{}
 		line, err = jsonInput(members)
 		switch {
 		case err == nil != utf8.ValidString(text):

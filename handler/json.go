@@ -10,40 +10,40 @@ import (
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
-// document is the JSON object that a handler with InputJSON reads, followed by a newline. docs/handlers.md
+// jsonEvent is the JSON object that a handler with InputJSON reads, followed by a newline. docs/handlers.md
 // describes the fields.
-type document struct {
-	Event     string           `json:"event"`
-	Name      string           `json:"name,omitempty"`
-	ID        string           `json:"id,omitempty"`
-	LTime     uint64           `json:"ltime,omitempty"`
-	Payload   []byte           `json:"payload,omitempty"` // base64
-	Text      *string          `json:"text,omitempty"`    // the payload, if it is UTF-8
-	Principal string           `json:"principal,omitempty"`
-	Token     string           `json:"token,omitempty"`
-	Origin    string           `json:"origin,omitempty"`
-	ExpiresAt *time.Time       `json:"expires,omitempty"`
-	Deadline  *time.Time       `json:"deadline,omitempty"`
-	Members   []documentMember `json:"members,omitempty"`
-	Epoch     *documentEpoch   `json:"epoch,omitempty"`
-	LocalNode documentSelf     `json:"self"`
+type jsonEvent struct {
+	Event     string        `json:"event"`
+	Name      string        `json:"name,omitempty"`
+	ID        string        `json:"id,omitempty"`
+	LTime     uint64        `json:"ltime,omitempty"`
+	Payload   []byte        `json:"payload,omitempty"` // base64
+	Text      *string       `json:"text,omitempty"`    // the payload, if it is UTF-8
+	Principal string        `json:"principal,omitempty"`
+	Token     string        `json:"token,omitempty"`
+	Origin    string        `json:"origin,omitempty"`
+	ExpiresAt *time.Time    `json:"expires,omitempty"`
+	Deadline  *time.Time    `json:"deadline,omitempty"`
+	Members   []jsonMember  `json:"members,omitempty"`
+	Epoch     *jsonEpoch    `json:"epoch,omitempty"`
+	LocalNode jsonLocalNode `json:"self"`
 }
 
-type documentMember struct {
+type jsonMember struct {
 	Name    string            `json:"name"`
 	Address string            `json:"address,omitempty"`
 	Role    string            `json:"role,omitempty"`
 	Tags    map[string]string `json:"tags"`
 }
 
-type documentEpoch struct {
+type jsonEpoch struct {
 	Number uint64 `json:"number"`
 	Action string `json:"action"`
 	Reason string `json:"reason,omitempty"`
 	Keeper string `json:"keeper,omitempty"`
 }
 
-type documentSelf struct {
+type jsonLocalNode struct {
 	Name string            `json:"name"`
 	Tags map[string]string `json:"tags"`
 }
@@ -79,21 +79,21 @@ func environmentFor(form Input, e Event, home string) ([]string, error) {
 // jsonInput encodes e as one line of JSON. It returns an error if a string is not valid UTF-8, because
 // encoding/json would silently replace the invalid bytes with U+FFFD.
 func jsonInput(e Event) ([]byte, error) {
-	d := document{
+	d := jsonEvent{
 		Event: string(e.Kind), Name: e.Name, ID: e.EventID, LTime: e.LTime, Payload: e.Payload,
 		Principal: e.Principal, Token: e.TokenID, Origin: e.Origin,
 		ExpiresAt: timeOrNone(e.Expires), Deadline: timeOrNone(e.Deadline),
-		LocalNode: documentSelf{Name: e.SelfName, Tags: orEmpty(e.SelfTags)},
+		LocalNode: jsonLocalNode{Name: e.SelfName, Tags: orEmpty(e.SelfTags)},
 	}
 	if len(e.Payload) > 0 && utf8.Valid(e.Payload) {
 		text := string(e.Payload)
 		d.Text = &text
 	}
 	for _, m := range e.Members {
-		d.Members = append(d.Members, documentMember{Name: m.Name, Address: addressText(m.Addr), Role: m.Role, Tags: orEmpty(m.Tags)})
+		d.Members = append(d.Members, jsonMember{Name: m.Name, Address: addressText(m.Addr), Role: m.Role, Tags: orEmpty(m.Tags)})
 	}
 	if e.Kind == KindEpoch {
-		d.Epoch = &documentEpoch{e.Epoch.Number, e.Epoch.Action, e.Epoch.Reason, e.Epoch.Keeper}
+		d.Epoch = &jsonEpoch{e.Epoch.Number, e.Epoch.Action, e.Epoch.Reason, e.Epoch.Keeper}
 	}
 	if err := d.checkText(); err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func jsonInput(e Event) ([]byte, error) {
 	return append(line, '\n'), nil
 }
 
-func (d *document) checkText() error {
+func (d *jsonEvent) checkText() error {
 	texts := [][2]string{
 		{"event name", d.Name}, {"event id", d.ID}, {"principal", d.Principal}, {"token id", d.Token}, {"origin", d.Origin},
 		{"node name", d.LocalNode.Name},

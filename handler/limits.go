@@ -19,8 +19,8 @@ type limit struct {
 	isReportedByKernel func(reached sandbox.ReachedLimits) bool // reads the kernel's counter; nil if there is none
 }
 
-// fileTooLarge is SIGXFSZ on Linux. Package syscall does not define that signal on all platforms.
-const fileTooLarge syscall.Signal = 25
+// signalFileTooLarge is SIGXFSZ on Linux. Package syscall does not define that signal on all platforms.
+const signalFileTooLarge syscall.Signal = 25
 
 var limits = []limit{
 	{
@@ -42,7 +42,7 @@ var limits = []limit{
 	},
 	{
 		resource: "bytes in one file", pronoun: "them", setting: "file-size",
-		errorPattern: pattern.New(`(?i)file too large|file size limit exceeded|\bEFBIG\b`), signal: fileTooLarge,
+		errorPattern: pattern.New(`(?i)file too large|file size limit exceeded|\bEFBIG\b`), signal: signalFileTooLarge,
 	},
 	{
 		resource: "in the temporary folder", pronoun: "it", setting: "scratch-size",

@@ -19,13 +19,13 @@ import (
 // omittedGroups returns the groups that the handler's user has and the run lacked.
 func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []string, undone bool) {
 	notes = fileNotes(r, omittedGroups)
-	if needsRoot().Match(r.Stderr.Bytes()) {
+	if needsRootPattern().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "refused: work as root; to let the agent do it, define the command under actions, and call `secgossip action NAME` instead")
 	}
-	if hiddenProcess().Match(r.Stderr.Bytes()) {
+	if noSuchProcessPattern().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "refused: signals to processes that the run did not start; to let the agent send them, define the command under actions, and call `secgossip action NAME` instead")
 	}
-	if r.TriedNetwork || networkRefusal().Match(r.Stderr.Bytes()) {
+	if r.TriedNetwork || networkRefusalPattern().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "refused: the network; to allow it, set network: yes in its entry of handlers, or handler-network: yes for all")
 	}
 	for _, limit := range limits {
@@ -40,7 +40,7 @@ func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []stri
 	if note := missingCommandNote(r); note != "" {
 		notes = append(notes, note)
 	}
-	if missingCredentials().Match(r.Stderr.Bytes()) {
+	if missingCredentialsPattern().Match(r.Stderr.Bytes()) {
 		notes = append(notes, "no credentials: if they are in the home of the handler's user, set home: yes in its entry of handlers, or handler-home: yes for all")
 	}
 	if left := r.Leftovers.Files; len(left) > 0 {
@@ -55,7 +55,7 @@ const exitNotFound = 127
 // missingCommandNote returns the note for a run that could not find a command, and "" for other runs.
 func missingCommandNote(r sandbox.Result) string {
 	what, name := "a command", "NAME"
-	if match := missingCommand().FindSubmatch(r.Stderr.Bytes()); match != nil {
+	if match := missingCommandPattern().FindSubmatch(r.Stderr.Bytes()); match != nil {
 		name = string(match[1])
 		what = fmt.Sprintf("%q", name)
 	} else if r.ExitCode != exitNotFound {
@@ -65,26 +65,26 @@ func missingCommandNote(r sandbox.Result) string {
 		what, sandbox.Path, name)
 }
 
-// missingCommand matches the error of dash, bash or BusyBox for a command that is not on the PATH. The name
+// missingCommandPattern matches the error of dash, bash or BusyBox for a command that is not on the PATH. The name
 // contains no character that is special to a shell, because the note puts the name into a command.
-var missingCommand = pattern.New(`(?m): (?:line )?\d+: (\w[\w.+-]{0,63}): (?:command )?not found$`)
+var missingCommandPattern = pattern.New(`(?m): (?:line )?\d+: (\w[\w.+-]{0,63}): (?:command )?not found$`)
 
 func quoteList(names []string) string {
 	return strings.Join(mapSlice(names, strconv.Quote), ", ")
 }
 
-// needsRoot matches the errors that sudo, systemctl and similar programs print for unprivileged users.
-var needsRoot = pattern.New(`(?im)no new privileges|interactive authentication required|failed to .*: access denied|failed to connect to (?:system scope )?bus|` +
+// needsRootPattern matches the errors that sudo, systemctl and similar programs print for unprivileged users.
+var needsRootPattern = pattern.New(`(?im)no new privileges|interactive authentication required|failed to .*: access denied|failed to connect to (?:system scope )?bus|` +
 	`effective uid is not 0|must be (?:run as )?root|are you root|^(?:password: )?su: `)
 
-// missingCredentials matches the errors of Git, Docker, npm, aws and kubectl that have found no settings in HOME.
-var missingCredentials = pattern.New(`(?i)could not read Username|identity unknown|no basic auth credentials|may require 'docker login'|\bENEEDAUTH\b|unable to locate credentials|` +
+// missingCredentialsPattern matches the errors of Git, Docker, npm, aws and kubectl that have found no settings in HOME.
+var missingCredentialsPattern = pattern.New(`(?i)could not read Username|identity unknown|no basic auth credentials|may require 'docker login'|\bENEEDAUTH\b|unable to locate credentials|` +
 	`current-context is not set|server localhost:8080 was refused`)
 
-// hiddenProcess matches the error that kill or nginx prints for a process outside the sandbox, usually a
+// noSuchProcessPattern matches the error that kill or nginx prints for a process outside the sandbox, usually a
 // service.
-var hiddenProcess = pattern.New(`(?i)no such process`)
+var noSuchProcessPattern = pattern.New(`(?i)no such process`)
 
-// networkRefusal matches the errors of programs that list addresses or connections, and of bash for a refused
+// networkRefusalPattern matches the errors of programs that list addresses or connections, and of bash for a refused
 // connection. Such programs often continue as if the list were empty.
-var networkRefusal = pattern.New(`(?im)netlink socket: |^hostname: operation not permitted$|/dev/(?:tcp|udp)/.*(?:operation not permitted|permission denied)`)
+var networkRefusalPattern = pattern.New(`(?im)netlink socket: |^hostname: operation not permitted$|/dev/(?:tcp|udp)/.*(?:operation not permitted|permission denied)`)

@@ -47,7 +47,7 @@ func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string)
 		}
 	}
 	for _, path := range refusedPaths(r.Stderr) {
-		if socketPath().MatchString(path) {
+		if socketPathPattern().MatchString(path) {
 			notes = append(notes, fmt.Sprintf("refused: the socket %q; to connect, set user to a member of the socket's group, "+
 				"and groups: yes (handler-user, handler-groups)", path))
 			continue
@@ -69,19 +69,19 @@ func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string)
 }
 
 var (
-	refusal = pattern.New(`(?im)^.*(?:permission denied|read-only file system|operation not permitted|AccessDeniedException|unable to open database file|readonly database).*$`)
-	// anyPath matches an absolute path, but not the tail of a relative path. The match ends at a space, a
+	permissionErrorPattern = pattern.New(`(?im)^.*(?:permission denied|read-only file system|operation not permitted|AccessDeniedException|unable to open database file|readonly database).*$`)
+	// absolutePathPattern matches an absolute path, but not the tail of a relative path. The match ends at a space, a
 	// quote or punctuation, so a path with a space is truncated.
-	anyPath = pattern.New(`(?:^|[\s'"‘“(=:])(/[^\s:;,'"‘’“”()]+)`)
-	// scriptLocation matches the file name and line number that shells, Ruby, Perl and PHP add to an error.
-	scriptLocation = pattern.New(`^\S+: (?:line )?\d+: |^\S+:\d+:in [^:]*: | at \S+ line \d+.*$| in \S+ on line \d+.*$`)
-	// bashSocketPath matches the pseudo paths with which bash opens network connections.
-	bashSocketPath = pattern.New(`^/dev/(?:tcp|udp)/`)
-	// socketPath matches the usual names of Unix sockets.
-	socketPath = pattern.New(`[./-]sock(?:et)?$`)
-	// fileError matches the errors that a mode or the sandbox causes for a file. It does not match the
+	absolutePathPattern = pattern.New(`(?:^|[\s'"‘“(=:])(/[^\s:;,'"‘’“”()]+)`)
+	// scriptLocationPattern matches the file name and line number that shells, Ruby, Perl and PHP add to an error.
+	scriptLocationPattern = pattern.New(`^\S+: (?:line )?\d+: |^\S+:\d+:in [^:]*: | at \S+ line \d+.*$| in \S+ on line \d+.*$`)
+	// bashSocketPathPattern matches the pseudo paths with which bash opens network connections.
+	bashSocketPathPattern = pattern.New(`^/dev/(?:tcp|udp)/`)
+	// socketPathPattern matches the usual names of Unix sockets.
+	socketPathPattern = pattern.New(`[./-]sock(?:et)?$`)
+	// fileErrorPattern matches the errors that a mode or the sandbox causes for a file. It does not match the
 	// "Permission denied (publickey)" of ssh, or its "Permission denied, please try again".
-	fileError = pattern.New(`(?im)(?:permission denied|read-only file system|readonly database)(?: \(\d+\))?$|permission denied(?: while|:)`)
+	fileErrorPattern = pattern.New(`(?im)(?:permission denied|read-only file system|readonly database)(?: \(\d+\))?$|permission denied(?: while|:)`)
 )
 
 // maxRefusedPaths is the maximum number of refused paths in the notes of one run.
@@ -90,13 +90,13 @@ const maxRefusedPaths = 5
 // refusedPaths returns the paths in the permission errors on stderr. It takes the last path of each line,
 // because programs print their own name first. It skips the location of the script.
 func refusedPaths(stderr Output) (paths []string) {
-	for _, line := range refusal().FindAll(stderr.Bytes(), -1) {
-		named := anyPath().FindAllSubmatch(scriptLocation().ReplaceAll(line, nil), -1)
+	for _, line := range permissionErrorPattern().FindAll(stderr.Bytes(), -1) {
+		named := absolutePathPattern().FindAllSubmatch(scriptLocationPattern().ReplaceAll(line, nil), -1)
 		if len(named) == 0 {
 			continue
 		}
 		path := string(named[len(named)-1][1])
-		if slices.Contains(paths, path) || bashSocketPath().MatchString(path) {
+		if slices.Contains(paths, path) || bashSocketPathPattern().MatchString(path) {
 			continue
 		}
 		if paths = append(paths, path); len(paths) == maxRefusedPaths {
@@ -110,9 +110,9 @@ func refusedPaths(stderr Output) (paths []string) {
 // script's own location. If the run succeeded, only errors with such a location count, because a program such as
 // find may print expected errors.
 func hasRefusalWithoutPath(r sandbox.Result) bool {
-	for _, line := range refusal().FindAll(r.Stderr.Bytes(), -1) {
-		rest := scriptLocation().ReplaceAll(line, nil)
-		if !anyPath().Match(rest) && (len(rest) < len(line) || !r.HasSucceeded() && fileError().Match(line)) {
+	for _, line := range permissionErrorPattern().FindAll(r.Stderr.Bytes(), -1) {
+		rest := scriptLocationPattern().ReplaceAll(line, nil)
+		if !absolutePathPattern().Match(rest) && (len(rest) < len(line) || !r.HasSucceeded() && fileErrorPattern().Match(line)) {
 			return true
 		}
 	}

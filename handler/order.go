@@ -16,7 +16,7 @@ type runOrder struct {
 	changeCond   *sync.Cond            // signaled when a waiting handler may be able to run
 	conflicts    map[*worker][]*worker // for each handler, the handlers that share a writable path
 	activeRuns   map[*worker]int       // number of active runs per handler, excluding queries
-	waiterCounts map[*worker]int       // number of blocked awaitOrder calls per handler
+	waiterCounts map[*worker]int       // number of blocked awaitTurn calls per handler
 }
 
 func newRunOrder() *runOrder {
@@ -31,7 +31,7 @@ func (o *runOrder) setHandlers(all []*worker) {
 	rivals := make(map[*worker][]*worker)
 	for i, w := range all {
 		for _, other := range all[:i] {
-			if w.sharesFiles(other) {
+			if w.sharesWritablePath(other) {
 				rivals[w] = append(rivals[w], other)
 				rivals[other] = append(rivals[other], w)
 			}
@@ -43,9 +43,9 @@ func (o *runOrder) setHandlers(all []*worker) {
 	o.changeCond.Broadcast()
 }
 
-// awaitOrder waits until no handler that conflicts with w is running or has an earlier event pending. It
-// returns false if ctx ends first. Otherwise the caller must call leaveOrder after the run.
-func (o *runOrder) awaitOrder(ctx context.Context, w *worker, e Event) bool {
+// awaitTurn waits until no handler that conflicts with w is running or has an earlier event pending. It
+// returns false if ctx ends first. Otherwise the caller must call endTurn after the run.
+func (o *runOrder) awaitTurn(ctx context.Context, w *worker, e Event) bool {
 	if e.Kind == KindQuery {
 		return ctx.Err() == nil
 	}
@@ -55,7 +55,7 @@ func (o *runOrder) awaitOrder(ctx context.Context, w *worker, e Event) bool {
 	addCount(o.waiterCounts, w, 1)
 	defer addCount(o.waiterCounts, w, -1)
 	for ctx.Err() == nil && slices.ContainsFunc(o.conflicts[w], func(rival *worker) bool {
-		return o.activeRuns[rival] > 0 || o.isBeforeLocked(rival, w, e.sequence)
+		return o.activeRuns[rival] > 0 || o.mustRunFirstLocked(rival, w, e.sequence)
 	}) {
 		o.changeCond.Wait()
 	}
@@ -66,8 +66,8 @@ func (o *runOrder) awaitOrder(ctx context.Context, w *worker, e Event) bool {
 	return true
 }
 
-// leaveOrder records that a run has ended or could not begin, and wakes the waiting handlers.
-func (o *runOrder) leaveOrder(w *worker, e Event) {
+// endTurn records that a run has ended or could not begin, and wakes the waiting handlers.
+func (o *runOrder) endTurn(w *worker, e Event) {
 	if e.Kind == KindQuery {
 		return
 	}
@@ -77,7 +77,7 @@ func (o *runOrder) leaveOrder(w *worker, e Event) {
 	o.changeCond.Broadcast()
 }
 
-// wakeWaiting makes all blocked awaitOrder calls check their condition again.
+// wakeWaiting makes all blocked awaitTurn calls check their condition again.
 func (o *runOrder) wakeWaiting() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -91,10 +91,10 @@ func addCount(counts map[*worker]int, w *worker, n int) {
 	}
 }
 
-// isBeforeLocked reports whether w must run before other handles the event with sequence number turn. That is
+// mustRunFirstLocked reports whether w must run before other handles the event with sequence number turn. That is
 // true if w has an earlier event pending, or the same event and a lower handler number. A handler that cannot
 // run blocks no other handler, unless it is about to retry.
-func (o *runOrder) isBeforeLocked(w, other *worker, turn uint64) bool {
+func (o *runOrder) mustRunFirstLocked(w, other *worker, turn uint64) bool {
 	if w.currentProblem() != "" && o.waiterCounts[w] == 0 {
 		return false
 	}
@@ -102,8 +102,8 @@ func (o *runOrder) isBeforeLocked(w, other *worker, turn uint64) bool {
 	return ok && (earliest < turn || earliest == turn && w.number.Load() < other.number.Load())
 }
 
-// waitsFor returns the numbers of the handlers that keep w from running for its next event.
-func (o *runOrder) waitsFor(w *worker) (numbers []int) {
+// listBlockingHandlers returns the numbers of the handlers that keep w from running for its next event.
+func (o *runOrder) listBlockingHandlers(w *worker) (numbers []int) {
 	turn, ok := w.queue.earliestSequence()
 	if !ok || w.activeRuns.Load() > 0 || w.currentProblem() != "" {
 		return nil
@@ -111,7 +111,7 @@ func (o *runOrder) waitsFor(w *worker) (numbers []int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, rival := range o.conflicts[w] {
-		if o.activeRuns[rival] > 0 || o.isBeforeLocked(rival, w, turn) {
+		if o.activeRuns[rival] > 0 || o.mustRunFirstLocked(rival, w, turn) {
 			numbers = append(numbers, int(rival.number.Load()))
 		}
 	}
@@ -119,11 +119,11 @@ func (o *runOrder) waitsFor(w *worker) (numbers []int) {
 	return slices.Compact(numbers)
 }
 
-// sharesFiles reports whether two handlers may write to the same file.
-func (w *worker) sharesFiles(other *worker) bool {
+// sharesWritablePath reports whether two handlers may write to the same file.
+func (w *worker) sharesWritablePath(other *worker) bool {
 	return slices.ContainsFunc(w.writablePaths, func(path string) bool {
 		return slices.ContainsFunc(other.writablePaths, func(another string) bool {
-			return sandbox.IsWithin(path, another) || sandbox.IsWithin(another, path)
+			return sandbox.IsPathWithin(path, another) || sandbox.IsPathWithin(another, path)
 		})
 	})
 }

@@ -36,7 +36,7 @@ func NewProvider(config Config, program string, arguments []string) (*Provider, 
 	}
 	spec = config.Specs[0]
 	p := &Provider{arguments: arguments}
-	if p.confine, err = config.confine(spec); err != nil {
+	if p.confine, err = config.newConfinement(spec); err != nil {
 		return nil, err
 	}
 	p.layers, err = p.confine.SelfTest()

@@ -50,9 +50,9 @@ func newQueryRuns(config Config) *queryRuns {
 	return q
 }
 
-// expectRuns registers a query and its number of handlers. If there is no handler, or too many queries are
+// registerQuery registers a query and its number of handlers. If there is no handler, or too many queries are
 // pending, it reports at once that there is no answer.
-func (q *queryRuns) expectRuns(e Event, handlers int) {
+func (q *queryRuns) registerQuery(e Event, handlers int) {
 	if q.onAnswer == nil || e.Kind != KindQuery {
 		return
 	}
@@ -117,7 +117,7 @@ func (q *queryRuns) noteResult(r Result) {
 	}
 	switch {
 	case !r.Done():
-		q.noteEndedRun(r.Event, r.failure())
+		q.noteEndedRun(r.Event, r.describeFailure())
 		return
 	case r.Stdout.Omitted == 0 && len(r.Stdout.Head) == 0:
 		q.noteEndedRun(r.Event, "")
@@ -136,8 +136,8 @@ func (q *queryRuns) noteResult(r Result) {
 	}
 }
 
-// failure describes a failed run for the client of a query. The text reveals no details of this host.
-func (r Result) failure() string {
+// describeFailure describes a failed run for the client of a query. The text reveals no details of this host.
+func (r Result) describeFailure() string {
 	switch {
 	case errors.Is(r.Err, ErrTimeout):
 		return "ended by its time limit"

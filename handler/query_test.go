@@ -46,7 +46,7 @@ func TestQueryGetsOnlyTheFirstAnswer(t *testing.T) {
 			}
 			got = append(got, string(a.Output))
 		}})
-		q.expectRuns(query, test.handlers)
+		q.registerQuery(query, test.handlers)
 		for _, r := range test.results {
 			q.noteResult(r)
 		}
@@ -78,7 +78,7 @@ func TestAQueryWithoutAnAnswerAfterHalfOfItsTimeIsReported(t *testing.T) {
 				reports <- id + " " + state
 			}})
 			e := Event{Kind: KindQuery, EventID: "q", Deadline: time.Now().Add(4 * time.Second)}
-			q.expectRuns(e, 2)
+			q.registerQuery(e, 2)
 			test.play(q, e)
 			time.Sleep(2*time.Second - 1)
 			if len(reports) > 0 {
@@ -100,7 +100,7 @@ func TestPendingQueriesAreLimited(t *testing.T) {
 	none := 0
 	q := newQueryRuns(Config{OnAnswer: func(Answer) { none++ }})
 	for i := range maxQueryRuns + 10 {
-		q.expectRuns(Event{Kind: KindQuery, EventID: fmt.Sprint(i), Deadline: time.Now().Add(time.Hour)}, 1)
+		q.registerQuery(Event{Kind: KindQuery, EventID: fmt.Sprint(i), Deadline: time.Now().Add(time.Hour)}, 1)
 	}
 	if len(q.byID) != maxQueryRuns || none != 10 {
 		t.Errorf("%d are remembered and %d were given up, want %d and 10", len(q.byID), none, maxQueryRuns)
@@ -108,7 +108,7 @@ func TestPendingQueriesAreLimited(t *testing.T) {
 	for _, run := range q.byID {
 		run.deadline = time.Now().Add(-time.Second)
 	}
-	q.expectRuns(Event{Kind: KindQuery, EventID: "next"}, 1)
+	q.registerQuery(Event{Kind: KindQuery, EventID: "next"}, 1)
 	if len(q.byID) != 1 || none != 10 {
 		t.Errorf("%d are remembered when all but one are over", len(q.byID))
 	}

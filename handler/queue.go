@@ -70,7 +70,7 @@ func (q *queue) pushEvent(e Event) (overflowBegins bool) {
 	}
 	for len(q.events) > 0 && (len(q.events) >= q.maxEvents || q.payloadBytes+next.queuedSize() > q.maxBytes) {
 		oldest := q.removeLocked()
-		oldest.onDisk.releaseFile()
+		oldest.onDisk.freePayload()
 		if q.onDrop != nil {
 			q.onDrop(oldest.event)
 		}
@@ -80,7 +80,7 @@ func (q *queue) pushEvent(e Event) (overflowBegins bool) {
 		q.droppedAt = time.Now()
 	}
 	q.events = append(q.events, next)
-	q.countLocked(next, 1)
+	q.adjustByteTotalsLocked(next, 1)
 	q.wakeWorker()
 	return overflowBegins
 }
@@ -91,19 +91,19 @@ func (q *queue) putBack(e Event) {
 	defer q.mu.Unlock()
 	next := queuedEvent{event: e}
 	q.events = append([]queuedEvent{next}, q.events...)
-	q.countLocked(next, 1)
+	q.adjustByteTotalsLocked(next, 1)
 	q.wakeWorker()
 }
 
-// countLocked adds the payload size of e to the totals if sign is 1, and subtracts it if sign is -1.
-func (q *queue) countLocked(e queuedEvent, sign int) {
+// adjustByteTotalsLocked adds the payload size of e to the totals if sign is 1, and subtracts it if sign is -1.
+func (q *queue) adjustByteTotalsLocked(e queuedEvent, sign int) {
 	q.payloadBytes += sign * e.queuedSize()
 	q.memoryBytes += sign * len(e.event.Payload)
 }
 
-// takeOver passes all events of old to push, and adds the drop count of old to q. old must receive no more
+// moveEventsFrom passes all events of old to push, and adds the drop count of old to q. old must receive no more
 // events.
-func (q *queue) takeOver(old *queue, push func(Event)) {
+func (q *queue) moveEventsFrom(old *queue, push func(Event)) {
 	for e, ok := old.takeOldest(); ok; e, ok = old.takeOldest() {
 		push(e)
 		old.finishEvent(e)
@@ -199,7 +199,7 @@ func (q *queue) removeLocked() queuedEvent {
 	e := q.events[0]
 	q.events[0] = queuedEvent{} // release the payload
 	q.events = q.events[1:]
-	q.countLocked(e, -1)
+	q.adjustByteTotalsLocked(e, -1)
 	return e
 }
 

@@ -155,7 +155,7 @@ func TestReloadDoesNotLetARunOvertakeAnother(t *testing.T) {
 			}
 			other := Spec{Name: "other", Filters: []Filter{{Kind: KindMemberJoin}}, Program: "true"}
 			ended := make(chan string, 10)
-			r := launch(t, Config{Specs: append(in(first, second), other), OnResult: func(r Result) { ended <- r.Event.filterText() }})
+			r := launch(t, Config{Specs: append(in(first, second), other), OnResult: func(r Result) { ended <- r.Event.formatKindAndName() }})
 			r.Dispatch(Event{Kind: KindUser, Name: "first"})
 			waitUntil(t, "the first runs", func() bool { return r.Stats()[0].Running == 1 })
 			reload(t, r, append(in(after...), other)...)

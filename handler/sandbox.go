@@ -59,8 +59,8 @@ func ShimMain() {
 // directory above it, the error is an *UnsafeError. The same checks apply to the interpreter of a script.
 func Check(path string, agentUID int) error { return sandbox.Check(path, agentUID) }
 
-// confine checks a handler and creates its sandbox, without a self-test. The settings of s must be complete.
-func (c Config) confine(s Spec) (*sandbox.Confinement, error) {
+// newConfinement checks a handler and creates its sandbox, without a self-test. The settings of s must be complete.
+func (c Config) newConfinement(s Spec) (*sandbox.Confinement, error) {
 	own, program := s.Settings, s.Program
 	if own.Client != "" && len(own.Readable) > 0 {
 		own.Readable = append(slices.Clip(own.Readable), own.Client)
@@ -100,7 +100,9 @@ func (s Spec) checkClient(private []string) error {
 	if client == "" {
 		return nil
 	}
-	if slices.ContainsFunc(private, func(path string) bool { return sandbox.IsWithin(client, path) || sandbox.IsWithin(path, client) }) {
+	if slices.ContainsFunc(private, func(path string) bool {
+		return sandbox.IsPathWithin(client, path) || sandbox.IsPathWithin(path, client)
+	}) {
 		return fmt.Errorf("handler %q: client %q is the agent's own; fix: secgossip pki issue client NAME --grant GRANT --out DIR, with a DIR that belongs to the handler's user",
 			s.title(), client)
 	}

@@ -17,7 +17,7 @@ func TestHandlersThatAreConfinedAlikeShareASelfTest(t *testing.T) {
 	}
 	tests := new(selfTests)
 	for i, spec := range config.Specs {
-		confine, err := config.confine(spec)
+		confine, err := config.newConfinement(spec)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -148,9 +148,9 @@ type Settings struct {
 	Sandbox Sandbox
 }
 
-// withOwn merges the settings of one handler into the common settings s. Non-zero values of own win, and
+// mergeHandlerSettings merges the settings of one handler into the common settings s. Non-zero values of own win, and
 // lists and maps are combined.
-func (s Settings) withOwn(own Settings) Settings {
+func (s Settings) mergeHandlerSettings(own Settings) Settings {
 	return Settings{
 		User:        cmp.Or(own.User, s.User),
 		Groups:      own.Groups || s.Groups,
@@ -189,14 +189,16 @@ func union(below, above map[string]string) map[string]string {
 func (s Settings) withDefaults() Settings {
 	return Settings{
 		Timeout: DefaultTimeout, Concurrency: DefaultConcurrency, Queue: DefaultQueue,
-		Memory: quarterOfHost(DefaultMemory), Processes: DefaultProcesses, FileSize: DefaultFileSize,
-		OpenFiles: int(min(DefaultOpenFiles, sandbox.OpenFilesAllowed())), ScratchSize: quarterOfHost(DefaultScratchSize),
+		Memory: quarterOfHostMemory(DefaultMemory), Processes: DefaultProcesses, FileSize: DefaultFileSize,
+		OpenFiles: int(min(DefaultOpenFiles, sandbox.OpenFilesAllowed())), ScratchSize: quarterOfHostMemory(DefaultScratchSize),
 		Input: InputSerf, Sandbox: Strict,
-	}.withOwn(s)
+	}.mergeHandlerSettings(s)
 }
 
-// quarterOfHost returns a quarter of the host's memory, clamped between least and maxMemory.
-func quarterOfHost(least uint64) uint64 { return min(max(least, sandbox.HostMemory()/4), maxMemory) }
+// quarterOfHostMemory returns a quarter of the host's memory, clamped between least and maxMemory.
+func quarterOfHostMemory(least uint64) uint64 {
+	return min(max(least, sandbox.HostMemory()/4), maxMemory)
+}
 
 // Check returns an error for each setting that is invalid on every host. Unset fields are valid.
 func (s Settings) Check() error {

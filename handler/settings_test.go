@@ -28,8 +28,8 @@ func TestHandlerSettingsOverrideCommonSettings(t *testing.T) {
 	want := []Settings{
 		{
 			User: "all", Writable: []string{"/a"}, Readable: []string{}, Timeout: time.Minute, Concurrency: 1, Queue: DefaultQueue,
-			Memory: quarterOfHost(DefaultMemory), Processes: DefaultProcesses, OpenFiles: DefaultOpenFiles, FileSize: DefaultFileSize,
-			ScratchSize: quarterOfHost(DefaultScratchSize), Input: InputSerf, Sandbox: Reduced,
+			Memory: quarterOfHostMemory(DefaultMemory), Processes: DefaultProcesses, OpenFiles: DefaultOpenFiles, FileSize: DefaultFileSize,
+			ScratchSize: quarterOfHostMemory(DefaultScratchSize), Input: InputSerf, Sandbox: Reduced,
 		},
 		{
 			User: "own", Writable: []string{"/a", "/b"}, Readable: []string{"/c"}, Network: true, Client: "/d", Timeout: time.Second, Concurrency: 2,

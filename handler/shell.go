@@ -28,27 +28,27 @@ type program struct {
 	isDirect bool
 }
 
-// shellLine finds the programs of a command line without executing anything. It understands quotes,
+// commandLineParser finds the programs of a command line without executing anything. It understands quotes,
 // assignments, cd and commands that run other commands.
-type shellLine struct {
+type commandLineParser struct {
 	programs  []program
 	variables map[string]string // variables whose values are known from earlier assignments
 	folder    string            // directory after cd; empty for the run's working directory
 	depth     int               // nesting depth of sh -c, eval and trap
 }
 
-// programsOf returns the programs that a command line names by path. It returns an error if the line is too
+// parseCommandPrograms returns the programs that a command line names by path. It returns an error if the line is too
 // long or cannot be parsed.
-func programsOf(line string) ([]program, error) {
+func parseCommandPrograms(line string) ([]program, error) {
 	// Both variables name the run's temporary folder, which is empty when the line begins.
-	l := &shellLine{variables: map[string]string{"HOME": "~", "TMPDIR": "~"}}
-	if err := l.read(line); err != nil {
+	l := &commandLineParser{variables: map[string]string{"HOME": "~", "TMPDIR": "~"}}
+	if err := l.parseLine(line); err != nil {
 		return nil, err
 	}
 	return l.programs, nil
 }
 
-func (l *shellLine) read(line string) error {
+func (l *commandLineParser) parseLine(line string) error {
 	if len(line) > maxLine {
 		return fmt.Errorf("a command line of %d bytes; at most %d: write a script", len(line), maxLine)
 	}
@@ -91,7 +91,7 @@ func firstCall(stmt *syntax.Stmt) *syntax.CallExpr {
 }
 
 // addCommand records the programs or the assignments of one simple command.
-func (l *shellLine) addCommand(call *syntax.CallExpr, first bool) {
+func (l *commandLineParser) addCommand(call *syntax.CallExpr, first bool) {
 	if len(call.Args) == 0 {
 		for _, assign := range call.Assigns {
 			delete(l.variables, assign.Name.Value)
@@ -120,7 +120,7 @@ func (l *shellLine) addCommand(call *syntax.CallExpr, first bool) {
 }
 
 // addLoopValues records the executable files in the word list of a for loop, because the loop may run them.
-func (l *shellLine) addLoopValues(loop *syntax.ForClause) {
+func (l *commandLineParser) addLoopValues(loop *syntax.ForClause) {
 	iter, ok := loop.Loop.(*syntax.WordIter)
 	if !ok {
 		return
@@ -130,7 +130,7 @@ func (l *shellLine) addLoopValues(loop *syntax.ForClause) {
 		words, _ := l.expandWord(item)
 		for _, word := range words {
 			if isFile(l.absolutePath(word), true) {
-				l.add(word, false, false)
+				l.addProgramPath(word, false, false)
 			}
 		}
 	}
@@ -146,9 +146,9 @@ var (
 
 // addPrograms records the program of a command. For a wrapper or an interpreter, it also records the program
 // in the arguments.
-func (l *shellLine) addPrograms(words []string, first, direct bool) {
+func (l *commandLineParser) addPrograms(words []string, first, direct bool) {
 	name := words[0]
-	l.add(name, first, direct)
+	l.addProgramPath(name, first, direct)
 	name = path.Base(name)
 	if name == "eval" || name == "trap" {
 		l.readNested(strings.Join(words[1:], " "))
@@ -176,14 +176,14 @@ func (l *shellLine) addPrograms(words []string, first, direct bool) {
 }
 
 // readNested parses a command line that is an argument of sh -c, eval or trap.
-func (l *shellLine) readNested(line string) {
+func (l *commandLineParser) readNested(line string) {
 	if l.depth++; l.depth <= 4 {
-		_ = l.read(line) // the shell reports syntax errors at run time
+		_ = l.parseLine(line) // the shell reports syntax errors at run time
 	}
 	l.depth--
 }
 
-func (l *shellLine) add(word string, first, direct bool) {
+func (l *commandLineParser) addProgramPath(word string, first, direct bool) {
 	if !strings.ContainsRune(word, '/') {
 		return // the shell searches the PATH, which has only system folders
 	}
@@ -195,7 +195,7 @@ func (l *shellLine) add(word string, first, direct bool) {
 
 // absolutePath resolves word against the directory of the last cd. The result is relative if that directory
 // is only known at run time.
-func (l *shellLine) absolutePath(word string) string {
+func (l *commandLineParser) absolutePath(word string) string {
 	if filepath.IsAbs(word) {
 		return filepath.Clean(word)
 	}
@@ -203,9 +203,9 @@ func (l *shellLine) absolutePath(word string) string {
 }
 
 // expandWord expands a word as the shell would. It returns false if the result is only known at run time.
-func (l *shellLine) expandWord(word *syntax.Word) ([]string, bool) {
+func (l *commandLineParser) expandWord(word *syntax.Word) ([]string, bool) {
 	w := wordText{variables: l.variables}
-	if !w.add(word.Parts, false) {
+	if !w.expandParts(word.Parts, false) {
 		return nil, false
 	}
 	if w.isPattern {
@@ -228,7 +228,7 @@ func (l *shellLine) expandWord(word *syntax.Word) ([]string, bool) {
 
 // expandGlob returns the files that match pattern. To limit the search time, it allows only one wildcard in
 // the directory part.
-func (l *shellLine) expandGlob(pattern string) ([]string, error) {
+func (l *commandLineParser) expandGlob(pattern string) ([]string, error) {
 	if strings.Count(path.Dir(pattern), "*")+strings.Count(path.Dir(pattern), "?")+strings.Count(path.Dir(pattern), "[") > 1 {
 		return nil, errors.New("too many patterns")
 	}
@@ -248,9 +248,9 @@ type wordText struct {
 	isSplit   bool            // the word has an unquoted variable, so the shell splits it
 }
 
-// add appends the expansion of parts. It returns false if a part is only known at run time, or the word gets
+// expandParts appends the expansion of parts. It returns false if a part is only known at run time, or the word gets
 // too long.
-func (w *wordText) add(parts []syntax.WordPart, quoted bool) bool {
+func (w *wordText) expandParts(parts []syntax.WordPart, quoted bool) bool {
 	for _, part := range parts {
 		switch part := part.(type) {
 		case *syntax.Lit:
@@ -261,7 +261,7 @@ func (w *wordText) add(parts []syntax.WordPart, quoted bool) bool {
 			}
 			w.addQuoted(part.Value)
 		case *syntax.DblQuoted:
-			if !w.add(part.Parts, true) {
+			if !w.expandParts(part.Parts, true) {
 				return false
 			}
 		case *syntax.ParamExp:

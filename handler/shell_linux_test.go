@@ -70,19 +70,19 @@ func TestProgramsOfAnActionAreFoundHoweverTheyAreWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, line := range []string{"'" + path + "' x", " \"" + path + "\"", strings.ReplaceAll(path, " ", `\ `), "cd " + dir + " && './a program'"} {
-		if got := programsIn(line); !slices.Equal(got, []string{path}) {
+		if got := findAbsoluteExecutables(line); !slices.Equal(got, []string{path}) {
 			t.Errorf("%q: got %q, want %q", line, got, path)
 		}
 	}
 }
 
-// No command line may cause a panic or a long search in programsOf.
+// No command line may cause a panic or a long search in parseCommandPrograms.
 func FuzzProgramsOfAnyCommandLine(f *testing.F) {
 	for _, seed := range []string{"a 'b' \"c\"", "D=/x; $D/y", "cd /; ./x", "sh -c 'sh -c x'", "A=$A$A; A=$A$A; $A", "env env env", "/*/*/*", "for x in a b; do $x; done", "~root/x", "eval eval x", "\\", "$'a'", "a <<b\nb"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, line string) {
-		programs, err := programsOf(line)
+		programs, err := parseCommandPrograms(line)
 		if err != nil && len(programs) > 0 {
 			t.Errorf("got %v with %v", programs, err)
 		}

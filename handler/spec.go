@@ -96,7 +96,7 @@ func ParseFilter(text string) (Filter, error) {
 	kind, name, hasName := strings.Cut(text, ":")
 	filter := Filter{Kind: Kind(strings.TrimSpace(kind)), Name: strings.TrimSpace(name)}
 	switch {
-	case hasName && !filter.Kind.hasName():
+	case hasName && !filter.Kind.carriesNameAndPayload():
 	case filter.Kind == kindAny, filter.Kind.isKnownKind():
 		return filter, nil
 	}

@@ -14,14 +14,14 @@ type spill struct {
 	currentFile *spillFile // file for the next payload; nil if a new file is needed
 }
 
-// spillFile receives payloads until it has spillSize bytes. It is closed when its last payload is freed.
+// spillFile receives payloads until it has maxSpillFileSize bytes. It is closed when its last payload is freed.
 type spillFile struct {
 	*os.File
 	end      int64
 	payloads int // number of payloads that are not freed yet
 }
 
-const spillSize = 64 << 20
+const maxSpillFileSize = 64 << 20
 
 // diskPayload is the location of a payload in a spillFile.
 type diskPayload struct {
@@ -35,7 +35,7 @@ type diskPayload struct {
 func (s *spill) spillPayload(payload []byte) *diskPayload {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.currentFile == nil || s.currentFile.end >= spillSize {
+	if s.currentFile == nil || s.currentFile.end >= maxSpillFileSize {
 		file, err := os.CreateTemp(s.folder, "secgossip-payloads-*")
 		if err != nil {
 			return nil
@@ -61,12 +61,12 @@ func (s *spill) spillPayload(payload []byte) *diskPayload {
 func (p *diskPayload) readSpilled() ([]byte, error) {
 	payload := make([]byte, p.size)
 	_, err := p.file.ReadAt(payload, p.offset)
-	p.releaseFile()
+	p.freePayload()
 	return payload, err
 }
 
-// releaseFile frees the payload, and closes its file if that was the file's last payload. It does nothing if p is nil.
-func (p *diskPayload) releaseFile() {
+// freePayload frees the payload, and closes its file if that was the file's last payload. It does nothing if p is nil.
+func (p *diskPayload) freePayload() {
 	if p == nil {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 // final newline added if the payload is not empty and has none. A member event yields one line per member. An
 // epoch event yields one line in the same format.
 func standardInput(e Event) []byte {
-	if e.Kind.hasName() {
+	if e.Kind.carriesNameAndPayload() {
 		if len(e.Payload) == 0 || e.Payload[len(e.Payload)-1] == '\n' {
 			return e.Payload
 		}
@@ -28,9 +28,9 @@ func standardInput(e Event) []byte {
 	return text
 }
 
-// escapeField escapes tabs and newlines, so that a field cannot add columns or lines. Like Serf, it does not
+// fieldEscaper escapes tabs and newlines, so that a field cannot add columns or lines. Like Serf, it does not
 // escape backslashes, commas and "=", so a list of tags can be ambiguous.
-var escapeField = strings.NewReplacer("\t", `\t`, "\n", `\n`)
+var fieldEscaper = strings.NewReplacer("\t", `\t`, "\n", `\n`)
 
 func appendMember(text []byte, m Member) []byte {
 	var tags []string
@@ -46,7 +46,7 @@ func appendLine(text []byte, fields ...string) []byte {
 		if i > 0 {
 			text = append(text, '\t')
 		}
-		text = append(text, escapeField.Replace(field)...)
+		text = append(text, fieldEscaper.Replace(field)...)
 	}
 	return append(text, '\n')
 }

@@ -26,16 +26,16 @@ const traceSuffix = ".run"
 // errCutShort is the Result.Err of a run whose trace file was found after a restart.
 var errCutShort = errors.New("cut short: the agent ended during the run, which is not repeated")
 
-// maxCutShort is the maximum number of interrupted runs that are logged individually.
-const maxCutShort = 10
+// maxLoggedInterruptedRuns is the maximum number of interrupted runs that are logged individually.
+const maxLoggedInterruptedRuns = 10
 
-// leaveTrace writes the trace file of a run and returns a function that removes the file. If the write fails,
+// writeRunTraceFile writes the trace file of a run and returns a function that removes the file. If the write fails,
 // the run continues without a trace.
-func (w *worker) leaveTrace(e Event) (remove func()) {
+func (w *worker) writeRunTraceFile(e Event) (remove func()) {
 	if _, err := hex.DecodeString(e.EventID); err != nil {
 		return func() {} // the id must be safe in a file name
 	}
-	path := filepath.Join(w.config.UnfinishedDir, e.EventID+"-"+shortTitle(w.title)+traceSuffix)
+	path := filepath.Join(w.config.UnfinishedDir, e.EventID+"-"+hashTitle(w.title)+traceSuffix)
 	text, err := json.Marshal(storedEvent{Handler: w.title, Event: Event{
 		Kind: e.Kind, Name: e.Name, LTime: e.LTime, Principal: e.Principal, EventID: e.EventID,
 	}})
@@ -50,8 +50,8 @@ func (w *worker) leaveTrace(e Event) (remove func()) {
 	return func() { _ = os.Remove(path) } // a leftover file only causes a false report after a restart
 }
 
-// shortTitle returns a short hash of a handler's title, for use in file names.
-func shortTitle(title string) string {
+// hashTitle returns a short hash of a handler's title, for use in file names.
+func hashTitle(title string) string {
 	sum := sha256.Sum256([]byte(title))
 	return fmt.Sprintf("%x", sum[:4])
 }
@@ -75,7 +75,7 @@ func (r *Runner) reportCutShortRuns() {
 		}
 		k, err := readEventFile(path)
 		id, handler, _ := strings.Cut(id, "-")
-		event := k.Event.filterText()
+		event := k.Event.formatKindAndName()
 		if err != nil {
 			// A power cut has left only the file name. Assume a user event, but do not log that guess.
 			k, event = storedEvent{Handler: "unknown", Event: Event{Kind: KindUser, EventID: id}}, ""
@@ -83,7 +83,7 @@ func (r *Runner) reportCutShortRuns() {
 		_ = os.Remove(path) // if this fails, the next agent reports the run again
 		result := Result{Handler: RemovedHandler, Event: k.Event, Started: true, ExitCode: -1, Err: errCutShort, Begin: begin}
 		for _, w := range handlers {
-			if shortTitle(w.title) == handler {
+			if hashTitle(w.title) == handler {
 				k.Handler, result.counters, result.Program = w.title, w.handlerCounters, w.spec.Program
 				r.noteUnfinished(w, k.Event, begin)
 			}
@@ -94,12 +94,12 @@ func (r *Runner) reportCutShortRuns() {
 		if r.config.OnCutShort != nil {
 			r.config.OnCutShort(k.Event)
 		}
-		if count++; count <= maxCutShort {
+		if count++; count <= maxLoggedInterruptedRuns {
 			r.logger().Warn("handler run was cut short when the agent was killed, and is not repeated",
-				"handler", forLog(k.Handler), "event", event, "event_id", k.Event.EventID)
+				"handler", escapeForLog(k.Handler), "event", event, "event_id", k.Event.EventID)
 		}
 	}
-	if count > maxCutShort {
-		r.logger().Warn("more handler runs were cut short; `secgossip handlers runs` shows them", "count", count-maxCutShort)
+	if count > maxLoggedInterruptedRuns {
+		r.logger().Warn("more handler runs were cut short; `secgossip handlers runs` shows them", "count", count-maxLoggedInterruptedRuns)
 	}
 }

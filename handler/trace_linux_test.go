@@ -73,8 +73,8 @@ func TestManyRunsThatWereCutShortAreSummedUp(t *testing.T) {
 	config := left.config(spec, make(chan Result, 1))
 	config.Logger = slog.New(slog.NewTextHandler(log, nil))
 	r := launch(t, config)
-	if got := strings.Count(log.String(), "handler=slow event=\"\" event_id=b"); got != maxCutShort-1 {
-		t.Errorf("%d lines without content, want %d: %s", got, maxCutShort-1, log)
+	if got := strings.Count(log.String(), "handler=slow event=\"\" event_id=b"); got != maxLoggedInterruptedRuns-1 {
+		t.Errorf("%d lines without content, want %d: %s", got, maxLoggedInterruptedRuns-1, log)
 	}
 	if !strings.Contains(log.String(), "more handler runs were cut short; `secgossip handlers runs` shows them\" count=5\n") {
 		t.Errorf("no summary: %s", log)

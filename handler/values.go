@@ -74,7 +74,7 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 
 func (s *valueSchedule) wakeUp() { pace.WakeLoop(s.wake) }
 
-func (s *valueSchedule) listPresent() []Event {
+func (s *valueSchedule) listCurrentValues() []Event {
 	if values := s.currentEvents.Load(); values != nil {
 		return *values
 	}
@@ -114,12 +114,12 @@ func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
 	defer r.mu.RUnlock()
 	var pauses []time.Duration
 	if r.values.isUnsaved.Load() {
-		pauses = append(pauses, failuresRetry)
+		pauses = append(pauses, saveRetryInterval)
 	}
-	for _, e := range r.values.listPresent() {
+	for _, e := range r.values.listCurrentValues() {
 		e.sequence = r.lastSequence.Add(1)
 		for _, w := range r.matchingLocked(e) {
-			if isDue, next := w.values.Claim(identifyValue(e), time.Now()); isDue {
+			if isDue, next := w.values.ClaimRun(identifyValue(e), time.Now()); isDue {
 				w.queueEvent(e)
 			} else if !next.IsZero() {
 				pauses = append(pauses, time.Until(next))
@@ -136,7 +136,7 @@ func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
 func (r *Runner) retryValues(changes Changes) {
 	r.mu.RLock()
 	for _, w := range r.handlers {
-		w.values.EndPauses()
+		w.values.CancelBackoff()
 	}
 	r.mu.RUnlock()
 	if !changes.None() {
@@ -150,7 +150,7 @@ func (r *Runner) retryValues(changes Changes) {
 func (w *worker) isSuperseded(e Event) bool {
 	switch e.Kind {
 	case KindValue:
-		return !w.spec.Matches(e) || !slices.ContainsFunc(w.schedule.listPresent(), func(v Event) bool { return v.EventID == e.EventID })
+		return !w.spec.Matches(e) || !slices.ContainsFunc(w.schedule.listCurrentValues(), func(v Event) bool { return v.EventID == e.EventID })
 	case KindUser:
 		return w.values.IsSuperseded(e.Name, e.LTime, time.Now()) && w.spec.Matches(Event{Kind: KindValue, Name: e.Name})
 	}
@@ -166,7 +166,7 @@ func (w *worker) noteValueResult(r *Runner, result Result) {
 		w.endValueRun(e, "")
 		r.saveValues()
 	case e.Kind == KindValue:
-		w.endValueRun(e, cmp.Or(textOf(result.Err), fmt.Sprintf("exit code %d", result.ExitCode)))
+		w.endValueRun(e, cmp.Or(formatErrorForLog(result.Err), fmt.Sprintf("exit code %d", result.ExitCode)))
 	case e.Kind == KindUser && result.Started:
 		if !result.Done() {
 			e.Payload = nil // the run may have undone a part of the value
@@ -179,7 +179,7 @@ func (w *worker) noteValueResult(r *Runner, result Result) {
 
 // endValueRun lets the handler run for the name of a value again. An empty failure means that it completed the value.
 func (w *worker) endValueRun(e Event, failure string) {
-	w.values.End(identifyValue(e), e.Payload, failure, time.Now())
+	w.values.EndRun(identifyValue(e), e.Payload, failure, time.Now())
 	w.schedule.wakeUp()
 }
 

@@ -69,7 +69,7 @@ func (n *RunningNode) forgetClientLocked() {
 
 // keepClientRenewed renews the client of the home, if there is one, until the node is closed.
 func (n *RunningNode) keepClientRenewed(logger *slog.Logger) {
-	ctx, stop := untilClosed(context.Background(), n.Node)
+	ctx, stop := contextUntilClosed(context.Background(), n.Node)
 	defer stop()
 	tick := time.NewTicker(clientCheckInterval)
 	defer tick.Stop()
@@ -99,7 +99,7 @@ func (n *RunningNode) renewClient(ctx context.Context) error {
 	if (due.IsZero() || time.Now().Before(due)) && !home.ClientSignerRevoked(client, n.keys.Trust) {
 		return nil
 	}
-	request, err := home.ClientRenewal(client, time.Now())
+	request, err := home.SignClientRenewal(client, time.Now())
 	if err != nil {
 		return err
 	}
@@ -109,11 +109,11 @@ func (n *RunningNode) renewClient(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	renewed, err := home.RenewedClient(client, answer, time.Now())
+	renewed, err := home.VerifyClientRenewal(client, answer, time.Now())
 	if err != nil {
 		return err
 	}
-	files, err := home.OpenClientFiles(client)
+	files, err := home.LockClientFiles(client)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ const rootCheckInterval = time.Second
 // A new certificate is used immediately and written to the home, and so are the certificates of a new root key.
 // If writing fails, KeepRenewed retries. It logs renewals and failures to logger, which may be nil.
 func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *slog.Logger) {
-	ctx, stop := untilClosed(ctx, node)
+	ctx, stop := contextUntilClosed(ctx, node)
 	var storing sync.WaitGroup
 	defer storing.Wait()
 	defer stop()
@@ -33,7 +33,7 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 		logger = slog.New(slog.DiscardHandler)
 	}
 	renewals := make(chan home.Files)
-	storing.Go(func() { n.store(ctx, renewals, logger) })
+	storing.Go(func() { n.keepCertificatesStored(ctx, renewals, logger) })
 	var inUse atomic.Pointer[[]byte]
 	inUse.Store(&n.Identity.Credential)
 	renewer := renewal.Renewer{
@@ -58,8 +58,8 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 	renewer.Run(ctx)
 }
 
-// untilClosed returns a context that also ends when the node is closed. stop ends it and waits for its goroutine.
-func untilClosed(parent context.Context, node *secgossip.Node) (ctx context.Context, stop func()) {
+// contextUntilClosed returns a context that also ends when the node is closed. stop ends it and waits for its goroutine.
+func contextUntilClosed(parent context.Context, node *secgossip.Node) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(parent)
 	var watching sync.WaitGroup
 	watching.Go(func() {
@@ -72,9 +72,9 @@ func untilClosed(parent context.Context, node *secgossip.Node) (ctx context.Cont
 	return ctx, func() { cancel(); watching.Wait() }
 }
 
-// store writes each renewed certificate and each new root certificate to the home, until ctx is cancelled. It retries
+// keepCertificatesStored writes each renewed certificate and each new root certificate to the home, until ctx is cancelled. It retries
 // after errors.
-func (n *Node) store(ctx context.Context, renewals <-chan home.Files, logger *slog.Logger) {
+func (n *Node) keepCertificatesStored(ctx context.Context, renewals <-chan home.Files, logger *slog.Logger) {
 	again, tick := retry.NewTimer(time.Second, time.Minute), time.NewTicker(rootCheckInterval)
 	defer tick.Stop()
 	var reminder retry.Reminder

@@ -47,7 +47,7 @@ func (l *Locker) OpenArchive(r io.Reader) ([]byte, error) {
 	if len(sealed) > MaxArchive+overhead {
 		return nil, ErrTooLarge
 	}
-	return openWith(l, openArchive, sealed)
+	return decryptWithLocker(l, openArchive, sealed)
 }
 
 func openArchive(identity age.Identity, sealed []byte) ([]byte, error) {

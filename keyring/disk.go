@@ -179,8 +179,8 @@ func stageSealed(path string, content []byte) (disk.StagedFile, error) {
 	return staged, nil
 }
 
-// writeNew atomically creates a file with mode 0600. It returns ErrExists if the file exists.
-func writeNew(path string, content []byte) error {
+// createSecretFile atomically creates a file with mode 0600. It returns ErrExists if the file exists.
+func createSecretFile(path string, content []byte) error {
 	staged, err := stageSealed(path, content)
 	if err != nil {
 		return err

@@ -53,7 +53,7 @@ func CreateFile(path string, l *Locker, k *Keyring) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := writeNew(path, sealed); err != nil {
+	if err := createSecretFile(path, sealed); err != nil {
 		return nil, err
 	}
 	f.ciphertext, f.savedState = sealed, k.state
@@ -67,29 +67,29 @@ func CreateFile(path string, l *Locker, k *Keyring) (*File, error) {
 // intact and newer. If both versions are unusable, the error is that of path: fs.ErrNotExist, ErrWrongKey,
 // ErrDamaged, ErrForeign or ErrTooLarge.
 func OpenFile(path string, l *Locker) (*File, error) {
-	f, err := loadFrom(path, path, l)
+	f, err := loadKeyringFile(path, path, l)
 	if err == nil {
 		return f, nil
 	}
-	if !isLost(err) {
+	if !isMissingOrUnusable(err) {
 		return nil, fmt.Errorf("reading keyring %w", err)
 	}
-	f, previousErr := loadFrom(path, path+previousSuffix, l)
+	f, previousErr := loadKeyringFile(path, path+previousSuffix, l)
 	switch {
 	case previousErr == nil:
 		f.isRecovered = true
 		return f, nil
 	case errors.Is(previousErr, fs.ErrNotExist):
 		return nil, fmt.Errorf("reading keyring %w (and there is no previous version)", err)
-	case !isLost(previousErr):
+	case !isMissingOrUnusable(previousErr):
 		return nil, fmt.Errorf("reading the previous version of keyring %w (the latest version is unreadable: %v)", previousErr, err)
 	}
 	return nil, fmt.Errorf("reading keyring %w (the previous version is also unreadable: %v)", err, previousErr)
 }
 
-// isLost reports whether an error of loadFrom means that the version is missing or unusable, rather than
+// isMissingOrUnusable reports whether an error of loadKeyringFile means that the version is missing or unusable, rather than
 // temporarily unreadable.
-func isLost(err error) bool {
+func isMissingOrUnusable(err error) bool {
 	for _, lost := range []error{fs.ErrNotExist, ErrWrongKey, ErrDamaged, ErrForeign, ErrTooLarge} {
 		if errors.Is(err, lost) {
 			return true
@@ -98,8 +98,8 @@ func isLost(err error) bool {
 	return false
 }
 
-// loadFrom reads the file from, which is path or its previous version, and returns a File for path.
-func loadFrom(path, from string, l *Locker) (*File, error) {
+// loadKeyringFile reads the file from, which is path or its previous version, and returns a File for path.
+func loadKeyringFile(path, from string, l *Locker) (*File, error) {
 	sealed, err := readSealed(from, checkKeyring)
 	if err != nil {
 		return nil, err
@@ -157,7 +157,7 @@ func (f *File) holdsNoEpoch() bool {
 	if f.isRecovered || len(f.savedState.epochs) > 0 {
 		return false
 	}
-	previous, err := loadFrom(f.path, f.path+previousSuffix, f.locker)
+	previous, err := loadKeyringFile(f.path, f.path+previousSuffix, f.locker)
 	if err != nil {
 		return errors.Is(err, fs.ErrNotExist)
 	}
@@ -172,7 +172,7 @@ func (f *File) forgetEpochs() error {
 	if err != nil {
 		return fmt.Errorf("removing epochs from keyring %q: %w", f.path, err)
 	}
-	if err := replaceBoth(f.path, sealed, sealed); err != nil {
+	if err := replaceFileAndPrevious(f.path, sealed, sealed); err != nil {
 		return fmt.Errorf("removing epochs from keyring %w", err)
 	}
 	f.ciphertext, f.savedState = sealed, empty
@@ -199,11 +199,11 @@ func (f *File) Update(change func(draft *Keyring) error) error {
 	defer k.change.Unlock()
 	draft := &Keyring{redactor: k.redactor, knockSecret: k.knockSecret, state: k.state}
 	draft.isDraft = true
-	defer draft.close()
+	defer draft.closeDraft()
 	if err := change(draft); err != nil {
 		return err
 	}
-	next := draft.close()
+	next := draft.closeDraft()
 	if next.isClosed { // the keyring was destroyed before, or change destroyed the draft
 		return fmt.Errorf("saving keyring %q: %w", f.path, ErrDestroyed)
 	}
@@ -211,7 +211,7 @@ func (f *File) Update(change func(draft *Keyring) error) error {
 		return err
 	}
 	before := k.epochs
-	k.set(next)
+	k.setState(next)
 	for _, e := range before {
 		if !next.holdsEpoch(e) {
 			e.Secret.Destroy()
@@ -220,13 +220,13 @@ func (f *File) Update(change func(draft *Keyring) error) error {
 	return nil
 }
 
-// close returns the state of a draft and makes the draft unusable.
-func (k *Keyring) close() state {
+// closeDraft returns the state of a draft and makes the draft unusable.
+func (k *Keyring) closeDraft() state {
 	k.change.Lock()
 	defer k.change.Unlock()
 	last := k.state
 	last.isDraft = false
-	k.set(state{isClosed: true})
+	k.setState(state{isClosed: true})
 	return last
 }
 
@@ -245,15 +245,15 @@ func (f *File) saveState(s state) error {
 			previous = sealed
 		}
 	}
-	if err := replaceBoth(f.path, sealed, previous); err != nil {
+	if err := replaceFileAndPrevious(f.path, sealed, previous); err != nil {
 		return fmt.Errorf("saving keyring %w", err)
 	}
 	f.ciphertext, f.savedState = sealed, s
 	return nil
 }
 
-// replaceBoth replaces the file at path with content, and its previous version with previous.
-func replaceBoth(path string, content, previous []byte) error {
+// replaceFileAndPrevious replaces the file at path with content, and its previous version with previous.
+func replaceFileAndPrevious(path string, content, previous []byte) error {
 	newPrevious, err := stageSealed(path+previousSuffix, previous)
 	if err != nil {
 		return err

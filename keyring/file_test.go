@@ -252,7 +252,7 @@ func TestFileReadsAfterAKillAtAnyStep(t *testing.T) {
 		}
 		content, previous := must(os.ReadFile(path))(t), must(os.ReadFile(path+".prev"))(t)
 
-		// Restore the old files, and run the steps of replaceBoth one at a time.
+		// Restore the old files, and run the steps of replaceFileAndPrevious one at a time.
 		write(t, path, contentBefore)
 		write(t, path+".prev", previousBefore)
 		wantRead := func(step, want string) {
@@ -508,7 +508,7 @@ func TestKeyringInMemoryLeavesNothingOnDisk(t *testing.T) {
 	wantEmpty := func(what string) {
 		t.Helper()
 		for _, name := range []string{path, path + ".prev"} {
-			got := must(loadFrom(path, name, l))(t)
+			got := must(loadKeyringFile(path, name, l))(t)
 			if formatEpochs(got.ring) != "" || got.ring.Knock().Commitment() != f.Keyring().Knock().Commitment() {
 				t.Errorf("%s: %s holds epochs %q, want the knock secret alone", what, filepath.Base(name), formatEpochs(got.ring))
 			}
@@ -556,7 +556,7 @@ func TestKeyringInMemoryRemovesEpochsOfEitherVersion(t *testing.T) {
 		}
 		again.Keyring().Destroy()
 		for _, version := range []string{path, path + ".prev"} {
-			got := must(loadFrom(path, version, l))(t)
+			got := must(loadKeyringFile(path, version, l))(t)
 			if formatEpochs(got.ring) != "" {
 				t.Errorf("%s: %s holds %q", name, filepath.Base(version), formatEpochs(got.ring))
 			}

@@ -65,7 +65,7 @@ func New(knock *Secret) *Keyring {
 func (k *Keyring) Install(e Epoch) error {
 	k.change.Lock()
 	defer k.change.Unlock()
-	if err := k.checkNew(e); err != nil {
+	if err := k.checkNewEpoch(e); err != nil {
 		return err
 	}
 	if held, ok := k.copyEpoch(e.Number); ok {
@@ -77,7 +77,7 @@ func (k *Keyring) Install(e Epoch) error {
 	if len(k.epochs) == MaxEpochs {
 		return fmt.Errorf("epoch %d: %w", e.Number, ErrFull)
 	}
-	k.add(e, k.epochs)
+	k.setEpochsWith(e, k.epochs)
 	return nil
 }
 
@@ -88,7 +88,7 @@ func (k *Keyring) Install(e Epoch) error {
 func (k *Keyring) Replace(e Epoch) error {
 	k.change.Lock()
 	defer k.change.Unlock()
-	if err := k.checkNew(e); err != nil {
+	if err := k.checkNewEpoch(e); err != nil {
 		return err
 	}
 	held, ok := k.copyEpoch(e.Number)
@@ -98,15 +98,15 @@ func (k *Keyring) Replace(e Epoch) error {
 	case held.Secret.Commitment() == e.Secret.Commitment():
 		return fmt.Errorf("epoch %d: %w", e.Number, ErrKnown)
 	}
-	k.add(e, slices.DeleteFunc(slices.Clone(k.epochs), func(e Epoch) bool { return e.Number == held.Number }))
+	k.setEpochsWith(e, slices.DeleteFunc(slices.Clone(k.epochs), func(e Epoch) bool { return e.Number == held.Number }))
 	if !k.isDraft {
 		held.Secret.Destroy()
 	}
 	return nil
 }
 
-// checkNew returns an error if e is not a valid epoch for this keyring.
-func (k *Keyring) checkNew(e Epoch) error {
+// checkNewEpoch returns an error if e is not a valid epoch for this keyring.
+func (k *Keyring) checkNewEpoch(e Epoch) error {
 	if k.isClosed {
 		return ErrDestroyed
 	}
@@ -127,14 +127,14 @@ func (k *Keyring) checkNew(e Epoch) error {
 	return nil
 }
 
-// add sets the epochs of the keyring to others plus e. The caller must hold k.change.
-func (k *Keyring) add(e Epoch, others []Epoch) {
+// setEpochsWith sets the epochs of the keyring to others plus e. The caller must hold k.change.
+func (k *Keyring) setEpochsWith(e Epoch, others []Epoch) {
 	e.Created = timeOf(unixOf(e.Created)) // truncate to the precision of the file
 	e.Statement = bytes.Clone(e.Statement)
 	next := k.state
 	next.epochs = append(slices.Clone(others), e)
 	slices.SortFunc(next.epochs, func(a, b Epoch) int { return cmp.Compare(a.Number, b.Number) })
-	k.set(next)
+	k.setState(next)
 }
 
 // Use makes epoch n the primary. The errors are ErrUnknownEpoch and
@@ -150,7 +150,7 @@ func (k *Keyring) Use(n uint64) error {
 	}
 	next := k.state
 	next.primaryEpoch = n
-	k.set(next)
+	k.setState(next)
 	return nil
 }
 
@@ -172,7 +172,7 @@ func (k *Keyring) Remove(n uint64) error {
 	}
 	next := k.state
 	next.epochs = slices.DeleteFunc(slices.Clone(k.epochs), func(e Epoch) bool { return e.Number == n })
-	k.set(next)
+	k.setState(next)
 	if !k.isDraft {
 		removed.Secret.Destroy()
 	}
@@ -215,7 +215,7 @@ func (k *Keyring) Destroy() {
 	k.change.Lock()
 	defer k.change.Unlock()
 	epochs, draft := k.epochs, k.isDraft
-	k.set(state{isClosed: true})
+	k.setState(state{isClosed: true})
 	if draft {
 		return
 	}
@@ -231,8 +231,8 @@ func (k *Keyring) snapshotState() state {
 	return k.state
 }
 
-// set replaces the state. The caller must hold k.change.
-func (k *Keyring) set(next state) {
+// setState replaces the state. The caller must hold k.change.
+func (k *Keyring) setState(next state) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.state = next

@@ -116,7 +116,7 @@ func (l *Locker) WriteFile(path string, plaintext []byte) error {
 	if err != nil {
 		return err
 	}
-	return writeNew(path, sealed)
+	return createSecretFile(path, sealed)
 }
 
 // ReadFile decrypts the file at path like Open. The errors are those of CheckSecretFile and Open, and include
@@ -165,12 +165,12 @@ func (l *Locker) seal(plaintext []byte) (sealed []byte, err error) {
 }
 
 func (l *Locker) decryptFile(sealed []byte) (lockedBuffer, error) {
-	return openWith(l, openAge, sealed)
+	return decryptWithLocker(l, openAge, sealed)
 }
 
-// openWith decrypts sealed with the function open. After ErrWrongKey it tries the alternative spellings of
+// decryptWithLocker decrypts sealed with the function open. After ErrWrongKey it tries the alternative spellings of
 // the passphrase.
-func openWith[T any](l *Locker, open func(age.Identity, []byte) (T, error), sealed []byte) (plaintext T, err error) {
+func decryptWithLocker[T any](l *Locker, open func(age.Identity, []byte) (T, error), sealed []byte) (plaintext T, err error) {
 	try := func(secret lockedBuffer) {
 		withErasure(func() {
 			var identity age.Identity

@@ -66,7 +66,7 @@ func (m lockedBuffer) useLockedBytes(f func(raw []byte) error) error {
 	if len(raw) == 0 {
 		return ErrDestroyed
 	}
-	defer scrub()
+	defer wipeVectorRegisters()
 	return f(raw)
 }
 
@@ -90,13 +90,13 @@ func (m lockedBuffer) wipeAndFree() {
 // wipeBytes overwrites bytes that are about to be dropped.
 func wipeBytes(raw []byte) {
 	memguard.WipeBytes(raw)
-	scrub()
+	wipeVectorRegisters()
 }
 
-// scrub overwrites the vector registers in which copy leaves its data. At a signal, such as the preemption
+// wipeVectorRegisters overwrites the vector registers in which copy leaves its data. At a signal, such as the preemption
 // signal of the Go runtime, the kernel saves all registers on a stack. A secret would stay there until the
 // next signal, where a memory scan of an agent has found one.
-func scrub() {
+func wipeVectorRegisters() {
 	var zeros, nowhere [256]byte // total size of the registers that copy uses on amd64
 	moveBytes(nowhere[:], zeros[:])
 }

@@ -26,11 +26,11 @@ import (
 // first line that is not blank. Call CheckNewPassphrase before you encrypt with a new passphrase. The caller
 // must wipe text.
 func PassphraseTextLocker(text []byte, workFactor int) (*Locker, error) {
-	before := formerPassphrase(text)
+	before := parseLegacyPassphrase(text)
 	var l *Locker
 	err := wrapEncodingError(ErrPassphrase, withText(text, func(text []byte) (err error) {
 		line, _ := firstLine(text)
-		l, err = typedLocker(line, workFactor)
+		l, err = newNormalizedLocker(line, workFactor)
 		return err
 	}))
 	switch {
@@ -46,15 +46,15 @@ func PassphraseTextLocker(text []byte, workFactor int) (*Locker, error) {
 	return l, nil
 }
 
-// typedLocker returns a Locker that encrypts with the NFC form of line. It also decrypts with the NFD form
+// newNormalizedLocker returns a Locker that encrypts with the NFC form of line. It also decrypts with the NFD form
 // and with line itself.
-func typedLocker(line []byte, workFactor int) (*Locker, error) {
+func newNormalizedLocker(line []byte, workFactor int) (*Locker, error) {
 	memory, err := newLocked(max(1, 2*maxNormGrowth*len(line)))
 	if err != nil {
 		return nil, err
 	}
 	defer memory.wipeAndFree()
-	defer scrub()
+	defer wipeVectorRegisters()
 	composed := norm.NFC.Append(memory.buffer.Bytes()[:0], line...)
 	parts := norm.NFD.Append(memory.buffer.Bytes()[len(composed):len(composed)], line...)
 	l, err := PassphraseLocker(composed, workFactor)
@@ -113,8 +113,8 @@ func checkPassphrase(line []byte) error {
 	return nil
 }
 
-// formerPassphrase returns the passphrase that the first release read from text.
-func formerPassphrase(text []byte) []byte {
+// parseLegacyPassphrase returns the passphrase that the first release read from text.
+func parseLegacyPassphrase(text []byte) []byte {
 	line, _, _ := bytes.Cut(text, []byte("\n"))
 	return bytes.TrimSuffix(line, []byte("\r"))
 }
@@ -140,13 +140,13 @@ func firstLine(text []byte) (line []byte, only bool) {
 // withText decodes raw with package textfile into locked memory, and calls f with the text. The error may be
 // textfile.ErrEncoding; see wrapEncodingError.
 func withText(raw []byte, f func(text []byte) error) error {
-	memory, err := newLocked(max(1, textfile.Room(len(raw))))
+	memory, err := newLocked(max(1, textfile.MaxDecodedSize(len(raw))))
 	if err != nil {
 		return err
 	}
 	defer memory.wipeAndFree()
-	defer scrub()
-	text, err := textfile.Append(memory.buffer.Bytes()[:0], raw)
+	defer wipeVectorRegisters()
+	text, err := textfile.AppendDecoded(memory.buffer.Bytes()[:0], raw)
 	if err != nil {
 		return err
 	}

@@ -24,11 +24,11 @@ import (
 //
 // So these functions reject files with more than one chunk.
 const (
-	maxPlaintext  = 64 << 10
-	headerNonce   = 16
-	payloadLabel  = "payload"
-	ageIntro      = "age-encryption.org/v1\n"
-	ageAnyVersion = "age-encryption.org/"
+	maxPlaintext    = 64 << 10
+	headerNonceSize = 16
+	payloadLabel    = "payload"
+	ageIntro        = "age-encryption.org/v1\n"
+	ageAnyVersion   = "age-encryption.org/"
 )
 
 // payloadNonce is the nonce of a chunk that is both the first and the last chunk.
@@ -66,7 +66,7 @@ func sealAge(recipient age.Recipient, plaintext []byte) ([]byte, error) {
 		return nil, fmt.Errorf("sealing: %w", err)
 	}
 	raw := head.Bytes()
-	aead, err := payloadCipher(t.fileKey, raw[len(raw)-headerNonce:])
+	aead, err := payloadCipher(t.fileKey, raw[len(raw)-headerNonceSize:])
 	if err != nil {
 		return nil, err
 	}
@@ -83,9 +83,9 @@ func openAge(identity age.Identity, raw []byte) (lockedBuffer, error) {
 	}
 	payload := raw[len(header):]
 	switch {
-	case len(payload) <= headerNonce+chacha20poly1305.Overhead:
+	case len(payload) <= headerNonceSize+chacha20poly1305.Overhead:
 		return lockedBuffer{}, fmt.Errorf("%w: it is truncated", ErrDamaged)
-	case len(payload) > headerNonce+maxPlaintext+chacha20poly1305.Overhead:
+	case len(payload) > headerNonceSize+maxPlaintext+chacha20poly1305.Overhead:
 		return lockedBuffer{}, fmt.Errorf("%w: more than %d bytes are sealed in it", ErrTooLarge, maxPlaintext)
 	}
 	fileKey, err := openHeader(header, identity)
@@ -93,11 +93,11 @@ func openAge(identity age.Identity, raw []byte) (lockedBuffer, error) {
 		return lockedBuffer{}, err
 	}
 	defer wipeBytes(fileKey)
-	aead, err := payloadCipher(fileKey, payload[:headerNonce])
+	aead, err := payloadCipher(fileKey, payload[:headerNonceSize])
 	if err != nil {
 		return lockedBuffer{}, err
 	}
-	payload = payload[headerNonce:]
+	payload = payload[headerNonceSize:]
 	plaintext, err := newLocked(len(payload) - chacha20poly1305.Overhead)
 	if err != nil {
 		return lockedBuffer{}, err
@@ -129,7 +129,7 @@ func openHeader(header []byte, identity age.Identity) ([]byte, error) {
 	fileKey, err := age.DecryptHeader(header, identity)
 	var noMatch *age.NoIdentityMatchError
 	if errors.As(err, &noMatch) {
-		return nil, fmt.Errorf("%w; it is sealed with %s", ErrWrongKey, sealedWith(noMatch.StanzaTypes))
+		return nil, fmt.Errorf("%w; it is sealed with %s", ErrWrongKey, describeKeyType(noMatch.StanzaTypes))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: its header was altered", ErrDamaged)
@@ -156,8 +156,8 @@ func notAgeError(raw []byte) error {
 	return fmt.Errorf("%w: it is not a sealed file (binary age)", ErrForeign)
 }
 
-// sealedWith describes the type of key that the stanzas of a header name, for an error message.
-func sealedWith(stanzas []string) string {
+// describeKeyType describes the type of key that the stanzas of a header name, for an error message.
+func describeKeyType(stanzas []string) string {
 	switch {
 	case slices.Contains(stanzas, "scrypt"):
 		return "a passphrase"

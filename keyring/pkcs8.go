@@ -110,7 +110,7 @@ func WriteClientKeyFile(path string, k *SigningKey) error {
 		return err
 	}
 	defer text.wipeAndFree()
-	return writeNew(path, text.buffer.Bytes())
+	return createSecretFile(path, text.buffer.Bytes())
 }
 
 // ReadClientKeyFile reads a client's key that WriteClientKeyFile or "openssl genpkey -algorithm ed25519" wrote. The

@@ -23,7 +23,7 @@ func (k *Keyring) SetStatement(n uint64, statement []byte) error {
 	for i := range next.epochs {
 		if next.epochs[i].Number == n {
 			next.epochs[i].Statement = bytes.Clone(statement)
-			k.set(next)
+			k.setState(next)
 			return nil
 		}
 	}

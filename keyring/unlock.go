@@ -11,12 +11,12 @@ import (
 // passphrase file, or a service manager credential.
 
 const (
-	machineComment  = "# secgossip machine key: it opens the sealed files of this host; keep it secret"
-	identityPrefix  = "AGE-SECRET-KEY-"
-	machinePrefix   = identityPrefix + "PQ-1" // post-quantum: ML-KEM-768 and X25519
-	classicPrefix   = identityPrefix + "1"    // X25519
-	maxPassphrase   = 1024
-	fingerprintKind = "secgossip/1 machine key"
+	machineComment         = "# secgossip machine key: it opens the sealed files of this host; keep it secret"
+	identityPrefix         = "AGE-SECRET-KEY-"
+	machinePrefix          = identityPrefix + "PQ-1" // post-quantum: ML-KEM-768 and X25519
+	classicPrefix          = identityPrefix + "1"    // X25519
+	maxPassphrase          = 1024
+	lockerFingerprintLabel = "secgossip/1 machine key"
 
 	// fileWorkFactor is the scrypt work factor for a passphrase in a file. Such a passphrase can be random,
 	// so stretching adds nothing. A key rotation encrypts the keyring three times, which takes 0.3 s and 32
@@ -44,7 +44,7 @@ func NewMachineLocker(path string) (*Locker, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := writeNew(path, text); err != nil {
+	if err := createSecretFile(path, text); err != nil {
 		locker.Destroy()
 		return nil, err
 	}
@@ -54,27 +54,27 @@ func NewMachineLocker(path string) (*Locker, error) {
 // OpenMachineLocker reads a key that NewMachineLocker or "age-keygen -pq" wrote to path. The errors are those
 // of CheckSecretFile, ErrForeign, ErrDamaged, ErrTooLarge and ErrLockedMemory.
 func OpenMachineLocker(path string) (*Locker, error) {
-	return openUnlock(path, checkSecret, machineLocker)
+	return loadLockerFile(path, checkSecret, machineLocker)
 }
 
 // OpenIdentityLocker reads a post-quantum ("age-keygen -pq") or X25519 ("age-keygen") age identity. The
 // Locker encrypts only to that identity, because age refuses to mix the two kinds. The errors are those of
 // OpenMachineLocker.
 func OpenIdentityLocker(path string) (*Locker, error) {
-	return openUnlock(path, checkSecret, identityLocker)
+	return loadLockerFile(path, checkSecret, identityLocker)
 }
 
 // OpenPassphraseLocker reads a file that contains only a passphrase on one line (see PassphraseTextLocker).
 // The Locker uses the low work factor 15, so the passphrase should be long and random. The errors are those
 // of CheckSecretFile, ErrPassphrase, ErrDamaged for an empty file, ErrTooLarge and ErrLockedMemory.
 func OpenPassphraseLocker(path string) (*Locker, error) {
-	return openUnlock(path, checkSecret, passphraseFileLocker)
+	return loadLockerFile(path, checkSecret, passphraseFileLocker)
 }
 
 // OpenCredentialLocker reads a credential file from a service manager, which holds an age identity or a
 // passphrase. The errors are those of OpenIdentityLocker and OpenPassphraseLocker.
 func OpenCredentialLocker(path string) (*Locker, error) {
-	return openUnlock(path, checkSecret, func(raw []byte) (*Locker, error) {
+	return loadLockerFile(path, checkSecret, func(raw []byte) (*Locker, error) {
 		var identity bool
 		err := withText(raw, func(text []byte) error {
 			identity = holdsIdentity(text)
@@ -87,8 +87,8 @@ func OpenCredentialLocker(path string) (*Locker, error) {
 	})
 }
 
-// openUnlock reads the file at path into locked memory, and calls make to create a Locker from the bytes.
-func openUnlock(path string, check fileCheck, make func(raw []byte) (*Locker, error)) (*Locker, error) {
+// loadLockerFile reads the file at path into locked memory, and calls make to create a Locker from the bytes.
+func loadLockerFile(path string, check fileCheck, make func(raw []byte) (*Locker, error)) (*Locker, error) {
 	raw, err := readLocked(path, check)
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func holdsIdentity(text []byte) bool {
 // machineLocker returns a Locker for the content of a file with one post-quantum age identity and optional
 // comments.
 func machineLocker(raw []byte) (l *Locker, err error) {
-	return onlyIdentity(raw, func(line []byte) (*Locker, error) {
+	return lockerFromSingleIdentity(raw, func(line []byte) (*Locker, error) {
 		if !bytes.HasPrefix(line, []byte(machinePrefix)) {
 			return nil, fmt.Errorf("%w: it holds no machine key (a post-quantum age identity)", ErrForeign)
 		}
@@ -143,7 +143,7 @@ func machineLocker(raw []byte) (l *Locker, err error) {
 // identityLocker returns a Locker for the content of a file with one age identity of either kind and optional
 // comments.
 func identityLocker(raw []byte) (l *Locker, err error) {
-	return onlyIdentity(raw, func(line []byte) (*Locker, error) {
+	return lockerFromSingleIdentity(raw, func(line []byte) (*Locker, error) {
 		if !bytes.HasPrefix(line, []byte(machinePrefix)) && !bytes.HasPrefix(line, []byte(classicPrefix)) {
 			return nil, fmt.Errorf("%w: it holds no age identity (a line that begins with %s)", ErrForeign, identityPrefix)
 		}
@@ -151,10 +151,10 @@ func identityLocker(raw []byte) (l *Locker, err error) {
 	})
 }
 
-// onlyIdentity decodes raw and calls make with the only line that is not a comment.
-func onlyIdentity(raw []byte, make func(line []byte) (*Locker, error)) (l *Locker, err error) {
+// lockerFromSingleIdentity decodes raw and calls make with the only line that is not a comment.
+func lockerFromSingleIdentity(raw []byte, make func(line []byte) (*Locker, error)) (l *Locker, err error) {
 	err = withText(raw, func(text []byte) error {
-		line, err := onlyLine(text)
+		line, err := findSingleKeyLine(text)
 		if err == nil {
 			l, err = make(line)
 		}
@@ -163,9 +163,9 @@ func onlyIdentity(raw []byte, make func(line []byte) (*Locker, error)) (l *Locke
 	return l, wrapEncodingError(ErrForeign, err)
 }
 
-// onlyLine returns the only line of text that is neither blank nor a comment, or nil. Several such lines are
+// findSingleKeyLine returns the only line of text that is neither blank nor a comment, or nil. Several such lines are
 // an error.
-func onlyLine(text []byte) (line []byte, err error) {
+func findSingleKeyLine(text []byte) (line []byte, err error) {
 	for candidate := range bytes.Lines(text) {
 		candidate = bytes.TrimSpace(candidate)
 		if len(candidate) == 0 || candidate[0] == '#' {
@@ -198,7 +198,7 @@ func lockerOf(line []byte, kind string) (*Locker, error) {
 		memory.wipeAndFree()
 		return nil, err
 	}
-	l.text = kind + " " + fingerprint(fingerprintKind, []byte(public.String()))
+	l.text = kind + " " + fingerprint(lockerFingerprintLabel, []byte(public.String()))
 	return l, nil
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// maxPresented is the maximum length of a peer's chain without roots: a leaf and its issuer.
-const maxPresented = 2
+// maxPeerChainLength is the maximum length of a peer's chain without roots: a leaf and its issuer.
+const maxPeerChainLength = 2
 
 // VerifyChain verifies the certificates of a TLS peer and returns the identity in the leaf. The leaf comes
 // first, followed by its issuer unless the root key signed the leaf.
@@ -32,7 +32,7 @@ func (t *Trust) VerifyChain(certs []*x509.Certificate, now time.Time, kind Kind)
 }
 
 func (t *Trust) verifyChain(certs []*x509.Certificate, now time.Time) (Identity, error) {
-	certs, err := t.followChain(certs, now)
+	certs, err := t.learnAndStripRoots(certs, now)
 	if err != nil {
 		return Identity{}, err
 	}
@@ -65,23 +65,23 @@ func (t *Trust) verifyChain(certs []*x509.Certificate, now time.Time) (Identity,
 	}
 	// For a client, the signer of the token is checked instead. The certificate is useless without a token.
 	if id.Kind == KindNode {
-		if err := t.checkSignerOf(chain, replaced, id); err != nil {
+		if err := t.checkChainSigner(chain, replaced, id); err != nil {
 			return Identity{}, fmt.Errorf("certificate of %s %q %w", id.Kind, id.Name, err)
 		}
 	}
 	return id, nil
 }
 
-// followChain returns the chain without the root certificates at its end. It adds unknown roots that a known
+// learnAndStripRoots returns the chain without the root certificates at its end. It adds unknown roots that a known
 // root has signed, so that a host can catch up after it missed a root key replacement. OpenSSL and curl also
 // send the root that they trust, which is ignored.
-func (t *Trust) followChain(certs []*x509.Certificate, now time.Time) ([]*x509.Certificate, error) {
+func (t *Trust) learnAndStripRoots(certs []*x509.Certificate, now time.Time) ([]*x509.Certificate, error) {
 	end := len(certs)
 	for end > 1 && isRoot(certs[end-1]) {
 		end--
 	}
-	if end > maxPresented || len(certs)-end > maxLine {
-		return nil, fmt.Errorf("certificate chain %w: %d certificates, want 1 to %d", ErrProfile, len(certs), maxPresented)
+	if end > maxPeerChainLength || len(certs)-end > maxRootChainLength {
+		return nil, fmt.Errorf("certificate chain %w: %d certificates, want 1 to %d", ErrProfile, len(certs), maxPeerChainLength)
 	}
 	for i, cert := range certs[end:] {
 		if slices.ContainsFunc(certs[end:end+i], cert.Equal) {
@@ -108,7 +108,7 @@ func isRoot(cert *x509.Certificate) bool {
 func (t *Trust) pathOf(certs []*x509.Certificate) (path []*x509.Certificate, replaced bool, err error) {
 	known := t.rootsNow()
 	path, err = known.verifyPath(certs)
-	if err == nil || !known.hasReplaced() {
+	if err == nil || !known.isFirstRootReplaced() {
 		return path, false, err
 	}
 	if len(certs) == 2 {
@@ -118,7 +118,7 @@ func (t *Trust) pathOf(certs []*x509.Certificate) (path []*x509.Certificate, rep
 			}
 		}
 	}
-	if path, err := known.verifyFormer(certs); err == nil {
+	if path, err := known.verifyUnderReplacedRoot(certs); err == nil {
 		return path, true, nil
 	}
 	return nil, false, err
@@ -131,17 +131,17 @@ func (t *Trust) pathOf(certs []*x509.Certificate) (path []*x509.Certificate, rep
 // outlives its signer. The caller checks the current time itself, in order to apply Tolerance and to
 // distinguish ErrExpired from ErrNotYetValid.
 func (r roots) verifyPath(certs []*x509.Certificate) ([]*x509.Certificate, error) {
-	if len(certs) == 0 || len(certs) > maxPresented {
-		return nil, fmt.Errorf("certificate chain %w: %d certificates, want 1 to %d", ErrProfile, len(certs), maxPresented)
+	if len(certs) == 0 || len(certs) > maxPeerChainLength {
+		return nil, fmt.Errorf("certificate chain %w: %d certificates, want 1 to %d", ErrProfile, len(certs), maxPeerChainLength)
 	}
 	return verifyUnder(r.pool, certs, certs[0].NotAfter)
 }
 
-// verifyFormer is verifyPath for a root that was replaced. The certificates must have been valid at the time
+// verifyUnderReplacedRoot is verifyPath for a root that was replaced. The certificates must have been valid at the time
 // of the replacement.
-func (r roots) verifyFormer(certs []*x509.Certificate) ([]*x509.Certificate, error) {
+func (r roots) verifyUnderReplacedRoot(certs []*x509.Certificate) ([]*x509.Certificate, error) {
 	i := r.findRoot(certs[len(certs)-1].AuthorityKeyId)
-	if i < 0 || r.list[i].retirement == nil || len(certs) > maxPresented {
+	if i < 0 || r.list[i].retirement == nil || len(certs) > maxPeerChainLength {
 		return nil, ErrForeign
 	}
 	pool := x509.NewCertPool()
@@ -152,7 +152,7 @@ func (r roots) verifyFormer(certs []*x509.Certificate) ([]*x509.Certificate, err
 func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, at time.Time) ([]*x509.Certificate, error) {
 	intermediates := x509.NewCertPool()
 	for i, cert := range certs {
-		if _, err := onlyEd25519(cert); err != nil {
+		if _, err := requireEd25519(cert); err != nil {
 			return nil, fmt.Errorf("certificate %w: %w", ErrProfile, err)
 		}
 		if i > 0 {
@@ -166,7 +166,7 @@ func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, at time.Time) (
 		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, // the profile check compares the usages exactly
 	})
 	if err != nil {
-		return nil, verifyError(err)
+		return nil, convertVerifyError(err)
 	}
 	path := paths[0]
 	if len(path) != len(certs)+1 {
@@ -180,9 +180,9 @@ func verifyUnder(pool *x509.CertPool, certs []*x509.Certificate, at time.Time) (
 	return path, nil
 }
 
-// verifyError maps an error of crypto/x509 to ErrForeign or ErrProfile. The original text is safe to include,
+// convertVerifyError maps an error of crypto/x509 to ErrForeign or ErrProfile. The original text is safe to include,
 // because crypto/x509 quotes untrusted input with %q.
-func verifyError(err error) error {
+func convertVerifyError(err error) error {
 	var unknown x509.UnknownAuthorityError
 	if errors.As(err, &unknown) {
 		return fmt.Errorf("certificate is %w: %w", ErrForeign, err)

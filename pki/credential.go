@@ -115,7 +115,7 @@ func (t *Trust) VerifyFormer(raw []byte, then time.Time) (*Credential, error) {
 	}
 	// A credential may claim a later expiry than its signer has. It expires with the signer anyway, because
 	// this lookup requires a valid signer.
-	key, err := t.signer(message.KeyID, then)
+	key, err := t.lookupSignerKey(message.KeyID, then)
 	if err != nil {
 		return nil, fmt.Errorf("credential: %w", err)
 	}
@@ -205,7 +205,7 @@ func ClaimedKey(raw []byte) (ed25519.PublicKey, error) {
 func (t *Trust) Recheck(c *Credential, now time.Time) error {
 	err := CheckTime(c.NotBefore, c.NotAfter, now)
 	if err == nil {
-		_, err = t.signer(c.signer, now)
+		_, err = t.lookupSignerKey(c.signer, now)
 	}
 	if err == nil {
 		err = t.CheckRevoked(c.Kind, c.Name, c.SigningKey, c.NotBefore)
@@ -280,14 +280,14 @@ func parseClaims(payload []byte) (*Credential, error) {
 	if err := checkSigningKey(c.SigningKey); err != nil {
 		return nil, err
 	}
-	if err := c.parseKind(raw); err != nil {
+	if err := c.parseKindSpecificClaims(raw); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// parseKind parses the agreement key and the roles of a node, and checks that a client has neither.
-func (c *Credential) parseKind(raw claims) error {
+// parseKindSpecificClaims parses the agreement key and the roles of a node, and checks that a client has neither.
+func (c *Credential) parseKindSpecificClaims(raw claims) error {
 	switch c.Kind {
 	case KindClient:
 		if raw.Confirmation.Agreement != nil || len(raw.Roles) > 0 {

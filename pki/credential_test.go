@@ -100,7 +100,7 @@ func TestLongestCredentialFits(t *testing.T) {
 		NotBefore: testNow.Add(100 * 365 * day), NotAfter: testNow.Add(200 * 365 * day), ID: [16]byte{1},
 	}
 	for i := range maxRoles {
-		c.Roles = append(c.Roles, Role(strings.Repeat(string(rune('a'+i)), maxRole)))
+		c.Roles = append(c.Roles, Role(strings.Repeat(string(rune('a'+i)), maxRoleLength)))
 	}
 	trust := newCluster(t, long, seedRoot).trust
 	raw, err := c.signCredential(testKey(seedRoot), trust.cluster)
@@ -269,7 +269,7 @@ func TestClaimsThatNoAuthorityWritesAreRefused(t *testing.T) {
 		"roles not sorted":         func(c *claims) { c.Roles = []string{"keeper", "a"} },
 		"role without a name":      func(c *claims) { c.Roles = []string{""} },
 		"role that is no name":     func(c *claims) { c.Roles = []string{"Keeper"} },
-		"long role":                func(c *claims) { c.Roles = []string{strings.Repeat("a", maxRole+1)} },
+		"long role":                func(c *claims) { c.Roles = []string{strings.Repeat("a", maxRoleLength+1)} },
 		"many roles":               func(c *claims) { c.Roles = []string{"a", "b", "c", "d", "e"} },
 	} {
 		c := node()

@@ -62,8 +62,8 @@ const RoleKeeper Role = "keeper"
 // Limits for the number of roles and the length of a role. They keep a credential below MaxCredential. Only
 // one role exists today.
 const (
-	maxRoles = 4
-	maxRole  = 16
+	maxRoles      = 4
+	maxRoleLength = 16
 )
 
 // ParseRole returns the role named s. It rejects unknown roles, because a misspelled role would be signed and
@@ -83,7 +83,7 @@ func checkRoles(roles []Role) error {
 		return fmt.Errorf("%d roles, the limit is %d", len(roles), maxRoles)
 	}
 	for i, role := range roles {
-		if _, err := ParseName(string(role)); err != nil || len(role) > maxRole {
+		if _, err := ParseName(string(role)); err != nil || len(role) > maxRoleLength {
 			return errors.New("a role is not a short name")
 		}
 		if i > 0 && roles[i-1] >= role {

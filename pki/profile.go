@@ -175,7 +175,7 @@ func checkProfile(cert *x509.Certificate) (subject, error) {
 }
 
 func (s subject) check(cert *x509.Certificate) error {
-	key, err := onlyEd25519(cert)
+	key, err := requireEd25519(cert)
 	if err != nil {
 		return err
 	}
@@ -210,10 +210,10 @@ func checkExtensions(got []pkix.Extension, want []extension) error {
 	return nil
 }
 
-// onlyEd25519 returns the key of the certificate if both the key and the signature are Ed25519. Call it
+// requireEd25519 returns the key of the certificate if both the key and the signature are Ed25519. Call it
 // before any verification, because an unauthenticated peer could send a key type that takes a thousand times
 // longer to verify.
-func onlyEd25519(cert *x509.Certificate) (ed25519.PublicKey, error) {
+func requireEd25519(cert *x509.Certificate) (ed25519.PublicKey, error) {
 	key, ok := cert.PublicKey.(ed25519.PublicKey)
 	if !ok {
 		return nil, fmt.Errorf("the key is %s, want Ed25519", cert.PublicKeyAlgorithm)

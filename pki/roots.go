@@ -26,8 +26,8 @@ import (
 // years.
 const maxRoots = 8
 
-// maxLine is the maximum number of certificates from the first root to the last. Each replacement adds three.
-const maxLine = 3 * maxRoots
+// maxRootChainLength is the maximum number of certificates from the first root to the last. Each replacement adds three.
+const maxRootChainLength = 3 * maxRoots
 
 // root holds the certificates of one current or former root key of the cluster.
 type root struct {
@@ -95,8 +95,8 @@ func (r roots) newestRoot() root { return r.list[len(r.list)-1] }
 // trusted.
 func (r roots) isReplacing() bool { return len(r.certs) > 1 && r.newestRoot().link != nil }
 
-// hasReplaced reports whether the first root key was replaced.
-func (r roots) hasReplaced() bool { return r.list[0].retirement != nil }
+// isFirstRootReplaced reports whether the first root key was replaced.
+func (r roots) isFirstRootReplaced() bool { return r.list[0].retirement != nil }
 
 // withCertificate returns the roots after adding cert, which must have the profile of a root. The boolean is
 // false if cert adds nothing. Hosts that have added the same certificates have the same roots, regardless of
@@ -268,20 +268,20 @@ func (t *Trust) addRoot(cert *x509.Certificate, now time.Time) (added bool, err 
 	return true, nil
 }
 
-// setRootsLocked replaces the roots, and removes the issuers that fail checkVouched with the new roots.
+// setRootsLocked replaces the roots, and removes the issuers that fail checkIssuerSignature with the new roots.
 func (t *Trust) setRootsLocked(next roots) {
 	t.roots = next
-	t.issuers = slices.DeleteFunc(t.issuers, func(issuer *x509.Certificate) bool { return t.checkVouched(next, issuer) != nil })
+	t.issuers = slices.DeleteFunc(t.issuers, func(issuer *x509.Certificate) bool { return t.checkIssuerSignature(next, issuer) != nil })
 }
 
-// checkVouched verifies that a trusted root signed the issuer. An issuer of a replaced root passes only if
+// checkIssuerSignature verifies that a trusted root signed the issuer. An issuer of a replaced root passes only if
 // this host has accepted an identity from it, because the old root key could create any number of issuers.
-func (t *Trust) checkVouched(by roots, issuer *x509.Certificate) error {
+func (t *Trust) checkIssuerSignature(by roots, issuer *x509.Certificate) error {
 	_, err := by.verifyPath([]*x509.Certificate{issuer})
-	if err == nil || !by.hasReplaced() || !t.acceptedIdentities.hasSigner(cose.KeyID(issuer.SubjectKeyId)) {
+	if err == nil || !by.isFirstRootReplaced() || !t.acceptedIdentities.hasSigner(cose.KeyID(issuer.SubjectKeyId)) {
 		return err
 	}
-	if _, former := by.verifyFormer([]*x509.Certificate{issuer}); former != nil {
+	if _, former := by.verifyUnderReplacedRoot([]*x509.Certificate{issuer}); former != nil {
 		return err
 	}
 	return nil
@@ -332,7 +332,7 @@ func (t *Trust) HasRoot(text []byte) bool {
 }
 
 // IsRootReplaced reports whether the cluster's first root was replaced.
-func (t *Trust) IsRootReplaced() bool { return t.rootsNow().hasReplaced() }
+func (t *Trust) IsRootReplaced() bool { return t.rootsNow().isFirstRootReplaced() }
 
 // IsRootChanging reports whether a root key is being replaced. During that time, the old and the new key are
 // both trusted.
@@ -348,9 +348,9 @@ func (t *Trust) NewestRoot() (id cose.KeyID, end time.Time) {
 	return newest.id(), newest.cert().NotAfter
 }
 
-// isOutgoing reports whether the identities of a signer must be signed again for a root key replacement. That
+// isSignerBeingReplaced reports whether the identities of a signer must be signed again for a root key replacement. That
 // is the case if the newest root key has certified at least one issuer, but not this signer.
-func (t *Trust) isOutgoing(signer cose.KeyID) bool {
+func (t *Trust) isSignerBeingReplaced(signer cose.KeyID) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	newest := t.roots.newestRoot()

@@ -380,7 +380,7 @@ func TestRootsAreBounded(t *testing.T) {
 	for _, test := range []struct {
 		roots int
 		want  error
-	}{{maxLine, nil}, {maxLine + 1, ErrProfile}} {
+	}{{maxRootChainLength, nil}, {maxRootChainLength + 1, ErrProfile}} {
 		shown := mustParseAll(t, own.Chain)
 		for i := range test.roots { // certificates of the first root, which was replaced
 			again, err := NewRoot("prod", testKey(seedRoot), testNow.Add(time.Duration(i)*time.Second))

@@ -66,7 +66,7 @@ func TestTermOfAnOldIdentityIsItsWholeLife(t *testing.T) {
 			t.Fatalf("%x: got %v, want %v", id, got, want)
 		}
 	}
-	id[0] = validityIDPrefix
+	id[0] = termIDPrefix
 	if got := termOf(id[:], begin, end); got != want {
 		t.Errorf("%x: got %v, want %v", id, got, want)
 	}

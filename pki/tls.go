@@ -98,7 +98,7 @@ func (t *Trust) Presented(own func() (*tls.Certificate, error)) func() (*tls.Cer
 		} else {
 			shown.Certificate = append(shown.Certificate, cert.Certificate[1:]...)
 		}
-		if known.hasReplaced() {
+		if known.isFirstRootReplaced() {
 			for _, root := range known.chainOfRoots() {
 				shown.Certificate = append(shown.Certificate, root.Raw)
 			}

@@ -123,7 +123,7 @@ func TestOnlyIssuersOfTheRootAreLearned(t *testing.T) {
 		{"for a subdomain of the cluster", below.signCertificate(t), testNow, ErrForeign},
 		{"nothing", nil, testNow, ErrProfile},
 		{"no certificate", []byte("junk"), testNow, ErrProfile},
-		{"too long", make([]byte, maxCertificate+1), testNow, ErrProfile},
+		{"too long", make([]byte, maxCertificateSize+1), testNow, ErrProfile},
 		{"a tail", append(bytes.Clone(c.issuerDER), 0), testNow, ErrProfile},
 		{"of a root with our name", other.issuerDER, testNow, ErrForeign},
 		{"spoilt signature", corruptSignature(c.issuerDER), testNow, ErrForeign},

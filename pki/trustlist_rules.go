@@ -33,7 +33,7 @@ func (t *Trust) CheckList(kind Kind, name Name, key ed25519.PublicKey, signer co
 
 // CheckListed is CheckList for a verified credential.
 func (t *Trust) CheckListed(c *Credential) error {
-	_, err := t.CheckList(c.Kind, c.Name, c.SigningKey, c.signer, c.mark())
+	_, err := t.CheckList(c.Kind, c.Name, c.SigningKey, c.signer, c.trustListMark())
 	return err
 }
 
@@ -43,30 +43,30 @@ func (t *Trust) CheckMember(leaf *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
-	_, err = t.CheckList(id.Kind, id.Name, id.Key, cose.KeyID(leaf.AuthorityKeyId), markOf(leaf))
+	_, err = t.CheckList(id.Kind, id.Name, id.Key, cose.KeyID(leaf.AuthorityKeyId), trustListMarkOf(leaf))
 	return cmp.Or(t.CheckRevoked(id.Kind, id.Name, id.Key, leaf.NotBefore), err)
 }
 
 // HasEnded reports whether a trust list has invalidated an issuing key or the key of a node.
-func (t *Trust) HasEnded(key ed25519.PublicKey) bool { return t.isEnded(cose.KeyIDOf(key)) }
+func (t *Trust) HasEnded(key ed25519.PublicKey) bool { return t.isKeyInvalidated(cose.KeyIDOf(key)) }
 
-func (t *Trust) isEnded(key cose.KeyID) bool {
+func (t *Trust) isKeyInvalidated(key cose.KeyID) bool {
 	return hasEntry(t.storedLists().endedKeys, ListEntry(key))
 }
 
 // IsMarked reports whether the signer of a credential knew the present trust list. It is true if there is no list.
 func (t *Trust) IsMarked(c *Credential) bool {
 	mark := t.ListMark()
-	return mark == ListMark{} || mark == c.mark()
+	return mark == ListMark{} || mark == c.trustListMark()
 }
 
 // HasIssuingKey reports whether the named keeper has an issuing key that is neither revoked nor invalidated by a
 // trust list.
 func (t *Trust) HasIssuingKey(keeper Name) bool {
-	return slices.ContainsFunc(t.unendedIssuers(keeper), func(issuer *x509.Certificate) bool { return !t.keeperRevoked(issuer) })
+	return slices.ContainsFunc(t.listNonInvalidatedIssuers(keeper), func(issuer *x509.Certificate) bool { return !t.isKeeperRevoked(issuer) })
 }
 
-func (t *Trust) unendedIssuers(keeper Name) []*x509.Certificate {
+func (t *Trust) listNonInvalidatedIssuers(keeper Name) []*x509.Certificate {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return slices.DeleteFunc(slices.Clone(t.issuers), func(issuer *x509.Certificate) bool {
@@ -77,7 +77,7 @@ func (t *Trust) unendedIssuers(keeper Name) []*x509.Certificate {
 // IsKeeper reports whether a verified credential is that of a keeper. If there is a trust list, the credential must
 // have the name of an issuing key that the list has not invalidated, or the root key must have signed it.
 func (t *Trust) IsKeeper(c *Credential) bool {
-	return c.Kind == KindNode && c.HasRole(RoleKeeper) && (t.ListMark() == ListMark{} || t.IsByRoot(c) || len(t.unendedIssuers(c.Name)) > 0)
+	return c.Kind == KindNode && c.HasRole(RoleKeeper) && (t.ListMark() == ListMark{} || t.IsByRoot(c) || len(t.listNonInvalidatedIssuers(c.Name)) > 0)
 }
 
 // CountsEviction reports whether evictions that a keeper signs with this credential are valid. If there is a trust

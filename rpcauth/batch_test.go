@@ -95,8 +95,8 @@ func TestManyEventsTakeFewSignatures(t *testing.T) {
 				}
 				got = append(got, append([]byte{}, e.Payload...))
 			}
-			if len(signed.Raw) > maxBatchSize {
-				t.Errorf("%d bytes: a signature is for %d bytes, want at most %d", size, len(signed.Raw), maxBatchSize)
+			if len(signed.Raw) > maxEventPacketBytes {
+				t.Errorf("%d bytes: a signature is for %d bytes, want at most %d", size, len(signed.Raw), maxEventPacketBytes)
 			}
 		}
 		if !slices.EqualFunc(got, request.Payloads, bytes.Equal) || len(all) > want {

@@ -24,7 +24,7 @@ const maxCachedCallers = 128
 // callerCacheLife late.
 type callerCache struct {
 	mu      sync.Mutex
-	entries slots.Memory[[sha256.Size]byte, cachedCaller]
+	entries slots.GenerationalCache[[sha256.Size]byte, cachedCaller]
 }
 
 type cachedCaller struct {
@@ -33,7 +33,7 @@ type cachedCaller struct {
 }
 
 func newCallerCache() *callerCache {
-	return &callerCache{entries: slots.Memory[[sha256.Size]byte, cachedCaller]{Limit: maxCachedCallers}}
+	return &callerCache{entries: slots.GenerationalCache[[sha256.Size]byte, cachedCaller]{Limit: maxCachedCallers}}
 }
 
 // digestOfCaller returns the SHA-256 of the certificate chain and the token of a caller.

@@ -37,13 +37,13 @@ type GrantError struct {
 }
 
 func (e *GrantError) Error() string {
-	return fmt.Sprintf("client %q needs the grant %s; its token holds %s", e.Subject, listText(e.Need, " or "), listText(e.Have, ", "))
+	return fmt.Sprintf("client %q needs the grant %s; its token holds %s", e.Subject, joinQuotedGrants(e.Need, " or "), joinQuotedGrants(e.Have, ", "))
 }
 
 // Is reports whether target is ErrGrant.
 func (e *GrantError) Is(target error) bool { return target == ErrGrant }
 
-func listText(grants []Grant, separator string) string {
+func joinQuotedGrants(grants []Grant, separator string) string {
 	var quoted []string
 	for _, g := range grants {
 		quoted = append(quoted, fmt.Sprintf("%q", g))

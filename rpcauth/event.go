@@ -115,7 +115,7 @@ func (b *eventBody) checkSpecific() error {
 		return fmt.Errorf("digest of %d bytes: want %d", len(b.Digest), sha256.Size)
 	case b.Size == 0 || b.Size > MaxLargePayload:
 		return fmt.Errorf("a separate payload of %d bytes: 1 to %d are allowed", b.Size, MaxLargePayload)
-	case b.Size <= MaxEventPayload && signedSize(b)+int(b.Size) <= maxBatchSize:
+	case b.Size <= MaxEventPayload && signedSize(b)+int(b.Size) <= maxEventPacketBytes:
 		return fmt.Errorf("a separate payload of %d bytes, although the event has room for it", b.Size)
 	case len(b.Payload) > 0:
 		return errors.New("the event has both an inline payload and a separate payload")

@@ -329,7 +329,7 @@ func TestSignedBodiesOutsideTheProfileAreRefused(t *testing.T) {
 		"backwards":            func(b *eventBody) { b.IssuedAt, b.ExpiresAt = b.ExpiresAt, b.IssuedAt },
 		"for over an hour":     func(b *eventBody) { b.ExpiresAt = b.IssuedAt + 3_600_001 },
 		"for ever":             func(b *eventBody) { b.ExpiresAt = 1<<64 - 1 },
-		"in the year 10000":    func(b *eventBody) { b.IssuedAt, b.ExpiresAt = maxMillis, maxMillis+1 },
+		"in the year 10000":    func(b *eventBody) { b.IssuedAt, b.ExpiresAt = maxUnixMillis, maxUnixMillis+1 },
 		"no token":             func(b *eventBody) { b.Token = nil },
 		"an empty token":       func(b *eventBody) { b.Token = []byte{} },
 		"half a token":         func(b *eventBody) { b.Token = token[:len(token)/2] },

@@ -20,10 +20,10 @@ const (
 	MaxTagExpr    = 128 // maximum bytes of an expression
 )
 
-// maxSteps is the maximum number of instructions in a compiled expression. RE2 takes time proportional to the
+// maxRegexpInstructions is the maximum number of instructions in a compiled expression. RE2 takes time proportional to the
 // instructions and the text. With repetitions such as x{1000}, 250 bytes can compile to 250,000 instructions,
 // which take seconds for each tag value.
-const maxSteps = 1000
+const maxRegexpInstructions = 1000
 
 // TagFilter selects the nodes on which the whole value of Tag matches the RE2 expression Expr. As in Serf, a
 // missing tag counts as an empty value.
@@ -83,13 +83,13 @@ func (f TagFilter) check() error {
 		return fmt.Errorf("filter of a tag whose name has %d bytes: 1 to %d are allowed", len(f.Tag), MaxTagFilter)
 	case len(f.Expr) > MaxTagExpr:
 		return fmt.Errorf("filter of tag %q: an expression of %d bytes, the limit is %d", f.Tag, len(f.Expr), MaxTagExpr)
-	case !isPlainText(f.Tag) || !isPlainText(f.Expr):
+	case !isUTF8WithoutControls(f.Tag) || !isUTF8WithoutControls(f.Expr):
 		return fmt.Errorf("filter of tag %q: invalid UTF-8 or control characters are not allowed", f.Tag)
 	}
 	return nil
 }
 
-func isPlainText(s string) bool {
+func isUTF8WithoutControls(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
@@ -137,8 +137,8 @@ func compileAnchored(expression string) (*regexp.Regexp, error) {
 	if err != nil {
 		return nil, err
 	}
-	if steps := len(program.Inst); steps > maxSteps {
-		return nil, fmt.Errorf("%d steps when compiled, the limit is %d; use smaller repetitions", steps, maxSteps)
+	if steps := len(program.Inst); steps > maxRegexpInstructions {
+		return nil, fmt.Errorf("%d steps when compiled, the limit is %d; use smaller repetitions", steps, maxRegexpInstructions)
 	}
 	return regexp.Compile(whole)
 }

@@ -120,7 +120,7 @@ func (g *Gate) decide(r *http.Request) decision {
 	}
 
 	var err error
-	wasChecked := g.limiter.attemptCheck(now, sourceOf(r.RemoteAddr), presentedKey(r), func() checkResult {
+	wasChecked := g.limiter.runCheckIfAllowed(now, sourceOf(r.RemoteAddr), presentedKey(r), func() checkResult {
 		d.principal, d.record.Who, err = g.authenticate(r, now)
 		switch {
 		case err == nil:
@@ -132,7 +132,7 @@ func (g *Gate) decide(r *http.Request) decision {
 	})
 	switch {
 	case !wasChecked:
-		refuse(ResourceExhausted, "too many failed attempts from this address; wait a little", errTooMany)
+		refuse(ResourceExhausted, "too many failed attempts from this address; wait a little", errTooManyFailures)
 		d.record.Skipped, d.mustAudit = g.limiter.shouldAuditThrottled(now)
 		return d
 	case errors.Is(err, pki.ErrNotListed) && !(exists && rule.Anyone):
@@ -158,8 +158,8 @@ func (g *Gate) decide(r *http.Request) decision {
 }
 
 var (
-	errTooMany     = errors.New("too many failed attempts")
-	errNoProcedure = errors.New("no such procedure")
+	errTooManyFailures = errors.New("too many failed attempts")
+	errNoProcedure     = errors.New("no such procedure")
 )
 
 // grantsOfVerbs converts verbs to grants for an error message. A verb that takes a glob gets the placeholder

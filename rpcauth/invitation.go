@@ -84,7 +84,7 @@ type invitationBody struct {
 
 // SignInvitation signs an invitation with the client's key. It ignores i.Token.
 func SignInvitation(key crypto.Signer, rawToken []byte, cluster pki.ClusterID, i Invitation) ([]byte, error) {
-	if err := checkBound(key, rawToken); err != nil {
+	if err := checkTokenBoundToKey(key, rawToken); err != nil {
 		return nil, err
 	}
 	body := invitationBody{
@@ -113,7 +113,7 @@ func (v *Verifier) VerifyInvitation(raw []byte, now time.Time) (*Invitation, err
 	if err != nil {
 		return nil, fmt.Errorf("invitation: %w: %w", ErrMalformed, err)
 	}
-	token, err := v.signerOf(m, cose.Context(invitationLabel, v.trust.Cluster()), body.Token, now)
+	token, err := v.verifyClientSignature(m, cose.Context(invitationLabel, v.trust.Cluster()), body.Token, now)
 	if err != nil {
 		return nil, fmt.Errorf("invitation: %w", err)
 	}
@@ -139,13 +139,13 @@ func (v *Verifier) VerifyInvitation(raw []byte, now time.Time) (*Invitation, err
 
 // check returns an error if the body is malformed.
 func (b *invitationBody) check() error {
-	if err := b.checkSharedNames(); err != nil {
+	if err := b.checkNameOrGlob(); err != nil {
 		return err
 	}
 	if b.Life != 0 && (b.Life < uint64(pki.MinLife/time.Second) || b.Life > uint64(pki.RootLife/time.Second)) {
 		return fmt.Errorf("a lifetime of %d seconds: %d to %d are allowed", b.Life, pki.MinLife/time.Second, pki.RootLife/time.Second)
 	}
-	if len(b.Host) != ed25519.PublicKeySize || b.Ends > maxMillis {
+	if len(b.Host) != ed25519.PublicKeySize || b.Ends > maxUnixMillis {
 		return errors.New("a key or a time is invalid")
 	}
 	switch pki.Kind(b.Kind) {
@@ -160,9 +160,9 @@ func (b *invitationBody) check() error {
 	return fmt.Errorf("unknown %s", pki.Kind(b.Kind))
 }
 
-// checkSharedNames checks that the invitation is either for one name, or for several nodes with a glob.
+// checkNameOrGlob checks that the invitation is either for one name, or for several nodes with a glob.
 // Clients cannot share an invitation.
-func (b *invitationBody) checkSharedNames() error {
+func (b *invitationBody) checkNameOrGlob() error {
 	if b.Hosts == 0 && b.Names == "" {
 		_, err := pki.ParseName(b.Name)
 		return err

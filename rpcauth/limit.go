@@ -65,7 +65,7 @@ type limiter struct {
 	signerRevoked *rate.Limiter
 	sources       map[netip.Prefix]*rate.Limiter
 	lastSweep     time.Time // last removal of sources with a full bucket
-	exemptKeys    slots.Memory[callerKey, struct{}]
+	exemptKeys    slots.GenerationalCache[callerKey, struct{}]
 	auditRate     *rate.Limiter // limits audit records about rate-limited calls
 	skippedCalls  uint64        // rate-limited calls since the last audit record
 }
@@ -75,14 +75,14 @@ func newLimiter() *limiter {
 		total:         rate.NewLimiter(totalRate, totalBurst),
 		signerRevoked: rate.NewLimiter(totalRate, signerRevokedBurst),
 		sources:       make(map[netip.Prefix]*rate.Limiter),
-		exemptKeys:    slots.Memory[callerKey, struct{}]{Limit: maxExempt},
+		exemptKeys:    slots.GenerationalCache[callerKey, struct{}]{Limit: maxExempt},
 		auditRate:     rate.NewLimiter(1, 1),
 	}
 }
 
-// attemptCheck runs check if the rate limit allows it, and reports whether check ran. If not, the call must
+// runCheckIfAllowed runs check if the rate limit allows it, and reports whether check ran. If not, the call must
 // be refused.
-func (l *limiter) attemptCheck(now time.Time, source netip.Prefix, caller callerKey, check func() checkResult) bool {
+func (l *limiter) runCheckIfAllowed(now time.Time, source netip.Prefix, caller callerKey, check func() checkResult) bool {
 	if !l.isExempt(caller) {
 		l.checkMu.Lock()
 		defer l.checkMu.Unlock()
@@ -123,14 +123,14 @@ func (l *limiter) countResult(now time.Time, source netip.Prefix, caller callerK
 	}
 	l.exemptKeys.Remove(caller)
 	l.total.AllowN(now, 1)
-	if s := l.sourceLocked(now, source); s != nil {
+	if s := l.sourceBucketLocked(now, source); s != nil {
 		s.AllowN(now, 1)
 	}
 }
 
-// sourceLocked returns the token bucket of a source, and creates the bucket if necessary. If the table is
+// sourceBucketLocked returns the token bucket of a source, and creates the bucket if necessary. If the table is
 // full, it returns nil, and only the total limit applies.
-func (l *limiter) sourceLocked(now time.Time, source netip.Prefix) *rate.Limiter {
+func (l *limiter) sourceBucketLocked(now time.Time, source netip.Prefix) *rate.Limiter {
 	if s := l.sources[source]; s != nil {
 		return s
 	}

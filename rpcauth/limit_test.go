@@ -20,23 +20,23 @@ func TestFailingSourceIsCheckedOnceASecond(t *testing.T) {
 	here, elsewhere := prefix("192.0.2.1/32"), prefix("192.0.2.2/32")
 	checked := 0
 	for range 100 {
-		if l.attemptCheck(start, here, callerKey{}, fail) {
+		if l.runCheckIfAllowed(start, here, callerKey{}, fail) {
 			checked++
 		}
 	}
 	if checked != sourceBurst {
 		t.Errorf("100 failures at once: %d checked, want %d", checked, sourceBurst)
 	}
-	if l.attemptCheck(start, here, callerKey{1}, pass) {
+	if l.runCheckIfAllowed(start, here, callerKey{1}, pass) {
 		t.Error("a caller without an exemption is checked from a source that has no attempts left")
 	}
-	if !l.attemptCheck(start, elsewhere, callerKey{}, fail) {
+	if !l.runCheckIfAllowed(start, elsewhere, callerKey{}, fail) {
 		t.Error("another source pays for this one's failures")
 	}
 	for second := 1; second <= 5; second++ {
 		at, checked := start.Add(time.Duration(second)*time.Second), 0
 		for range 100 {
-			if l.attemptCheck(at, here, callerKey{}, fail) {
+			if l.runCheckIfAllowed(at, here, callerKey{}, fail) {
 				checked++
 			}
 		}
@@ -53,7 +53,7 @@ func TestAllSourcesTogetherGet1200FailuresAMinute(t *testing.T) {
 	for try := range 100_000 {
 		at := start.Add(time.Duration(try) * time.Minute / 100_000)
 		source := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, byte(try >> 8 % 4), byte(try)}), 32)
-		if l.attemptCheck(at, source, callerKey{}, fail) {
+		if l.runCheckIfAllowed(at, source, callerKey{}, fail) {
 			checked++
 		}
 	}
@@ -69,20 +69,20 @@ func TestSuccessfulCallerIsExemptFromRateLimit(t *testing.T) {
 	l := newLimiter()
 	here := prefix("192.0.2.1/32")
 	good := callerKey{1}
-	if !l.attemptCheck(start, here, good, pass) {
+	if !l.runCheckIfAllowed(start, here, good, pass) {
 		t.Fatal("the first call was not checked")
 	}
 	for range 1000 {
-		l.attemptCheck(start, here, callerKey{}, fail)                    // uses up the attempts of the same source
-		l.attemptCheck(start, prefix("192.0.2.2/32"), callerKey{2}, fail) // uses up the total attempts
-		if !l.attemptCheck(start, here, good, pass) {
+		l.runCheckIfAllowed(start, here, callerKey{}, fail)                    // uses up the attempts of the same source
+		l.runCheckIfAllowed(start, prefix("192.0.2.2/32"), callerKey{2}, fail) // uses up the total attempts
+		if !l.runCheckIfAllowed(start, here, good, pass) {
 			t.Fatal("an exempt caller was rate-limited")
 		}
 	}
 	for range 1000 {
-		l.attemptCheck(start, prefix("192.0.2.3/32"), callerKey{3}, pass)
+		l.runCheckIfAllowed(start, prefix("192.0.2.3/32"), callerKey{3}, pass)
 	}
-	if l.attemptCheck(start, here, good, fail); l.attemptCheck(start, here, good, pass) {
+	if l.runCheckIfAllowed(start, here, good, fail); l.runCheckIfAllowed(start, here, good, pass) {
 		t.Error("the exemption outlived a failure")
 	}
 }
@@ -91,7 +91,7 @@ func TestSuccessesCostNoAttempts(t *testing.T) {
 	l := newLimiter()
 	here := prefix("2001:db8::/64")
 	for i := range 1000 {
-		if !l.attemptCheck(start, here, callerKey{byte(i), byte(i >> 8)}, pass) {
+		if !l.runCheckIfAllowed(start, here, callerKey{byte(i), byte(i >> 8)}, pass) {
 			t.Fatalf("newcomer %d was rate-limited though nobody had failed", i)
 		}
 	}
@@ -102,14 +102,14 @@ func TestClientsOfRevokedKeeperHaveSeparateRateLimit(t *testing.T) {
 	l := newLimiter()
 	here, checked := prefix("192.0.2.1/32"), 0
 	for i := range 10 * signerRevokedBurst {
-		if l.attemptCheck(start, here, callerKey{byte(i), byte(i >> 8)}, func() checkResult { return checkSignerRevoked }) {
+		if l.runCheckIfAllowed(start, here, callerKey{byte(i), byte(i >> 8)}, func() checkResult { return checkSignerRevoked }) {
 			checked++
 		}
 	}
 	if want := signerRevokedBurst + sourceBurst; checked != want {
 		t.Errorf("%d are checked, want %d", checked, want)
 	}
-	if l.attemptCheck(start, here, callerKey{}, pass) {
+	if l.runCheckIfAllowed(start, here, callerKey{}, pass) {
 		t.Error("a client of a revoked keeper is exempt")
 	}
 }
@@ -132,7 +132,7 @@ func TestCallersWithoutExemptionAreCheckedSerially(t *testing.T) {
 	for range 16 {
 		group.Go(func() {
 			for range 20 {
-				if l.attemptCheck(start, prefix("192.0.2.1/32"), callerKey{}, check) {
+				if l.runCheckIfAllowed(start, prefix("192.0.2.1/32"), callerKey{}, check) {
 					checked.Add(1)
 				}
 			}
@@ -150,9 +150,9 @@ func TestTheTableOfSourcesIsBounded(t *testing.T) {
 	l := newLimiter()
 	for i := range 5 * maxSources {
 		source := prefix(fmt.Sprintf("2001:db8:%x::/64", i))
-		l.attemptCheck(start, source, callerKey{1}, pass)
-		l.attemptCheck(start, source, callerKey{1}, fail)
-		l.attemptCheck(start.Add(time.Hour), source, callerKey{1}, pass)
+		l.runCheckIfAllowed(start, source, callerKey{1}, pass)
+		l.runCheckIfAllowed(start, source, callerKey{1}, fail)
+		l.runCheckIfAllowed(start.Add(time.Hour), source, callerKey{1}, pass)
 	}
 	if got := len(l.sources); got > maxSources {
 		t.Errorf("%d sources in memory, want at most %d", got, maxSources)

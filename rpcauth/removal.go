@@ -50,7 +50,7 @@ type RemovalRequest struct {
 
 // SignRemoval signs a removal with the client's key. It returns an error if the removal is malformed.
 func SignRemoval(key crypto.Signer, rawToken []byte, req RemovalRequest, now time.Time) ([]byte, error) {
-	if err := checkBound(key, rawToken); err != nil {
+	if err := checkTokenBoundToKey(key, rawToken); err != nil {
 		return nil, err
 	}
 	body := removalBody{
@@ -70,7 +70,7 @@ func (v *Verifier) VerifyRemoval(raw []byte, now time.Time) (*Removal, error) {
 	if err != nil {
 		return nil, err
 	}
-	token, err := v.signerOf(m, cose.Context(removalLabel, v.trust.Cluster()), body.Token, now)
+	token, err := v.verifyClientSignature(m, cose.Context(removalLabel, v.trust.Cluster()), body.Token, now)
 	if err != nil {
 		return nil, fmt.Errorf("removal: %w", err)
 	}
@@ -120,7 +120,7 @@ func (b *removalBody) check() error {
 	if len(b.Key) != sha256.Size {
 		return fmt.Errorf("key digest of %d bytes", len(b.Key))
 	}
-	if b.Sequence == 0 || b.IssuedAt > maxMillis {
+	if b.Sequence == 0 || b.IssuedAt > maxUnixMillis {
 		return errors.New("the sequence number or the time is invalid")
 	}
 	return nil

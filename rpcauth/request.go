@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// maxMillis is the end of the year 9999 in milliseconds since 1970.
-const maxMillis = maxSeconds * 1000
+// maxUnixMillis is the end of the year 9999 in milliseconds since 1970.
+const maxUnixMillis = maxUnixSeconds * 1000
 
 // MaxLamportAhead limits how far the Lamport time of a request may exceed its issue time in milliseconds. It
 // equals the allowed clock skew. Without a limit, one client could sign the largest number and leave no later
@@ -78,7 +78,7 @@ func newRequest(rawToken []byte, nodes []string, now, expires time.Time) request
 // signRequest signs a body with the client's key. It refuses a malformed body. The nodes check the grants and
 // the token.
 func (k *requestKind) signRequest(key crypto.Signer, cluster pki.ClusterID, body signedBody) ([]byte, error) {
-	if err := checkBound(key, body.commonFields().Token); err != nil {
+	if err := checkTokenBoundToKey(key, body.commonFields().Token); err != nil {
 		return nil, err
 	}
 	if err := k.check(body); err != nil {
@@ -103,7 +103,7 @@ func (v *Verifier) verifySigned(k *requestKind, context, raw []byte, body signed
 		return nil, err
 	}
 	common := body.commonFields()
-	token, err := v.signerOf(m, context, common.Token, now)
+	token, err := v.verifyClientSignature(m, context, common.Token, now)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", k.noun, err)
 	}
@@ -154,7 +154,7 @@ func (k *requestKind) check(body signedBody) error {
 			return errors.New("node names out of order")
 		}
 	}
-	if b.ExpiresAt > maxMillis || b.IssuedAt >= b.ExpiresAt {
+	if b.ExpiresAt > maxUnixMillis || b.IssuedAt >= b.ExpiresAt {
 		return fmt.Errorf("%s must expire after it was issued", k.nounWithArticle)
 	}
 	if most := b.IssuedAt + MaxLamportAhead; b.LTime < 1 || b.LTime > most {

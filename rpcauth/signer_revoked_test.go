@@ -91,7 +91,7 @@ func TestRevokedKeeperCannotAlterAcceptedToken(t *testing.T) {
 	} {
 		forged := *known
 		test.change(&forged)
-		raw, err := signBody(issuer, &forged)
+		raw, err := signToken(issuer, &forged)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,13 +18,13 @@ import (
 // detachPayload replaces the payload of an event by its digest and size if that is necessary and sufficient
 // to fit a packet. It returns the removed payload.
 func (b *eventBody) detachPayload() []byte {
-	if len(b.Payload) == 0 || signedSize(b) <= maxBatchSize {
+	if len(b.Payload) == 0 || signedSize(b) <= maxEventPacketBytes {
 		return nil
 	}
 	payload, detached := b.Payload, *b
 	digest := sha256.Sum256(payload)
 	detached.Payload, detached.Digest, detached.Size = nil, digest[:], uint64(len(payload))
-	if signedSize(&detached) > maxBatchSize {
+	if signedSize(&detached) > maxEventPacketBytes {
 		return nil
 	}
 	*b = detached
@@ -34,7 +34,7 @@ func (b *eventBody) detachPayload() []byte {
 // SplitEvent returns the signed event in a result of SignEvent, and the payload that SignEvent has appended, if any.
 // It verifies nothing.
 func SplitEvent(raw []byte) (signed, payload []byte) {
-	if len(raw) <= maxBatchSize {
+	if len(raw) <= maxEventPacketBytes {
 		return raw, nil
 	}
 	payload = cose.Trailer(raw)
@@ -47,7 +47,7 @@ func SplitEvent(raw []byte) (signed, payload []byte) {
 // signedSize returns the size of a body with its signature, in bytes. It is exact for bodies of 256 bytes or more.
 func signedSize(body any) int {
 	encoded, _ := cose.Marshal(body) // the bodies of this package always encode
-	return signatureSize - 1 + headerSize + len(encoded)
+	return signatureOverhead - 1 + maxCBORHeaderSize + len(encoded)
 }
 
 // CheckTokenSize returns an error if the token of a client with these grants would be too long to be issued, or too long
@@ -63,9 +63,9 @@ func CheckTokenSize(client pki.Name, grants []Grant) error {
 			// An event with a digest is longer than a short query.
 			event := eventBody{Coalesce: true, Digest: make([]byte, sha256.Size), Size: MaxLargePayload, requestBody: requestBody{
 				ID: make([]byte, 16), Name: strings.TrimPrefix(string(grant), string(verb)), Token: make([]byte, size),
-				LTime: maxMillis, IssuedAt: maxMillis, ExpiresAt: maxMillis,
+				LTime: maxUnixMillis, IssuedAt: maxUnixMillis, ExpiresAt: maxUnixMillis,
 			}}
-			excess = max(excess, signedSize(event)-maxBatchSize)
+			excess = max(excess, signedSize(event)-maxEventPacketBytes)
 		}
 	}
 	if excess > 0 {

@@ -30,8 +30,8 @@ func TestAcceptedGrantsLeaveRoomForEachPayload(t *testing.T) {
 				wantError(t, "a changed payload", err, ErrMalformed)
 			}
 		}
-		if err := CheckTokenSize("ops", grants); (err == nil) != (longest <= maxBatchSize) {
-			t.Errorf("%d grants: got %v for events of up to %d bytes; %d bytes fit", len(grants), err, longest, maxBatchSize)
+		if err := CheckTokenSize("ops", grants); (err == nil) != (longest <= maxEventPacketBytes) {
+			t.Errorf("%d grants: got %v for events of up to %d bytes; %d bytes fit", len(grants), err, longest, maxEventPacketBytes)
 		}
 	}
 }

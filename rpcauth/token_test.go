@@ -193,7 +193,7 @@ func TestSignedClaimsOutsideTheProfileAreRefused(t *testing.T) {
 		"never":                      func(c *claims) { c.NotBefore = c.ExpiresAt },
 		"backwards":                  func(c *claims) { c.NotBefore, c.ExpiresAt = c.ExpiresAt, c.NotBefore },
 		"for ever":                   func(c *claims) { c.ExpiresAt = 1<<64 - 1 },
-		"until the year 10000":       func(c *claims) { c.ExpiresAt = maxSeconds + 1 },
+		"until the year 10000":       func(c *claims) { c.ExpiresAt = maxUnixSeconds + 1 },
 		"an id of 15 bytes":          func(c *claims) { c.ID = c.ID[1:] },
 		"an id of 17 bytes":          func(c *claims) { c.ID = make([]byte, 17) },
 		"no id":                      func(c *claims) { c.ID = nil },

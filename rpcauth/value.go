@@ -49,7 +49,7 @@ func (b *valueBody) checkSpecific() error {
 		return errors.New("a request to unset a value has a text")
 	case !b.Unset && len(b.Payload) == 0:
 		return errors.New("the text of a value is empty")
-	case b.ReplacedNumber >= maxMillis:
+	case b.ReplacedNumber >= maxUnixMillis:
 		return errors.New("the number of the value to replace is out of range")
 	}
 	return nil

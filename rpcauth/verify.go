@@ -29,7 +29,7 @@ type Verifier struct {
 	decoyKey ed25519.PublicKey
 
 	mu         sync.Mutex
-	tokenCache slots.Memory[[sha256.Size]byte, cachedToken]
+	tokenCache slots.GenerationalCache[[sha256.Size]byte, cachedToken]
 
 	checks atomic.Uint64 // number of signature checks so far
 }
@@ -56,7 +56,7 @@ func NewVerifier(trust *pki.Trust) *Verifier {
 		tokenContext: cose.Context(tokenLabel, trust.Cluster()),
 		eventContext: cose.Context(eventLabel, trust.Cluster()),
 		queryContext: cose.Context(queryLabel, trust.Cluster()),
-		tokenCache:   slots.Memory[[sha256.Size]byte, cachedToken]{Limit: maxCachedTokens},
+		tokenCache:   slots.GenerationalCache[[sha256.Size]byte, cachedToken]{Limit: maxCachedTokens},
 	}
 	// The decoy has an invalid signature, whose verification takes as long as that of a valid signature. The last byte
 	// keeps the second half below the order of the curve, because Ed25519 rejects larger values immediately.
@@ -102,8 +102,8 @@ func (v *Verifier) checkToken(t *Token, now time.Time) error {
 	return nil
 }
 
-// signerOf verifies rawToken, and verifies that the client of the token signed m. It returns the token.
-func (v *Verifier) signerOf(m cose.Message, context, rawToken []byte, now time.Time) (*Token, error) {
+// verifyClientSignature verifies rawToken, and verifies that the client of the token signed m. It returns the token.
+func (v *Verifier) verifyClientSignature(m cose.Message, context, rawToken []byte, now time.Time) (*Token, error) {
 	known, err := v.cachedTokenOrVerify(rawToken, now)
 	if err != nil {
 		return nil, err

@@ -67,7 +67,7 @@ func TestRotationThatWasCutShortIsResumed(t *testing.T) {
 			b.start().join(a)
 			d.start().join(a)
 			c.settle()
-			install, err := a.node.rotator.Begin("operator")
+			install, err := a.node.rotator.BeginRotation("operator")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -23,8 +23,8 @@ import (
 // queries, and commands ask again.
 const maxBuiltinQueries = 256
 
-// builtinAnswer returns the function that answers a built-in query, or nil for all other names.
-func (n *Node) builtinAnswer(name string) func(question []byte) ([]byte, error) {
+// builtinQueryHandler returns the function that answers a built-in query, or nil for all other names.
+func (n *Node) builtinQueryHandler(name string) func(question []byte) ([]byte, error) {
 	switch name {
 	case rpcauth.OutcomeQuery:
 		return new(outcome.Book).Answer
@@ -43,7 +43,7 @@ func (n *Node) builtinAnswer(name string) func(question []byte) ([]byte, error) 
 // dispatchQuery queues a query for the observer or for answerBuiltinQueries. It never waits. Built-in queries have
 // their own queue, so that a slow observer does not delay commands on other hosts.
 func (n *Node) dispatchQuery(q Query) {
-	if n.builtinAnswer(q.Name) != nil && !slices.Contains(n.config.ObservedBuiltins, q.Name) {
+	if n.builtinQueryHandler(q.Name) != nil && !slices.Contains(n.config.ObservedBuiltins, q.Name) {
 		select {
 		case n.builtinQueries <- q:
 		default:
@@ -63,7 +63,7 @@ func (n *Node) answerBuiltinQueries(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case q := <-n.builtinQueries:
-			answer, err := n.builtinAnswer(q.Name)(q.Payload)
+			answer, err := n.builtinQueryHandler(q.Name)(q.Payload)
 			if err == nil {
 				err = n.Answer(q.ID, answer)
 			}
@@ -109,5 +109,5 @@ func (n *Node) answerRootQuery([]byte) ([]byte, error) {
 		state.IsReady = trust.ReadyToReplace(chain, n.config.now())
 		state.IsReplaced = !trust.IsRootChanging()
 	}
-	return state.Answer()
+	return state.Encode()
 }

@@ -133,7 +133,7 @@ func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 		c.settle()
 		ahead(30 * time.Minute)
 		time.Sleep(time.Minute) // until all nodes have compared their clocks again
-		must(k.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: "x"}, time.Now().Add(30*time.Minute)))(t)
+		must(k.node.rotator.EnactRevocation(RevocationRequest{Verb: VerbEvict, Name: "x"}, time.Now().Add(30*time.Minute)))(t)
 		time.Sleep(time.Second)
 		k.crash()
 		ahead(0)

@@ -241,7 +241,7 @@ func TestLossOfOnePacketInFiveFailsNobody(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
-		c.net.Loss(0.2)
+		c.net.SetLossRate(0.2)
 		time.Sleep(10 * time.Minute)
 		for _, h := range []*host{a, b, d} {
 			for _, event := range h.observations.memberEvents() {

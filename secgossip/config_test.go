@@ -14,7 +14,7 @@ import (
 func TestFullestMemberlistPacketFitsADatagram(t *testing.T) {
 	const checksum = 1 + 4 // hasCrcMsg and a CRC-32, in memberlist's net.go
 	for _, p := range Profiles {
-		packet := make([]byte, p.memberlist().UDPBufferSize+checksum)
+		packet := make([]byte, p.memberlistConfig().UDPBufferSize+checksum)
 		if _, err := (wire.Gossip{Packet: packet}).Append(nil); err != nil {
 			t.Errorf("profile %s: %v", p, err)
 		}
@@ -23,7 +23,7 @@ func TestFullestMemberlistPacketFitsADatagram(t *testing.T) {
 
 func TestMemberlistEncryptionAndCompressionAreOff(t *testing.T) {
 	for _, p := range Profiles {
-		c := p.memberlist()
+		c := p.memberlistConfig()
 		if c.EncryptionEnabled() || c.EnableCompression || c.Label != "" {
 			t.Errorf("profile %q: encryption, compression and labels are ours to do", p)
 		}

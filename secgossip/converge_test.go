@@ -58,7 +58,7 @@ func TestTwoKeepersThatRotateAtOnceEndWithOneEpoch(t *testing.T) {
 	skipIfShort(t)
 	for seed := range 4 {
 		inBubble(t, func(t *testing.T, c *cluster) {
-			c.net.Delay(time.Millisecond, time.Duration(5+seed)*time.Millisecond)
+			c.net.SetDelay(time.Millisecond, time.Duration(5+seed)*time.Millisecond)
 			a, b, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("d")
 			a.start()
 			b.start().join(a)
@@ -124,7 +124,7 @@ func TestUnusedAndUsedEpochsOfOneNumberConverge(t *testing.T) {
 			c.net.Partition([]netip.Addr{b.addr.Addr()})
 			time.Sleep(time.Minute)
 			c.rotate(a)
-			if _, err := b.node.rotator.Begin("operator"); err != nil {
+			if _, err := b.node.rotator.BeginRotation("operator"); err != nil {
 				t.Fatal(err)
 			}
 			before := primaryEpochs(a)

@@ -8,7 +8,7 @@ import (
 func TestMembersKnowTheirRoundTrips(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		c.net.Delay(30*time.Millisecond, 30*time.Millisecond)
+		c.net.SetDelay(30*time.Millisecond, 30*time.Millisecond)
 		a, b, d := c.startThree()
 		if _, err := a.node.Coordinate("nobody"); err == nil {
 			t.Error("an unknown node has a coordinate")

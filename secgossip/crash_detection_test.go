@@ -45,7 +45,7 @@ func TestRefusedConnectionsAloneFailNobody(t *testing.T) {
 		a.settings = func(config *Config) { config.Network = datagramsOnly{config.Network, &refused} }
 		a.start().join(all[0])
 		c.settle()
-		c.net.Delay(10*time.Millisecond, 50*time.Millisecond)
+		c.net.SetDelay(10*time.Millisecond, 50*time.Millisecond)
 		refused.Store(true)
 		c.net.BlockUDP(a.addr.Addr(), d.addr.Addr())
 		c.net.BlockUDP(d.addr.Addr(), a.addr.Addr())

@@ -81,7 +81,7 @@ func TestLargeEventsThatWaitForHandlersOutliveACrash(t *testing.T) {
 				}
 				want = append(want, eventDigest("deploy", payload))
 			}
-			time.Sleep(events.PayloadAge)
+			time.Sleep(events.MinPayloadEvictionAge)
 		}
 		a.crash()
 		a.observations = new(recorder)

@@ -253,8 +253,8 @@ func TestStatementsOfOthersThanKeepersAreIgnored(t *testing.T) {
 func TestSecretThatWasNotCommittedToIsNotInstalled(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
-		time.Sleep(members.FreshFor) // so that b does not fetch the real secret meanwhile
-		install, err := a.node.rotator.Begin("operator")
+		time.Sleep(members.StartupSyncPeriod) // so that b does not fetch the real secret meanwhile
+		install, err := a.node.rotator.BeginRotation("operator")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -31,7 +31,7 @@ func (n *Node) Figures() Figures {
 		States:      make(map[State]int),
 		Epoch:       primary.Number,
 		Age:         age,
-		Sealed:      n.rotator.SealedCount(primary.Number, age),
+		Sealed:      n.rotator.EncryptedPacketCount(primary.Number, age),
 		Rotations:   n.rotator.Rotations(),
 		ClockOffset: n.clock.View().Offset,
 		Unwritten:   n.files.WriteFailures.Count(),
@@ -58,7 +58,7 @@ func (n *Node) Figures() Figures {
 // counters returns the counters of all parts of the node, by metric name.
 func (n *Node) counters() map[string]uint64 {
 	all := map[string]uint64{
-		"statements_bad":  n.rotator.BadStatements(),
+		"statements_bad":  n.rotator.DroppedPacketCount(),
 		"notices_dropped": n.notices.droppedCount.Load(),
 	}
 	maps.Copy(all, n.members.Counters())

@@ -51,7 +51,7 @@ func (h *timingObserver) UserEvent(e Event) {
 
 // startTimedCluster starts an idle cluster with a timingObserver on each node. Packets take 1 to 50 ms.
 func startTimedCluster(c *cluster, size int, loss float64) (first *host, ears []*timingObserver) {
-	c.net.Delay(time.Millisecond, 50*time.Millisecond)
+	c.net.SetDelay(time.Millisecond, 50*time.Millisecond)
 	var joining sync.WaitGroup
 	for i := range size {
 		h, ear := c.host(fmt.Sprintf("n%d", i)), new(timingObserver)
@@ -68,8 +68,8 @@ func startTimedCluster(c *cluster, size int, loss float64) (first *host, ears []
 		}
 	}
 	joining.Wait()
-	time.Sleep(members.FreshFor + 5*time.Second) // until new nodes stop their frequent syncs
-	c.net.Loss(loss)
+	time.Sleep(members.StartupSyncPeriod + 5*time.Second) // until new nodes stop their frequent syncs
+	c.net.SetLossRate(loss)
 	return first, ears
 }
 

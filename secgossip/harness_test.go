@@ -35,7 +35,7 @@ var nodeLog = flag.Bool("nodelog", false, "write what the nodes of a test log")
 // bubble belong to it.
 func TestMain(m *testing.M) {
 	memnet.OneProcessor()
-	disk.Watch(noteWrite)
+	disk.SetWriteHook(noteWrite)
 	secret, err := keyring.NewSecret()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -29,7 +29,7 @@ func (n *Node) Authorities() []pki.Description { return n.health.Authorities() }
 
 // StillAccepted returns the revoked keepers whose issuing CAs some members still accept, and the names of
 // these members. Such members run the first release.
-func (n *Node) StillAccepted() (keepers, by []string) { return n.health.StillAccepted() }
+func (n *Node) StillAccepted() (keepers, by []string) { return n.health.FindAcceptedRevokedKeepers() }
 
 // ShutOut returns the reason why the cluster rejects this node, or nil if no rejection is known.
 func (n *Node) ShutOut() *ShutOut { return n.health.ShutOut() }
@@ -82,6 +82,6 @@ func (n *Node) ListProblems() []Problem { return n.health.List() }
 // Problems maps the description of each problem to the next step. It omits problems that other methods show,
 // such as a failed member. ListProblems returns all problems.
 func (n *Node) Problems() map[string]string {
-	next, _ := n.health.Info()
+	next, _ := n.health.LegacyProblemInfo()
 	return next
 }

@@ -26,7 +26,7 @@ const (
 	// was full. A large payload may also have to wait until older payloads can be evicted, by a clock that
 	// was ahead.
 	repairDeadline        = 2*persist.RetryEvery + 10*time.Second
-	payloadRepairDeadline = events.PayloadAge + pki.Tolerance + repairDeadline
+	payloadRepairDeadline = events.MinPayloadEvictionAge + pki.Tolerance + repairDeadline
 )
 
 // wantRecovery ends all faults except the full disk of one keeper, and checks that the cluster recovers. Then
@@ -197,7 +197,7 @@ func revocationProblems(hosts []*historyHost) (problems []string) {
 func staleEpochProblems(hosts, evicted []*historyHost) (problems []string) {
 	for _, m := range hosts {
 		_, primary := m.node.EpochState()
-		if sum, _ := m.node.revocations.Sum(); m.node.ledger.InstallStatement(primary).RevocationsDigest != sum {
+		if sum, _ := m.node.revocations.Checksum(); m.node.ledger.InstallStatement(primary).RevocationsDigest != sum {
 			problems = append(problems, fmt.Sprintf("%s uses epoch %d, from before the last revocation: it has %s", m.name, primary, m.epochs()))
 		}
 	}

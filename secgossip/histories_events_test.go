@@ -12,7 +12,7 @@ import (
 
 const (
 	// historyMaxPayloads is the number of large payloads that a host stores, of which one client may use
-	// three quarters. The client fires fewer than that within PayloadAge.
+	// three quarters. The client fires fewer than that within MinPayloadEvictionAge.
 	historyMaxPayloads = 20
 	payloadEvery       = 4200 * time.Millisecond
 

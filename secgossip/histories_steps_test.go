@@ -152,7 +152,7 @@ func (h *history) killHost(at time.Duration) {
 	h.addAction(end, func() { h.start(host) })
 }
 
-// killBusyHost kills a host whose handlers have been busy for longer than PayloadAge. No other step kills
+// killBusyHost kills a host whose handlers have been busy for longer than MinPayloadEvictionAge. No other step kills
 // this host.
 func (h *history) killBusyHost() {
 	host := h.hosts[(h.planState.first+1)%(historyHosts-2)]

@@ -130,7 +130,7 @@ func newHistory(c *cluster, seed uint64) *history {
 	if !*nodeLog {
 		c.logger = slog.New(slog.NewTextHandler(&h.log, &slog.HandlerOptions{Level: slog.LevelError}))
 	}
-	c.net.Delay(time.Millisecond, 30*time.Millisecond)
+	c.net.SetDelay(time.Millisecond, 30*time.Millisecond)
 	// Backdate the certificates, so that they are valid on a host whose clock is days slow.
 	c.age = 3 * 24 * time.Hour
 	time.Sleep(c.age + time.Hour)

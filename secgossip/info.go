@@ -35,8 +35,8 @@ func (n *Node) Info() map[string]map[string]string {
 		"revocations":  strconv.Itoa(len(n.revocations.List())),
 		"health_score": strconv.Itoa(n.detector.Health()),
 		"query_queue":  strconv.Itoa(n.queries.QueueLen()),
-		"event_queue":  strconv.Itoa(n.events.QueueLen()),
-		"intent_queue": strconv.Itoa(n.members.QueueLen()),
+		"event_queue":  strconv.Itoa(n.events.LongestSendQueueLen()),
+		"intent_queue": strconv.Itoa(n.members.RemovalQueueLen()),
 		"quarantined":  strconv.Itoa(len(quarantine)),
 		"event_time":   strconv.FormatUint(times.Event, 10),
 		"query_time":   strconv.FormatUint(times.Query, 10),
@@ -51,7 +51,7 @@ func (n *Node) Info() map[string]map[string]string {
 	for name, count := range n.counters() {
 		gossip[name] = strconv.FormatUint(count, 10)
 	}
-	problems, causes := n.health.Info()
+	problems, causes := n.health.LegacyProblemInfo()
 	return map[string]map[string]string{
 		"agent": {
 			"name":    string(n.config.Identity.Name),
@@ -70,7 +70,7 @@ func (n *Node) Info() map[string]map[string]string {
 			"kept":    kept,
 		},
 		"versions":   versions.Info(*n.config.version),
-		"held_back":  versions.HeldBack(wire.Features),
+		"held_back":  versions.DescribeUnavailableFeatures(wire.Features),
 		"problems":   problems,
 		"causes":     causes,
 		"disk":       n.files.WriteFailures.List(),

@@ -85,8 +85,8 @@ func TestLargePayloadReachesEveryNodeOnceAndInOrder(t *testing.T) {
 func TestLargePayloadReachesTwelveNodesThroughLoss(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
-		c.net.Loss(0.1)
-		c.net.Delay(5*time.Millisecond, 50*time.Millisecond)
+		c.net.SetLossRate(0.1)
+		c.net.SetDelay(5*time.Millisecond, 50*time.Millisecond)
 		first := c.host("n0").start()
 		for i := 1; i < 12; i++ {
 			c.host(fmt.Sprintf("n%d", i)).start().join(first)
@@ -208,7 +208,7 @@ func TestOnlyPayloadsOfDeliverableEventsArePulled(t *testing.T) {
 		if n, _ := b.node.events.PullStatus(); n > events.MaxPulls || refused == 0 {
 			t.Errorf("%d are wanted and %d refused", n, refused)
 		}
-		c.net.Delay(100*time.Millisecond, 100*time.Millisecond)
+		c.net.SetDelay(100*time.Millisecond, 100*time.Millisecond)
 		most, mostOfA := 0, 0
 		for range 200 {
 			time.Sleep(20 * time.Millisecond)
@@ -299,7 +299,7 @@ func TestLargeEventsThatArriveTooFastAreRefused(t *testing.T) {
 		if len(want) != most {
 			t.Errorf("%d were taken of two clients, want %d", len(want), most)
 		}
-		time.Sleep(events.PayloadAge)
+		time.Sleep(events.MinPayloadEvictionAge)
 		if err := memo.fireLarge(a, "deploy", testPayload(1000, 600)); err != nil {
 			t.Errorf("after a minute: %v", err)
 		}

@@ -18,8 +18,8 @@ func TestThirtyNodesOverALossyNetwork(t *testing.T) {
 	skipIfShort(t)
 	const size = 30
 	inBubble(t, func(t *testing.T, c *cluster) {
-		c.net.Loss(0.1)
-		c.net.Delay(5*time.Millisecond, 80*time.Millisecond)
+		c.net.SetLossRate(0.1)
+		c.net.SetDelay(5*time.Millisecond, 80*time.Millisecond)
 		first := c.host("n0").start()
 		for i := 1; i < size; i++ {
 			c.host(fmt.Sprintf("n%d", i)).start().join(first)
@@ -88,8 +88,8 @@ func TestTwoHundredNodesRotateInUnderFiveSeconds(t *testing.T) {
 	}
 	const size, rotations = 200, 5
 	inBubble(t, func(t *testing.T, c *cluster) {
-		c.net.Loss(0.05)
-		c.net.Delay(5*time.Millisecond, 80*time.Millisecond)
+		c.net.SetLossRate(0.05)
+		c.net.SetDelay(5*time.Millisecond, 80*time.Millisecond)
 		first := c.host("n0").start()
 		for i := 1; i < size; i++ {
 			c.host(fmt.Sprintf("n%d", i)).start().join(first)

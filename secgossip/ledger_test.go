@@ -92,7 +92,7 @@ func TestRotationGoesOnWithAnEpochLeftUnused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		for range 2 * keyring.MaxEpochs { // simulates a keeper that crashes repeatedly
-			if _, err := a.node.rotator.Begin("operator"); err != nil {
+			if _, err := a.node.rotator.BeginRotation("operator"); err != nil {
 				t.Fatal(err)
 			}
 		}

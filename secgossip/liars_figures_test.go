@@ -29,7 +29,7 @@ func TestFiftyMembersAndTheirLiars(t *testing.T) {
 // runWithLiars runs a cluster of fifty members, of which count send false reports.
 func (c *cluster) runWithLiars(count int) {
 	t := c.t
-	c.net.Delay(time.Millisecond, 5*time.Millisecond)
+	c.net.SetDelay(time.Millisecond, 5*time.Millisecond)
 	strangers := 0
 	c.net.Tap(func(d memnet.Datagram) {
 		if d.To.Addr() == outsideAddress {

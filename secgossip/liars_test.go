@@ -116,7 +116,7 @@ func TestOneAccuserCannotFailAMember(t *testing.T) {
 		log := c.captureLog()
 		all := c.startHosts(8)
 		liar, others := all[7], all[:7]
-		c.net.Loss(0.1)
+		c.net.SetLossRate(0.1)
 		for range 14 {
 			for _, to := range others {
 				for _, about := range others {

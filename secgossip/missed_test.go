@@ -270,7 +270,7 @@ func TestEventsThatWaitForRoomSurviveACrash(t *testing.T) {
 		time.Sleep(30 * time.Second) // until the node has saved its summary
 		b.crash()
 		b.start()
-		time.Sleep(2 * events.PayloadAge)
+		time.Sleep(2 * events.MinPayloadEvictionAge)
 		got := b.observations.names()
 		if slices.Sort(got); !slices.Equal(slices.Compact(got), want) {
 			t.Errorf("b got %d events, want %d", len(got), len(want))

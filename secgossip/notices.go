@@ -10,9 +10,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// notices holds the pending calls to the observer. Member events and epoch events have their own queue, so
+// observerQueue holds the pending calls to the observer. Member events and epoch events have their own queue, so
 // that a flood of user events can neither delay nor drop them.
-type notices struct {
+type observerQueue struct {
 	logger       *slog.Logger
 	events       chan func() // user events and queries; if full, events wait and queries are dropped
 	changes      chan func() // member events and epoch events
@@ -32,18 +32,18 @@ const (
 	noticeLogInterval = time.Minute
 )
 
-func newNotices(logger *slog.Logger) *notices {
-	return &notices{logger: logger, events: make(chan func(), maxEventNotices), changes: make(chan func(), maxChangeNotices)}
+func newNotices(logger *slog.Logger) *observerQueue {
+	return &observerQueue{logger: logger, events: make(chan func(), maxEventNotices), changes: make(chan func(), maxChangeNotices)}
 }
 
 // addChange queues a call about a member or an epoch. It never waits, because membership must not wait for the observer.
-func (n *notices) addChange(f func()) { n.add(n.changes, f) }
+func (n *observerQueue) addChange(f func()) { n.enqueueOrDrop(n.changes, f) }
 
 // addQuery queues a call about a query, after the user events that arrived earlier. It never waits.
-func (n *notices) addQuery(f func()) { n.add(n.events, f) }
+func (n *observerQueue) addQuery(f func()) { n.enqueueOrDrop(n.events, f) }
 
-// add queues a call. If the queue is full, it drops, counts and logs the call.
-func (n *notices) add(queue chan<- func(), f func()) {
+// enqueueOrDrop queues a call. If the queue is full, it drops, counts and logs the call.
+func (n *observerQueue) enqueueOrDrop(queue chan<- func(), f func()) {
 	select {
 	case queue <- f:
 		return
@@ -56,8 +56,8 @@ func (n *notices) add(queue chan<- func(), f func()) {
 	}
 }
 
-// run calls the observer until ctx ends.
-func (n *notices) run(ctx context.Context) {
+// callObserverLoop calls the observer until ctx ends.
+func (n *observerQueue) callObserverLoop(ctx context.Context) {
 	streams := pace.New(n.events)
 	for {
 		select {
@@ -77,7 +77,7 @@ func (n *notices) run(ctx context.Context) {
 }
 
 // runChanges calls the observer for all member events and epoch events that wait.
-func (n *notices) runChanges() {
+func (n *observerQueue) runChanges() {
 	for range len(n.changes) {
 		(<-n.changes)()
 	}
@@ -85,7 +85,7 @@ func (n *notices) runChanges() {
 
 // runRemaining makes the calls that are still queued at shutdown, because members do not send an accepted
 // event again.
-func (n *notices) runRemaining() {
+func (n *observerQueue) runRemaining() {
 	n.runChanges()
 	for range len(n.events) {
 		(<-n.events)()

@@ -55,7 +55,7 @@ func (n *Node) Probes(ctx context.Context) []Probe {
 	asking.Wait()
 	all[0] = Probe{Node: n.Name(), Ways: make(map[string]string)}
 	for _, p := range peers {
-		all[0].setWay(p, n.transport.PeerStatus(p).Route)
+		all[0].setRoute(p, n.transport.PeerStatus(p).Route)
 	}
 	return all
 }
@@ -78,12 +78,12 @@ func (n *Node) probeMember(ctx context.Context, member *guard.Peer, peers []*gua
 		answer.Endpoints = append(answer.Endpoints, probedEndpoint(at))
 	}
 	for i, way := range probed.Routes[:min(len(probed.Routes), len(about))] {
-		answer.setWay(about[i], way)
+		answer.setRoute(about[i], way)
 	}
 	return answer
 }
 
-func (p *Probe) setWay(to *guard.Peer, way wire.Route) {
+func (p *Probe) setRoute(to *guard.Peer, way wire.Route) {
 	// Reports cover only direct routes, so a forwarded route counts as "none".
 	if text := []string{wire.RouteUDP: "udp", wire.RouteTCP: "stream", wire.RouteNone: "none", wire.RouteForwarded: "none"}[way]; text != "" {
 		p.Ways[string(to.Name)] = text

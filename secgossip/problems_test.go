@@ -39,14 +39,14 @@ func TestEveryHostListsTheProblemsOfAll(t *testing.T) {
 		d.start().join(a)
 		a.awaitProblems("at the start", time.Minute)
 		found = []Problem{{What: "handler 0 cannot run", Next: "make it executable", Severity: SeverityWarning}}
-		b.node.files.WriteFailures.Note("some file", errors.New("no space left on device"))
+		b.node.files.WriteFailures.RecordResult("some file", errors.New("no space left on device"))
 		const disk = "files cannot be written: some file (no space left on device)"
 		a.awaitProblems("when b has problems", 10*time.Second, "b: "+disk, "b: handler 0 cannot run")
 		b.awaitProblems("at the same time", time.Second, disk, "handler 0 cannot run")
 		e := c.host("e").start().join(a)
 		e.awaitProblems("when it has joined", 40*time.Second, "b: "+disk, "b: handler 0 cannot run")
 		found = nil
-		b.node.files.WriteFailures.Note("some file", nil)
+		b.node.files.WriteFailures.RecordResult("some file", nil)
 		for _, h := range []*host{a, b, e} {
 			h.awaitProblems("when b is well", 10*time.Second)
 		}

@@ -46,16 +46,16 @@ func ProfileFor(addrs []netip.Addr) Profile {
 	return ProfileLAN
 }
 
-// sharedAddresses is the address range of carrier-grade NAT (RFC 6598).
-var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10")
+// carrierNATPrefix is the address range of carrier-grade NAT (RFC 6598).
+var carrierNATPrefix = netip.MustParsePrefix("100.64.0.0/10")
 
 func isPublic(a netip.Addr) bool {
-	return a.IsGlobalUnicast() && !a.IsPrivate() && !sharedAddresses.Contains(a)
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !carrierNATPrefix.Contains(a)
 }
 
-// memberlist returns the memberlist configuration of a profile. It disables memberlist's encryption,
+// memberlistConfig returns the memberlist configuration of a profile. It disables memberlist's encryption,
 // compression and label, because the transport encrypts and frames all traffic.
-func (p Profile) memberlist() *memberlist.Config {
+func (p Profile) memberlistConfig() *memberlist.Config {
 	var c *memberlist.Config
 	switch p {
 	case ProfileWAN:
@@ -76,13 +76,13 @@ func (p Profile) memberlist() *memberlist.Config {
 	c.Label = ""
 	// Each memberlist packet must fit in one datagram of the transport. memberlist adds its checksum on top
 	// of UDPBufferSize.
-	c.UDPBufferSize = wire.MaxGossipPacket - memberlistChecksum
+	c.UDPBufferSize = wire.MaxGossipPacket - memberlistHeaderSize
 	return c
 }
 
-// memberlistChecksum is the size of the header that memberlist's protocol 5 adds to a packet: a type byte and
+// memberlistHeaderSize is the size of the header that memberlist's protocol 5 adds to a packet: a type byte and
 // a CRC-32.
-const memberlistChecksum = 5
+const memberlistHeaderSize = 5
 
 // effectiveProfile returns the configured profile, or else the default profile for the node's addresses.
 func (c *Config) effectiveProfile() Profile {

@@ -100,7 +100,7 @@ func profileTable() []string {
 	} {
 		row := "| " + line.name + " |"
 		for _, p := range Profiles {
-			row += fmt.Sprintf(" %v |", line.value(p.memberlist()))
+			row += fmt.Sprintf(" %v |", line.value(p.memberlistConfig()))
 		}
 		rows = append(rows, row)
 	}

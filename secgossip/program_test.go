@@ -35,7 +35,7 @@ func TestNodeAnswersBuiltinQueriesWhileItsObserverIsBusy(t *testing.T) {
 		}
 		c.settle()
 		for name, payload := range map[string][]byte{
-			rpcauth.OutcomeQuery: outcome.Question(make([]outcome.ID, 1)), rpcauth.RootQuery: nil, rpcauth.RunsQuery: nil, rpcauth.ValueQuery: []byte("deploy"),
+			rpcauth.OutcomeQuery: outcome.EncodeQuestion(make([]outcome.ID, 1)), rpcauth.RootQuery: nil, rpcauth.RunsQuery: nil, rpcauth.ValueQuery: []byte("deploy"),
 		} {
 			got := ops.ask(a, name, func(r *rpcauth.QueryRequest) { r.Payload = payload })
 			if len(got.answers) != 2 || strings.Contains(got.String(), "0.42") {

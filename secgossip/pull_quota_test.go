@@ -13,7 +13,7 @@ func TestUnavailablePayloadsOfOneClientDelayNoOtherClient(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		flood, other := c.client("flood", "event:*"), c.client("other", "event:*")
-		c.net.Delay(100*time.Millisecond, 100*time.Millisecond) // the flood's pulls would take minutes
+		c.net.SetDelay(100*time.Millisecond, 100*time.Millisecond) // the flood's pulls would take minutes
 		for i := range uint32(events.MaxPulls) {
 			raw := a.signAsOrigin(1+i, flood.sign("deploy", string(testPayload(int(i), 600))))
 			if got, want := b.injectEvent(raw), i < events.MaxPullsPerClient; got != want {

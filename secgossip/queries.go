@@ -108,7 +108,7 @@ func (n *Node) FailQuery(id QueryID, how string) error {
 	if n.isClosed() {
 		return ErrClosed
 	}
-	return n.queries.Fail(id, how)
+	return n.queries.SendFailureReply(id, how)
 }
 
 // DelayQuery replies that the handler of a query is still running or, if busy is true, is busy with earlier
@@ -117,7 +117,7 @@ func (n *Node) DelayQuery(id QueryID, busy bool) error {
 	if n.isClosed() {
 		return ErrClosed
 	}
-	return n.queries.Delay(id, busy)
+	return n.queries.SendDelayReply(id, busy)
 }
 
 // OpenQuery returns a query that this node may still answer. The error is ErrNoQuery.
@@ -125,7 +125,7 @@ func (n *Node) OpenQuery(id QueryID) (Query, error) {
 	if n.isClosed() {
 		return Query{}, ErrClosed
 	}
-	return n.queries.Open(id)
+	return n.queries.FindOpenQuery(id)
 }
 
 // QueryTimeout returns the default time that a query waits for replies. As in Serf, it grows with the size of

@@ -309,7 +309,7 @@ func TestAReplyAfterTheDeadlineIsCountedAsLate(t *testing.T) {
 		a, b, d := c.startThree()
 		answerQueries(answerWithName, a, b)
 		d.observations.answer = func(q Query) {
-			c.net.Delay(100*time.Millisecond, 100*time.Millisecond)
+			c.net.SetDelay(100*time.Millisecond, 100*time.Millisecond)
 			time.AfterFunc(time.Until(q.Deadline)-10*time.Millisecond, func() { d.node.Answer(q.ID, []byte("late")) })
 		}
 		got := c.client("memo", "query:*").ask(a, "load", nil)

@@ -30,7 +30,7 @@ func (c *client) follow(at *host, raw []byte, limit time.Duration) (targets, con
 func TestFollowReportsTheNodesThatHaveAnEvent(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
-		c.net.Loss(0.3)
+		c.net.SetLossRate(0.3)
 		client := c.client("memo", "event:*")
 		large := testPayload(1, 200_000)
 		for _, test := range []struct {
@@ -136,15 +136,15 @@ func TestReceiptsHaveBounds(t *testing.T) {
 		}
 		c.settle()
 		sent := b.node.transport.Counters()["packets_sent"]
-		for i := range 4 * events.MaxReceipts {
+		for i := range 4 * events.MaxReceiptsPerSecond {
 			if i%32 == 0 {
 				time.Sleep(time.Millisecond) // do not overflow the socket's queue
 			}
 			_ = a.node.transport.Send(a.node.roster.Get("b"), wire.PacketReceiptRequest, wire.Receipt{Event: event.Key()}.Append(nil))
 		}
 		time.Sleep(100 * time.Millisecond)
-		if n := b.node.transport.Counters()["packets_sent"] - sent; n > events.MaxReceipts+20 || b.node.events.Counters()["receipts_dropped"] == 0 {
-			t.Errorf("b sent %d packets and dropped %d questions, want %d at most", n, b.node.events.Counters()["receipts_dropped"], events.MaxReceipts)
+		if n := b.node.transport.Counters()["packets_sent"] - sent; n > events.MaxReceiptsPerSecond+20 || b.node.events.Counters()["receipts_dropped"] == 0 {
+			t.Errorf("b sent %d packets and dropped %d questions, want %d at most", n, b.node.events.Counters()["receipts_dropped"], events.MaxReceiptsPerSecond)
 		}
 		other := c.client("other", "event:*")
 		if _, _, _, err := other.follow(a, raw, time.Second); !errors.Is(err, ErrNotYours) {

@@ -246,7 +246,7 @@ func TestOldEvictionsMakeRoomForANewEviction(t *testing.T) {
 			orders = append(orders, RevocationRequest{Verb: VerbEvict, Name: fmt.Sprint("unused-", i)})
 		}
 		for i, order := range append(orders, RevocationRequest{Verb: VerbEvict, Name: "d"}, RevocationRequest{Verb: VerbEvict, Name: "last", Client: true}) {
-			must(a.node.rotator.Enact(order, time.Now().Add(time.Duration(i)*time.Millisecond)))(t)
+			must(a.node.rotator.EnactRevocation(order, time.Now().Add(time.Duration(i)*time.Millisecond)))(t)
 		}
 		var got []string
 		for _, one := range a.node.Revocations() {

@@ -34,8 +34,8 @@ func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, er
 			problems = append(problems, err)
 		}
 	}
-	if n.hasExpired() {
-		return n.askToReturn(ctx, request)
+	if n.hasCertificateExpired() {
+		return n.renewAsNonMember(ctx, request)
 	}
 	var keepers []*guard.Peer
 	for _, p := range n.members.Peers() {
@@ -54,20 +54,20 @@ func (n *Node) AskKeeper(ctx context.Context, request []byte) (answer []byte, er
 		problems = append(problems, err)
 	}
 	if len(keepers) == 0 && n.config.Trust.IssuerRevoked(n.health.OwnCredential()) {
-		return n.askToReturn(ctx, request) // members may reject this node, because its issuer is revoked
+		return n.renewAsNonMember(ctx, request) // members may reject this node, because its issuer is revoked
 	}
 	return nil, errors.Join(problems...)
 }
 
-// askToReturn calls AskToReturn with the addresses of the nodes in the roster.
-func (n *Node) askToReturn(ctx context.Context, request []byte) ([]byte, error) {
+// renewAsNonMember calls AskToReturn with the addresses of the nodes in the roster.
+func (n *Node) renewAsNonMember(ctx context.Context, request []byte) ([]byte, error) {
 	var nodes []wire.Record
 	for _, p := range n.roster.ValidPeers() {
 		if p.Name != n.config.Identity.Name {
 			nodes = append(nodes, p.Record)
 		}
 	}
-	return AskToReturn(ctx, n.config, returnAddresses(nodes, n.config.Trust), request)
+	return AskToReturn(ctx, n.config, pickRenewalAddresses(nodes, n.config.Trust), request)
 }
 
 // issuerEnd returns the expiry time of the CA that signed a keeper's credential, rounded down to 30 days.
@@ -76,8 +76,8 @@ func (n *Node) issuerEnd(p *guard.Peer) time.Time {
 	return n.config.Trust.SignerEnd(p.Credential).Truncate(30 * 24 * time.Hour)
 }
 
-// hasExpired reports whether the certificate of this node has expired, so that members reject it.
-func (n *Node) hasExpired() bool {
+// hasCertificateExpired reports whether the certificate of this node has expired, so that members reject it.
+func (n *Node) hasCertificateExpired() bool {
 	own := n.health.OwnCredential()
 	return errors.Is(pki.CheckTime(own.NotBefore, own.NotAfter, n.config.now()), pki.ErrExpired)
 }
@@ -111,12 +111,12 @@ func AskToReturn(ctx context.Context, config Config, addresses []string, request
 	return nil, errors.Join(problems...)
 }
 
-// maxReturnAddresses is the maximum number of addresses that an expired node tries in one attempt.
-const maxReturnAddresses = 8
+// maxRenewalAddresses is the maximum number of addresses that an expired node tries in one attempt.
+const maxRenewalAddresses = 8
 
-// returnAddresses returns up to maxReturnAddresses random addresses at which an expired node can request a
+// pickRenewalAddresses returns up to maxRenewalAddresses random addresses at which an expired node can request a
 // certificate. Keepers come first, because they need not forward the request.
-func returnAddresses(nodes []wire.Record, trust *pki.Trust) []string {
+func pickRenewalAddresses(nodes []wire.Record, trust *pki.Trust) []string {
 	var keepers, others []string
 	for _, r := range nodes {
 		to := &others
@@ -130,7 +130,7 @@ func returnAddresses(nodes []wire.Record, trust *pki.Trust) []string {
 	shuffle(keepers)
 	shuffle(others)
 	all := append(keepers, others...)
-	return all[:min(len(all), maxReturnAddresses)]
+	return all[:min(len(all), maxRenewalAddresses)]
 }
 
 func shuffle[T any](all []T) {
@@ -142,7 +142,7 @@ const forwardRenewalTimeout = 8 * time.Second
 
 // forwardRenewal forwards the renewal request of an expired node to a keeper.
 func (n *Node) forwardRenewal(request []byte) ([]byte, error) {
-	if n.hasExpired() && (n.config.Renew == nil || !n.health.OwnCredential().HasRole(pki.RoleKeeper)) {
+	if n.hasCertificateExpired() && (n.config.Renew == nil || !n.health.OwnCredential().HasRole(pki.RoleKeeper)) {
 		return nil, pki.ErrExpired // this node cannot reach a keeper as a member either
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, forwardRenewalTimeout)

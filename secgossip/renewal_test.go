@@ -126,7 +126,7 @@ func TestHostsOutliveTheirCertificates(t *testing.T) {
 		away.Ask = func(ctx context.Context, request []byte) ([]byte, error) {
 			return AskToReturn(ctx, config, []string{b.h.addr.String()}, request)
 		}
-		if !away.Retry(t.Context()) {
+		if !away.RenewWithRetries(t.Context()) {
 			t.Fatal("it gets no certificate")
 		}
 		config.Keyring.Keyring().Destroy()

@@ -24,7 +24,7 @@ func TestPacketsAloneRepairALostEvent(t *testing.T) {
 		c.settle()
 
 		isBlocked.Store(true)
-		c.net.Loss(1)
+		c.net.SetLossRate(1)
 		if err := c.client("memo", "event:*").fire(a, "deploy", "v1"); err != nil {
 			t.Fatal(err)
 		}
@@ -32,7 +32,7 @@ func TestPacketsAloneRepairALostEvent(t *testing.T) {
 		if got := b.observations.names(); len(got) > 0 {
 			t.Fatalf("b got %q while all packets were lost, want nothing", got)
 		}
-		c.net.Loss(0)
+		c.net.SetLossRate(0)
 		time.Sleep(5 * time.Second)
 		if got, want := b.observations.names(), []string{"deploy:v1"}; !slices.Equal(got, want) {
 			t.Errorf("b got %q, want %q", got, want)

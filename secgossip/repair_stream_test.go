@@ -63,7 +63,7 @@ func TestMemberIsAskedAgainOnlyIfItSentNewEvents(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		client := c.client("memo", "event:*")
-		time.Sleep(members.FreshFor + time.Second) // until new nodes stop their frequent syncs
+		time.Sleep(members.StartupSyncPeriod + time.Second) // until new nodes stop their frequent syncs
 		lie := b.node.events.Summary()
 		lie.Entries = append(lie.Entries, wire.SummaryEntry{Origin: wire.Origin{Node: lie.LastOrigin}, NextSequence: 1 << 20})
 		bring := func(items ...[]byte) uint64 {

@@ -16,17 +16,17 @@ func TestEventThatNoDatagramBroughtIsRepaired(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		client := c.client("memo", "event:*")
-		c.net.Loss(1)
+		c.net.SetLossRate(1)
 		for i := range 3 {
 			if err := client.fire(a, "deploy", fmt.Sprint(i)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		time.Sleep(1500 * time.Millisecond)
-		if n := a.node.events.QueueLen(); n > 0 {
+		if n := a.node.events.LongestSendQueueLen(); n > 0 {
 			t.Fatalf("%d events are still gossiped: nothing is lost yet", n)
 		}
-		c.net.Loss(0)
+		c.net.SetLossRate(0)
 		time.Sleep(10 * time.Second)
 		for _, h := range []*host{b, d} {
 			if got, want := h.observations.names(), []string{"deploy:0", "deploy:1", "deploy:2"}; !slices.Equal(got, want) {
@@ -114,7 +114,7 @@ func TestClientWaitsForGossipBeforeAnythingIsLost(t *testing.T) {
 				t.Fatal(err)
 			}
 			want = append(want, fmt.Sprintf("tick:%d", i))
-			most = max(most, a.node.events.QueueLen())
+			most = max(most, a.node.events.LongestSendQueueLen())
 		}
 		if most > gossip.MaxQueued/2 || time.Since(begin) < gossip.BurstPause {
 			t.Errorf("%d events were queued after %v, want at most %d and the client to wait", most, time.Since(begin), gossip.MaxQueued/2)

@@ -42,7 +42,7 @@ func (c *cluster) issuedBy(authority *pki.Authority, h *host, roles ...pki.Role)
 
 // revocationSum returns the digest of all revocations that a node knows.
 func (h *host) revocationSum() [wire.RevocationsDigestSize]byte {
-	sum, _ := h.node.revocations.Sum()
+	sum, _ := h.node.revocations.Checksum()
 	return sum
 }
 
@@ -107,7 +107,7 @@ func TestRevocationOutlivesARestartWithoutItsKeepersIssuer(t *testing.T) {
 			x.wantRefusedAt("after a restart", h)
 		}
 		b.join(a)
-		time.Sleep(2 * epochs.KeepEvery)
+		time.Sleep(2 * epochs.KeeperCheckInterval)
 		x.wantRefusedAt("when they met", b)
 		d := c.host("d").start().join(b)
 		x.wantRefusedAt("a newcomer was told", d)
@@ -128,10 +128,10 @@ func TestRevocationOutlivesItsKeepersIssuer(t *testing.T) {
 		c.settle()
 		k.stop()
 		now := time.Now().Add(pki.IssuerLife - 20*24*time.Hour)
-		if got := len(a.node.revocations.ToSignAgain(now, now.Add(pki.RootLife))); got != 1 {
+		if got := len(a.node.revocations.ListNeedingNewSignature(now, now.Add(pki.RootLife))); got != 1 {
 			t.Errorf("%d are to be signed again 20 days before the issuer's end, want 1", got)
 		}
-		if got := len(a.node.revocations.ToSignAgain(time.Now(), now.Add(pki.RootLife))); got != 0 {
+		if got := len(a.node.revocations.ListNeedingNewSignature(time.Now(), now.Add(pki.RootLife))); got != 0 {
 			t.Errorf("%d are to be signed again at once, want none", got)
 		}
 	})
@@ -187,7 +187,7 @@ func TestEvictionIsNeverEarlierThanTheOneBefore(t *testing.T) {
 		c.settle()
 		ahead := evictionOf(x, 60_000)
 		a.node.revocations.Learn(c.signRevocation(k, ahead))
-		said := must(a.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: "x"}, time.Now()))(t)
+		said := must(a.node.rotator.EnactRevocation(RevocationRequest{Verb: VerbEvict, Name: "x"}, time.Now()))(t)
 		if !said[0].IssuedAt.After(ahead.IssuedAt) || said[0].IssuedBefore.Before(ahead.IssuedBefore.Truncate(time.Millisecond)) {
 			t.Errorf("got %+v, want it after %+v", said[0].Revocation, ahead)
 		}

@@ -107,7 +107,7 @@ func (k *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revoc
 	defer agreement.Destroy()
 	name := pki.Name(epochs.RootKeeper)
 	if slices.ContainsFunc(all, func(r wire.Revocation) bool { return r.Name == string(name) }) {
-		name = epochs.OtherRootKeeper // a keeper cannot revoke its own name
+		name = epochs.FallbackRootKeeperName // a keeper cannot revoke its own name
 	}
 	life := pki.MinLife
 	for i := range all {

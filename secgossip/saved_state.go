@@ -119,7 +119,7 @@ func (k *SavedState) Nodes() (names []string) {
 }
 
 // Addresses returns some addresses of known nodes for AskToReturn, keepers first.
-func (k *SavedState) Addresses() []string { return returnAddresses(k.nodes, k.trust) }
+func (k *SavedState) Addresses() []string { return pickRenewalAddresses(k.nodes, k.trust) }
 
 // Ban returns the ban of a name, or false if the name is not banned.
 func (k *SavedState) Ban(kind pki.Kind, name pki.Name) (Revocation, bool) {

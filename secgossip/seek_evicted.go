@@ -34,7 +34,7 @@ func (n *Node) seekEvicted(ctx context.Context) {
 			return one.Name == n.config.Identity.Name || isKnown || !isEvicted && n.isRevokedNow(one)
 		})
 		for _, i := range rand.Perm(len(lost))[:min(len(lost), seekBatchSize)] {
-			_ = n.detector.Reach(lost[i].Address.String()) // a later round tries again
+			_ = n.detector.PushPull(lost[i].Address.String()) // a later round tries again
 		}
 	}
 }

@@ -56,7 +56,7 @@ func TestBackgroundWorkOfAKeeperDoesNotBlockTheOperator(t *testing.T) {
 		}
 		c.rotate(a)
 		time.Sleep(epochs.UnfinishedAfter)
-		c.net.Delay(200*time.Millisecond, 200*time.Millisecond) // makes each check take a while
+		c.net.SetDelay(200*time.Millisecond, 200*time.Millisecond) // makes each check take a while
 		for range 60 {
 			if _, err := a.node.Use(t.Context(), 1, ignoreProgress); !errors.Is(err, ErrStep) {
 				t.Errorf("got %v, want ErrStep", err)

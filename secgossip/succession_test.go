@@ -77,7 +77,7 @@ func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
 				t.Fatalf("%s has not learned the new root key, or already rejects the old one", h.name)
 			}
 		}
-		time.Sleep(3 * epochs.KeepEvery) // the first epoch depends only on the old root key
+		time.Sleep(3 * epochs.KeeperCheckInterval) // the first epoch depends only on the old root key
 		if a.node.ledger.State().PrimaryEpoch == 1 {
 			t.Error("epoch 1 is still in use, although new members would reject its keeper")
 		}

@@ -66,7 +66,7 @@ func TestEvictedNodesEpochGoesOutOfUseThoughAKeeperCannotWrite(t *testing.T) {
 		}
 		c.settle()
 		disk.fill()
-		must(b.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: "d"}, time.Now()))(t)
+		must(b.node.rotator.EnactRevocation(RevocationRequest{Verb: VerbEvict, Name: "d"}, time.Now()))(t)
 		time.Sleep(time.Second)
 		b.crash()
 		time.Sleep(epochs.TakeoverDelay + time.Minute)
@@ -90,7 +90,7 @@ func TestKeepersThatActAtOnceComeToOneEpoch(t *testing.T) {
 			b.start().join(a)
 			d.start().join(a)
 			disk.fill()
-			time.Sleep(DefaultRotateEvery + epochs.TakeoverDelay - epochs.KeepEvery)
+			time.Sleep(DefaultRotateEvery + epochs.TakeoverDelay - epochs.KeeperCheckInterval)
 			for range 20_000 {
 				if b.epochs() != "1*" {
 					break
@@ -152,11 +152,11 @@ func TestRevocationsAreSignedAgainByAKeeperThatCanWrite(t *testing.T) {
 		}
 		c.settle()
 		k.revoke(VerbEvict, "x")
-		must(a.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: "k"}, time.Now()))(t)
+		must(a.node.rotator.EnactRevocation(RevocationRequest{Verb: VerbEvict, Name: "k"}, time.Now()))(t)
 		if err := os.Rename(a.state, a.state+".gone"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(epochs.TakeoverDelay - epochs.KeepEvery)
+		time.Sleep(epochs.TakeoverDelay - epochs.KeeperCheckInterval)
 		if got := len(lines(log, "level=ERROR", "cannot sign revocations again")); got != 1 {
 			t.Errorf("in a minute it is logged %d times that revocations cannot be signed again, want once", got)
 		}

@@ -255,7 +255,7 @@ func (w *theftWorld) evict(at, whom *actor, isAttacker bool) {
 	if w.authorize(at, isAttacker) == nil || w.verifyAt(at, whom) == nil {
 		return
 	}
-	said, err := at.host.node.rotator.Enact(RevocationRequest{Verb: VerbEvict, Name: string(whom.name), Key: [32]byte(whom.publicKey())}, time.Now())
+	said, err := at.host.node.rotator.EnactRevocation(RevocationRequest{Verb: VerbEvict, Name: string(whom.name), Key: [32]byte(whom.publicKey())}, time.Now())
 	if err != nil {
 		return
 	}
@@ -305,7 +305,7 @@ func (w *theftWorld) makeKey(at *actor) {
 	if len(w.keys) == 2 { // a keyring holds four keys
 		return
 	}
-	if said, err := at.host.node.rotator.Begin("operator"); err == nil {
+	if said, err := at.host.node.rotator.BeginRotation("operator"); err == nil {
 		w.keys = append(w.keys, keyFact{request: wire.SecretRequest{Number: said.Number, Commitment: said.Commitment}, lists: w.listsOf(at)})
 	}
 }

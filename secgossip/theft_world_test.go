@@ -89,7 +89,7 @@ func (g gatedHost) Dial(ctx context.Context, to netip.AddrPort) (net.Conn, error
 // newTheftWorld starts the honest hosts. Then the attacker signs its nodes with the issuing key of S.
 func newTheftWorld(c *cluster) *theftWorld {
 	w := &theftWorld{cluster: c, rootKeys: []*keyring.SigningKey{c.root.Signer().(*keyring.SigningKey)}, operator: c.trust()}
-	c.net.Loss(1)
+	c.net.SetLossRate(1)
 	for i, name := range actorNames {
 		a := &actor{id: 1 << i, name: pki.Name(name)}
 		if w.actors[i] = a; a.id&oldActors != 0 {

@@ -63,7 +63,7 @@ func exportValue(v *values.Value, trust *pki.Trust) Value {
 
 // Values returns the values that this node stores, ordered by name. It omits names that were unset.
 func (n *Node) Values() (all []Value) {
-	for _, v := range n.listSetValues() {
+	for _, v := range n.listNonEmptyValues() {
 		all = append(all, exportValue(v, n.config.Trust))
 	}
 	return all
@@ -77,7 +77,7 @@ func (n *Node) Value(name string) (Value, bool) {
 	return Value{}, false
 }
 
-func (n *Node) listSetValues() []*values.Value {
+func (n *Node) listNonEmptyValues() []*values.Value {
 	return slices.DeleteFunc(n.valueStore.List(), func(v *values.Value) bool { return !v.IsSet() })
 }
 
@@ -139,7 +139,7 @@ func (n *Node) exportValueResult(r values.Result) ValueResult {
 
 // SignedValues returns the values for another process, which calls VerifyValue. Each signed value is followed by the
 // credential of its keeper.
-func (n *Node) SignedValues() [][]byte { return values.Items(n.listSetValues()...) }
+func (n *Node) SignedValues() [][]byte { return values.EncodeItems(n.listNonEmptyValues()...) }
 
 // VerifyValue verifies one value of Node.SignedValues with the credential that follows it. If the value is well-formed
 // and does not verify, the result contains only its name and id.

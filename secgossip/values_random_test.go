@@ -241,14 +241,14 @@ func (w *deployWorld) work(h *deployHost) {
 		if w.rng.Float64() >= h.failRate {
 			failure, h.disk.completedRelease = "", h.disk.startedRelease
 		}
-		h.tracker.End(identify(*h.run), h.run.Text, failure, time.Now())
+		h.tracker.EndRun(identify(*h.run), h.run.Text, failure, time.Now())
 		h.run, h.disk.records = nil, h.tracker.Records()
 	}
 	v, isSet := h.node.Value("deploy")
 	if !isSet || !h.node.HasCurrentValues() {
 		return
 	}
-	if isDue, _ := h.tracker.Claim(identify(v), time.Now()); !isDue {
+	if isDue, _ := h.tracker.ClaimRun(identify(v), time.Now()); !isDue {
 		return
 	}
 	release := must(strconv.Atoi(string(v.Text)))(w.t)
@@ -268,7 +268,7 @@ func (w *deployWorld) checkEnd() {
 		}
 		w.setCutOff(h, false)
 		h.hasHandler, h.failRate = true, 0
-		h.tracker.EndPauses() // like the reload that follows a repair
+		h.tracker.CancelBackoff() // like the reload that follows a repair
 	}
 	w.pass(3 * time.Minute)
 	for _, h := range w.hosts {

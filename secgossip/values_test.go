@@ -230,7 +230,7 @@ func TestUnsetNamesDoNotCountTowardsTheLimit(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		alice := c.client("alice", "event:*")
-		for i := range values.MaxSet {
+		for i := range values.MaxNamesWithText {
 			alice.setValue(a, fmt.Sprint("name-", i), "x")
 		}
 		if _, err := alice.trySet(a, "another", "x", 0); !errors.Is(err, values.ErrFull) || !errors.Is(err, ErrValueNotSet) {
@@ -238,8 +238,8 @@ func TestUnsetNamesDoNotCountTowardsTheLimit(t *testing.T) {
 		}
 		alice.setValue(a, "name-0", "")
 		alice.setValue(a, "another", "x")
-		if got := len(a.node.Values()); got != values.MaxSet {
-			t.Errorf("%d names have a value, want %d", got, values.MaxSet)
+		if got := len(a.node.Values()); got != values.MaxNamesWithText {
+			t.Errorf("%d names have a value, want %d", got, values.MaxNamesWithText)
 		}
 	})
 }

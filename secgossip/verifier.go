@@ -68,8 +68,8 @@ func (v clientVerifier) VerifyEvent(raw []byte, now time.Time) (Event, error) {
 	return event, nil
 }
 
-// verifyExpired verifies an event as of the time at which it was signed.
-func (c *Config) verifyExpired(raw []byte) (Event, error) {
+// verifyAtSigningTime verifies an event as of the time at which it was signed.
+func (c *Config) verifyAtSigningTime(raw []byte) (Event, error) {
 	issued, err := rpcauth.EventIssued(raw)
 	if err != nil {
 		return Event{}, err

@@ -43,7 +43,7 @@ func TestEpochIsRotatedByTheVolumeOfAllMembers(t *testing.T) {
 func TestOnlyMembersWithoutARecentSyncAreAsked(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
-		time.Sleep(members.FreshFor) // until new nodes stop their frequent syncs
+		time.Sleep(members.StartupSyncPeriod) // until new nodes stop their frequent syncs
 		heard := func(h *host) time.Time {
 			return a.node.transport.PeerStatus(a.node.roster.Get(h.identity.Name)).StateTime
 		}

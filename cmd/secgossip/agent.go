@@ -36,7 +36,7 @@ func newAgentCmd(e *env) *cobra.Command {
 				badFile = &home.Problem{Err: badFile, Next: hint}
 			}
 			e.warnOfCopies(file)
-			doubts := errors.Join(file.CheckNames(), inFile.CheckFilters())
+			doubts := errors.Join(file.CheckMisnamedFiles(), inFile.CheckFilters())
 			if !check && doubts != nil { // only warn, because earlier releases accepted these settings
 				e.warn(doubts.Error())
 				doubts = nil
@@ -48,7 +48,7 @@ func newAgentCmd(e *env) *cobra.Command {
 			// Report all mistakes at once, so that the user can fix them in one pass.
 			mistakes := errors.Join(badFile, doubts, badTags, badTheirs, badValues)
 			if check && (badFile == nil || isPartial) {
-				_, ignored := all.WithFolder(settings.ListFolder(at))
+				_, ignored := all.WithFolderHandlers(settings.ListFolder(at))
 				for _, warning := range ignored {
 					e.warn(warning)
 				}
@@ -119,7 +119,7 @@ func (e *env) settingsOfFlags(flags *pflag.FlagSet) (values settings.Values, err
 
 // warnOfCopies prints a warning for each settings file that is not read because its name looks like a backup copy.
 func (e *env) warnOfCopies(files *settings.Files) {
-	for _, path := range files.ListCopies() {
+	for _, path := range files.ListIgnoredCopies() {
 		e.warn(safeText(path) + " is not read, because its name looks like a backup copy")
 	}
 }

@@ -160,7 +160,7 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 				}
 			}
 			slices.Sort(view.Witnesses)
-			if broken := audit.Check(hashes, head.Number, witnessed); broken != nil {
+			if broken := audit.CompareWithWitnesses(hashes, head.Number, witnessed); broken != nil {
 				return brokenAudit(broken)
 			}
 			if err := e.printResult(view, func(w io.Writer) {

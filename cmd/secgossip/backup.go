@@ -28,7 +28,7 @@ func newBackupCmd(e *env) *cobra.Command {
 			if _, err := os.Lstat(out); out != "-" && err == nil {
 				return &home.Problem{Err: fmt.Errorf("%s: %w", out, os.ErrExist), Next: "a backup is never overwritten: name another file"}
 			}
-			order := home.BackupOrder{WorkFactor: e.workFactor}
+			order := home.BackupOptions{WorkFactor: e.workFactor}
 			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
@@ -37,7 +37,7 @@ func newBackupCmd(e *env) *cobra.Command {
 			if at.HasRoot() {
 				order.Passphrase, err = e.passphrase(ctx, passphraseFile, "Passphrase of the root key: ")
 			} else {
-				order.Passphrase, err = e.newPassphrase(ctx, passphraseFile, "Passphrase for the backup: ")
+				order.Passphrase, err = e.readNewPassphrase(ctx, passphraseFile, "Passphrase for the backup: ")
 			}
 			if err != nil {
 				return err
@@ -84,7 +84,7 @@ func newRestoreCmd(e *env) *cobra.Command {
 					return err // fail before the passphrase prompt
 				}
 			}
-			order := home.RestoreOrder{Source: e.stdin}
+			order := home.RestoreOptions{Source: e.stdin}
 			if args[0] != "-" {
 				file, err := os.Open(args[0])
 				if err != nil {
@@ -114,7 +114,7 @@ func newRestoreCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreOrder) error {
+func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreOptions) error {
 	restored, err := at.Restore(ctx, order, time.Now())
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 	}))
 }
 
-func (e *env) restoreRoot(ctx context.Context, at home.Home, order home.RestoreOrder) error {
+func (e *env) restoreRoot(ctx context.Context, at home.Home, order home.RestoreOptions) error {
 	release, err := at.LockRoot(ctx)
 	if err != nil {
 		return err

@@ -70,7 +70,7 @@ func (e *env) completeBannedNames() completer {
 		if len(args) > 0 {
 			return nil
 		}
-		e.askForNames(func(ctx context.Context, s *session) error {
+		e.callForCompletion(func(ctx context.Context, s *session) error {
 			answer, err := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
 			names = namesWhere(answer.GetRevocations(), func(r *secgossipv1.Revocation) (string, bool) { return r.GetName(), r.GetVerb() == "ban" })
 			return err
@@ -80,7 +80,7 @@ func (e *env) completeBannedNames() completer {
 }
 
 func (e *env) listMemberNames(statuses ...string) (names []string) {
-	e.askForNames(func(ctx context.Context, s *session) error {
+	e.callForCompletion(func(ctx context.Context, s *session) error {
 		names = namesWhere(s.fetchMembers(ctx), func(m *secgossipv1.Member) (string, bool) {
 			return m.GetName() + "\tnode, " + m.GetStatus(), len(statuses) == 0 || slices.Contains(statuses, m.GetStatus())
 		})
@@ -107,9 +107,9 @@ func (e *env) listClientNames() (names []string) {
 	return names
 }
 
-// askForNames calls the agent for shell completion. It ignores errors, so that the shell just offers no
+// callForCompletion calls the agent for shell completion. It ignores errors, so that the shell just offers no
 // names.
-func (e *env) askForNames(f func(ctx context.Context, s *session) error) {
+func (e *env) callForCompletion(f func(ctx context.Context, s *session) error) {
 	e.timeout = completionTimeout
 	_ = e.callWith(context.Background(), e.connectWithSocket, f)
 }

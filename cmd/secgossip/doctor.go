@@ -95,7 +95,7 @@ func (e *env) examine(ctx context.Context) (doctorView, error) {
 	}
 	view.Home = string(at)
 	if !at.HasClientAlone() {
-		found, notes := doctor.Host(ctx, at, time.Now())
+		found, notes := doctor.CheckHost(ctx, at, time.Now())
 		view.Findings, view.Notes = append(view.Findings, found...), append(view.Notes, notes...)
 	}
 	e.examineCluster(ctx, at, &view)
@@ -130,8 +130,8 @@ func (e *env) hasInstalledHomeOnly(at home.Home) bool {
 	return err == nil
 }
 
-// causeOf returns the likely reason why a call to the agent failed with err.
-func causeOf(err error) string {
+// guessFailureCause returns the likely reason why a call to the agent failed with err.
+func guessFailureCause(err error) string {
 	if errors.Is(err, pki.ErrRevoked) {
 		return "the host at this address was evicted"
 	}
@@ -164,11 +164,11 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 		case view.Agent == "stopped":
 			view.Findings = append(view.Findings, doctor.StoppedFinding(at, len(view.Findings) > 0))
 		default:
-			view.Findings = append(view.Findings, doctor.NoAnswerFinding(at, causeOf(err), err))
+			view.Findings = append(view.Findings, doctor.NoAnswerFinding(at, guessFailureCause(err), err))
 		}
 		return
 	}
-	e.warnOfClient(s, &health)
+	e.addClientExpiryWarning(s, &health)
 	view.hasOnlySilentNodes = len(view.Findings) == 0
 	if health.Members["alive"] > 1 { // the members have compared their clocks
 		view.Notes = slices.DeleteFunc(view.Notes, func(f doctor.Finding) bool { return f.Check == doctor.Clock })

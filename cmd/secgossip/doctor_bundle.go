@@ -16,7 +16,7 @@ func (e *env) writeBundle(ctx context.Context, path string, view doctorView) err
 	b := &doctor.Bundle{CreatedAt: time.Now().UTC().Format(time.RFC3339), Release: release(), System: doctor.System(), Findings: view}
 	b.AddHome(at)
 	if view.Agent == "running" {
-		if err := e.addAgent(ctx, at, b); err != nil {
+		if err := e.addAgentToBundle(ctx, at, b); err != nil {
 			e.warn("cannot add the agent's data to the bundle: " + err.Error())
 		}
 	}
@@ -34,8 +34,8 @@ func (e *env) writeBundle(ctx context.Context, path string, view doctorView) err
 	return nil
 }
 
-// addAgent adds the agent's statistics and member list to the bundle, without tags.
-func (e *env) addAgent(ctx context.Context, at home.Home, b *doctor.Bundle) error {
+// addAgentToBundle adds the agent's statistics and member list to the bundle, without tags.
+func (e *env) addAgentToBundle(ctx context.Context, at home.Home, b *doctor.Bundle) error {
 	s, err := e.connectToExamine(at)
 	if err != nil {
 		return err

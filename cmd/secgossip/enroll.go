@@ -43,7 +43,7 @@ func newEnrollCmd(e *env) *cobra.Command {
 			}
 			e.recordChange("%s %s was enrolled in %s", who.Kind, who.Name, at)
 			if who.Kind == pki.KindNode {
-				if err := agent.startService(cmd.Context()); err != nil {
+				if err := agent.prepareAndStartService(cmd.Context()); err != nil {
 					return err
 				}
 			}
@@ -63,12 +63,12 @@ func newEnrollCmd(e *env) *cobra.Command {
 
 // enrollHome reads an invitation, requests a certificate from the keeper, and creates the home. It returns
 // the new identity.
-func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.FirstConfig, node string) (who pki.Identity, err error) {
+func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.InitialConfig, node string) (who pki.Identity, err error) {
 	if err := at.CheckEnroll(); err != nil {
 		return who, err // fail before the prompt for the invitation
 	}
 	clientAlone := at.HasNodeAlone()
-	invitation, err := waitFor(ctx, e.readInvitation)
+	invitation, err := readUntilCanceled(ctx, e.readInvitation)
 	if errors.Is(err, enroll.ErrInvitation) {
 		return who, &home.Problem{Err: err, Next: "nothing was changed; paste the whole line that `keeper: secgossip invite NAME` prints on a keeper"}
 	}
@@ -78,7 +78,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.First
 	if err != nil {
 		return who, err
 	}
-	name, err := nameFor(invitation, node)
+	name, err := chooseNodeName(invitation, node)
 	if err != nil {
 		return who, err
 	}
@@ -105,8 +105,8 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.First
 	return who, err
 }
 
-// nameFor returns the node name that this host requests. The name is empty if the invitation contains a name.
-func nameFor(invitation enroll.Invitation, node string) (pki.Name, error) {
+// chooseNodeName returns the node name that this host requests. The name is empty if the invitation contains a name.
+func chooseNodeName(invitation enroll.Invitation, node string) (pki.Name, error) {
 	if !invitation.IsShared {
 		if node != "" {
 			return "", fmt.Errorf("%w: --node: this invitation is for one host and already contains its name", errUsage)
@@ -158,7 +158,7 @@ func (e *env) readInvitation() (enroll.Invitation, error) {
 		case len(text) == cap(text):
 			return invitation, fmt.Errorf("%w; %d bytes were read", err, maxPasteSize)
 		case !typed, isBlank && errors.Is(err, enroll.ErrNone):
-		case isBlank, !errors.Is(err, enroll.ErrPart):
+		case isBlank, !errors.Is(err, enroll.ErrIncompleteInvitation):
 			return invitation, err
 		default: // an email program may have split the invitation into lines
 			fmt.Fprint(e.stderr, "This is only a part. Paste the rest, or press Enter to give up: ")

@@ -39,7 +39,7 @@ func newEventCmd(e *env) *cobra.Command {
 		req.Tags, err = tagFilters(tags)
 		return err
 	}
-	cmd := takesPayload(&cobra.Command{
+	cmd := acceptPayloadArgument(&cobra.Command{
 		Use:     "event NAME [PAYLOAD]",
 		Short:   "Fire an event on every host",
 		Example: "  secgossip event --tag role=web.* --wait=done deploy v1.2.3\n  secgossip event --stdin <events.txt",
@@ -126,7 +126,7 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 		return &home.Problem{Err: err, Next: "this payload and the grants of this client are too long for that agent: upgrade all hosts, or shorten the payload"}
 	}
 	if err != nil {
-		return explainUnanswered(event, s.explainCallError(err))
+		return explainUncertainDelivery(event, s.explainCallError(err))
 	}
 	e.recordChange("event %s was sent", event.ID)
 	if wait.limit > 0 && !wait.isForHandlers && req.Name == doneWord {
@@ -169,15 +169,15 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 		return fmt.Errorf("the event was fired, but its result is unknown: %w", err)
 	}
 	if wait.isForHandlers {
-		e.warnOfLoneHost(req.Name, len(hosts), namesWhere(hosts, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateNoHandler }))
+		e.warnOfMissingHandler(req.Name, len(hosts), namesWhere(hosts, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateNoHandler }))
 		return resultError(event.ID, hosts)
 	}
 	return silentNodesError(missing, "`secgossip members` shows their status; a host that is back before the event expires receives it then")
 }
 
-// explainUnanswered extends an error of Fire with a warning that the agent may have sent the event anyway. If the
+// explainUncertainDelivery extends an error of Fire with a warning that the agent may have sent the event anyway. If the
 // event has no ID, it returns err unchanged.
-func explainUnanswered(event client.Event, err error) error {
+func explainUncertainDelivery(event client.Event, err error) error {
 	if event.ID == "" {
 		return err
 	}

@@ -31,7 +31,7 @@ func (e *env) reportBlockedHandlers(ctx context.Context, s *session, wait eventW
 				isAwaited := func(node string) bool { return progress.hasState(safeText(node), "has it") }
 				if !isPrinted[p.GetWhat()] && slices.ContainsFunc(p.GetNodes(), isAwaited) {
 					isPrinted[p.GetWhat()] = true
-					next := e.localizeHint(shell.WriteStep(p.GetNext(), p.GetCommands()))
+					next := e.localizeHint(shell.AddHostLabels(p.GetNext(), p.GetCommands()))
 					progress.showNote("secgossip: " + safeText(p.GetWhat()) + "\n  next: " + safeText(next))
 				}
 			}

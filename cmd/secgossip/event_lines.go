@@ -47,7 +47,7 @@ func (e *env) fireFromStdin(ctx context.Context, s *session, req rpcauth.EventRe
 	defer cancel()
 	lines, ended := make(chan eventLine, maxBatchLines), make(chan error, 1)
 	go func() {
-		ended <- readEvents(ctx, textfile.NewLines(e.stdin, rpcauth.MaxLargePayload+maxLineOverhead), req, lines)
+		ended <- readEvents(ctx, textfile.NewLineReader(e.stdin, rpcauth.MaxLargePayload+maxLineOverhead), req, lines)
 		close(lines)
 	}()
 	var first error
@@ -65,7 +65,7 @@ func (e *env) fireFromStdin(ctx context.Context, s *session, req rpcauth.EventRe
 			first = cmp.Or(first, err)
 			if over {
 				fmt.Fprintf(e.stderr, "secgossip: stopped after line %d\n", all[alike-1].number)
-				return e.reportedLineError(first)
+				return e.printLineErrorHint(first)
 			}
 			all = all[alike:]
 		}
@@ -73,12 +73,12 @@ func (e *env) fireFromStdin(ctx context.Context, s *session, req rpcauth.EventRe
 	if err := <-ended; err != nil {
 		return err
 	}
-	return e.reportedLineError(first)
+	return e.printLineErrorHint(first)
 }
 
-// reportedLineError prints the hint for the first failed line. It returns an error that only sets the exit
+// printLineErrorHint prints the hint for the first failed line. It returns an error that only sets the exit
 // code, because the message is already printed.
-func (e *env) reportedLineError(first error) error {
+func (e *env) printLineErrorHint(first error) error {
 	if first == nil {
 		return nil
 	}
@@ -90,12 +90,12 @@ func (e *env) reportedLineError(first error) error {
 
 // readEvents parses lines of the form "NAME PAYLOAD" and sends them to the channel. It skips blank lines and
 // comments.
-func readEvents(ctx context.Context, from *textfile.Lines, req rpcauth.EventRequest, to chan<- eventLine) error {
+func readEvents(ctx context.Context, from *textfile.LineReader, req rpcauth.EventRequest, to chan<- eventLine) error {
 	for {
 		text, err := from.Next()
 		line := eventLine{number: from.Number}
 		switch {
-		case errors.Is(err, textfile.ErrLong), errors.Is(err, textfile.ErrEncoding):
+		case errors.Is(err, textfile.ErrLineTooLong), errors.Is(err, textfile.ErrEncoding):
 			line.err = err
 		case errors.Is(err, io.EOF):
 			return nil
@@ -137,7 +137,7 @@ func (e *env) fireLines(ctx context.Context, s *session, req rpcauth.EventReques
 	for i, event := range fired {
 		view := firedLine{Line: lines[i].number, EventID: event.ID, LTime: event.LTime}
 		if err := event.Err; err != nil {
-			err = explainUnanswered(event.Event, s.explainCallError(err))
+			err = explainUncertainDelivery(event.Event, s.explainCallError(err))
 			view.Error = errorText(err)
 			switch code := connect.CodeOf(err); {
 			case lines[i].err != nil, errors.Is(err, client.ErrEvent):

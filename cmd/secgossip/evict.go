@@ -84,8 +84,8 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	if req.GetVerb() != "unban" {
 		e.warnOfRevokedValues(ctx, s)
 	}
-	e.warnOfSilent(view, req.GetName())
-	e.warnOfKeeper(ctx, s, view, req)
+	e.warnOfSilentKeepers(view, req.GetName())
+	e.warnOfEvictedKeeper(ctx, s, view, req)
 	return view.asError()
 }
 
@@ -118,7 +118,7 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 			safeText(req.GetName()), safeText(errorText(err)), req.GetVerb()))
 	}
 	e.warnOfUnknownNode(ctx, s, view, req.GetName())
-	e.warnOfSilent(view, req.GetName())
+	e.warnOfSilentKeepers(view, req.GetName())
 	return view.asError()
 }
 
@@ -127,16 +127,16 @@ func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
 	view.SilentKeepers, view.isUnknown = answer.GetSilent(), answer.GetUnknown()
 }
 
-func (e *env) warnOfSilent(view revokedView, name string) {
+func (e *env) warnOfSilentKeepers(view revokedView, name string) {
 	if len(view.SilentKeepers) > 0 {
 		e.warn(fmt.Sprintf("cannot list the hosts and clients that %s has invited through %s: run this again when these keepers are reachable and upgraded",
 			safeText(name), safeText(strings.Join(view.SilentKeepers, ", "))))
 	}
 }
 
-// warnOfKeeper warns that an attacker with a keeper's keys can undo an eviction that another keeper signed.
+// warnOfEvictedKeeper warns that an attacker with a keeper's keys can undo an eviction that another keeper signed.
 // The warning requires a client that may list members.
-func (e *env) warnOfKeeper(ctx context.Context, s *session, view revokedView, req *secgossipv1.RevokeRequest) {
+func (e *env) warnOfEvictedKeeper(ctx context.Context, s *session, view revokedView, req *secgossipv1.RevokeRequest) {
 	isHost := func(r revocationView) bool { return r.Kind == "node" && r.Name == req.GetName() }
 	if req.GetVerb() == "unban" || !slices.ContainsFunc(view.Revocations, isHost) {
 		return

@@ -58,9 +58,9 @@ func silentNodesError(missing []string, next string) error {
 	return &home.Problem{Err: fmt.Errorf("%w: %s", errNotReached, strings.Join(missing, ", ")), Next: next}
 }
 
-// settingsErrors are the local errors that result in exitUsage: the user must first fix the home or the
+// usageExitErrors are the local errors that result in exitUsage: the user must first fix the home or the
 // command line. For errors of an agent, see session.explainCallError.
-var settingsErrors = []error{
+var usageExitErrors = []error{
 	errUsage, agent.ErrSetup, home.ErrMissing,
 	keyring.ErrPermissions, keyring.ErrWrongKey, keyring.ErrDamaged, keyring.ErrForeign, keyring.ErrNewer,
 	keyring.ErrTooLarge, keyring.ErrPassphrase, keyring.ErrLockedMemory,
@@ -93,7 +93,7 @@ func exitCode(err error) int {
 		}
 		return exitFailed
 	}
-	if isAnyOf(err, settingsErrors...) {
+	if isAnyOf(err, usageExitErrors...) {
 		return exitUsage
 	}
 	return exitFailed

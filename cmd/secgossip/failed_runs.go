@@ -45,7 +45,7 @@ func (w *watcher) pollFailedRuns(ctx context.Context) {
 		return // the agent would refuse and audit every attempt
 	}
 	latest := ""
-	for ; ctx.Err() == nil; retry.Sleep(ctx, watchSoon) {
+	for ; ctx.Err() == nil; retry.Sleep(ctx, shortPollDelay) {
 		now := w.latestView()
 		hosts, problems := failingHosts(now.Health)
 		if problems == latest {
@@ -53,7 +53,7 @@ func (w *watcher) pollFailedRuns(ctx context.Context) {
 		}
 		runs, err := w.session.failingRuns(ctx, now, hosts)
 		if err != nil {
-			retry.Sleep(ctx, watchEvery)
+			retry.Sleep(ctx, statusPollInterval)
 			continue // askStatus reports an unreachable agent
 		}
 		latest = problems
@@ -98,7 +98,7 @@ func (s *session) failingRuns(ctx context.Context, now clusterView, hosts []stri
 		add(now.Health.Node, answer.GetRuns())
 	}
 	if len(others) > 0 && s.operator != nil && checkVersions(runsMinorVersion, now.memberViews()) == nil {
-		if _, err := s.runsOn(ctx, others, req, add); err != nil {
+		if _, err := s.queryHandlerRuns(ctx, others, req, add); err != nil {
 			return nil, err
 		}
 	}
@@ -124,9 +124,9 @@ func mergeFailedRuns(runs []failingRun) (joined []failingRun) {
 	return joined
 }
 
-// runsOn queries hosts for their handler runs, and returns the hosts that did not answer. All members must
+// queryHandlerRuns queries hosts for their handler runs, and returns the hosts that did not answer. All members must
 // support the query; see checkVersions.
-func (s *session) runsOn(ctx context.Context, hosts []string, req *secgossipv1.ListRunsRequest, take func(node string, runs []*secgossipv1.Run)) (missing []string, err error) {
+func (s *session) queryHandlerRuns(ctx context.Context, hosts []string, req *secgossipv1.ListRunsRequest, take func(node string, runs []*secgossipv1.Run)) (missing []string, err error) {
 	question, err := proto.Marshal(req)
 	if err != nil {
 		return nil, err
@@ -147,7 +147,7 @@ func (s *session) runsOfHost(ctx context.Context, host string, req *secgossipv1.
 		return nil, err
 	}
 	answered := false
-	_, err = s.runsOn(ctx, []string{host}, req, func(_ string, theirs []*secgossipv1.Run) { runs, answered = theirs, true })
+	_, err = s.queryHandlerRuns(ctx, []string{host}, req, func(_ string, theirs []*secgossipv1.Run) { runs, answered = theirs, true })
 	if err == nil && !answered {
 		err = silentNodesError([]string{host}, "`secgossip members` shows whether it is alive")
 	}

@@ -17,7 +17,7 @@ import (
 func (e *env) warnOfUnmatched(members []*secgossipv1.Member, names []string, tags map[string]*regexp.Regexp) {
 	for _, name := range names {
 		if !slices.Contains(namesOf(members), name) {
-			e.warn(noMember(name, members))
+			e.warn(unknownMemberText(name, members))
 		}
 	}
 	for tag, expression := range tags {
@@ -45,8 +45,8 @@ func namesOf(members []*secgossipv1.Member) []string {
 	return convertAll(members, (*secgossipv1.Member).GetName)
 }
 
-// noMember returns a message that no member has this name, with a suggestion if a similar name exists.
-func noMember(name string, members []*secgossipv1.Member) string {
+// unknownMemberText returns a message that no member has this name, with a suggestion if a similar name exists.
+func unknownMemberText(name string, members []*secgossipv1.Member) string {
 	text := fmt.Sprintf("no member is called %.64q", name)
 	if nearest := scalar.NearestWord(name, namesOf(members)); nearest != "" {
 		text += fmt.Sprintf("; do you mean %s?", safeText(nearest))

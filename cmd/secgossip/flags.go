@@ -36,9 +36,9 @@ func (f lenientFlag) Set(text string) error {
 	return f.Value.Set(plain)
 }
 
-// readFlagsAsSettings makes the flags of cmd and its subcommands parse durations, numbers and booleans with
+// enableLenientFlagParsing makes the flags of cmd and its subcommands parse durations, numbers and booleans with
 // package scalar.
-func readFlagsAsSettings(cmd *cobra.Command) {
+func enableLenientFlagParsing(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(flag *pflag.Flag) {
 			if flag.Value.Type() == "duration" {
@@ -53,7 +53,7 @@ func readFlagsAsSettings(cmd *cobra.Command) {
 		})
 	}
 	for _, below := range cmd.Commands() {
-		readFlagsAsSettings(below)
+		enableLenientFlagParsing(below)
 	}
 }
 
@@ -68,7 +68,7 @@ func normalizerFor(kind string) func(string) (string, error) {
 		}
 	case kind == "bool":
 		return func(text string) (string, error) {
-			yes, err := scalar.ParseYes(text)
+			yes, err := scalar.ParseBool(text)
 			return strconv.FormatBool(yes), err
 		}
 	case slices.Contains([]string{"int", "uint32"}, kind):

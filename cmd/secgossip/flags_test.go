@@ -21,7 +21,7 @@ func TestFlagsAcceptTheSpellingsOfSettings(t *testing.T) {
 	root := &cobra.Command{Use: "root"}
 	root.PersistentFlags().BoolVar(&yes, "yes", false, "")
 	root.AddCommand(below)
-	readFlagsAsSettings(root)
+	enableLenientFlagParsing(root)
 	root.SetOut(io.Discard)
 	root.SetErr(io.Discard)
 	root.SetArgs([]string{"below", "--wait", "3 days", "--count=010", "--yes=On"})

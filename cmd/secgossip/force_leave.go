@@ -32,7 +32,7 @@ func (e *env) forceLeave(ctx context.Context, s *session, node string, prune boo
 	status, err := s.Remove(ctx, node, prune)
 	if errors.Is(err, client.ErrNoMember) {
 		return &home.Problem{
-			Err:  errors.New(noMember(node, s.fetchMembers(ctx))),
+			Err:  errors.New(unknownMemberText(node, s.fetchMembers(ctx))),
 			Next: "`secgossip members` lists the members that the agent knows",
 		}
 	}

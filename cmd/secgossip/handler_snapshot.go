@@ -27,9 +27,9 @@ var errHandlerHasNoClient = &home.Problem{
 	Next: "set `client` in the handler's settings",
 }
 
-// callToRead runs f, which may only list members and get statistics. In a handler without a client, the
+// callAgentOrSnapshot runs f, which may only list members and get statistics. In a handler without a client, the
 // responses come from the agent's snapshot.
-func (e *env) callToRead(ctx context.Context, f func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error) error {
+func (e *env) callAgentOrSnapshot(ctx context.Context, f func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error) error {
 	if !e.isHandlerWithoutClient() {
 		read := func(ctx context.Context, s *session) error { return f(ctx, s) }
 		if socket := e.ownSocket(); socket != "" {

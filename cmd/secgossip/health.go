@@ -154,15 +154,15 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 		v.HeldBack = append(v.HeldBack, warningView{Description: what, NextStep: heldBack[what], step: heldBack[what]})
 	}
 	for _, p := range a.problems {
-		v.add(p)
+		v.addProblem(p)
 	}
 	return v
 }
 
-// add appends a problem from the agent to the warnings or the advice.
-func (v *healthView) add(p *secgossipv1.Problem) {
+// addProblem appends a problem from the agent to the warnings or the advice.
+func (v *healthView) addProblem(p *secgossipv1.Problem) {
 	w := warningView{
-		Description: p.GetWhat(), NextStep: p.GetNext(), step: shell.WriteStep(p.GetNext(), p.GetCommands()),
+		Description: p.GetWhat(), NextStep: p.GetNext(), step: shell.AddHostLabels(p.GetNext(), p.GetCommands()),
 		Nodes: p.GetNodes(), Cause: p.GetCause(), Severity: p.GetSeverity(), kind: p.GetKind(), code: errUnhealthy,
 	}
 	if w.Cause == "" && len(w.Nodes) > 0 {

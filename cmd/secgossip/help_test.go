@@ -43,7 +43,7 @@ func TestEveryHelpFileAppearsInHelpAndManualPage(t *testing.T) {
 
 func TestHelpOfSerfProxyListsTheCallsThatChangeState(t *testing.T) {
 	got := strings.Join(strings.Fields(readDescription(commands()["secgossip serf-proxy"])), " ")
-	if want := ": " + strings.Join(proxy.MutatingCommands(), ", ") + ", or " + proxy.All + "."; !strings.Contains(got, want) {
+	if want := ": " + strings.Join(proxy.MutatingCommands(), ", ") + ", or " + proxy.AllowAll + "."; !strings.Contains(got, want) {
 		t.Errorf("got %q, want it to contain %q", got, want)
 	}
 }

@@ -26,7 +26,7 @@ func TestCommandsOfHintsWorkWhenTheyArePasted(t *testing.T) {
 		if got := e.localizeHint(written); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
-		plain, _ := shell.ReadStep(written)
+		plain, _ := shell.ParseLabeledHint(written)
 		if got := new(env).localizeHint(written); got != plain {
 			t.Errorf("nothing was typed, and %q became %q", written, got)
 		}
@@ -39,11 +39,11 @@ func TestOnlyLocalCommandsInAgentHintsGetFlags(t *testing.T) {
 	e := &env{homeDir: "x"}
 	const next = "on a keeper, `secgossip invite web-2`; here, `secgossip enroll`"
 	for want, commands := range map[string]map[string]string{
-		"on a keeper, `secgossip invite web-2`; here, `secgossip --home x enroll`": {"invite": shell.Keeper, "enroll": ""},
+		"on a keeper, `secgossip invite web-2`; here, `secgossip --home x enroll`": {"invite": shell.HostLabelKeeper, "enroll": ""},
 		next: nil,
 	} {
 		var v healthView
-		v.add(&secgossipv1.Problem{Next: next, Commands: commands})
+		v.addProblem(&secgossipv1.Problem{Next: next, Commands: commands})
 		if got := e.localizeHint(v.Warnings[0].step); got != want || v.Warnings[0].NextStep != next {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}

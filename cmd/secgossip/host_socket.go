@@ -46,7 +46,7 @@ func (s *session) useHostSocket(hostSocket func() string) {
 		return
 	}
 	s.host = client.OpenSocket(socket)
-	s.AgentServiceClient = hostCalls{s.host, clientCalls{s.AgentServiceClient}}
+	s.AgentServiceClient = socketRoutingClient{s.host, clientCalls{s.AgentServiceClient}}
 }
 
 // isUnknownProcedure reports whether err means that the agent is too old for a procedure of socketCalls. On its
@@ -65,9 +65,9 @@ func (s *session) Close() {
 	}
 }
 
-// hostCalls is an RPC client that sends socketCalls through the host socket, and all other calls through the client.
+// socketRoutingClient is an RPC client that sends socketCalls through the host socket, and all other calls through the client.
 // The methods of socketCalls take precedence, because Go selects the method that is embedded least deeply.
-type hostCalls struct {
+type socketRoutingClient struct {
 	socketCalls
 	clientCalls
 }

@@ -48,11 +48,11 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 		return err
 	}
 	node := nodeOf(at)
-	theirs, err := config.Read(paths, settings.ReadAny)
+	theirs, err := config.Read(paths, settings.ReadUnchecked)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	ours, err := settings.FromSerf(theirs, config.Host{Node: node, Open: settings.ReadAny, IsForAnotherHost: true, IsSerfRunning: beside})
+	ours, err := settings.FromSerf(theirs, config.Host{Node: node, Open: settings.ReadUnchecked, IsForAnotherHost: true, IsSerfRunning: beside})
 	if err == nil {
 		_, err = ours.Values.Parse()
 	}

@@ -20,7 +20,7 @@ func newInfoCmd(e *env) *cobra.Command {
 		Example: "  secgossip info --json",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.callToRead(cmd.Context(), func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
+			return e.callAgentOrSnapshot(cmd.Context(), func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
 				answer, err := agent.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
 				if err != nil {
 					return err

@@ -47,7 +47,7 @@ func newInitCmd(e *env) *cobra.Command {
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if req.Passphrase, err = e.newPassphrase(ctx, passphraseFile, "Passphrase for the root key: "); err != nil {
+			if req.Passphrase, err = e.readNewPassphrase(ctx, passphraseFile, "Passphrase for the root key: "); err != nil {
 				return err
 			}
 			defer clear(req.Passphrase)
@@ -55,7 +55,7 @@ func newInitCmd(e *env) *cobra.Command {
 				return err
 			}
 			e.recordChange("cluster %s was made in %s", cluster, at)
-			if err := agent.startService(cmd.Context()); err != nil {
+			if err := agent.prepareAndStartService(cmd.Context()); err != nil {
 				return err
 			}
 			return e.printResult(map[string]string{"cluster": cluster, "node": node, "home": string(at)}, e.withHints(func(w io.Writer) {

@@ -34,7 +34,7 @@ func (e *env) addLongTimeout(cmd *cobra.Command) {
 
 func newRotateCmd(e *env) *cobra.Command {
 	req := new(secgossipv1.RotateKeysRequest)
-	cmd := e.stepCmd(&cobra.Command{
+	cmd := e.configureRotationCmd(&cobra.Command{
 		Use:     "rotate",
 		Short:   "Replace the gossip key on all nodes",
 		Example: "  secgossip keys rotate --dry-run",
@@ -45,7 +45,7 @@ func newRotateCmd(e *env) *cobra.Command {
 }
 
 func newKeysInstallCmd(e *env) *cobra.Command {
-	return e.stepCmd(&cobra.Command{
+	return e.configureRotationCmd(&cobra.Command{
 		Use:     "install",
 		Short:   "Create a new gossip key and send it to all nodes",
 		Example: "  secgossip keys install",
@@ -54,7 +54,7 @@ func newKeysInstallCmd(e *env) *cobra.Command {
 }
 
 func newKeysUseCmd(e *env) *cobra.Command {
-	return e.stepCmd(&cobra.Command{
+	return e.configureRotationCmd(&cobra.Command{
 		Use:     "use [N]",
 		Short:   "Switch all nodes to epoch N (default: the newest)",
 		Example: "  secgossip keys use 7",
@@ -63,7 +63,7 @@ func newKeysUseCmd(e *env) *cobra.Command {
 }
 
 func newKeysRemoveCmd(e *env) *cobra.Command {
-	return e.stepCmd(&cobra.Command{
+	return e.configureRotationCmd(&cobra.Command{
 		Use:     "remove N",
 		Short:   "Remove an unused epoch from all nodes",
 		Example: "  secgossip keys remove 6",
@@ -71,9 +71,9 @@ func newKeysRemoveCmd(e *env) *cobra.Command {
 	}, &secgossipv1.RotateKeysRequest{Step: secgossipv1.RotationStep_ROTATION_STEP_REMOVE})
 }
 
-// stepCmd makes cmd request a key rotation or one step of a rotation. The optional argument of cmd is the
+// configureRotationCmd makes cmd request a key rotation or one step of a rotation. The optional argument of cmd is the
 // epoch number.
-func (e *env) stepCmd(cmd *cobra.Command, req *secgossipv1.RotateKeysRequest) *cobra.Command {
+func (e *env) configureRotationCmd(cmd *cobra.Command, req *secgossipv1.RotateKeysRequest) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for _, text := range args {
 			number, err := strconv.ParseUint(text, 10, 64)
@@ -128,12 +128,12 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 		DurationMS: summary.GetDurationMs(),
 	}
 	if !req.GetDryRun() {
-		e.recordChange("epoch %d was %s", view.Epoch, stepDone(req.GetStep()))
+		e.recordChange("epoch %d was %s", view.Epoch, rotationStepVerb(req.GetStep()))
 	}
 	err = e.printResult(view, e.withHints(func(w io.Writer) {
 		describeRotation(w, view, req)
 		for _, name := range view.MissingNodes {
-			progress.showMissing(safeText(name))
+			progress.markNotReached(safeText(name))
 		}
 		writeTable(w, progress.rows())
 	}))
@@ -147,7 +147,7 @@ func detailSuffix(text string) string {
 	return " (" + safeText(text) + ")"
 }
 
-func stepDone(step secgossipv1.RotationStep) string {
+func rotationStepVerb(step secgossipv1.RotationStep) string {
 	switch step {
 	case secgossipv1.RotationStep_ROTATION_STEP_INSTALL:
 		return "installed"
@@ -214,8 +214,8 @@ func epochRows(views []epochView) [][]string {
 	})
 }
 
-// statusView is the JSON output of `keys status`.
-type statusView struct {
+// keysStatusView is the JSON output of `keys status`.
+type keysStatusView struct {
 	PrimaryEpoch uint64          `json:"primary"`
 	Fingerprint  string          `json:"fingerprint"`
 	AgeSeconds   int64           `json:"age_s"`
@@ -244,14 +244,14 @@ func newKeysStatusCmd(e *env) *cobra.Command {
 					return err
 				}
 				view := newKeysStatusView(answer, time.Now())
-				return e.printResult(view, func(w io.Writer) { describeStatus(w, view) })
+				return e.printResult(view, func(w io.Writer) { printKeysStatus(w, view) })
 			})
 		},
 	}
 }
 
-func newKeysStatusView(answer *secgossipv1.ListKeysResponse, now time.Time) statusView {
-	v := statusView{RotateEveryS: answer.GetRotateEveryS(), Keeper: answer.GetKeeper(), Nodes: []nodeEpochView{}}
+func newKeysStatusView(answer *secgossipv1.ListKeysResponse, now time.Time) keysStatusView {
+	v := keysStatusView{RotateEveryS: answer.GetRotateEveryS(), Keeper: answer.GetKeeper(), Nodes: []nodeEpochView{}}
 	for _, k := range answer.GetEpochs() {
 		if k.GetPrimary() {
 			v.PrimaryEpoch, v.Fingerprint = k.GetNumber(), k.GetFingerprint()
@@ -273,7 +273,7 @@ func newKeysStatusView(answer *secgossipv1.ListKeysResponse, now time.Time) stat
 	return v
 }
 
-func describeStatus(w io.Writer, v statusView) {
+func printKeysStatus(w io.Writer, v keysStatusView) {
 	age := time.Duration(v.AgeSeconds) * time.Second
 	if v.PrimaryEpoch == 0 {
 		fmt.Fprintln(w, "No gossip key yet: the agent fetches it from the first member it meets.")

@@ -21,7 +21,7 @@ import (
 )
 
 func main() {
-	agent.Become()
+	agent.RunIfChildProcess()
 	cobra.EnableCommandSorting = false // list commands in the order in which users need them
 	if isSerf(os.Args[0]) {
 		e := &env{stdout: os.Stdout, stderr: os.Stderr, timeout: defaultTimeout}

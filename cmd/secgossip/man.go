@@ -44,7 +44,7 @@ func writePages(dir string, cmd *cobra.Command) error {
 // documentedCommands returns the subcommands of cmd that have a manual page.
 func documentedCommands(cmd *cobra.Command) (all []*cobra.Command) {
 	for _, below := range cmd.Commands() {
-		if _, hidden := below.Annotations[hasManPage]; hidden || below.IsAvailableCommand() {
+		if _, hidden := below.Annotations[manPageAnnotation]; hidden || below.IsAvailableCommand() {
 			all = append(all, below)
 		}
 	}

@@ -49,7 +49,7 @@ type memberFilter struct {
 func newMembersCmd(e *env) *cobra.Command {
 	var filter memberFilter
 	var detailed bool
-	var list memberList
+	var list hostListFlags
 	cmd := &cobra.Command{
 		Use:   "members",
 		Short: "List the members of the cluster",
@@ -65,7 +65,7 @@ func newMembersCmd(e *env) *cobra.Command {
 					e.warn(fmt.Sprintf("--tag %.64q has an empty expression, which matches each value of the tag", text))
 				}
 			}
-			return e.callToRead(cmd.Context(), func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
+			return e.callAgentOrSnapshot(cmd.Context(), func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
 				answer, err := agent.ListMembers(ctx, filter.request())
 				if err != nil {
 					return err

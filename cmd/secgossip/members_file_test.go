@@ -14,7 +14,7 @@ import (
 func writeList(t *testing.T, file string) {
 	t.Helper()
 	e := &env{stdout: io.Discard, stderr: io.Discard}
-	check(t, e.printList(memberList{line: "{name}", path: file}, []memberView{{Name: "web-1", Addr: "192.0.2.1", Status: "alive"}}))
+	check(t, e.printList(hostListFlags{line: "{name}", path: file}, []memberView{{Name: "web-1", Addr: "192.0.2.1", Status: "alive"}}))
 }
 
 // A program such as Prometheus may need the file's group to read the list.

@@ -10,13 +10,13 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// memberList holds the flags with which `members` generates a host list for another program, such as a proxy.
-type memberList struct {
+// hostListFlags holds the flags with which `members` generates a host list for another program, such as a proxy.
+type hostListFlags struct {
 	line, head    string
 	path, command string
 }
 
-func (l *memberList) addFlags(flags *pflag.FlagSet) {
+func (l *hostListFlags) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&l.line, "line", "", "print `TEXT` for each host, including failed and restarting hosts. Placeholders: {name}, {addr}, {host} (the address as in a URL) and {v6} (6 for an IPv6 address)")
 	flags.StringVar(&l.head, "head", "", "print `TEXT` before the lines of --line")
 	flags.StringVar(&l.path, "write", "", "write the lines to `FILE` atomically, if they have changed")
@@ -29,7 +29,7 @@ var linePlaceholders = []string{"{name}", "{addr}", "{host}", "{v6}"}
 
 var placeholderPattern = pattern.New(`\{[^{}\s]*\}`)
 
-func (l *memberList) check() error {
+func (l *hostListFlags) check() error {
 	switch {
 	case l.line == "" && (l.head != "" || l.path != ""):
 		return fmt.Errorf("%w: --head and --write go with --line", errUsage)
@@ -45,7 +45,7 @@ func (l *memberList) check() error {
 }
 
 // expectedMembersText returns the header and a sorted line for each expected member that has an address.
-func (l *memberList) expectedMembersText(views []memberView) string {
+func (l *hostListFlags) expectedMembersText(views []memberView) string {
 	var lines []string
 	for _, v := range views {
 		addr, err := netip.ParseAddr(v.Addr)
@@ -66,7 +66,7 @@ func (l *memberList) expectedMembersText(views []memberView) string {
 }
 
 // printList prints the host list, or updates the file of --write.
-func (e *env) printList(l memberList, views []memberView) error {
+func (e *env) printList(l hostListFlags, views []memberView) error {
 	text := l.expectedMembersText(views)
 	if l.path == "" {
 		_, err := fmt.Fprint(e.stdout, text)

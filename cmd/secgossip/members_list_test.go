@@ -19,12 +19,12 @@ func TestListHasTheExpectedMembers(t *testing.T) {
 		{Name: "evicted", Addr: "192.0.2.4", Status: "evicted", State: "evicted"},
 		{Name: "nowhere", Status: "failed", State: "unseen"},
 	}
-	list := memberList{line: "{name} {addr} {host}:80", head: "top"}
+	list := hostListFlags{line: "{name} {addr} {host}:80", head: "top"}
 	const want = "top\naway 2001:db8::1 [2001:db8::1]:80\nfailed 192.0.2.1 192.0.2.1:80\nweb-9 192.0.2.9 192.0.2.9:80\n"
 	if got := list.expectedMembersText(views); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
-	for _, wrong := range []memberList{{line: "{name} {role}"}, {path: "hosts"}, {line: "{name}", command: "true"}} {
+	for _, wrong := range []hostListFlags{{line: "{name} {role}"}, {path: "hosts"}, {line: "{name}", command: "true"}} {
 		if err := wrong.check(); !errors.Is(err, errUsage) {
 			t.Errorf("%+v: got %v", wrong, err)
 		}
@@ -45,7 +45,7 @@ func TestListIsWrittenOnlyWhenItChanges(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		e := &env{stdout: &out, stderr: &out}
-		err := e.printList(memberList{line: "{name}", path: file, command: step.then}, []memberView{{Name: step.name, Addr: "192.0.2.1", Status: "alive"}})
+		err := e.printList(hostListFlags{line: "{name}", path: file, command: step.then}, []memberView{{Name: step.name, Addr: "192.0.2.1", Status: "alive"}})
 		runs += out.Len()
 		got, _ := os.ReadFile(file)
 		if string(got) != step.want || runs != step.runs || (err == nil) != (step.then == "printf x") {

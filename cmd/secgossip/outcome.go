@@ -78,7 +78,7 @@ func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (h
 		return nil, nil, err
 	}
 	for deadline := time.Now().Add(s.timeout); ; retry.Sleep(ctx, pollEvery) {
-		all, missing, err := s.outcomes(ctx, []outcome.ID{id})
+		all, missing, err := s.queryOutcomes(ctx, []outcome.ID{id})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -90,13 +90,13 @@ func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (h
 	}
 }
 
-// outcomes returns, for each event, the outcomes of all hosts sorted by name. It also returns the hosts that
+// queryOutcomes returns, for each event, the outcomes of all hosts sorted by name. It also returns the hosts that
 // did not answer. All members must support the query; see checkVersions.
-func (s *session) outcomes(ctx context.Context, ids []outcome.ID) (all [][]hostOutcome, missing []string, err error) {
+func (s *session) queryOutcomes(ctx context.Context, ids []outcome.ID) (all [][]hostOutcome, missing []string, err error) {
 	all = make([][]hostOutcome, len(ids))
-	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.OutcomeQuery, Payload: outcome.Question(ids), Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
+	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion(ids), Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
 		Replied: func(r client.Reply) {
-			said, err := outcome.Read(r.Payload, len(ids))
+			said, err := outcome.DecodeAnswer(r.Payload, len(ids))
 			if r.Kind != client.Answer || err != nil {
 				return
 			}

@@ -26,7 +26,7 @@ const maxPassphrase = 4096
 func (e *env) passphrase(ctx context.Context, file, prompt string) ([]byte, error) {
 	switch file {
 	case "-":
-		return waitFor(ctx, func() ([]byte, error) { return readPassphrase(e.stdin) })
+		return readUntilCanceled(ctx, func() ([]byte, error) { return readPassphrase(e.stdin) })
 	case "":
 		return e.askPassphrase(ctx, prompt)
 	}
@@ -35,7 +35,7 @@ func (e *env) passphrase(ctx context.Context, file, prompt string) ([]byte, erro
 		return nil, err
 	}
 	defer f.Close()
-	return waitFor(ctx, func() ([]byte, error) { return readPassphrase(f) }) // f may be a pipe
+	return readUntilCanceled(ctx, func() ([]byte, error) { return readPassphrase(f) }) // f may be a pipe
 }
 
 // openSecret opens the secret file that a flag names. It refuses a file that other users can read.
@@ -69,8 +69,8 @@ func openPipe(file string) *os.File {
 	return f
 }
 
-// newPassphrase reads a new passphrase. On a terminal, it asks twice and compares the answers.
-func (e *env) newPassphrase(ctx context.Context, file, prompt string) ([]byte, error) {
+// readNewPassphrase reads a new passphrase. On a terminal, it asks twice and compares the answers.
+func (e *env) readNewPassphrase(ctx context.Context, file, prompt string) ([]byte, error) {
 	first, err := e.passphrase(ctx, file, prompt)
 	if err != nil || file != "" {
 		return first, err
@@ -101,7 +101,7 @@ func (e *env) askPassphrase(ctx context.Context, prompt string) ([]byte, error) 
 		return nil, err
 	}
 	fmt.Fprint(e.stderr, prompt)
-	passphrase, err := waitFor(ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
+	passphrase, err := readUntilCanceled(ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
 	fmt.Fprintln(e.stderr)
 	if errors.Is(err, home.ErrInterrupted) {
 		// Otherwise the terminal's echo would stay off after the command exits.
@@ -110,9 +110,9 @@ func (e *env) askPassphrase(ctx context.Context, prompt string) ([]byte, error) 
 	return passphrase, err
 }
 
-// waitFor calls read and waits until it returns or ctx ends. If ctx ends first, the read continues until the
+// readUntilCanceled calls read and waits until it returns or ctx ends. If ctx ends first, the read continues until the
 // process exits.
-func waitFor[T any](ctx context.Context, read func() (T, error)) (T, error) {
+func readUntilCanceled[T any](ctx context.Context, read func() (T, error)) (T, error) {
 	type result struct {
 		content T
 		err     error
@@ -140,7 +140,7 @@ type contextReader struct {
 
 func (r contextReader) Read(p []byte) (int, error) {
 	buffer := make([]byte, len(p)) // a blocked read may write to the buffer after Read returns
-	n, err := waitFor(r.ctx, func() (int, error) { return r.Reader.Read(buffer) })
+	n, err := readUntilCanceled(r.ctx, func() (int, error) { return r.Reader.Read(buffer) })
 	return copy(p, buffer[:n]), err
 }
 

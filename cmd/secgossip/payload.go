@@ -12,10 +12,10 @@ import (
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
-// takesPayload gives cmd the arguments NAME [PAYLOAD]. A payload may look like a flag, because scripts pass
+// acceptPayloadArgument gives cmd the arguments NAME [PAYLOAD]. A payload may look like a flag, because scripts pass
 // arbitrary text. Flags go before NAME or after PAYLOAD. Between the two, the command accepts only global
 // flags and unambiguous flags. It refuses an ambiguous argument, so that no event gets a wrong payload.
-func takesPayload(cmd *cobra.Command, run func(cmd *cobra.Command, name string, payload []string) error) *cobra.Command {
+func acceptPayloadArgument(cmd *cobra.Command, run func(cmd *cobra.Command, name string, payload []string) error) *cobra.Command {
 	cmd.Flags().SetInterspersed(false) // args contains NAME and everything after it
 	cmd.Args = usageArgs(cobra.MinimumNArgs(1))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -67,7 +67,7 @@ func TestPayloadThatLooksLikeAFlagIsKeptOrRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		takesPayload(event, func(cmd *cobra.Command, name string, payload []string) error {
+		acceptPayloadArgument(event, func(cmd *cobra.Command, name string, payload []string) error {
 			words := slices.Clone(payload)
 			for _, flag := range []string{"json", "node", "ttl", "wait"} {
 				if cmd.Flags().Changed(flag) {

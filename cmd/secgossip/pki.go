@@ -62,7 +62,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
-			if order.Config, err = (settings.FirstConfig{Advertise: advertisedAddresses(advertise), RetryJoin: seeds}).Marshal(); err != nil {
+			if order.Config, err = (settings.InitialConfig{Advertise: advertisedAddresses(advertise), RetryJoin: seeds}).Marshal(); err != nil {
 				return fmt.Errorf("%w: --advertise: %w", errUsage, err)
 			}
 			ctx, stop := untilSignal(cmd.Context())
@@ -134,7 +134,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
-			former := at.ClientSince(order.StateDir, order.Name, time.Now())
+			former := at.ClientIssueTime(order.StateDir, order.Name, time.Now())
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask home.Passphrase) error {

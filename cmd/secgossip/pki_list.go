@@ -57,7 +57,7 @@ func newPKIListCmd(e *env) *cobra.Command {
 					return err
 				}
 				views := identitiesOf(members, tokens, revoked.GetRevocations(), time.Now())
-				markEnded(views, at.EndedKeys(dir, tokens, time.Now()))
+				markRevokedKeys(views, at.InvalidatedKeys(dir, tokens, time.Now()))
 				return e.printResult(map[string][]identityView{"identities": views}, func(w io.Writer) { writeTable(w, identityRows(views)) })
 			})
 		},
@@ -100,8 +100,8 @@ func identitiesOf(members *secgossipv1.ListMembersResponse, tokens []*rpcauth.To
 	return views
 }
 
-// markEnded sets the status "evicted" for the issuers and clients whose keys a trust list has revoked.
-func markEnded(views []identityView, ended []ed25519.PublicKey) {
+// markRevokedKeys sets the status "evicted" for the issuers and clients whose keys a trust list has revoked.
+func markRevokedKeys(views []identityView, ended []ed25519.PublicKey) {
 	for i, v := range views {
 		if slices.ContainsFunc(ended, func(key ed25519.PublicKey) bool { return fingerprint(key) == v.Fingerprint }) {
 			views[i].Status = "evicted"

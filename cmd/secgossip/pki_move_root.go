@@ -22,7 +22,7 @@ func newMoveRootCmd(e *env) *cobra.Command {
 		Example: "  secgossip pki move-root root.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
-			order := home.BackupOrder{WorkFactor: e.workFactor}
+			order := home.BackupOptions{WorkFactor: e.workFactor}
 			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
@@ -83,7 +83,7 @@ func (e *env) withRoot(ctx context.Context, at home.Home, file string, ask home.
 		return err
 	}
 	defer clear(passphrase)
-	return at.WithRoot(home.RestoreOrder{Source: contextReader{ctx, backup}, Passphrase: passphrase}, func() error {
+	return at.WithRoot(home.RestoreOptions{Source: contextReader{ctx, backup}, Passphrase: passphrase}, func() error {
 		return f(func() ([]byte, error) { return bytes.Clone(passphrase), nil })
 	})
 }

@@ -59,7 +59,7 @@ func newRotateRootCmd(e *env) *cobra.Command {
 			}
 			err = e.withRoot(ctx, at, file, e.rootPassphrase(ctx, r.passphraseFile), func(ask home.Passphrase) error {
 				r.root = ask
-				return r.run(ctx, s)
+				return r.rotateRootKey(ctx, s)
 			})
 			if err != nil && ctx.Err() != nil {
 				return fmt.Errorf("interrupted; %s", r.stageText)
@@ -91,11 +91,11 @@ type rootMember struct {
 
 // The states of a member during a rotation of the root key, in chronological order.
 const (
-	rootNotReached = "not reached"
-	rootBehind     = "trusts the old root"
-	rootBoth       = "trusts both"
-	rootReady      = "ready"
-	rootReplaced   = "done"
+	rootNotReached       = "not reached"
+	stateTrustsOldRoot   = "trusts the old root"
+	stateTrustsBothRoots = "trusts both"
+	rootReady            = "ready"
+	rootReplaced         = "done"
 )
 
 // rootView is the JSON output of `pki rotate`.
@@ -107,7 +107,7 @@ type rootView struct {
 	MissingNodes []string     `json:"missing"`
 }
 
-func (r *rootRotation) run(ctx context.Context, s *session) error {
+func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 	at, dir, err := r.e.homeWithStateDir()
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 	if r.knownNodes, err = at.KnownNodes(dir, time.Now()); err != nil {
 		return err
 	}
-	members, err := r.countedMembers(ctx, s)
+	members, err := r.fetchRotationProgress(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -123,16 +123,16 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 	if r.isStatusOnly {
 		return r.printRotation(trust, members, nil)
 	}
-	order := home.SuccessionOrder{
+	order := home.ReplaceRootOptions{
 		Trust: trust, IsRepeat: r.isRepeat, WorkFactor: r.e.workFactor, Root: r.root,
 		NewRoot: func() ([]byte, error) {
-			if at.HasNextRoot() || at.IsSucceeded(trust) && !r.isRepeat {
+			if at.HasNextRoot() || at.IsRootReplacementComplete(trust) && !r.isRepeat {
 				return r.e.passphrase(ctx, r.newFile, "Passphrase of the new root key: ")
 			}
-			return r.e.newPassphrase(ctx, r.newFile, "Passphrase for the new root key: ")
+			return r.e.readNewPassphrase(ctx, r.newFile, "Passphrase for the new root key: ")
 		},
 	}
-	if err := errors.Join(at.CheckSuccession(order), r.checkWithout(members)); err != nil {
+	if err := errors.Join(at.CheckSuccession(order), r.checkSkippedNodes(members)); err != nil {
 		return err
 	}
 	if r.isDryRun {
@@ -189,7 +189,7 @@ func (r *rootRotation) run(ctx context.Context, s *session) error {
 func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *home.Succession, progress *progress, deadline time.Time, states ...string) ([]rootMember, []string, error) {
 	told := 0
 	for {
-		members, err := r.countedMembers(ctx, s)
+		members, err := r.fetchRotationProgress(ctx, s)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -226,9 +226,9 @@ func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *home.S
 	}
 }
 
-// countedMembers returns the members that a rotation waits for, each with its signed progress report. It
+// fetchRotationProgress returns the members that a rotation waits for, each with its signed progress report. It
 // returns an error if a member is too old for a rotation.
-func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members []rootMember, err error) {
+func (r *rootRotation) fetchRotationProgress(ctx context.Context, s *session) (members []rootMember, err error) {
 	calling, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	answer, err := s.ListMembers(calling, new(secgossipv1.ListMembersRequest))
@@ -264,16 +264,16 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 		Began: func(string, *secgossipv1.PrepareQueryResponse) { newest, _ = s.operator.Trust.NewestRoot() },
 		Replied: func(reply client.Reply) {
 			isReached[reply.Node] = true
-			said, err := succession.Read(reply.Payload)
+			said, err := succession.ParseState(reply.Payload)
 			i := slices.IndexFunc(members, func(m rootMember) bool { return m.Node == reply.Node })
 			if reply.Kind != client.Answer || err != nil || i < 0 {
 				return
 			}
-			members[i].report, members[i].Problem, members[i].State = &said, said.Problem, rootBehind
+			members[i].report, members[i].Problem, members[i].State = &said, said.Problem, stateTrustsOldRoot
 			switch {
 			case said.Root != newest || !s.operator.Trust.IsRootChanging() && !s.operator.Trust.IsRootReplaced():
 			case !said.IsReady:
-				members[i].State = rootBoth
+				members[i].State = stateTrustsBothRoots
 			case said.IsReplaced:
 				members[i].State = rootReplaced
 			default:
@@ -297,8 +297,8 @@ func (r *rootRotation) countedMembers(ctx context.Context, s *session) (members 
 // Such a member has acknowledged two queries in a row without reporting its progress.
 func (r *rootRotation) isOlderProgram(node string) bool { return r.programs[node] >= 2 }
 
-// checkWithout returns a usage error if --without names no member, because a typo would skip the wrong host.
-func (r *rootRotation) checkWithout(members []rootMember) error {
+// checkSkippedNodes returns a usage error if --without names no member, because a typo would skip the wrong host.
+func (r *rootRotation) checkSkippedNodes(members []rootMember) error {
 	for _, name := range r.skippedNodes {
 		if !slices.ContainsFunc(members, func(m rootMember) bool { return m.Node == name }) {
 			return fmt.Errorf("%w: --without %.64q: no member has this name", errUsage, name)

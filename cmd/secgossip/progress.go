@@ -57,8 +57,8 @@ func (p *progress) updateNode(node, state, detail string) {
 	}
 }
 
-// showMissing records a node as "not reached", unless the node already has a state.
-func (p *progress) showMissing(node string) {
+// markNotReached records a node as "not reached", unless the node already has a state.
+func (p *progress) markNotReached(node string) {
 	if !slices.ContainsFunc(p.nodes, func(n nodeProgress) bool { return n.name == node }) {
 		p.set(nodeProgress{name: node, state: "not reached"})
 	}

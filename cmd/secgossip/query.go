@@ -58,7 +58,7 @@ func newQueryCmd(e *env) *cobra.Command {
 	var req rpcauth.QueryRequest
 	var tags []string
 	var noAck bool
-	cmd := takesPayload(&cobra.Command{
+	cmd := acceptPayloadArgument(&cobra.Command{
 		Use:     "query NAME [PAYLOAD]",
 		Short:   "Send a query to every host and show the answers",
 		Example: "  secgossip query --tag role=web.* load 1m",
@@ -167,14 +167,14 @@ func (e *env) askWithWarnings(ctx context.Context, req *rpcauth.QueryRequest, to
 	if errors.Is(err, client.ErrQuery) {
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
 	}
-	return missing, s.streamEnd(err)
+	return missing, s.explainStreamEnd(err)
 }
 
 // warn prints a warning on stderr.
 func (e *env) warn(text string) { fmt.Fprintln(e.stderr, "secgossip: "+e.localizeHint(text)) }
 
 func newRespondCmd(e *env) *cobra.Command {
-	return takesPayload(&cobra.Command{
+	return acceptPayloadArgument(&cobra.Command{
 		Use:     "respond ID [PAYLOAD]",
 		Short:   "Answer a query on behalf of this host",
 		Example: "  secgossip respond 6e1f0a2b4c5d6e7f8091a2b3c4d5e6f7 0.42",

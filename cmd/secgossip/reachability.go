@@ -27,14 +27,14 @@ func newReachabilityCmd(e *env) *cobra.Command {
 		Example: "  secgossip reachability --verbose",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.reachability(cmd.Context(), verbose)
+			return e.checkReachability(cmd.Context(), verbose)
 		},
 	}
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "show each ack and the total time")
 	return cmd
 }
 
-func (e *env) reachability(ctx context.Context, verbose bool) error {
+func (e *env) checkReachability(ctx context.Context, verbose bool) error {
 	view := reachabilityView{Acks: []string{}, MissingNodes: []string{}}
 	begin := time.Now()
 	last := begin

@@ -28,7 +28,7 @@ func readRestoredSettings(at home.Home) restoredSettings {
 		return restoredSettings{err: err}
 	}
 	all, _ := inFiles.Parse() // the agent reports invalid settings
-	all, _ = all.WithFolder(settings.ListFolder(at))
+	all, _ = all.WithFolderHandlers(settings.ListFolder(at))
 	own := restoredSettings{tags: all.Tags, rpcAddr: all.RPC.String(), metricsAddr: inFiles.Text("metrics-addr")}
 	for _, spec := range all.Handlers {
 		own.handlerNames = append(own.handlerNames, cmp.Or(spec.Name, spec.String()))

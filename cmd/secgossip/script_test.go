@@ -44,14 +44,14 @@ import (
 // Every script has a passphrase in ./pass, and its own addresses GOSSIP1 to GOSSIP4 and RPC1 to RPC4.
 
 func TestMain(m *testing.M) {
-	agent.Become()
+	agent.RunIfChildProcess()
 	// Scripts check file modes, and the handler user must be able to run this binary.
 	syscall.Umask(0o022)
 	version = "1.2.3-test"
 	cobra.EnableCommandSorting = false
 	testscript.Main(m, map[string]func(){
 		"secgossip": func() {
-			agent.Become()
+			agent.RunIfChildProcess()
 			e := &env{stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, workFactor: cheapWorkFactor}
 			os.Exit(runIn(e, os.Args[1:]))
 		},

@@ -44,7 +44,7 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 	defer stop()
 	return command.Run(command.Host{
 		Read:   read,
-		Stdout: forTerminal(e.stdout),
+		Stdout: sanitizeIfTerminal(e.stdout),
 		Stderr: e.stderr,
 		Connect: func(addr string) (_ serf.Agent, err error) {
 			if reads := len(args) > 0 && (args[0] == "members" || args[0] == "info"); reads && e.isHandlerWithoutClient() {
@@ -144,9 +144,9 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 	return exitDone
 }
 
-// forTerminal returns a writer that replaces unprintable characters if w is a terminal. Otherwise it returns
+// sanitizeIfTerminal returns a writer that replaces unprintable characters if w is a terminal. Otherwise it returns
 // w, so that programs get unchanged output.
-func forTerminal(w io.Writer) io.Writer {
+func sanitizeIfTerminal(w io.Writer) io.Writer {
 	if _, ok := terminalOf(w); ok {
 		return printableWriter{w}
 	}
@@ -169,9 +169,9 @@ func (p printableWriter) Write(text []byte) (int, error) {
 // errReported is returned if a command has already printed its error.
 var errReported = errors.New("error already reported")
 
-// withFormat adds Serf's --format flag to cmd. If the flag is set, the command has the output and the exit
+// addSerfFormatFlag adds Serf's --format flag to cmd. If the flag is set, the command has the output and the exit
 // code of Serf.
-func (e *env) withFormat(cmd *cobra.Command) *cobra.Command {
+func (e *env) addSerfFormatFlag(cmd *cobra.Command) *cobra.Command {
 	var format string
 	cmd.Flags().StringVar(&format, "format", "", "print Serf's output in this `FORMAT`: text or json; --json has more details")
 	ours := cmd.RunE

@@ -19,7 +19,7 @@ func (e *env) settingsOfSerf(at home.Home) (settings.Values, error) {
 	var theirs config.Config
 	flags := flag.NewFlagSet("agent", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	theirs.Flags(flags)
+	theirs.DefineFlags(flags)
 	if err := flags.Parse(e.serfFlags); err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (e *env) settingsOfSerf(at home.Home) (settings.Values, error) {
 func (e *env) translateSerfSettings(theirs config.Config, at home.Home) (settings.Values, error) {
 	ours, err := settings.FromSerf(theirs, config.Host{Node: nodeOf(at), Open: settings.ReadTrusted})
 	for _, remark := range ours.Remarks {
-		e.warn(fmt.Sprintf("%s: %s", remark.Setting, shell.WriteStep(remark.NextStep, nil)))
+		e.warn(fmt.Sprintf("%s: %s", remark.Setting, shell.AddHostLabels(remark.NextStep, nil)))
 	}
 	return ours.Values, err
 }

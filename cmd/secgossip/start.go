@@ -37,8 +37,8 @@ func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
 }
 
 // firstSettings validates the flags and returns the initial settings of the new home.
-func (a *agentSetup) firstSettings() (settings.FirstConfig, error) {
-	first := settings.FirstConfig{Advertise: advertisedAddresses(a.advertise)}
+func (a *agentSetup) firstSettings() (settings.InitialConfig, error) {
+	first := settings.InitialConfig{Advertise: advertisedAddresses(a.advertise)}
 	if _, err := first.Marshal(); err != nil {
 		return first, fmt.Errorf("%w: --advertise: %w", errUsage, err)
 	}
@@ -110,9 +110,9 @@ func hasService(at home.Home) bool {
 	return filepath.Clean(string(at)) == home.InstalledHome && isServiceInstalled()
 }
 
-// startService creates the folders of --handler-writable. If --start is set, it then enables and starts the systemd
+// prepareAndStartService creates the folders of --handler-writable. If --start is set, it then enables and starts the systemd
 // service, and waits until the agent runs.
-func (a *agentSetup) startService(ctx context.Context) error {
+func (a *agentSetup) prepareAndStartService(ctx context.Context) error {
 	for _, path := range a.writablePaths {
 		if err := createWritable(path); err != nil {
 			return err

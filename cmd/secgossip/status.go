@@ -54,7 +54,7 @@ func newStatusCmd(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			e.warnOfClient(s, &view)
+			e.addClientExpiryWarning(s, &view)
 			for _, list := range [][]warningView{view.Warnings, view.HeldBack, view.Advice} {
 				for i := range list {
 					list[i].NextStep = e.localizeHint(list[i].step)
@@ -116,29 +116,29 @@ func (s *session) waitUntil(ctx context.Context, reached func(healthView) bool) 
 	}
 }
 
-// warnOfClient adds a warning to v if the renewal of the calling client is overdue and did not succeed during this
+// addClientExpiryWarning adds a warning to v if the renewal of the calling client is overdue and did not succeed during this
 // command. Without the warning, all commands would stop working without notice when the client expires. If the
-// renewal is overdue, warnOfClient closes s to wait for the renewal.
-func (e *env) warnOfClient(s *session, v *healthView) {
+// renewal is overdue, addClientExpiryWarning closes s to wait for the renewal.
+func (e *env) addClientExpiryWarning(s *session, v *healthView) {
 	now := time.Now()
 	if s.operator == nil {
 		return
 	}
-	until, overdue := home.ClientUntil(s.operator, now)
+	until, overdue := home.ClientExpiry(s.operator, now)
 	if !overdue {
 		return
 	}
 	s.Close() // Close waits for a renewal in progress
 	if at, err := e.home(); err == nil {
 		if again, err := at.LoadClient(now); err == nil {
-			until, overdue = home.ClientUntil(again, now)
+			until, overdue = home.ClientExpiry(again, now)
 			again.Key.Destroy()
 		}
 	}
 	if overdue {
 		step := fmt.Sprintf("make sure that a keeper runs and that client/ in the home is writable, so that the client is renewed. Or, on a keeper, "+
 			"`keeper: secgossip pki issue client %s --grant GRANT --out DIR`; then replace client/ here with DIR/client", s.operator.Name)
-		next, _ := shell.ReadStep(step)
+		next, _ := shell.ParseLabeledHint(step)
 		v.Warnings = append(v.Warnings, warningView{
 			Description: fmt.Sprintf("client %s, which runs this command, expires at %s", s.operator.Name, formatDate(until)),
 			Cause:       "it has reached no keeper since its renewal was due, or its files cannot be written",

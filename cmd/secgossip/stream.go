@@ -54,7 +54,7 @@ func newStreamCmd(e *env) *cobra.Command {
 			open := func(ctx context.Context, s *session) (receiver[*secgossipv1.StreamEventsResponse], error) {
 				return s.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{Filters: filters})
 			}
-			return followStream(cmd.Context(), e, open, e.showNotice)
+			return followStream(cmd.Context(), e, open, e.printEventRecords)
 		},
 	}
 }
@@ -93,7 +93,7 @@ func readAll[T any](s *session, stream receiver[T], err error, take func(T) erro
 	for {
 		batch, err := stream.Receive()
 		if err != nil {
-			return s.streamEnd(err)
+			return s.explainStreamEnd(err)
 		}
 		if err := take(batch); err != nil {
 			return err
@@ -101,21 +101,21 @@ func readAll[T any](s *session, stream receiver[T], err error, take func(T) erro
 	}
 }
 
-// streamEnd returns the error for a stream that has ended. An end without an error means that the agent has
+// explainStreamEnd returns the error for a stream that has ended. An end without an error means that the agent has
 // stopped.
-func (s *session) streamEnd(err error) error {
+func (s *session) explainStreamEnd(err error) error {
 	if errors.Is(err, io.EOF) {
 		return s.stoppedError()
 	}
 	return s.explainCallError(err)
 }
 
-func (e *env) showNotice(batch *secgossipv1.StreamEventsResponse) error {
+func (e *env) printEventRecords(batch *secgossipv1.StreamEventsResponse) error {
 	if n := batch.GetDropped(); n > 0 {
 		fmt.Fprintf(e.stderr, "secgossip: %d records were lost because they were not read in time\n", n)
 	}
 	for _, record := range batch.GetRecords() {
-		view := viewOf(record)
+		view := viewOfEventRecord(record)
 		if err := e.printRecord(view, func() string { return formatRecord(view) }); err != nil {
 			return err
 		}
@@ -123,7 +123,7 @@ func (e *env) showNotice(batch *secgossipv1.StreamEventsResponse) error {
 	return nil
 }
 
-func viewOf(record *secgossipv1.EventRecord) recordView {
+func viewOfEventRecord(record *secgossipv1.EventRecord) recordView {
 	view := recordView{SeenAt: record.GetSeen().AsTime()}
 	if u := record.GetUser(); u != nil {
 		view.Type, view.EventID, view.LTime = "user", u.GetEventId(), u.GetLtime()

@@ -60,7 +60,7 @@ func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 func TestNoEscapeSequenceOfTheClusterReachesTheTerminal(t *testing.T) {
 	terminal, screen := newTerminal(t)
 	for what, to := range map[string]io.Writer{"serf": terminal, "--format": &output{Writer: terminal}} {
-		_, err := io.WriteString(forTerminal(to), "load\x1b[2J\n")
+		_, err := io.WriteString(sanitizeIfTerminal(to), "load\x1b[2J\n")
 		check(t, err)
 		shown := make([]byte, 64)
 		n, err := screen.Read(shown)

@@ -29,7 +29,7 @@ type theftCommand struct {
 	isDryRun  bool
 
 	home   home.Home
-	keeper home.KeeperOrder
+	keeper home.KeeperOptions
 	agent  *session             // uses the host socket, because a stolen keeper may have revoked all clients
 	values []*secgossipv1.Value // the values that the agent stored before the trust list
 }
@@ -68,21 +68,21 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 		theft.Stay = append(theft.Stay, strings.ToLower(scalar.Trim(name)))
 	}
 	if c.sinceFlag != "" {
-		if theft.Since, err = scalar.ParsePast(c.sinceFlag, time.Now()); err != nil {
+		if theft.Since, err = scalar.ParsePastTime(c.sinceFlag, time.Now()); err != nil {
 			return theft, fmt.Errorf("%w: --since %w", errUsage, err)
 		}
 	}
 	return theft, nil
 }
 
-func (c *theftCommand) run(cmd *cobra.Command, args []string) error {
+func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error {
 	theft, err := c.parseTheft(cmd, args)
 	if err != nil {
 		return err
 	}
 	ctx, stop := untilSignal(cmd.Context())
 	defer stop()
-	if err := c.openHost(); err != nil {
+	if err := c.connectLocalAgent(); err != nil {
 		return err
 	}
 	defer c.agent.Close()
@@ -113,8 +113,8 @@ func (c *theftCommand) run(cmd *cobra.Command, args []string) error {
 	return errors.Join(c.e.printResult(view, c.e.withHints(view.show)), err, view.asError())
 }
 
-// openHost reads the settings of this host, and prepares calls to its agent.
-func (c *theftCommand) openHost() (err error) {
+// connectLocalAgent reads the settings of this host, and prepares calls to its agent.
+func (c *theftCommand) connectLocalAgent() (err error) {
 	if c.home, err = c.e.home(); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (c *theftCommand) checkAgent(ctx context.Context) error {
 			Next: "run this as root on a host of the cluster whose agent runs: `systemctl start secgossip`. An evicted agent starts, too",
 		}
 	}
-	answer, err := c.takeList(ctx, new(secgossipv1.TakeTrustListRequest))
+	answer, err := c.sendTrustList(ctx, new(secgossipv1.TakeTrustListRequest))
 	c.values = answer.GetValues()
 	if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeUnimplemented {
 		return &home.Problem{Err: errors.New("the agent of this host is too old for trust lists"), Next: "upgrade it, and run `systemctl restart secgossip`"}
@@ -142,7 +142,7 @@ func (c *theftCommand) checkAgent(ctx context.Context) error {
 	return err
 }
 
-func (c *theftCommand) takeList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
+func (c *theftCommand) sendTrustList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.e.timeout)
 	defer cancel()
 	answer, err := c.agent.TakeTrustList(ctx, req)
@@ -155,7 +155,7 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, v
 	req := new(secgossipv1.TakeTrustListRequest)
 	order := home.RecoveryOrder{Reason: c.req.GetReason(), Keeper: c.keeper, Deliver: func(list []byte, evictions [][]byte) error {
 		req.List, req.Revocations = list, evictions
-		_, err := c.takeList(ctx, req)
+		_, err := c.sendTrustList(ctx, req)
 		if err == nil {
 			c.e.recordChange("%s was evicted", view.Name)
 		}
@@ -177,7 +177,7 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, v
 	for _, one := range plan.Stay {
 		req.WaitFor = append(req.WaitFor, string(one.Name))
 	}
-	answer, waitErr := c.takeList(ctx, req)
+	answer, waitErr := c.sendTrustList(ctx, req)
 	if waitErr != nil {
 		answer = &secgossipv1.TakeTrustListResponse{Missing: req.GetWaitFor()}
 	}

@@ -19,25 +19,25 @@ const maxTheftRows = 20
 
 // theftView is the JSON output of `evict --since` and `evict --stay`.
 type theftView struct {
-	Name                  string       `json:"name"`
-	DryRun                bool         `json:"dry_run"`
-	Correction            bool         `json:"correction"`
-	ClientsEnded          bool         `json:"clients_ended"`
-	KeptNodes             []listedView `json:"stay"`
-	InvalidatedIdentities []listedView `json:"ended"`
-	Bans                  []bannedView `json:"bans_ended"`
-	Values                []*valueView `json:"values_ended,omitempty"`
-	NewClient             bool         `json:"new_client"`
-	NewKeeper             bool         `json:"new_keeper"`
-	ConfirmedNodes        []string     `json:"confirmed"`
-	OlderNodes            []string     `json:"too_old"`
-	MissingNodes          []string     `json:"missing"`
+	Name                  string                 `json:"name"`
+	DryRun                bool                   `json:"dry_run"`
+	Correction            bool                   `json:"correction"`
+	ClientsEnded          bool                   `json:"clients_ended"`
+	KeptNodes             []recoveryIdentityView `json:"stay"`
+	InvalidatedIdentities []recoveryIdentityView `json:"ended"`
+	Bans                  []bannedView           `json:"bans_ended"`
+	Values                []*valueView           `json:"values_ended,omitempty"`
+	NewClient             bool                   `json:"new_client"`
+	NewKeeper             bool                   `json:"new_keeper"`
+	ConfirmedNodes        []string               `json:"confirmed"`
+	OlderNodes            []string               `json:"too_old"`
+	MissingNodes          []string               `json:"missing"`
 
 	node      pki.Name
 	hadClient bool
 }
 
-type listedView struct {
+type recoveryIdentityView struct {
 	Kind         string    `json:"kind"`
 	Name         string    `json:"name"`
 	PrincipalKey string    `json:"principal_key"`
@@ -54,7 +54,7 @@ type bannedView struct {
 func newTheftView(stolen pki.Name, plan *home.Recovery, isDryRun bool) *theftView {
 	view := &theftView{
 		Name: string(stolen), DryRun: isDryRun, Correction: plan.IsCorrection, ClientsEnded: plan.EndsClients,
-		KeptNodes: convertAll(plan.Stay, viewOfListed), InvalidatedIdentities: convertAll(plan.Ended, viewOfListed), Bans: []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
+		KeptNodes: convertAll(plan.Stay, viewOfRecoveryIdentity), InvalidatedIdentities: convertAll(plan.Ended, viewOfRecoveryIdentity), Bans: []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
 	}
 	for _, one := range plan.Bans {
 		view.Bans = append(view.Bans, bannedView{one.Kind.String(), string(one.Name)})
@@ -63,8 +63,8 @@ func newTheftView(stolen pki.Name, plan *home.Recovery, isDryRun bool) *theftVie
 	return view
 }
 
-func viewOfListed(one home.RecoveryIdentity) listedView {
-	return listedView{one.Kind.String(), string(one.Name), fingerprint(one.Key[:]), one.Since.UTC(), one.IsKeeper, one.Why}
+func viewOfRecoveryIdentity(one home.RecoveryIdentity) recoveryIdentityView {
+	return recoveryIdentityView{one.Kind.String(), string(one.Name), fingerprint(one.Key[:]), one.Since.UTC(), one.IsKeeper, one.Why}
 }
 
 func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
@@ -114,7 +114,7 @@ func (view *theftView) showSummary(w io.Writer) {
 	default:
 		fmt.Fprintf(w, "%s: evicted, and the trust list is corrected. %s. Clients that were invited since the first list stay.\n", view.Name, nodes)
 	}
-	if i := slices.IndexFunc(view.KeptNodes, func(one listedView) bool { return one.Name == view.Name }); i >= 0 {
+	if i := slices.IndexFunc(view.KeptNodes, func(one recoveryIdentityView) bool { return one.Name == view.Name }); i >= 0 {
 		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n", view.Name, formatDate(view.KeptNodes[i].KnownSince))
 	}
 	switch {
@@ -129,14 +129,14 @@ func (view *theftView) showSummary(w io.Writer) {
 	case view.NewClient:
 		fmt.Fprintln(w, "This host has a new client, operator.")
 	}
-	keepers := namesWhere(view.KeptNodes, func(one listedView) (string, bool) { return safeText(one.Name), one.Keeper })
+	keepers := namesWhere(view.KeptNodes, func(one recoveryIdentityView) (string, bool) { return safeText(one.Name), one.Keeper })
 	if view.ClientsEnded && !view.NewKeeper && !slices.Contains(keepers, string(view.node)) {
 		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client there, run the same command on %s.\n", strings.Join(keepers, " or "))
 	}
 }
 
 // showIdentities prints a table of at most limit identities.
-func showIdentities(w io.Writer, title string, all []listedView, limit int) {
+func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit int) {
 	if len(all) == 0 {
 		return
 	}
@@ -164,7 +164,7 @@ func (view *theftView) showNextSteps(w io.Writer) {
 			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", safeText(one.Name))
 		}
 		isTaken := one.Kind == pki.KindClient.String() && one.Name == "operator" ||
-			slices.ContainsFunc(view.KeptNodes, func(other listedView) bool { return other.Name == one.Name && other.Kind == one.Kind })
+			slices.ContainsFunc(view.KeptNodes, func(other recoveryIdentityView) bool { return other.Name == one.Name && other.Kind == one.Kind })
 		if !isTaken && !slices.Contains(invitations, line) {
 			invitations = append(invitations, line)
 		}

@@ -25,7 +25,7 @@ func topPage(more int) page {
 	members.Members[2].Status = "failed"
 	answers.problems = []*secgossipv1.Problem{{What: "no answer from d", Next: "look there", Unanswered: true}}
 	return page{now: now, width: 80, height: 24, view: clusterView{
-		SeenAt: now, Health: healthOf(answers, now), Members: watchMembers(members.GetMembers(), "a"),
+		SeenAt: now, Health: healthOf(answers, now), Members: buildWatchedMembers(members.GetMembers(), "a"),
 	}}
 }
 

@@ -41,7 +41,7 @@ func newUICmd(e *env) *cobra.Command {
 			defer cancel()
 			w, mayFire := newWatcher(s), s.isGranted(rpcauth.FireEvent) // the agent still checks each event
 			w.hasHistory = true
-			page := &ui.Page{View: func() any { return pageOf(w.latestView(), mayFire) }, Do: s.actForPage}
+			page := &ui.Page{View: func() any { return pageOf(w.latestView(), mayFire) }, Do: s.performBrowserAction}
 			view := struct {
 				URL string `json:"url"`
 			}{page.URL(listener)}
@@ -89,7 +89,7 @@ type authorityView struct {
 }
 
 func pageOf(now clusterView, mayFire bool) pageView {
-	out := pageView{clusterView: now, Values: now.values, Members: mapMembers(now.Members), FailingRuns: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{}, Refusals: append([]string{}, now.warningLines...), AllowedActions: []string{}}
+	out := pageView{clusterView: now, Values: now.values, Members: projectMembers(now.Members), FailingRuns: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{}, Refusals: append([]string{}, now.warningLines...), AllowedActions: []string{}}
 	for _, event := range now.Events {
 		text, title := recordText(event), ""
 		if event.Type == "user" {
@@ -123,14 +123,14 @@ func (s *session) isGranted(verb rpcauth.Verb) bool {
 	})
 }
 
-// actForPage performs an action that the user requested in the browser.
-func (s *session) actForPage(ctx context.Context, action string, input map[string]string) (string, error) {
+// performBrowserAction performs an action that the user requested in the browser.
+func (s *session) performBrowserAction(ctx context.Context, action string, input map[string]string) (string, error) {
 	if action != "event" || s.operator == nil {
 		return "", fmt.Errorf("%q cannot be done here", action)
 	}
 	event, err := s.Fire(ctx, rpcauth.EventRequest{Name: input["name"], Payload: []byte(input["payload"])})
 	if err != nil {
-		return "", errors.New(errorText(explainUnanswered(event, s.explainCallError(err))))
+		return "", errors.New(errorText(explainUncertainDelivery(event, s.explainCallError(err))))
 	}
 	return fmt.Sprintf("Event %s was sent.", event.ID), nil
 }

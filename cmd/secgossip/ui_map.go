@@ -10,9 +10,9 @@ type mapPosition struct {
 	Height float64   `json:"height"`
 }
 
-// mapMembers projects the eight-dimensional network coordinates of members onto the two axes with the largest
+// projectMembers projects the eight-dimensional network coordinates of members onto the two axes with the largest
 // spread.
-func mapMembers(members []watchedMember) []mappedMember {
+func projectMembers(members []watchedMember) []mappedMember {
 	out := make([]mappedMember, len(members))
 	var known [][]float64
 	for _, m := range members {

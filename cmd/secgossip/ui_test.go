@@ -19,7 +19,7 @@ func TestMapPreservesDistances(t *testing.T) {
 		members = append(members, watchedMember{coordinate: at})
 	}
 	members = slices.Insert(members, 1, watchedMember{}) // a member without a coordinate
-	all := mapMembers(members)
+	all := projectMembers(members)
 	if all[1].Place != nil {
 		t.Error("a member without a coordinate is on the map")
 	}
@@ -29,7 +29,7 @@ func TestMapPreservesDistances(t *testing.T) {
 	if near, far := apart(0, 3), apart(0, 2); math.Abs(near-0.001) > 1e-6 || math.Abs(far-0.1) > 1e-6 {
 		t.Errorf("neighbours are %v apart, and the others %v", near, far)
 	}
-	if one := mapMembers(members[:1]); one[0].Place == nil || one[0].Place.X != 0 {
+	if one := projectMembers(members[:1]); one[0].Place == nil || one[0].Place.X != 0 {
 		t.Errorf("alone: %+v", one[0].Place)
 	}
 }

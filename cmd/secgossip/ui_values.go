@@ -15,7 +15,7 @@ func (w *watcher) pollValues(ctx context.Context) {
 	if w.session.operator == nil {
 		return // a query needs the signature of a client
 	}
-	for ; ctx.Err() == nil; retry.Sleep(ctx, watchOutcomes) {
+	for ; ctx.Err() == nil; retry.Sleep(ctx, outcomePollInterval) {
 		listed, err := w.session.ListValues(ctx, new(secgossipv1.ListValuesRequest))
 		if exitCode(err) == exitForbidden {
 			return // the agent would refuse and audit every attempt

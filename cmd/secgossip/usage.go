@@ -62,17 +62,17 @@ func (l commandList) write(w io.Writer, root *cobra.Command) {
 func hideCommands(commands ...*cobra.Command) []*cobra.Command {
 	for _, cmd := range commands {
 		cmd.Hidden = true
-		cmd.Annotations = map[string]string{hasManPage: ""}
+		cmd.Annotations = map[string]string{manPageAnnotation: ""}
 	}
 	return commands
 }
 
-// hasManPage is the annotation for a hidden command that has a manual page.
-const hasManPage = "manual page"
+// manPageAnnotation is the annotation for a hidden command that has a manual page.
+const manPageAnnotation = "manual page"
 
-// showHelp returns a usage error for a command line without a subcommand. If no flag is set, it prints the
+// missingSubcommandError returns a usage error for a command line without a subcommand. If no flag is set, it prints the
 // help instead of the error message.
-func showHelp(cmd *cobra.Command, wrong string) error {
+func missingSubcommandError(cmd *cobra.Command, wrong string) error {
 	err := fmt.Errorf("%w: %s", errUsage, wrong)
 	if cmd.Flags().NFlag() > 0 {
 		return err

@@ -159,10 +159,10 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 	if err := e.printJSON(view); err != nil || len(view.OlderNodes) == 0 || req.Unset {
 		return err
 	}
-	return &home.Problem{Err: fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.OlderNodes, ", "))), Next: upgradeForValues}
+	return &home.Problem{Err: fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.OlderNodes, ", "))), Next: valuesUpgradeHint}
 }
 
-const upgradeForValues = "upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with `secgossip event --node NODE NAME VALUE`"
+const valuesUpgradeHint = "upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with `secgossip event --node NODE NAME VALUE`"
 
 // summary returns the line that set and unset print.
 func (v *valueView) summary() string {

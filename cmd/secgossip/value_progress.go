@@ -115,7 +115,7 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 	if err := e.printResult(view, func(w io.Writer) { writeTable(w, view.hostRows()) }); err != nil {
 		return err
 	}
-	e.warnOfLoneHost(view.Name, len(hosts), namesWhere(hosts, func(h client.HostProgress) (string, bool) { return h.Node, h.State == completion.StateNoHandler }))
+	e.warnOfMissingHandler(view.Name, len(hosts), namesWhere(hosts, func(h client.HostProgress) (string, bool) { return h.Node, h.State == completion.StateNoHandler }))
 	if isReplaced {
 		return &home.Problem{
 			Err:  errors.New("another client has replaced the value before all hosts completed it"),
@@ -166,7 +166,7 @@ func (v *valueView) progressError() error {
 	problems.add("handlers are not done on %s", inState(completion.StateRunning, completion.StateStarting, client.StateOtherValue, client.StateNoAnswer),
 		fmt.Sprintf("`secgossip get %s` shows their progress; --timeout sets a longer wait", v.Name))
 	problems.add("these hosts are off: %s", inState(client.StateOff), "no action needed: a host runs the value when it returns")
-	problems.add("an older version ignores values on %s", inState(client.StateOlder), upgradeForValues)
+	problems.add("an older version ignores values on %s", inState(client.StateOlder), valuesUpgradeHint)
 	switch {
 	case hasFailed:
 		return problems.asError(nil)

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// watchEvery is the polling interval for members and health. After a member or epoch event, the watcher
-	// polls after only watchSoon. That short delay lets one poll cover many events.
-	watchEvery = 5 * time.Second
-	watchSoon  = time.Second
-	// watchOutcomes is the interval between queries for the outcomes of new events. Every host answers each
+	// statusPollInterval is the polling interval for members and health. After a member or epoch event, the watcher
+	// polls after only shortPollDelay. That short delay lets one poll cover many events.
+	statusPollInterval = 5 * time.Second
+	shortPollDelay     = time.Second
+	// outcomePollInterval is the interval between queries for the outcomes of new events. Every host answers each
 	// query.
-	watchOutcomes = 5 * time.Second
+	outcomePollInterval = 5 * time.Second
 	// maxWatchedEvents is the number of recent events that the view stores. It is the size of an agent's history.
 	maxWatchedEvents = 2000
 	// outcomesPause is the pause between two queries for the outcomes of a long history.
@@ -107,7 +107,7 @@ func (w *watcher) askStatus(ctx context.Context) error {
 			now.Problem = errorText(w.session.explainCallError(err))
 			return
 		}
-		now.SeenAt, now.Health, now.Members = time.Now(), health, watchMembers(members.GetMembers(), health.Node)
+		now.SeenAt, now.Health, now.Members = time.Now(), health, buildWatchedMembers(members.GetMembers(), health.Node)
 		now.authorities = members.GetAuthorities()
 	})
 	return err
@@ -126,9 +126,9 @@ func (w *watcher) run(ctx context.Context) {
 		_ = w.askStatus(ctx) // askStatus stores the error in the view
 		select {
 		case <-ctx.Done():
-		case <-time.After(watchEvery):
+		case <-time.After(statusPollInterval):
 		case <-w.members:
-			retry.Sleep(ctx, watchSoon)
+			retry.Sleep(ctx, shortPollDelay)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func (w *watcher) run(ctx context.Context) {
 // keepStreaming calls read again whenever the stream ends, and passes the reason to note. It returns when ctx
 // ends or the client lacks the grant.
 func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) error, note func(now *clusterView, problem string)) {
-	for ; ctx.Err() == nil; retry.Sleep(ctx, watchEvery) {
+	for ; ctx.Err() == nil; retry.Sleep(ctx, statusPollInterval) {
 		err := read(ctx)
 		if ctx.Err() != nil {
 			return
@@ -193,18 +193,18 @@ func (w *watcher) askOutcomes(ctx context.Context) {
 			}
 		}
 		if len(ids) == 0 || len(before.Members) == 0 || checkVersions(outcome.MinVersion, before.memberViews()) != nil {
-			retry.Sleep(ctx, watchSoon)
+			retry.Sleep(ctx, shortPollDelay)
 			continue
 		}
 		for some := range slices.Chunk(ids, outcome.MaxEvents) {
-			all, _, err := w.session.outcomes(ctx, some)
+			all, _, err := w.session.queryOutcomes(ctx, some)
 			if err != nil {
 				break // for example, the client lacks the grant
 			}
 			w.updateView(func(now *clusterView) { now.Outcomes = now.mergeOutcomes(some, all) })
 			retry.Sleep(ctx, outcomesPause)
 		}
-		retry.Sleep(ctx, watchOutcomes)
+		retry.Sleep(ctx, outcomePollInterval)
 	}
 }
 
@@ -247,7 +247,7 @@ func addEvents(events []recordView, records []*secgossipv1.EventRecord) []record
 		if len(all) == maxWatchedEvents {
 			return all
 		}
-		all = append(all, viewOf(record))
+		all = append(all, viewOfEventRecord(record))
 	}
 	return append(all, events[:min(len(events), maxWatchedEvents-len(all))]...)
 }
@@ -255,7 +255,7 @@ func addEvents(events []recordView, records []*secgossipv1.EventRecord) []record
 // statusOrder is the sort key for each member status. Members that need attention come first.
 var statusOrder = map[string]int{"failed": -3, "suspect": -2, "leaving": -1, "alive": 0, "left": 1, "evicted": 2}
 
-func watchMembers(members []*secgossipv1.Member, self string) []watchedMember {
+func buildWatchedMembers(members []*secgossipv1.Member, self string) []watchedMember {
 	out := make([]watchedMember, len(members))
 	var here *coordinate.Coordinate
 	for i, m := range members {

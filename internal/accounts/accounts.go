@@ -19,7 +19,7 @@ import (
 
 // User looks up a user by name or uid. If there is no such user, it returns an error for which IsUnknown is
 // true.
-func User(name string) (*user.User, error) { return getent.user(name) }
+func User(name string) (*user.User, error) { return getent.lookUpUser(name) }
 
 // Group looks up a group by name or gid. If there is no such group, it returns an error for which IsUnknown
 // is true.
@@ -38,19 +38,19 @@ func IsUnknown(err error) bool {
 	return noUser || noUserID || noGroup || noGroupID || errors.Is(err, fs.ErrNotExist)
 }
 
-// directory runs a getent program, which queries all sources in nsswitch.conf.
-type directory struct {
+// getentProgram runs a getent program, which queries all sources in nsswitch.conf.
+type getentProgram struct {
 	path    string
 	timeout time.Duration
 }
 
 // getent is the system's getent(1). It needs a timeout, because a directory server may never answer.
-var getent = directory{"/usr/bin/getent", 10 * time.Second}
+var getent = getentProgram{"/usr/bin/getent", 10 * time.Second}
 
 // maxEntry limits the output of getent, in bytes. It is large because a group entry lists all members.
 const maxEntry = 4 << 20
 
-func (d directory) user(name string) (*user.User, error) {
+func (d getentProgram) lookUpUser(name string) (*user.User, error) {
 	found, err := user.Lookup(name)
 	if IsUnknown(err) && isNumber(name) {
 		found, err = user.LookupId(name)
@@ -69,7 +69,7 @@ func (d directory) user(name string) (*user.User, error) {
 	return &user.User{Username: fields[0], Uid: fields[2], Gid: fields[3], Name: fields[4], HomeDir: fields[5]}, nil
 }
 
-func (d directory) lookUpGroup(name string) (*user.Group, error) {
+func (d getentProgram) lookUpGroup(name string) (*user.Group, error) {
 	found, err := user.LookupGroup(name)
 	if IsUnknown(err) && isNumber(name) {
 		found, err = user.LookupGroupId(name)
@@ -88,13 +88,13 @@ func (d directory) lookUpGroup(name string) (*user.Group, error) {
 	return &user.Group{Name: fields[0], Gid: fields[2]}, nil
 }
 
-func (d directory) groupIDs(u *user.User) ([]int, error) {
+func (d getentProgram) groupIDs(u *user.User) ([]int, error) {
 	local, err := u.GroupIds()
 	if err != nil && !IsUnknown(err) {
 		return nil, err
 	}
 	// The output of getent has the form "name gid gid ...".
-	line, err := d.ask("initgroups", u.Username)
+	line, err := d.runGetent("initgroups", u.Username)
 	if err != nil {
 		return nil, err
 	}
@@ -117,8 +117,8 @@ func isNumber(name string) bool {
 
 // lookUpEntry returns the count fields of an entry, or nil if there is no such entry. It returns an error if
 // getent times out or prints an invalid entry.
-func (d directory) lookUpEntry(database, name string, count int) ([]string, error) {
-	line, err := d.ask(database, name)
+func (d getentProgram) lookUpEntry(database, name string, count int) ([]string, error) {
+	line, err := d.runGetent(database, name)
 	if line == "" {
 		return nil, err
 	}
@@ -129,8 +129,8 @@ func (d directory) lookUpEntry(database, name string, count int) ([]string, erro
 	return fields, nil
 }
 
-// ask returns the first line that getent prints for name, or an empty string if there is no such entry.
-func (d directory) ask(database, name string) (string, error) {
+// runGetent returns the first line that getent prints for name, or an empty string if there is no such entry.
+func (d getentProgram) runGetent(database, name string) (string, error) {
 	if name == "" || strings.HasPrefix(name, "-") || strings.ContainsAny(name, "\x00\n:") {
 		return "", nil // not a valid name, and getent might take it for an option
 	}

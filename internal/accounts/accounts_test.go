@@ -12,7 +12,7 @@ import (
 )
 
 // fakeDirectory returns a directory whose getent is a shell script.
-func fakeDirectory(t *testing.T, script string) directory {
+func fakeDirectory(t *testing.T, script string) getentProgram {
 	t.Helper()
 	if runtime.GOOS == "windows" {
 		t.Skip("needs a shell")
@@ -21,7 +21,7 @@ func fakeDirectory(t *testing.T, script string) directory {
 	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	return directory{path, 10 * time.Second}
+	return getentProgram{path, 10 * time.Second}
 }
 
 const ldap = `case "$1 $2" in
@@ -35,7 +35,7 @@ esac
 func TestUsersAndGroupsOfADirectoryAreFound(t *testing.T) {
 	d := fakeDirectory(t, ldap)
 	for _, name := range []string{"ldap-deploy", "54321"} {
-		if got, err := d.user(name); err != nil || got.Uid != "54321" || got.Gid != "54322" || got.HomeDir != "/srv/deploy" {
+		if got, err := d.lookUpUser(name); err != nil || got.Uid != "54321" || got.Gid != "54322" || got.HomeDir != "/srv/deploy" {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
 	}
@@ -44,15 +44,15 @@ func TestUsersAndGroupsOfADirectoryAreFound(t *testing.T) {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
 	}
-	if got, err := d.user("root"); err != nil || got.Uid != "0" {
+	if got, err := d.lookUpUser("root"); err != nil || got.Uid != "0" {
 		t.Errorf("of the files: got %+v, %v", got, err)
 	}
 }
 
 func TestMissingUsersAndGroupsAreUnknown(t *testing.T) {
-	for what, d := range map[string]directory{"a directory": fakeDirectory(t, ldap), "no getent": {filepath.Join(t.TempDir(), "none"), time.Second}} {
+	for what, d := range map[string]getentProgram{"a directory": fakeDirectory(t, ldap), "no getent": {filepath.Join(t.TempDir(), "none"), time.Second}} {
 		for _, name := range []string{"no-such", "-s", "", "65123", "a:b"} {
-			if got, err := d.user(name); !IsUnknown(err) {
+			if got, err := d.lookUpUser(name); !IsUnknown(err) {
 				t.Errorf("%s: user %q: got %+v, %v", what, name, got, err)
 			}
 			if got, err := d.lookUpGroup(name); !IsUnknown(err) {
@@ -67,14 +67,14 @@ func TestDirectoryThatDoesNotAnswerIsNamed(t *testing.T) {
 	d := fakeDirectory(t, "exec sleep 1000")
 	d.timeout = 50 * time.Millisecond
 	for _, ask := range []func() error{
-		func() error { _, err := d.user("ldap-deploy"); return err },
+		func() error { _, err := d.lookUpUser("ldap-deploy"); return err },
 		func() error { _, err := d.lookUpGroup("ldap-admins"); return err },
 	} {
 		if err := ask(); !IsUnknown(err) || !strings.Contains(err.Error(), "do not answer") {
 			t.Errorf("got %v", err)
 		}
 	}
-	if _, err := fakeDirectory(t, ldap).user("broken"); err == nil || !strings.Contains(err.Error(), "not a valid entry") {
+	if _, err := fakeDirectory(t, ldap).lookUpUser("broken"); err == nil || !strings.Contains(err.Error(), "not a valid entry") {
 		t.Errorf("got %v", err)
 	}
 }

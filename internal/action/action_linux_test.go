@@ -39,7 +39,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	if line := os.Getenv(runVariable); line != "" {
-		Action{Line: line}.runHere(context.Background())
+		Action{Line: line}.runAsChild(context.Background())
 		os.Exit(0)
 	}
 	os.Exit(m.Run())
@@ -236,15 +236,15 @@ func TestActionInheritsOnlyTheAgentsUser(t *testing.T) {
 		"ls /proc/self/fd | wc -l": "4\n", // 0 to 2, and the folder that ls reads
 		"yes | head -c 100000":     strings.Repeat("y\n", maxOutput/2),
 	} {
-		outcome, output := Action{Line: line}.runHere(t.Context())
+		outcome, output := Action{Line: line}.runAsChild(t.Context())
 		if outcome != (Outcome{}) || string(output) != want {
 			t.Errorf("%s: %+v, %.100q, want %.100q", line, outcome, output, want)
 		}
 	}
-	if outcome, _ := (Action{Line: "exit 3"}).runHere(t.Context()); outcome != (Outcome{ExitCode: 3}) {
+	if outcome, _ := (Action{Line: "exit 3"}).runAsChild(t.Context()); outcome != (Outcome{ExitCode: 3}) {
 		t.Errorf("got %+v, want 3", outcome)
 	}
-	if outcome, _ := (Action{Line: "kill -9 $$"}).runHere(t.Context()); !strings.Contains(outcome.Problem, "killed") {
+	if outcome, _ := (Action{Line: "kill -9 $$"}).runAsChild(t.Context()); !strings.Contains(outcome.Problem, "killed") {
 		t.Errorf("got %+v, want the signal", outcome)
 	}
 }
@@ -283,7 +283,7 @@ func TestActionEndsAtItsLimitAndWithItsAgent(t *testing.T) {
 		cancel()
 		waitUntil(t, gone(pid))
 	}()
-	if outcome, _ := (Action{Line: fmt.Sprintf(child, pidFile)}).runHere(ctx); !strings.Contains(outcome.Problem, "the agent is stopping") {
+	if outcome, _ := (Action{Line: fmt.Sprintf(child, pidFile)}).runAsChild(ctx); !strings.Contains(outcome.Problem, "the agent is stopping") {
 		t.Errorf("got %+v", outcome)
 	}
 	<-over
@@ -324,7 +324,7 @@ func TestActionCanCleanUpBeforeItIsKilled(t *testing.T) {
 		}
 	}()
 	line := fmt.Sprintf("trap 'rmdir %[1]s; exit 0' TERM; mkdir %[1]s; while :; do sleep 0.05; done", lock)
-	outcome, _ := Action{Line: line}.runHere(ctx)
+	outcome, _ := Action{Line: line}.runAsChild(ctx)
 	if _, err := os.Stat(lock); err == nil || !strings.HasPrefix(outcome.Problem, "killed") {
 		t.Errorf("lock exists: %t, outcome %+v; want no lock, and an action that was killed", err == nil, outcome)
 	}

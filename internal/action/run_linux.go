@@ -15,9 +15,9 @@ import (
 
 const (
 	maxOutput = 4 << 10
-	// outputTime is how long to wait for output after a command has exited. A service that the command
+	// outputWaitTimeout is how long to wait for output after a command has exited. A service that the command
 	// started may keep the pipe open forever.
-	outputTime = time.Second
+	outputWaitTimeout = time.Second
 	// graceTime is the time between SIGTERM and SIGKILL, as for handlers.
 	graceTime = 3 * time.Second
 )
@@ -33,7 +33,7 @@ var environment = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/b
 // or ctx ends. The caller closes stopping when this process is about to end.
 func (a Action) Run(ctx context.Context, limit time.Duration, stopping <-chan struct{}) (Outcome, []byte) {
 	var refused []byte
-	if hasManager() {
+	if isRootSystemdService() {
 		r, err := a.runAsService(ctx, limit, stopping)
 		if err == nil {
 			return r.Outcome, r.Output
@@ -45,26 +45,26 @@ func (a Action) Run(ctx context.Context, limit time.Duration, stopping <-chan st
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	outcome, output := a.runHere(ctx)
+	outcome, output := a.runAsChild(ctx)
 	return outcome, append(refused, output...)
 }
 
-// runHere runs an action as a child of this process, until ctx ends.
-func (a Action) runHere(ctx context.Context) (outcome Outcome, output []byte) {
+// runAsChild runs an action as a child of this process, until ctx ends.
+func (a Action) runAsChild(ctx context.Context) (outcome Outcome, output []byte) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		// Lock the thread, because the kernel sends Pdeathsig when the parent thread ends.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		outcome, output = a.run(ctx)
+		outcome, output = a.runShellCommand(ctx)
 	}()
 	<-done
 	return outcome, output
 }
 
-func (a Action) run(ctx context.Context) (Outcome, []byte) {
-	if err := closeInherited(); err != nil {
+func (a Action) runShellCommand(ctx context.Context) (Outcome, []byte) {
+	if err := setCloseOnExec(); err != nil {
 		return NotCompleted("not run: " + err.Error()), nil
 	}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", a.Line)
@@ -75,7 +75,7 @@ func (a Action) run(ctx context.Context) (Outcome, []byte) {
 		isTerminated = terminateGroup(cmd.Process.Pid)
 		return nil
 	}
-	cmd.WaitDelay = outputTime
+	cmd.WaitDelay = outputWaitTimeout
 	var output tailBuffer
 	cmd.Stdout, cmd.Stderr = &output, &output
 	err := cmd.Run()
@@ -107,9 +107,9 @@ func terminateGroup(leader int) bool {
 	return true
 }
 
-// closeInherited sets close-on-exec on all descriptors above 2, so that an action does not get the
+// setCloseOnExec sets close-on-exec on all descriptors above 2, so that an action does not get the
 // descriptors that this process inherited (threat L04).
-func closeInherited() error {
+func setCloseOnExec() error {
 	entries, err := os.ReadDir("/proc/self/fd")
 	for _, entry := range entries {
 		if fd, err := strconv.Atoi(entry.Name()); err == nil && fd > 2 {

@@ -30,14 +30,14 @@ import (
 // compatible.
 const serviceArgument = "secgossip-run-action"
 
-// order is the command that the agent asks the service to run, with its time limit.
-type order struct {
+// serviceOrder is the command that the agent asks the service to run, with its time limit.
+type serviceOrder struct {
 	Line  string
 	Limit time.Duration
 }
 
-// report is the service's reply to an order.
-type report struct {
+// serviceReport is the service's reply to an order.
+type serviceReport struct {
 	Outcome Outcome
 	Output  []byte // the last maxOutput bytes
 }
@@ -54,9 +54,9 @@ const (
 	reportTimeout = 30 * time.Second
 )
 
-// hasManager reports whether this process is a systemd service that runs as root and can therefore start
+// isRootSystemdService reports whether this process is a systemd service that runs as root and can therefore start
 // other services.
-func hasManager() bool {
+func isRootSystemdService() bool {
 	_, err := os.Stat("/run/systemd/system")
 	return err == nil && os.Geteuid() == 0 && os.Getppid() == 1 && os.Getenv("INVOCATION_ID") != ""
 }
@@ -66,19 +66,19 @@ var errNotStarted = errors.New("systemd has not run it")
 
 // runAsService asks systemd to run an action, and waits for the report. It stops waiting when ctx ends, or
 // stopGraceTime after stopping is closed. The action then continues.
-func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping <-chan struct{}) (report, error) {
+func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping <-chan struct{}) (serviceReport, error) {
 	program, err := os.Executable()
 	if err != nil {
-		return report{}, fmt.Errorf("%w: %w", errNotStarted, err)
+		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
-	orders, err := writeOrder(order{a.Line, limit})
+	orders, err := writeOrder(serviceOrder{a.Line, limit})
 	if err != nil {
-		return report{}, fmt.Errorf("%w: %w", errNotStarted, err)
+		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
 	var pipe [2]int
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
 		unix.Close(orders)
-		return report{}, fmt.Errorf("%w: %w", errNotStarted, err)
+		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
 	reports := os.NewFile(uintptr(pipe[0]), "report of an action")
 	defer reports.Close()
@@ -103,30 +103,30 @@ func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping 
 	start := exec.CommandContext(ctx, "systemd-run", "--quiet", "--collect", "--no-ask-password", "--service-type=oneshot",
 		"--description=action "+a.Name+" of secgossip", "--property=KillMode=process", "--property=TimeoutStartSec=infinity", "--",
 		strings.ReplaceAll(program, "$", "$$"), serviceArgument, strconv.Itoa(os.Getpid()), strconv.Itoa(orders), strconv.Itoa(pipe[1]))
-	start.WaitDelay = outputTime
+	start.WaitDelay = outputWaitTimeout
 	said, startErr := start.CombinedOutput() // systemd-run may fail although the action runs, so only the report counts
 	unix.Close(orders)
 	unix.Close(pipe[1])
 	text, err := io.ReadAll(io.LimitReader(reports, maxReport)) // blocks until the service closes the pipe
-	var r report
+	var r serviceReport
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return report{}, errors.New("systemd did not report the end of the action in time")
+		return serviceReport{}, errors.New("systemd did not report the end of the action in time")
 	case ctx.Err() != nil && (err != nil || len(text) == 0):
-		return report{Outcome: NotCompleted("the agent is stopping, and does not wait for its end")}, nil
+		return serviceReport{Outcome: NotCompleted("the agent is stopping, and does not wait for its end")}, nil
 	case err != nil:
-		return report{}, fmt.Errorf("waiting for the report of systemd: %w", err)
+		return serviceReport{}, fmt.Errorf("waiting for the report of systemd: %w", err)
 	case len(text) == 0:
-		return report{}, fmt.Errorf("%w: %s (%v)", errNotStarted, strings.TrimSpace(string(said)), startErr)
+		return serviceReport{}, fmt.Errorf("%w: %s (%v)", errNotStarted, strings.TrimSpace(string(said)), startErr)
 	}
 	if err := json.Unmarshal(text, &r); err != nil {
-		return report{}, fmt.Errorf("the report of systemd: %w", err)
+		return serviceReport{}, fmt.Errorf("the report of systemd: %w", err)
 	}
 	return r, nil
 }
 
 // writeOrder returns the descriptor of a memory file that contains o.
-func writeOrder(o order) (fd int, err error) {
+func writeOrder(o serviceOrder) (fd int, err error) {
 	text, err := json.Marshal(o)
 	if err != nil {
 		return -1, err
@@ -174,8 +174,8 @@ func runService(agent, orders, reports string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), o.Limit)
 	defer cancel()
-	var r report
-	r.Outcome, r.Output = Action{Line: o.Line}.runHere(ctx)
+	var r serviceReport
+	r.Outcome, r.Output = Action{Line: o.Line}.runAsChild(ctx)
 	text, err := json.Marshal(r)
 	if err == nil {
 		_, err = to.Write(text)
@@ -188,7 +188,7 @@ func runService(agent, orders, reports string) error {
 
 // readOrder reads an order, but only from a memory file of this user that is named orderName. If the agent
 // has exited, another user's process may have its pid.
-func readOrder(from *os.File) (o order, err error) {
+func readOrder(from *os.File) (o serviceOrder, err error) {
 	info, err := from.Stat()
 	if err != nil {
 		return o, err

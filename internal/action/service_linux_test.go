@@ -15,7 +15,7 @@ import (
 )
 
 // serveOrder calls runService in this process for the descriptor orders, and returns the report.
-func serveOrder(t *testing.T, orders int) (report, error) {
+func serveOrder(t *testing.T, orders int) (serviceReport, error) {
 	t.Helper()
 	reader, writer, err := os.Pipe()
 	if err != nil {
@@ -28,7 +28,7 @@ func serveOrder(t *testing.T, orders int) (report, error) {
 	if readErr != nil {
 		t.Fatal(readErr)
 	}
-	var r report
+	var r serviceReport
 	if len(text) > 0 {
 		if err := json.Unmarshal(text, &r); err != nil {
 			t.Fatal(err)
@@ -48,7 +48,7 @@ func TestServiceReportsOutcomeAndOutput(t *testing.T) {
 		if strings.Contains(line, "sleep") {
 			limit = 500 * time.Millisecond
 		}
-		orders, err := writeOrder(order{line, limit})
+		orders, err := writeOrder(serviceOrder{line, limit})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestServiceReportsOutcomeAndOutput(t *testing.T) {
 // Threat L14: after the agent has exited, another user's process may have its pid.
 func TestServiceRunsNothingButAnOrder(t *testing.T) {
 	ran := filepath.Join(t.TempDir(), "ran")
-	text, err := json.Marshal(order{"touch " + ran, time.Minute})
+	text, err := json.Marshal(serviceOrder{"touch " + ran, time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

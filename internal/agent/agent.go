@@ -27,9 +27,9 @@ import (
 // the same way.
 var ErrSetup = link.ErrSetup
 
-// Become runs the network process, a handler's shim or an action if this process was started for that, and
+// RunIfChildProcess runs the network process, a handler's shim or an action if this process was started for that, and
 // never returns in that case. Otherwise it returns at once. Call it first in main.
-func Become() {
+func RunIfChildProcess() {
 	handler.ShimMain()
 	networkMain()
 }
@@ -64,7 +64,7 @@ func Run(release string, at home.Home, settings settings.Settings, source Source
 // provider or a handler. It changes nothing, so the agent of that home may be running. known holds problems
 // that the caller has already found in the settings. A non-nil error wraps ErrSetup.
 func Check(at home.Home, chosen settings.Settings, known error) error {
-	f := Find(at, chosen, known)
+	f := FindProblems(at, chosen, known)
 	if err := errors.Join(f.Settings, f.Limits, chosen.AddFileAndLine(f.Addresses), f.Home, chosen.AddFileAndLine(f.Handlers)); err != nil {
 		return fmt.Errorf("%w: %w", ErrSetup, err)
 	}
@@ -74,11 +74,11 @@ func Check(at home.Home, chosen settings.Settings, known error) error {
 // Findings holds the problems that Check reports, by category. Each field joins several errors or is nil.
 type Findings struct{ Settings, Limits, Addresses, Home, Handlers error }
 
-// Find performs the checks of Check and returns the problems by category.
-func Find(at home.Home, chosen settings.Settings, known error) Findings {
+// FindProblems performs the checks of Check and returns the problems by category.
+func FindProblems(at home.Home, chosen settings.Settings, known error) Findings {
 	return Findings{
 		Settings:  known,
-		Limits:    checkDescriptors(chosen.RunsAtOnce()),
+		Limits:    checkDescriptors(chosen.MaxConcurrentRuns()),
 		Addresses: network.CheckAddresses(at, chosen),
 		Home:      at.CheckNode(chosen.StateDir, chosen.Unlock, chosen.Keyring == settings.KeyringMemory, time.Now()),
 		Handlers:  runner.Check(at, chosen),

@@ -27,7 +27,7 @@ const (
 // descriptorsNeeded returns the maximum number of descriptors that an agent with this many concurrent handler runs
 // uses.
 func descriptorsNeeded(handlers int) uint64 {
-	return uint64(secgossip.Descriptors + rpc.Descriptors + metrics.Descriptors + descriptorsPerHandler*handlers + otherDescriptors)
+	return uint64(secgossip.Descriptors + rpc.MaxDescriptors + metrics.MaxDescriptors + descriptorsPerHandler*handlers + otherDescriptors)
 }
 
 // checkDescriptors returns an error if an agent with this many concurrent handler runs could run out of descriptors. It

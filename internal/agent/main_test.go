@@ -14,7 +14,7 @@ import (
 
 // TestMain lets the test binary act as the network process and as the shim.
 func TestMain(m *testing.M) {
-	Become()
+	RunIfChildProcess()
 	os.Exit(m.Run())
 }
 

@@ -29,9 +29,9 @@ const networkComm = "secgossip-net"
 // shorter than 2 ms.
 const timerSlack = time.Millisecond
 
-// keepStacks prevents the garbage collector from shrinking goroutine stacks. Growing a stack again reads the
+// noStackShrinkSetting prevents the garbage collector from shrinking goroutine stacks. Growing a stack again reads the
 // runtime's function tables, which loads 4 MiB of the executable into memory.
-const keepStacks = "GODEBUG=gcshrinkstackoff=1"
+const noStackShrinkSetting = "GODEBUG=gcshrinkstackoff=1"
 
 // spawn starts this executable as the network process, which inherits the locks of the home and the state
 // directory.
@@ -61,10 +61,10 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 		runtime.LockOSThread()
 		// The network process and all of its threads inherit the timer slack of this thread.
 		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0, 0, 0) // a failure only costs CPU time
-		emptyBounding()
+		dropBoundingCapabilities()
 		start := func(unshare uintptr) (*os.Process, error) {
 			return os.StartProcess("/proc/self/exe", []string{networkName, logFormat}, &os.ProcAttr{
-				Env:   append(os.Environ(), keepStacks), // an existing GODEBUG takes precedence
+				Env:   append(os.Environ(), noStackShrinkSetting), // an existing GODEBUG takes precedence
 				Files: []*os.File{nothing, nothing, os.Stderr, network.LinkFD: theirs, network.HomeFD: home, network.DirFD: stateDir},
 				Sys:   &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Unshareflags: unshare},
 			})
@@ -96,11 +96,11 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 	}}, nil
 }
 
-// emptyBounding empties the bounding set of this thread if possible, and makes its capabilities inheritable,
+// dropBoundingCapabilities empties the bounding set of this thread if possible, and makes its capabilities inheritable,
 // so that the network process still starts with them. Emptying the set here is faster than in the network
 // process, which has several threads. A failure is harmless, because that process later has no capabilities
 // and sets no_new_privs.
-func emptyBounding() {
+func dropBoundingCapabilities() {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var held [2]unix.CapUserData
 	if os.Geteuid() != 0 || unix.Capget(&header, &held[0]) != nil {
@@ -110,7 +110,7 @@ func emptyBounding() {
 		held[i].Inheritable = held[i].Permitted
 	}
 	if unix.Capset(&header, &held[0]) == nil {
-		_ = confine.EmptyBounding()
+		_ = confine.ClearBoundingSet()
 	}
 }
 

@@ -33,9 +33,9 @@ const (
 // pageRange is a range of virtual addresses.
 type pageRange struct{ start, end uintptr }
 
-// ownPages returns the mappings of this program's code and constants that are identical to the executable
+// listExecutableMappings returns the mappings of this program's code and constants that are identical to the executable
 // file.
-func ownPages() ([]pageRange, error) {
+func listExecutableMappings() ([]pageRange, error) {
 	file, err := os.Readlink("/proc/self/exe")
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func parsePages(text []byte, file string) (list []pageRange, err error) {
 func startTrimming() (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
-		own := sync.OnceValues(ownPages)
+		own := sync.OnceValues(listExecutableMappings)
 		var collected uint64
 		for wait := trimAfter; ; wait = trimEvery {
 			select {

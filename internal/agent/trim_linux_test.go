@@ -40,7 +40,7 @@ Anonymous:             0 kB
 }
 
 func TestProgramGoesOnWithoutItsPages(t *testing.T) {
-	own, err := ownPages()
+	own, err := listExecutableMappings()
 	if err != nil || len(own) == 0 {
 		t.Fatalf("got %x, %v, want its code at least", own, err)
 	}

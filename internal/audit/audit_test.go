@@ -231,7 +231,7 @@ func TestLogIsBounded(t *testing.T) {
 		if err := l.write(); err != nil {
 			t.Fatal(err)
 		}
-		l.size = maxFile
+		l.size = maxFileSize
 		l.Add(Record{Action: "event"})
 	}
 	if err := l.Close(); err != nil {
@@ -274,7 +274,7 @@ func TestWitnessesRevealRewrittenRecords(t *testing.T) {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	heads, err := HeadsOf(witness, "web-1")
+	heads, err := ReadWitnessedHeads(witness, "web-1")
 	if err != nil || len(heads) != 3 {
 		t.Fatalf("got %v, %v", heads, err)
 	}
@@ -286,17 +286,17 @@ func TestWitnessesRevealRewrittenRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := map[string][]Head{"web-2": heads}
-	if broken := Check(original, last, seen); broken != nil {
+	if broken := CompareWithWitnesses(original, last, seen); broken != nil {
 		t.Errorf("untouched: %v", broken)
 	}
 	anew, _ := hashes(writeRecords(t, 100)) // the records have other times
 	for number := range uint64(41) {
 		anew[number] = original[number]
 	}
-	if broken := Check(anew, last, seen); broken == nil || broken.Number != 21 || !strings.Contains(broken.Reason, "to record 60") {
+	if broken := CompareWithWitnesses(anew, last, seen); broken == nil || broken.Number != 21 || !strings.Contains(broken.Reason, "to record 60") {
 		t.Errorf("rewritten from record 41 on: got %v", broken)
 	}
-	if broken := Check(original, 70, seen); broken == nil || broken.Number != 71 {
+	if broken := CompareWithWitnesses(original, 70, seen); broken == nil || broken.Number != 71 {
 		t.Errorf("rolled back to record 70: got %v", broken)
 	}
 }

@@ -32,7 +32,7 @@ func fill(t *testing.T, dir string) (free func()) {
 
 // No record is lost if the disk is full when the log starts its first or a later file.
 func TestNewFileIsRetriedAfterFullDisk(t *testing.T) {
-	for name, before := range map[string]int{"first": 0, "later": maxFile} {
+	for name, before := range map[string]int{"first": 0, "later": maxFileSize} {
 		dir := t.TempDir()
 		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=3m"); err != nil {
 			t.Skip("mounting a small disk takes root: ", err)

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// maxFile is the size in bytes after which the log starts a new file. maxFiles is the number of files
+	// maxFileSize is the size in bytes after which the log starts a new file. maxFiles is the number of files
 	// that are kept. 64 MiB hold about 200,000 records.
-	maxFile  = 1 << 20
-	maxFiles = 64
+	maxFileSize = 1 << 20
+	maxFiles    = 64
 
 	// maxQueued is the maximum number of records that wait for the disk. It covers several seconds at the
 	// highest rate of a host.
@@ -108,7 +108,7 @@ func (l *Log) open() error {
 		return nil
 	}
 	path := filepath.Join(l.config.Dir, names[len(names)-1])
-	if !isOwnFile(end.firstRecord, l.config) {
+	if !hasCurrentKeyCheckpoint(end.firstRecord, l.config) {
 		// The node has a new key, which cannot verify the checkpoints of the old chain.
 		err := archiveFiles(l.config.Dir, names)
 		l.isOpen = err == nil
@@ -211,7 +211,7 @@ func (l *Log) write() error {
 	if len(waiting) == 0 {
 		return nil
 	}
-	if l.file == nil || l.size >= maxFile {
+	if l.file == nil || l.size >= maxFileSize {
 		return l.beginFile(waiting, head)
 	}
 	text, head, err := appendRecords(nil, waiting, head)
@@ -249,7 +249,7 @@ func appendRecords(text []byte, records []Record, head Head) ([]byte, Head, erro
 // beginFile atomically creates the next log file. Its first record is a signed checkpoint of the chain so
 // far, so that the file can be verified after older files were removed.
 func (l *Log) beginFile(waiting []Record, before Head) error {
-	signed, err := cose.Sign(l.config.SigningKey, cose.Context(label, l.config.Cluster), checkpoint(before))
+	signed, err := cose.Sign(l.config.SigningKey, cose.Context(checkpointSignatureLabel, l.config.Cluster), encodeCheckpoint(before))
 	if err != nil {
 		return err
 	}

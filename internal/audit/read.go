@@ -14,10 +14,10 @@ import (
 	"github.com/secgossip/secgossip/internal/cose"
 )
 
-// label is the domain separation label of checkpoint signatures.
-const label = "secgossip/1 audit checkpoint"
+// checkpointSignatureLabel is the domain separation label of checkpoint signatures.
+const checkpointSignatureLabel = "secgossip/1 audit checkpoint"
 
-func checkpoint(before Head) []byte {
+func encodeCheckpoint(before Head) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, before.Number), before.Hash[:]...)
 }
 
@@ -65,7 +65,7 @@ func readLogFile(path string, head Head, first bool, key ed25519.PublicKey, clus
 			return head, &ChainError{head.Number + 1, fmt.Sprintf("it is missing: record %d comes next", r.Number)}
 		}
 		if r.Number != head.Number+1 || head.Hash.hashAfter(body) != hash {
-			return head, &ChainError{head.Number + 1, errRecord.Error()}
+			return head, &ChainError{head.Number + 1, errRecordAltered.Error()}
 		}
 		if begins && !isSigned(r.Checkpoint, head, key, cluster) {
 			return head, &ChainError{r.Number, "this node has not signed it"}
@@ -81,12 +81,12 @@ func readLogFile(path string, head Head, first bool, key ed25519.PublicKey, clus
 // isSigned reports whether raw is a checkpoint for head that key signed.
 func isSigned(raw []byte, head Head, key ed25519.PublicKey, cluster [32]byte) bool {
 	signed, err := cose.Parse(raw)
-	return err == nil && signed.Verify(key, cose.Context(label, cluster)) == nil && bytes.Equal(signed.Payload, checkpoint(head))
+	return err == nil && signed.Verify(key, cose.Context(checkpointSignatureLabel, cluster)) == nil && bytes.Equal(signed.Payload, encodeCheckpoint(head))
 }
 
-// isOwnFile reports whether the node's current key signed the checkpoint in the first record of a file. It also
+// hasCurrentKeyCheckpoint reports whether the node's current key signed the checkpoint in the first record of a file. It also
 // returns true if the file has no readable checkpoint.
-func isOwnFile(r Record, config Config) bool {
+func hasCurrentKeyCheckpoint(r Record, config Config) bool {
 	key, ok := config.SigningKey.Public().(ed25519.PublicKey)
 	return r.PreviousHash == nil || ok && isSigned(r.Checkpoint, Head{r.Number - 1, *r.PreviousHash}, key, config.Cluster)
 }

@@ -4,7 +4,7 @@
 // removed. A [Log] appends records and signs a checkpoint at the start of each file.
 //
 // An attacker with write access to the files can still truncate the chain or write a new chain. So the agent
-// regularly sends its [Head] to other members. These witnesses store the head in their own logs, and [Check]
+// regularly sends its [Head] to other members. These witnesses store the head in their own logs, and [CompareWithWitnesses]
 // compares their heads with the chain.
 package audit
 
@@ -77,13 +77,13 @@ func appendRecord(to []byte, r Record, head Head) ([]byte, Head, error) {
 	return append(append(to, body...), '\n'), head, nil
 }
 
-var errRecord = errors.New("it was altered")
+var errRecordAltered = errors.New("it was altered")
 
 // parseRecord parses a line. It does not verify the hash, which depends on the previous record.
 func parseRecord(line []byte) (r Record, body []byte, hash Hash, err error) {
 	body, hash, err = splitRecord(line)
 	if err == nil && json.Unmarshal(body, &r) != nil {
-		err = errRecord
+		err = errRecordAltered
 	}
 	return r, body, hash, err
 }
@@ -93,7 +93,7 @@ func splitRecord(line []byte) (body []byte, hash Hash, err error) {
 	line, whole := bytes.CutSuffix(line, []byte("\n"))
 	text, body, ok := bytes.Cut(line, []byte(" "))
 	if !whole || !ok || hash.UnmarshalText(text) != nil {
-		err = errRecord
+		err = errRecordAltered
 	}
 	return body, hash, err
 }

@@ -20,9 +20,9 @@ const witnessAction = "witness"
 // latest heads.
 const maxHeads = 256
 
-// HeadsOf returns the latest heads of node that the witness records in dir contain, oldest first. It does not
+// ReadWitnessedHeads returns the latest heads of node that the witness records in dir contain, oldest first. It does not
 // verify the local chain.
-func HeadsOf(dir, node string) ([]Head, error) {
+func ReadWitnessedHeads(dir, node string) ([]Head, error) {
 	names, err := listLogFiles(dir)
 	if err != nil {
 		return nil, err
@@ -62,10 +62,10 @@ func DecodeHeads(text []byte) (heads []Head, err error) {
 	return heads, err
 }
 
-// Check compares the chain of a node with the heads from witnesses, which are keyed by witness name. hashes
-// holds the hash of each stored record, and last is the highest record number. Check returns the first record
+// CompareWithWitnesses compares the chain of a node with the heads from witnesses, which are keyed by witness name. hashes
+// holds the hash of each stored record, and last is the highest record number. CompareWithWitnesses returns the first record
 // that may be missing or altered, or nil if all heads match.
-func Check(hashes map[uint64]Hash, last uint64, witnessed map[string][]Head) *ChainError {
+func CompareWithWitnesses(hashes map[uint64]Hash, last uint64, witnessed map[string][]Head) *ChainError {
 	var first *ChainError
 	for who, heads := range witnessed {
 		good := uint64(0)

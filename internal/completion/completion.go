@@ -20,9 +20,9 @@ const (
 	firstPause = 5 * time.Second
 	maxPause   = time.Hour
 
-	// maxAhead is how far the number of a value can be ahead of the clock if all clocks are right. A higher number
+	// maxClockLead is how far the number of a value can be ahead of the clock if all clocks are right. A higher number
 	// comes from a wrong clock or from an attacker who controls a keeper. It must not block later values and events.
-	maxAhead = 10 * time.Minute
+	maxClockLead = 10 * time.Minute
 
 	// maxNames is the maximum number of names in a Tracker. It exceeds the number of names that a host stores.
 	maxNames = 512
@@ -48,7 +48,7 @@ type Record struct {
 // next retry.
 type Progress struct {
 	Record
-	CurrentValue Value     // the value of the latest call of Claim
+	CurrentValue Value     // the value of the latest call of ClaimRun
 	IsBusy       bool      // a run is queued or has started
 	Failure      string    // why the latest run for the present value failed; empty if none failed
 	NextRun      time.Time // earliest time of the next run after a failure
@@ -80,15 +80,15 @@ func (t *Tracker) progressLocked(name string) *Progress {
 
 func (p *Progress) highestNumber() uint64 { return max(p.Number, p.CurrentValue.Number) }
 
-// isAfter reports whether number is higher than other. It returns false if number is more than maxAhead ahead of
+// isPlausiblyNewer reports whether number is higher than other. It returns false if number is more than maxClockLead ahead of
 // now.
-func isAfter(number, other uint64, now time.Time) bool {
-	return number > other && number <= uint64(now.Add(maxAhead).UnixMilli())
+func isPlausiblyNewer(number, other uint64, now time.Time) bool {
+	return number > other && number <= uint64(now.Add(maxClockLead).UnixMilli())
 }
 
-// Claim reports whether the handler must run for the present value now. The caller then calls End after the run. If
-// the handler waits after a failure, Claim returns the time at which to call it again.
-func (t *Tracker) Claim(present Value, now time.Time) (isDue bool, next time.Time) {
+// ClaimRun reports whether the handler must run for the present value now. The caller then calls EndRun after the run. If
+// the handler waits after a failure, ClaimRun returns the time at which to call it again.
+func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.progressLocked(present.Name)
@@ -98,7 +98,7 @@ func (t *Tracker) Claim(present Value, now time.Time) (isDue bool, next time.Tim
 	switch {
 	case p.IsBusy || p.ID == present.ID:
 		return false, time.Time{}
-	case isAfter(p.Number, present.Number, now):
+	case isPlausiblyNewer(p.Number, present.Number, now):
 		p.Failure = "this host has completed a later value"
 		return false, time.Time{}
 	case now.Before(p.NextRun):
@@ -108,8 +108,8 @@ func (t *Tracker) Claim(present Value, now time.Time) (isDue bool, next time.Tim
 	return true, time.Time{}
 }
 
-// End records the end of a run that Claim has allowed. An empty failure means that the handler completed the value.
-func (t *Tracker) End(v Value, text []byte, failure string, now time.Time) {
+// EndRun records the end of a run that ClaimRun has allowed. An empty failure means that the handler completed the value.
+func (t *Tracker) EndRun(v Value, text []byte, failure string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.progressLocked(v.Name)
@@ -123,8 +123,8 @@ func (t *Tracker) End(v Value, text []byte, failure string, now time.Time) {
 	}
 }
 
-// EndPauses cancels the backoff for all names, so that Claim allows the retry of a failed run at once.
-func (t *Tracker) EndPauses() {
+// CancelBackoff cancels the backoff for all names, so that ClaimRun allows the retry of a failed run at once.
+func (t *Tracker) CancelBackoff() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.byName {
@@ -138,7 +138,7 @@ func (t *Tracker) IsSuperseded(name string, ltime uint64, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.byName[name]
-	return p != nil && (isAfter(p.Number, ltime, now) || isAfter(p.CurrentValue.Number, ltime, now))
+	return p != nil && (isPlausiblyNewer(p.Number, ltime, now) || isPlausiblyNewer(p.CurrentValue.Number, ltime, now))
 }
 
 // NoteEvent records a run for an event with the name of a value. payload is nil if the run failed. NoteEvent reports

@@ -14,7 +14,7 @@ func release(n int) Value {
 
 func wantClaim(t *testing.T, tracker *Tracker, v Value, at time.Time, want bool) {
 	t.Helper()
-	if got, _ := tracker.Claim(v, at); got != want {
+	if got, _ := tracker.ClaimRun(v, at); got != want {
 		t.Fatalf("a run for value %s is due: got %v, want %v", v.ID, got, want)
 	}
 }
@@ -23,9 +23,9 @@ func TestOneRunAtATimeAndNoneAfterCompletion(t *testing.T) {
 	var tracker, restarted Tracker
 	wantClaim(t, &tracker, release(1), now, true)
 	wantClaim(t, &tracker, release(2), now, false)
-	tracker.End(release(1), nil, "", now)
+	tracker.EndRun(release(1), nil, "", now)
 	wantClaim(t, &tracker, release(2), now, true)
-	tracker.End(release(2), nil, "", now)
+	tracker.EndRun(release(2), nil, "", now)
 	restarted.Restore(tracker.Records())
 	wantClaim(t, &restarted, release(2), now, false)
 	wantClaim(t, &restarted, release(1), now, false)
@@ -37,8 +37,8 @@ func TestPausesAfterFailuresGrowToAnHour(t *testing.T) {
 	at, longest := now, firstPause
 	for range 20 {
 		wantClaim(t, &tracker, release(1), at, true)
-		tracker.End(release(1), nil, "exit code 1", at)
-		isDue, next := tracker.Claim(release(1), at)
+		tracker.EndRun(release(1), nil, "exit code 1", at)
+		isDue, next := tracker.ClaimRun(release(1), at)
 		if pause := next.Sub(at); isDue || pause < longest/2 || pause > longest {
 			t.Fatalf("got a pause of %v, want %v to %v", pause, longest/2, longest)
 		}

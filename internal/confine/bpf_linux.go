@@ -13,20 +13,24 @@ const (
 // filter is a BPF program that allows or refuses system calls.
 type filter []unix.SockFilter
 
-func (f *filter) add(code uint16, k uint32) { *f = append(*f, unix.SockFilter{Code: code, K: k}) }
+func (f *filter) addInstruction(code uint16, k uint32) {
+	*f = append(*f, unix.SockFilter{Code: code, K: k})
+}
 
-func (f *filter) loadField(offset uint32) { f.add(unix.BPF_LD|unix.BPF_W|unix.BPF_ABS, offset) }
+func (f *filter) loadField(offset uint32) {
+	f.addInstruction(unix.BPF_LD|unix.BPF_W|unix.BPF_ABS, offset)
+}
 
-func (f *filter) allowCall() { f.add(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_ALLOW) }
+func (f *filter) allowCall() { f.addInstruction(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_ALLOW) }
 
 func (f *filter) refuseCall(errno unix.Errno) {
-	f.add(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_ERRNO|uint32(errno))
+	f.addInstruction(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_ERRNO|uint32(errno))
 }
 
 // addWhen adds the instructions of body, which run only if the comparison of the loaded value with k is true.
 func (f *filter) addWhen(comparison uint16, k uint32, body func()) {
 	at := len(*f)
-	f.add(unix.BPF_JMP|comparison|unix.BPF_K, k)
+	f.addInstruction(unix.BPF_JMP|comparison|unix.BPF_K, k)
 	body()
 	(*f)[at].Jf = uint8(len(*f) - at - 1) // every body is far shorter than 256 instructions
 }

@@ -31,9 +31,9 @@ func ClearCapabilities() error {
 	return nil
 }
 
-// EmptyBounding empties the bounding set of the calling thread, which its child processes inherit. It skips
+// ClearBoundingSet empties the bounding set of the calling thread, which its child processes inherit. It skips
 // the other threads, because 40 calls on each thread would take about 5 ms.
-func EmptyBounding() error {
+func ClearBoundingSet() error {
 	for capability := range uintptr(64) {
 		err := unix.Prctl(unix.PR_CAPBSET_DROP, capability, 0, 0, 0)
 		if err == unix.EINVAL {

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ReadNames returns the names in a folder of /proc. It avoids package os, whose buffers and poller cost a new
+// ListProcFolder returns the names in a folder of /proc. It avoids package os, whose buffers and poller cost a new
 // process more than the reading.
-func ReadNames(path string) ([]string, error) {
+func ListProcFolder(path string) ([]string, error) {
 	entries, err := readAll(path, unix.Getdents, nil)
 	_, _, names := unix.ParseDirent(entries, -1, nil)
 	return names, err

@@ -49,7 +49,7 @@ const (
 	newNamespaces = unix.CLONE_NEWNS | unix.CLONE_NEWCGROUP | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC |
 		unix.CLONE_NEWUSER | unix.CLONE_NEWPID | unix.CLONE_NEWNET
 
-	samePersonality = 0xffffffff // makes personality(2) only return the current value
+	personalityQuery = 0xffffffff // makes personality(2) only return the current value
 )
 
 // buildFilter returns the seccomp filter of the policy. If hasListener is true, the filter passes forbidden internet
@@ -66,7 +66,7 @@ func (p Policy) buildFilter(hasListener bool) filter {
 	f.addWhen(unix.BPF_JEQ, nativeArch, func() {
 		f.loadField(dataNumber)
 		f.addWhen(unix.BPF_JGE, lastKnownCall+1, func() { f.refuseCall(unix.ENOSYS) })
-		f.add(unix.BPF_JMP|unix.BPF_JA, 1)
+		f.addInstruction(unix.BPF_JMP|unix.BPF_JA, 1)
 	})
 	f.refuseCall(unix.ENOSYS)
 	for _, number := range denied {
@@ -85,12 +85,12 @@ func (p Policy) buildFilter(hasListener bool) filter {
 		} else if hasListener {
 			f.loadField(dataArgument)
 			for _, family := range []uint32{unix.AF_INET, unix.AF_INET6} {
-				f.addWhen(unix.BPF_JEQ, family, func() { f.add(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_USER_NOTIF) })
+				f.addWhen(unix.BPF_JEQ, family, func() { f.addInstruction(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_USER_NOTIF) })
 			}
 		}
 		f.allowOnly(families...)
 	})
-	f.addWhen(unix.BPF_JEQ, unix.SYS_PERSONALITY, func() { f.allowOnly(0, samePersonality) })
+	f.addWhen(unix.BPF_JEQ, unix.SYS_PERSONALITY, func() { f.allowOnly(0, personalityQuery) })
 	if p.isTruncationRefused() {
 		f.refuseTruncation()
 	}
@@ -114,7 +114,7 @@ func (f *filter) refuseTruncation() {
 	for _, call := range OpenCalls() {
 		f.addWhen(unix.BPF_JEQ, uint32(call.Number), func() {
 			f.loadField(dataArgument + 8*uint32(call.FlagsIndex))
-			f.add(unix.BPF_ALU|unix.BPF_AND|unix.BPF_K, unix.O_TRUNC|unix.O_ACCMODE)
+			f.addInstruction(unix.BPF_ALU|unix.BPF_AND|unix.BPF_K, unix.O_TRUNC|unix.O_ACCMODE)
 			f.addWhen(unix.BPF_JEQ, unix.O_TRUNC|unix.O_RDONLY, func() { f.refuseCall(unix.EPERM) })
 			f.addWhen(unix.BPF_JEQ, unix.O_TRUNC|unix.O_ACCMODE, func() { f.refuseCall(unix.EPERM) })
 			f.allowCall()
@@ -128,10 +128,10 @@ type OpenCall struct {
 	FlagsIndex int // index of the flags argument
 }
 
-// RestrictCalls installs the seccomp filter. no_new_privs must be set. Without Policy.CanUseNetwork, it returns a
+// InstallSeccompFilter installs the seccomp filter. no_new_privs must be set. Without Policy.CanUseNetwork, it returns a
 // listener (seccomp_unotify(2)) if the kernel permits that. Calls for an internet socket then wait for the owner of the
 // listener, or fail if the listener is closed. Otherwise listener is -1.
-func (p Policy) RestrictCalls() (listener int, err error) {
+func (p Policy) InstallSeccompFilter() (listener int, err error) {
 	if nativeArch == 0 {
 		return -1, errors.New("system calls: there is no filter for this architecture")
 	}
@@ -158,9 +158,9 @@ func setFilter(f filter, flags uintptr) (result uintptr, errno unix.Errno) {
 	return result, errno
 }
 
-// VerifyCalls checks that this process has a seccomp filter that really refuses calls. hasListener is true if
-// RestrictCalls has returned a listener.
-func (p Policy) VerifyCalls(hasListener bool) error {
+// VerifySeccompFilter checks that this process has a seccomp filter that really refuses calls. hasListener is true if
+// InstallSeccompFilter has returned a listener.
+func (p Policy) VerifySeccompFilter(hasListener bool) error {
 	mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0)
 	if err != nil || mode != unix.SECCOMP_MODE_FILTER {
 		return fmt.Errorf("seccomp mode is %d (%v)", mode, err)
@@ -188,8 +188,8 @@ func (p Policy) VerifyCalls(hasListener bool) error {
 	return nil
 }
 
-// CheckCallFilter returns an error if this process cannot install a filter that refuses a call.
-func CheckCallFilter() error {
+// CheckSeccompSupport returns an error if this process cannot install a filter that refuses a call.
+func CheckSeccompSupport() error {
 	action := uint32(unix.SECCOMP_RET_ERRNO)
 	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_GET_ACTION_AVAIL, 0, uintptr(unsafe.Pointer(&action)))
 	switch {

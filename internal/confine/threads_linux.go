@@ -21,7 +21,7 @@ func VerifyThreads(hasFilter bool, more map[string]string) error {
 		want["Seccomp"] = "2"
 	}
 	maps.Copy(want, more)
-	threads, err := ReadNames("/proc/self/task")
+	threads, err := ListProcFolder("/proc/self/task")
 	if err != nil {
 		return err
 	}

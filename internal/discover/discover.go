@@ -38,8 +38,8 @@ type Finder struct {
 	Run func(ctx context.Context, place string) ([]string, error)
 }
 
-// ErrNoPrograms is returned for an exec: target that does not come from this host's own settings.
-var ErrNoPrograms = errors.New("a program can be named only in the settings of its own host: --join, --retry-join")
+// ErrProviderNotAllowed is returned for an exec: target that does not come from this host's own settings.
+var ErrProviderNotAllowed = errors.New("a program can be named only in the settings of its own host: --join, --retry-join")
 
 // CheckTarget returns an error if the syntax of a join target is invalid.
 func CheckTarget(place string) error {
@@ -73,7 +73,7 @@ func (f Finder) Find(ctx context.Context, places []string) ([]string, error) {
 	var addresses []string
 	var problems []error
 	for _, place := range places {
-		if _, _, ok := Provider(place); ok {
+		if _, _, ok := ParseProviderTarget(place); ok {
 			found, err := f.runProvider(ctx, place)
 			if err != nil {
 				problems = append(problems, fmt.Errorf("asking %q: %w", targetName(place), err))
@@ -98,7 +98,7 @@ func (f Finder) Find(ctx context.Context, places []string) ([]string, error) {
 // runProvider returns the addresses from a provider. An empty result is an error.
 func (f Finder) runProvider(ctx context.Context, place string) ([]string, error) {
 	if f.Run == nil {
-		return nil, ErrNoPrograms
+		return nil, ErrProviderNotAllowed
 	}
 	found, err := f.Run(ctx, place)
 	if err == nil && len(found) == 0 {

@@ -59,7 +59,7 @@ func TestAddressesPerTargetAreLimited(t *testing.T) {
 func TestInvalidTargetsAreRefused(t *testing.T) {
 	for _, place := range []string{
 		"srv:", "srv:a b", "srv:a:7946", "srv:a/b",
-		"", "web 1", "web-1:", "web-1:0", "web-1:65536", "0.0.0.0", "dns:web-1", "https://web-1", strings.Repeat("a", MaxAddress+1),
+		"", "web 1", "web-1:", "web-1:0", "web-1:65536", "0.0.0.0", "dns:web-1", "https://web-1", strings.Repeat("a", MaxAddressLength+1),
 	} {
 		if CheckTarget(place) == nil {
 			t.Errorf("%q is taken", place)

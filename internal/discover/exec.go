@@ -20,18 +20,18 @@ import (
 const execPrefix = "exec:"
 
 const (
-	// MaxAddress is the maximum length of an address in bytes. It fits the longest DNS name, brackets, a
+	// MaxAddressLength is the maximum length of an address in bytes. It fits the longest DNS name, brackets, a
 	// colon and a port.
-	MaxAddress = 261
+	MaxAddressLength = 261
 
 	// maxArguments and maxCommand limit the number of arguments and the length in bytes of an exec: target.
 	maxArguments = 32
 	maxCommand   = 1024
 )
 
-// Provider returns the program and arguments of an exec: target. ok is false for other targets. The command
+// ParseProviderTarget returns the program and arguments of an exec: target. ok is false for other targets. The command
 // is split at whitespace, without shell quoting.
-func Provider(place string) (program string, arguments []string, ok bool) {
+func ParseProviderTarget(place string) (program string, arguments []string, ok bool) {
 	command, ok := strings.CutPrefix(place, execPrefix)
 	fields := strings.Fields(command)
 	if !ok || len(fields) == 0 {
@@ -43,14 +43,14 @@ func Provider(place string) (program string, arguments []string, ok bool) {
 // targetName returns the target for use in messages. It omits the arguments of a provider, which may be
 // secret.
 func targetName(place string) string {
-	if program, _, ok := Provider(place); ok {
+	if program, _, ok := ParseProviderTarget(place); ok {
 		return execPrefix + program
 	}
 	return place
 }
 
 func checkProvider(place string) error {
-	program, arguments, _ := Provider(place)
+	program, arguments, _ := ParseProviderTarget(place)
 	switch {
 	case !strings.HasPrefix(program, "/"):
 		return fmt.Errorf("%q: want %s/PATH [ARGUMENT...], the absolute path of a program", targetName(place), execPrefix)
@@ -108,7 +108,7 @@ func ParseAddresses(output []byte) ([]string, error) {
 // isAddress reports whether text is a valid HOST or HOST:PORT. It rejects zones, wildcard addresses and
 // multicast addresses.
 func isAddress(text string) bool {
-	if len(text) > MaxAddress {
+	if len(text) > MaxAddressLength {
 		return false
 	}
 	host := text

@@ -10,11 +10,11 @@ import (
 )
 
 func TestProviderIsAProgramAndItsArguments(t *testing.T) {
-	program, arguments, ok := Provider("exec:/usr/local/bin/nodes  --region eu")
+	program, arguments, ok := ParseProviderTarget("exec:/usr/local/bin/nodes  --region eu")
 	if !ok || program != "/usr/local/bin/nodes" || !slices.Equal(arguments, []string{"--region", "eu"}) {
 		t.Errorf("got %q, %q, %v", program, arguments, ok)
 	}
-	if _, _, ok := Provider("srv:/usr/local/bin/nodes"); ok {
+	if _, _, ok := ParseProviderTarget("srv:/usr/local/bin/nodes"); ok {
 		t.Error("another place is a provider")
 	}
 	for _, place := range []string{
@@ -50,7 +50,7 @@ func TestProviderOutputIsValidatedByLine(t *testing.T) {
 	}
 	for _, line := range []string{
 		"web-1:0", "web-1:65536", "web-1:port", ":7946", "0.0.0.0:7946", "[::]:7946", "224.0.0.1", "fe80::1%eth0", "web 1", "exec:/bin/sh",
-		"srv:_secgossip", "-web", "http://web-1", "wéb", "a\x1b[2J", strings.Repeat("a", MaxAddress+1),
+		"srv:_secgossip", "-web", "http://web-1", "wéb", "a\x1b[2J", strings.Repeat("a", MaxAddressLength+1),
 	} {
 		got, err := ParseAddresses([]byte("web-1\n" + line + "\n" + line + "x\nweb-2\n"))
 		if err == nil || !strings.Contains(err.Error(), "line 2") {
@@ -78,8 +78,8 @@ func TestProviderAddressesAreLimited(t *testing.T) {
 
 func TestProviderRunsOnlyIfFinderAllowsIt(t *testing.T) {
 	place := "exec:/usr/local/bin/nodes --password x"
-	if got, err := (Finder{}).Find(t.Context(), []string{place, "web-9"}); !errors.Is(err, ErrNoPrograms) || !slices.Equal(got, []string{"web-9"}) {
-		t.Errorf("got %q, %v, want %v", got, err, ErrNoPrograms)
+	if got, err := (Finder{}).Find(t.Context(), []string{place, "web-9"}); !errors.Is(err, ErrProviderNotAllowed) || !slices.Equal(got, []string{"web-9"}) {
+		t.Errorf("got %q, %v, want %v", got, err, ErrProviderNotAllowed)
 	}
 	var asked []string
 	f := Finder{Run: func(_ context.Context, place string) ([]string, error) {

@@ -21,8 +21,8 @@ type Neighbours struct {
 	Iface *net.Interface // if nil, the system chooses the interface
 }
 
-// CheckNeighbours returns an error if name cannot be used in an mDNS service name.
-func CheckNeighbours(name string) error {
+// CheckDiscoverName returns an error if name cannot be used in an mDNS service name.
+func CheckDiscoverName(name string) error {
 	if name == "" || len(name) > 40 {
 		return fmt.Errorf("%q: want a name of 1 to 40 characters", name)
 	}
@@ -82,7 +82,7 @@ func (n Neighbours) Query(ctx context.Context) ([]string, error) {
 	var addresses []string
 	for len(entries) > 0 {
 		if e := <-entries; e.Port > 0 && e.Port < 1<<16 {
-			addresses = append(addresses, neighbourAddresses(e)...)
+			addresses = append(addresses, entryAddresses(e)...)
 		}
 	}
 	if err != nil && !errors.Is(err, context.Canceled) {
@@ -91,7 +91,7 @@ func (n Neighbours) Query(ctx context.Context) ([]string, error) {
 	return addresses[:min(len(addresses), MaxAddresses)], err
 }
 
-func neighbourAddresses(e *mdns.ServiceEntry) (addresses []string) {
+func entryAddresses(e *mdns.ServiceEntry) (addresses []string) {
 	port := strconv.Itoa(e.Port)
 	if e.AddrV4 != nil {
 		addresses = append(addresses, net.JoinHostPort(e.AddrV4.String(), port))

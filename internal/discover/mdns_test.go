@@ -41,11 +41,11 @@ func TestNeighboursFindEachOther(t *testing.T) {
 
 func TestInvalidMDNSNamesAreRefused(t *testing.T) {
 	for _, name := range []string{"", "Demo", "a.b", "a b", "a_b", strings.Repeat("a", 41)} {
-		if CheckNeighbours(name) == nil {
+		if CheckDiscoverName(name) == nil {
 			t.Errorf("%q is taken", name)
 		}
 	}
-	if err := CheckNeighbours("demo-2"); err != nil {
+	if err := CheckDiscoverName("demo-2"); err != nil {
 		t.Error(err)
 	}
 }

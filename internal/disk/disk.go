@@ -3,7 +3,7 @@
 //
 // [Write] and [Replace] write a temporary file, sync it and rename it. Then they sync the folder, so that a
 // power cut cannot undo the rename. [Stage] splits this into separate steps. [Transact] replaces several
-// files together. [Remedy] returns a hint for a write error.
+// files together. [SuggestWriteFix] returns a hint for a write error.
 package disk
 
 import (

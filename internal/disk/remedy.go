@@ -10,9 +10,9 @@ import (
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// Remedy returns a hint on how to fix a write error. For ENOSPC it distinguishes a lack of space from a lack
+// SuggestWriteFix returns a hint on how to fix a write error. For ENOSPC it distinguishes a lack of space from a lack
 // of inodes.
-func Remedy(err error) string {
+func SuggestWriteFix(err error) string {
 	folder := folderOf(err)
 	switch {
 	case errors.Is(err, syscall.ENOSPC) && isOutOfInodes(folder):

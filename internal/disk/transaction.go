@@ -198,7 +198,7 @@ func (t *transaction) commit(files []File) error {
 	if err != nil {
 		return err
 	}
-	err = t.takeStep("write the list", func() error {
+	err = t.runHookedStep("write the list", func() error {
 		if err := t.list.Truncate(0); err != nil { // a power cut may have left a partial line
 			return err
 		}
@@ -206,10 +206,10 @@ func (t *transaction) commit(files []File) error {
 		return err
 	})
 	if err == nil {
-		err = t.takeStep("sync the list", t.list.Sync)
+		err = t.runHookedStep("sync the list", t.list.Sync)
 	}
 	if err == nil {
-		err = t.takeStep("sync the folder of the list", func() error { return SyncFolder(t.folder) })
+		err = t.runHookedStep("sync the folder of the list", func() error { return SyncFolder(t.folder) })
 	}
 	if err != nil {
 		return err
@@ -228,10 +228,10 @@ func (t *transaction) commit(files []File) error {
 	if err := t.syncFolders(); err != nil {
 		return err
 	}
-	if err := t.takeStep("commit", func() error { _, err := t.list.WriteString(commitLine(line)); return err }); err != nil {
+	if err := t.runHookedStep("commit", func() error { _, err := t.list.WriteString(commitLine(line)); return err }); err != nil {
 		return err
 	}
-	if err := t.takeStep("sync the commit", t.list.Sync); err != nil {
+	if err := t.runHookedStep("sync the commit", t.list.Sync); err != nil {
 		// The commit line may or may not be on disk. The caller removes the staged files, after which
 		// isComplete rejects the transaction.
 		return err
@@ -252,7 +252,7 @@ func (t *transaction) stageFile(f File) error {
 			return err
 		}
 	}
-	return t.takeStep("stage "+f.Name, func() error {
+	return t.runHookedStep("stage "+f.Name, func() error {
 		if err := WriteNew(staged, f.Content, 0o600); err != nil {
 			return err
 		}
@@ -293,7 +293,7 @@ func (t *transaction) finishTransaction() error {
 func (t *transaction) discard() error {
 	var problems []error
 	for _, e := range t.entries {
-		err := t.takeStep("discard "+e.Name, func() error { return os.Remove(t.stagedPath(e)) })
+		err := t.runHookedStep("discard "+e.Name, func() error { return os.Remove(t.stagedPath(e)) })
 		if !errors.Is(err, fs.ErrNotExist) {
 			problems = append(problems, err)
 		}
@@ -302,13 +302,13 @@ func (t *transaction) discard() error {
 }
 
 func (t *transaction) removeList() error {
-	if err := t.takeStep("remove the list", func() error { return os.Remove(t.list.Name()) }); err != nil {
+	if err := t.runHookedStep("remove the list", func() error { return os.Remove(t.list.Name()) }); err != nil {
 		return err
 	}
 	if len(t.entries) == 0 {
 		return nil // removing an empty list needs no sync
 	}
-	return t.takeStep("sync the folder of the list", func() error { return SyncFolder(t.folder) })
+	return t.runHookedStep("sync the folder of the list", func() error { return SyncFolder(t.folder) })
 }
 
 // renameStaged moves the staged files into place, and deletes the files that the transaction removes.
@@ -332,7 +332,7 @@ func (t *transaction) renameStaged() error {
 		case sum != e.Sum: // written by a later transaction or by another user
 			do = func() error { return os.Remove(staged) }
 		}
-		if err := t.takeStep("move "+e.Name, do); err != nil {
+		if err := t.runHookedStep("move "+e.Name, do); err != nil {
 			return err
 		}
 	}
@@ -376,7 +376,7 @@ func (t *transaction) syncFolders() error {
 		}
 	}
 	for _, folder := range folders {
-		if err := t.takeStep("sync "+filepath.Base(folder), func() error { return SyncFolder(folder) }); err != nil {
+		if err := t.runHookedStep("sync "+filepath.Base(folder), func() error { return SyncFolder(folder) }); err != nil {
 			return err
 		}
 	}

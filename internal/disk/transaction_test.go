@@ -76,7 +76,7 @@ func readViaLocate(folder string) map[string]string {
 // the copies.
 func crashSnapshots(t *testing.T, run func() error, folder string) (steps, killed []string) {
 	t.Helper()
-	stop := Observe(func(step string) error {
+	stop := SetStepHook(func(step string) error {
 		to := filepath.Join(t.TempDir(), "killed")
 		steps, killed = append(steps, step), append(killed, to)
 		return os.CopyFS(to, os.DirFS(folder))
@@ -132,7 +132,7 @@ func TestFailedTransactionLeavesAllOldOrAllNewFiles(t *testing.T) {
 				continue
 			}
 			folder, count := newFolder(t), 0
-			stop := Observe(func(string) error {
+			stop := SetStepHook(func(string) error {
 				if count++; count == i+1 || lasting && count > i {
 					return syscall.ENOSPC
 				}

@@ -2,10 +2,10 @@ package disk
 
 import "os"
 
-// Watch is a test hook that calls f after each sync or rename by Replace, Write, WriteNew and Stage. f
+// SetWriteHook is a test hook that calls f after each sync or rename by Replace, Write, WriteNew and Stage. f
 // receives the path, and can copy the folder to capture the state after a crash between two writes. Call
 // Watch before any file is written.
-func Watch(f func(path string)) {
+func SetWriteHook(f func(path string)) {
 	unwatched := defaultFileOps
 	defaultFileOps.sync = func(file *os.File) error {
 		err := unwatched.sync(file)

@@ -42,12 +42,12 @@ var publicSettings = strings.Fields(`bind advertise rpc-addr metrics-addr join r
 
 // AddHome adds the settings and the file list of a home.
 func (b *Bundle) AddHome(at home.Home) {
-	paths := []string{settings.ConfigOf(at)}
+	paths := []string{settings.MainConfigPath(at)}
 	if more, err := filepath.Glob(filepath.Join(at.ConfigDir(), "*")); err == nil {
 		paths = append(paths, more...)
 	}
 	for _, path := range paths {
-		if content, err := settings.ReadAny(path); err == nil {
+		if content, err := settings.ReadUnchecked(path); err == nil {
 			b.Settings = append(b.Settings, path+":")
 			b.addSettings(string(content))
 		}
@@ -58,9 +58,9 @@ func (b *Bundle) AddHome(at home.Home) {
 	}
 }
 
-// topKey matches the first line of a top-level setting. The following lines belong to that setting until the
+// topLevelKeyPattern matches the first line of a top-level setting. The following lines belong to that setting until the
 // next match.
-var topKey = pattern.New(`^["']?([A-Za-z0-9_-]+)["']?\s*:(.*)$`)
+var topLevelKeyPattern = pattern.New(`^["']?([A-Za-z0-9_-]+)["']?\s*:(.*)$`)
 
 // providerArguments matches an exec: provider and its arguments, which may be secret.
 var providerArguments = pattern.New(`(exec:\S+)\s.*`)
@@ -73,7 +73,7 @@ func (b *Bundle) addSettings(text string) {
 			continue
 		}
 		value := line
-		begins := topKey().FindStringSubmatch(line)
+		begins := topLevelKeyPattern().FindStringSubmatch(line)
 		if begins != nil {
 			key, value = begins[1], begins[2]
 		}
@@ -145,8 +145,8 @@ func (b *Bundle) AddLog(text string) {
 	}
 }
 
-// secretForms matches tokens, invitations and private keys, which are redacted wherever they appear.
-var secretForms = pattern.New(`(sgt_|sgi_|AGE-SECRET-KEY-)[A-Za-z0-9_-]+|-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]*(-----END [A-Z ]*-----)?`)
+// secretPattern matches tokens, invitations and private keys, which are redacted wherever they appear.
+var secretPattern = pattern.New(`(sgt_|sgi_|AGE-SECRET-KEY-)[A-Za-z0-9_-]+|-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]*(-----END [A-Z ]*-----)?`)
 
 // Encode returns the bundle as JSON, without the secrets.
 func (b *Bundle) Encode() ([]byte, error) {
@@ -166,7 +166,7 @@ func (b *Bundle) Encode() ([]byte, error) {
 	}
 	words := strings.NewReplacer(pairs...)
 	return json.MarshalIndent(withoutSecrets(all, func(s string) string {
-		return words.Replace(secretForms().ReplaceAllString(s, redactedText))
+		return words.Replace(secretPattern().ReplaceAllString(s, redactedText))
 	}), "", "  ")
 }
 

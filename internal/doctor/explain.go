@@ -33,9 +33,9 @@ var remedies = []remedy{
 	{pki.ErrNotYetValid, Clock, "the clock of this host is behind", setClockHint},
 	{pki.ErrExpired, Certificate, "this host was off, or reached no keeper, for more than 30 days after the expiry", (*host).newIdentityHint},
 	{pki.ErrRevoked, Certificate, "a keeper revoked the identity of this host", nil},
-	{pki.ErrForeign, Home, mixedHomesCause, (*host).unknownOwnerHint},
-	{pki.ErrUnknownSigner, Home, mixedHomesCause, (*host).unknownOwnerHint},
-	{pki.ErrMismatch, Home, mixedHomesCause, (*host).unknownOwnerHint},
+	{pki.ErrForeign, Home, mixedHomesCause, (*host).mixedHomeHint},
+	{pki.ErrUnknownSigner, Home, mixedHomesCause, (*host).mixedHomeHint},
+	{pki.ErrMismatch, Home, mixedHomesCause, (*host).mixedHomeHint},
 	{keyring.ErrPermissions, Permissions, "the file was copied or changed by hand: keys must be for the agent's user alone, and nobody else may change whom it trusts", nil},
 	{keyring.ErrNewer, Home, "a later version of secgossip wrote the file", nil},
 	{keyring.ErrWrongKey, Home, mixedHomesCause + ", or its keys are encrypted with something else", (*host).newHomeHint},
@@ -63,7 +63,7 @@ var remediesByCheck = map[string][]remedy{
 
 // explainFinding converts the error of a check to a Finding.
 func (h *host) explainFinding(check string, err error) Finding {
-	what, command := splitCommand(err.Error())
+	what, command := splitProblemAndFix(err.Error())
 	f := Finding{Check: check, Description: what}
 	for _, r := range slices.Concat(remedies, remediesByCheck[check], []remedy{{cause: "see the log of the agent"}}) {
 		if r.target != nil && !errors.Is(err, r.target) {
@@ -75,7 +75,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 		}
 		break
 	}
-	if file := h.settings.FileOf(err.Error()); file != "" {
+	if file := h.settings.FindFileOfError(err.Error()); file != "" {
 		f.NextStep = strings.ReplaceAll(f.NextStep, h.homeDir.Config(), file)
 	} else if folder := h.homeDir.Handlers(); check == Handlers && strings.Contains(what, folder+"/") {
 		// No settings file names a program in the folder of handlers.
@@ -83,7 +83,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 	}
 	// Prefer a command in the error itself, because it refers to the affected file.
 	if f.NextStep == "" || command != "" {
-		own := slices.DeleteFunc([]string{command, shell.StepOf(err)}, func(text string) bool { return text == "" })
+		own := slices.DeleteFunc([]string{command, shell.LabeledHintOf(err)}, func(text string) bool { return text == "" })
 		f.NextStep = h.fillNodeName(strings.Join(own, "; "))
 	}
 	if rest, holder, found := strings.Cut(f.NextStep, "; it is taken by "); found {
@@ -94,8 +94,8 @@ func (h *host) explainFinding(check string, err error) Finding {
 	return f
 }
 
-// splitCommand splits an error text into the problem and the suggested fix at its end.
-func splitCommand(text string) (what, next string) {
+// splitProblemAndFix splits an error text into the problem and the suggested fix at its end.
+func splitProblemAndFix(text string) (what, next string) {
 	for sign, step := range map[string]string{
 		"; run: ": "`%s`", "; set ": "set %s", "; run this as that user, or: ": "run this as that user, or `%s`", "; fix: ": "%s",
 	} {
@@ -132,7 +132,7 @@ func (h *host) newIdentityHint() string {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
 		next = fmt.Sprintf("on the host with the root key, run `root: %s`, and copy %s/node to this host as %s/node.new. Here, run `cd %[3]s && mv node node.old && mv node.new node && rm -r node.old`",
-			h.issueHomeHint(), h.nodeName(), h.dir())
+			h.issueHomeHint(), h.nodeName(), h.quotedHomePath())
 	}
 	return next + ", and start the agent. If the date is wrong, set the clock instead"
 }
@@ -140,15 +140,15 @@ func (h *host) newIdentityHint() string {
 // enrollAgainHint explains how to enroll this host again and keep its settings.
 func (h *host) enrollAgainHint() string {
 	return fmt.Sprintf("on a keeper, run `keeper: secgossip invite %s`. Here, run `%s`, and paste the invitation",
-		h.nodeName(), h.replaceHomeHint(fmt.Sprintf("secgossip --home %s enroll", h.dir())))
+		h.nodeName(), h.replaceHomeHint(fmt.Sprintf("secgossip --home %s enroll", h.quotedHomePath())))
 }
 
 // replaceHomeHint returns a shell command that moves the home away, runs the command by to create a new home,
 // and restores config.yaml.
 func (h *host) replaceHomeHint(by string) string {
-	steps := fmt.Sprintf("mv %[1]s %[1]s.old && %[2]s", h.dir(), by)
+	steps := fmt.Sprintf("mv %[1]s %[1]s.old && %[2]s", h.quotedHomePath(), by)
 	if _, err := os.Stat(h.homeDir.Config()); err == nil {
-		steps += fmt.Sprintf(" && cp -p %[1]s.old/config.yaml %[1]s/", h.dir())
+		steps += fmt.Sprintf(" && cp -p %[1]s.old/config.yaml %[1]s/", h.quotedHomePath())
 	}
 	return steps
 }
@@ -159,7 +159,7 @@ func (h *host) missingHomeHint() string {
 	switch _, err := os.Stat(string(h.homeDir)); {
 	case inner != "": // scp -r creates a nested home if the target folder exists
 		return fmt.Sprintf("a home was copied into this folder instead of replacing it: `mv %s %s.new && rmdir %s && mv %s.new %s`",
-			shell.Quote(inner), h.dir(), h.dir(), h.dir(), h.dir())
+			shell.Quote(inner), h.quotedHomePath(), h.quotedHomePath(), h.quotedHomePath(), h.quotedHomePath())
 	case err != nil || h.homeDir.IsEmpty():
 		return "" // the error's own hint covers a missing home
 	}
@@ -171,17 +171,17 @@ func (h *host) newHomeHint() string {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
 		next = fmt.Sprintf("on the host with the root key, run `root: %s`, and copy %s to this host as %s.new. Here, run `%s`",
-			h.issueHomeHint(), h.nodeName(), h.dir(), h.replaceHomeHint(fmt.Sprintf("mv %[1]s.new %[1]s", h.dir())))
+			h.issueHomeHint(), h.nodeName(), h.quotedHomePath(), h.replaceHomeHint(fmt.Sprintf("mv %[1]s.new %[1]s", h.quotedHomePath())))
 	}
 	return "copy one whole home here. Or, " + next
 }
 
-// unknownOwnerHint is like newHomeHint, but does not use the node name from the home, because the home mixes
+// mixedHomeHint is like newHomeHint, but does not use the node name from the home, because the home mixes
 // files of several nodes.
-func (h *host) unknownOwnerHint() string { return (&host{homeDir: h.homeDir}).newHomeHint() }
+func (h *host) mixedHomeHint() string { return (&host{homeDir: h.homeDir}).newHomeHint() }
 
-// dir returns the path of the home, quoted for a shell.
-func (h *host) dir() string { return shell.Quote(string(h.homeDir)) }
+// quotedHomePath returns the path of the home, quoted for a shell.
+func (h *host) quotedHomePath() string { return shell.Quote(string(h.homeDir)) }
 
 func (h *host) nodeName() string { return cmp.Or(h.node, "NAME") }
 
@@ -195,7 +195,7 @@ func (h *host) bindAddressHint() string {
 }
 
 func (h *host) editSettingsHint() string {
-	return fmt.Sprintf("correct it in %s, and check the result with `secgossip --home %s agent --check`", h.homeDir.Config(), h.dir())
+	return fmt.Sprintf("correct it in %s, and check the result with `secgossip --home %s agent --check`", h.homeDir.Config(), h.quotedHomePath())
 }
 
 // Explain converts an error that does not depend on a home to a Finding.

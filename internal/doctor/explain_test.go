@@ -26,7 +26,7 @@ func TestNextStepNamesTheFileWithTheMistake(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		found, _ := Host(t.Context(), at, time.Now())
+		found, _ := CheckHost(t.Context(), at, time.Now())
 		i := slices.IndexFunc(found, func(f Finding) bool { return f.Check == check })
 		if i < 0 || !strings.Contains(found[i].NextStep, file) || strings.Contains(found[i].NextStep, at.Config()) {
 			t.Errorf("%s: got %+v, want a next step with %s", text, found, file)
@@ -43,7 +43,7 @@ func TestNextStepForAHandlerOfTheFolderNamesNoSettingsFile(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(at.Handlers(), "job"), []byte(script), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		found, _ := Host(t.Context(), at, time.Now())
+		found, _ := CheckHost(t.Context(), at, time.Now())
 		i := slices.IndexFunc(found, func(f Finding) bool { return f.Check == Handlers })
 		if i < 0 || !strings.Contains(found[i].NextStep, at.Handlers()) || strings.Contains(found[i].NextStep, at.Config()) {
 			t.Errorf("%q: got %+v, want a next step with %s", script, found, at.Handlers())

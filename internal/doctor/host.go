@@ -27,9 +27,9 @@ type host struct {
 	findings   []Finding
 }
 
-// Host checks the home of a node and the resources that its agent needs. The agent may be running. Host
+// CheckHost checks the home of a node and the resources that its agent needs. The agent may be running. CheckHost
 // changes nothing. notes are observations that may be intended, so the user must judge them.
-func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Finding) {
+func CheckHost(ctx context.Context, at home.Home, now time.Time) (found, notes []Finding) {
 	h := &host{homeDir: at}
 	files := settings.NewFiles(at, nil)
 	values, mistakes := files.Read()
@@ -37,13 +37,13 @@ func Host(ctx context.Context, at home.Home, now time.Time) (found, notes []Find
 	h.settings = chosen
 	dir := at.StateDir(chosen.StateDir)
 	h.readIdentity(dir)
-	all := agent.Find(at, chosen, errors.Join(mistakes, files.CheckNames(), badValues))
+	all := agent.FindProblems(at, chosen, errors.Join(mistakes, files.CheckMisnamedFiles(), badValues))
 	if owner, ok := at.OtherOwner(); ok {
 		// Report the owner once, instead of an error for each file.
 		h.findings = append(h.findings, Finding{
 			Check: Permissions, Description: fmt.Sprintf("%s belongs to user %s, and this is root", at, owner),
 			Cause:    "the agent is started as that user; or the files kept their owner when they were copied from another host",
-			NextStep: fmt.Sprintf("`sudo -u %s secgossip --home %s doctor` checks as that user. If root starts the agent, `chown -R 0:0 %s`", owner, h.dir(), h.dir()),
+			NextStep: fmt.Sprintf("`sudo -u %s secgossip --home %s doctor` checks as that user. If root starts the agent, `chown -R 0:0 %s`", owner, h.quotedHomePath(), h.quotedHomePath()),
 		})
 		all = agent.Findings{Limits: all.Limits, Addresses: all.Addresses}
 	}
@@ -128,7 +128,7 @@ func (h *host) resolveJoinNames(ctx context.Context, chosen settings.Settings) {
 	ctx, cancel := context.WithTimeout(ctx, lookUpTime)
 	defer cancel()
 	for _, place := range slices.Concat(chosen.Join, chosen.RetryJoin) {
-		if _, _, program := discover.Provider(place); program || discover.CheckTarget(place) != nil {
+		if _, _, program := discover.ParseProviderTarget(place); program || discover.CheckTarget(place) != nil {
 			continue
 		}
 		addresses, err := discover.Finder{}.Find(ctx, []string{place})

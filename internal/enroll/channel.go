@@ -20,9 +20,9 @@ const (
 	maskLabel    = "secgossip/1 knock mask"
 )
 
-// channelOf returns the TLS channel binding of a connection. A signature that covers it is valid only on that
+// channelBindingOf returns the TLS channel binding of a connection. A signature that covers it is valid only on that
 // connection.
-func channelOf(conn Conn) ([32]byte, error) {
+func channelBindingOf(conn Conn) ([32]byte, error) {
 	state := conn.ConnectionState()
 	out, err := state.ExportKeyingMaterial(channelLabel, nil, 32)
 	if err != nil {

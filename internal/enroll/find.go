@@ -9,12 +9,12 @@ import (
 var (
 	// ErrNone is returned if a text does not contain the prefix of an invitation.
 	ErrNone = fmt.Errorf("%w: the input has no text that begins with %s", ErrInvitation, prefix)
-	// ErrPart is returned if a text contains only a truncated or altered invitation.
-	ErrPart = fmt.Errorf("%w: a part is missing or was changed", ErrInvitation)
+	// ErrIncompleteInvitation is returned if a text contains only a truncated or altered invitation.
+	ErrIncompleteInvitation = fmt.Errorf("%w: a part is missing or was changed", ErrInvitation)
 )
 
-// minText is a lower bound for the length of an invitation, because a digit holds less than 6 bits.
-const minText = len(prefix) + fixedSize*8/6
+// minTextLength is a lower bound for the length of an invitation, because a digit holds less than 6 bits.
+const minTextLength = len(prefix) + fixedSize*8/6
 
 // Find returns the invitation in a text that other programs may have wrapped, quoted or re-encoded. It
 // ignores all bytes except letters, digits and underscores, and uses the checksum to find the end of the
@@ -35,15 +35,15 @@ func Find(text []byte) (Invitation, error) {
 			break
 		}
 		rest = rest[begin:]
-		end := min(len(rest), MaxText)
+		end := min(len(rest), MaxTextLength)
 		// An invitation has no underscore after its prefix, so the candidate ends before the next underscore.
 		if next := bytes.IndexByte(rest[len(prefix):], '_'); next >= 0 {
 			end = min(end, len(prefix)+next)
 		}
-		one, size, wrong := parseLeading(rest[:end])
+		one, size, wrong := parseLeadingInvitation(rest[:end])
 		switch {
 		case wrong != nil:
-			if found == nil && (errors.Is(err, ErrNone) || !errors.Is(wrong, ErrPart)) {
+			if found == nil && (errors.Is(err, ErrNone) || !errors.Is(wrong, ErrIncompleteInvitation)) {
 				err = wrong
 			}
 		case found == nil:
@@ -55,9 +55,9 @@ func Find(text []byte) (Invitation, error) {
 	return invitation, err
 }
 
-// parseLeading returns the invitation at the start of text, and its length.
-func parseLeading(text []byte) (Invitation, int, error) {
-	for size := minText; size <= len(text); size++ {
+// parseLeadingInvitation returns the invitation at the start of text, and its length.
+func parseLeadingInvitation(text []byte) (Invitation, int, error) {
+	for size := minTextLength; size <= len(text); size++ {
 		raw, err := decodeLine(string(text[:size]))
 		if err != nil {
 			continue
@@ -65,5 +65,5 @@ func parseLeading(text []byte) (Invitation, int, error) {
 		invitation, err := parseInvitation(raw)
 		return invitation, size, err
 	}
-	return Invitation{}, 0, ErrPart
+	return Invitation{}, 0, ErrIncompleteInvitation
 }

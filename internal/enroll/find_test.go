@@ -28,7 +28,7 @@ func TestInvitationIsFoundInAnyText(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]error{
-		"": ErrNone, "hello": ErrNone, line[4:]: ErrNone, line[:half]: ErrPart, strings.Replace(line, line[20:22], "00", 1): ErrPart, "sgi_": ErrPart,
+		"": ErrNone, "hello": ErrNone, line[4:]: ErrNone, line[:half]: ErrIncompleteInvitation, strings.Replace(line, line[20:22], "00", 1): ErrIncompleteInvitation, "sgi_": ErrIncompleteInvitation,
 		line + " " + sampleInvitation("203.0.113.8:7946").Text(): ErrInvitation,
 	} {
 		if _, err := Find([]byte(text)); !errors.Is(err, want) || strings.Contains(err.Error(), line[10:20]) {

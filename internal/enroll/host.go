@@ -46,17 +46,17 @@ type Admission struct {
 }
 
 const (
-	// attemptTime limits one attempt at one address. A keeper ends an unfinished handshake after 4 s.
-	attemptTime = 10 * time.Second
+	// attemptTimeout limits one attempt at one address. A keeper ends an unfinished handshake after 4 s.
+	attemptTimeout = 10 * time.Second
 
-	// connectTime limits the TCP connect to three SYN attempts of the kernel. It is short, because the next
+	// connectTimeout limits the TCP connect to three SYN attempts of the kernel. It is short, because the next
 	// address may be reachable.
-	connectTime = 4 * time.Second
+	connectTimeout = 4 * time.Second
 
-	// retryTime is how long Enroll retries after a keeper may have received the request. The keeper may have
+	// maxRetryDuration is how long Enroll retries after a keeper may have received the request. The keeper may have
 	// signed and then restarted before it answered.
-	retryTime  = time.Minute
-	retryPause = time.Second
+	maxRetryDuration = time.Minute
+	retryPause       = time.Second
 )
 
 // Enroll connects to the keeper and returns the identity that it issues for the keys in want. If an answer is
@@ -67,7 +67,7 @@ func (e *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 	for {
 		var problems []error
 		for _, at := range e.Invitation.Addresses {
-			attempt, cancel := context.WithTimeout(ctx, attemptTime)
+			attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 			admission, mayHaveArrived, err := e.enrollAt(attempt, at, keys, want)
 			cancel()
 			if err == nil {
@@ -85,7 +85,7 @@ func (e *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 			problems = append(problems, err)
 		}
 		err := errors.Join(problems...)
-		if asked.IsZero() || time.Since(asked) > retryTime {
+		if asked.IsZero() || time.Since(asked) > maxRetryDuration {
 			return nil, err
 		}
 		if e.OnRetry != nil {
@@ -101,7 +101,7 @@ func (e *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 
 // enrollAt makes one attempt at one address. The boolean is true if the keeper may have received the request.
 func (e *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, want KeyRequest) (_ *Admission, mayHaveArrived bool, err error) {
-	connecting, cancel := context.WithTimeout(ctx, connectTime)
+	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	raw, err := e.Dial(connecting, at)
 	if err != nil {
@@ -121,7 +121,7 @@ func (e *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, w
 	if err != nil {
 		return nil, false, err
 	}
-	channel, err := channelOf(conn)
+	channel, err := channelBindingOf(conn)
 	if err != nil {
 		return nil, false, err
 	}
@@ -134,7 +134,7 @@ func (e *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, w
 		return nil, true, fmt.Errorf("%w: the connection to %s ended before its answer: %w", ErrUnreachable, at, err)
 	}
 	if answer.Refusal != Granted {
-		if answer.Refusal == NotNow && want.Agreement == [32]byte{} {
+		if answer.Refusal == CannotSign && want.Agreement == [32]byte{} {
 			return nil, true, clientRefusalError(answer)
 		}
 		return nil, true, refusalError(answer, e.Invitation.IsShared)
@@ -219,7 +219,7 @@ func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 	if err != nil {
 		return nil, err
 	}
-	channel, err := channelOf(conn)
+	channel, err := channelBindingOf(conn)
 	if err != nil {
 		return nil, err
 	}
@@ -323,7 +323,7 @@ func isConnectionClosed(err error) bool {
 	return false
 }
 
-// clientRefusalError returns the error and the hint for a NotNow refusal to a host that is already a node and asked
+// clientRefusalError returns the error and the hint for a CannotSign refusal to a host that is already a node and asked
 // only for a client identity.
 func clientRefusalError(a *Answer) error {
 	return &shell.Problem{
@@ -335,7 +335,7 @@ func clientRefusalError(a *Answer) error {
 // refusalError returns the error and the hint for a keeper's refusal. isShared is true for an invitation for several hosts.
 func refusalError(a *Answer, isShared bool) error {
 	switch a.Refusal {
-	case Unfit:
+	case NameMismatch:
 		return &shell.Problem{
 			Err:  fmt.Errorf("%w: the invitation is not for a host of this name: %q", ErrRefused, a.Detail),
 			Next: "name this host by --node, or invite it by its name",

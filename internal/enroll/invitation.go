@@ -56,8 +56,8 @@ const (
 	// selects the whole line.
 	textBase = 62
 
-	// MaxText is an upper bound for the length of an invitation, because a digit holds more than 5 bits.
-	MaxText = len(prefix) + maxSize*8/5
+	// MaxTextLength is an upper bound for the length of an invitation, because a digit holds more than 5 bits.
+	MaxTextLength = len(prefix) + maxSize*8/5
 )
 
 // ErrInvitation is returned if a text is not a complete and valid invitation.
@@ -114,8 +114,8 @@ func decodeLine(text string) ([]byte, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: it begins with %s", ErrInvitation, prefix)
 	}
-	if len(text) > MaxText {
-		return nil, fmt.Errorf("%w: it has at most %d characters, and this has %d", ErrInvitation, MaxText, len(text))
+	if len(text) > MaxTextLength {
+		return nil, fmt.Errorf("%w: it has at most %d characters, and this has %d", ErrInvitation, MaxTextLength, len(text))
 	}
 	number, ok := new(big.Int).SetString(body, textBase)
 	if !ok || number.Text(textBase) != body { // SetString also accepts a sign and leading zeros

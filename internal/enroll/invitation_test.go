@@ -51,8 +51,8 @@ func TestInvitationWithTooManyAddressesKeepsTheFirst(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got.Addresses, long.Addresses[:MaxAddresses]) {
 		t.Errorf("got %v (%v), want %v", got.Addresses, err, long.Addresses[:MaxAddresses])
 	}
-	if len(long.Text()) > MaxText {
-		t.Errorf("it has %d characters, and %d are read", len(long.Text()), MaxText)
+	if len(long.Text()) > MaxTextLength {
+		t.Errorf("it has %d characters, and %d are read", len(long.Text()), MaxTextLength)
 	}
 }
 
@@ -82,7 +82,7 @@ func TestCopyingMistakesAreDetected(t *testing.T) {
 	refused(text + "0")
 	refused("sgi_0" + text[4:])
 	refused("sgi_+" + text[4:])
-	refused("sgi_" + strings.Repeat("z", 10*MaxText))
+	refused("sgi_" + strings.Repeat("z", 10*MaxTextLength))
 }
 
 func FuzzInvitationHasOneText(f *testing.F) {

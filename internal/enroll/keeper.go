@@ -16,7 +16,7 @@ var errChannel = errors.New("request: made for another connection")
 // the cluster's knock secret, the key of connection preambles, which Serve sends to an enrolled node and then
 // wipes.
 func Serve(conn Conn, v Verifier, root []byte, now time.Time, issue func(*Request) (*Answer, error), knock func() ([]byte, error)) error {
-	channel, err := channelOf(conn)
+	channel, err := channelBindingOf(conn)
 	if err != nil {
 		return err
 	}

@@ -112,8 +112,8 @@ const (
 	Used                 // another host has used the invitation
 	Ended                // the invitation has expired, or it or its inviter was revoked
 	Taken                // the name is in use or banned
-	NotNow               // the keeper cannot sign; Detail has the reason
-	Unfit                // the name does not match the glob of a shared invitation
+	CannotSign           // the keeper cannot sign; Detail has the reason
+	NameMismatch         // the name does not match the glob of a shared invitation
 	Full                 // a shared invitation has reached its number of hosts
 	refusalCount         // number of values
 )
@@ -135,14 +135,14 @@ type Answer struct {
 
 // Limits of an answer.
 const (
-	MaxDetail       = 256
-	MaxJoin         = 8
-	maxAddress      = 64 // bytes of one address in Join
-	maxProfile      = 16
-	maxChain        = 2
-	maxSignedSize   = 2048 // bytes of a certificate, credential or token
-	maxMessage      = 8192
-	knockSecretSize = 32
+	MaxDetail        = 256
+	MaxJoinAddresses = 8
+	maxAddress       = 64 // bytes of one address in Join
+	maxProfile       = 16
+	maxChain         = 2
+	maxSignedSize    = 2048 // bytes of a certificate, credential or token
+	maxMessage       = 8192
+	knockSecretSize  = 32
 )
 
 // Detail returns the text of err as valid UTF-8, truncated to MaxDetail bytes.
@@ -157,7 +157,7 @@ func Detail(err error) string {
 func (a *Answer) check() error {
 	ok := a.Refusal < refusalCount && len(a.Detail) <= MaxDetail && utf8.ValidString(a.Detail) &&
 		len(a.Chain) <= maxChain && len(a.Credential) <= maxSignedSize && len(a.Token) <= maxSignedSize &&
-		len(a.Join) <= MaxJoin && len(a.Profile) <= maxProfile && (len(a.KnockSecret) == 0 || len(a.KnockSecret) == knockSecretSize)
+		len(a.Join) <= MaxJoinAddresses && len(a.Profile) <= maxProfile && (len(a.KnockSecret) == 0 || len(a.KnockSecret) == knockSecretSize)
 	for _, raw := range a.Chain {
 		ok = ok && len(raw) <= maxSignedSize
 	}

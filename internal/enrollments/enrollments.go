@@ -161,13 +161,13 @@ func (l List) Holder(name pki.Name, trust *pki.Trust, now time.Time) *Enrollment
 // IsUsable reports whether the identity is neither expired, revoked nor invalidated by a trust list. An expired
 // node is usable as long as it can still renew.
 func (e *Enrollment) IsUsable(trust *pki.Trust, now time.Time) bool {
-	return !e.HasEnded(now) && trust.CheckRevoked(e.Kind, e.Name, e.Key[:], time.Unix(e.Begin, 0)) == nil && !e.isUnlisted(trust)
+	return !e.HasEnded(now) && trust.CheckRevoked(e.Kind, e.Name, e.Key[:], time.Unix(e.Begin, 0)) == nil && !e.isInvalidatedByList(trust)
 }
 
-// isUnlisted reports whether a trust list has invalidated the identity. The check needs the identity's
+// isInvalidatedByList reports whether a trust list has invalidated the identity. The check needs the identity's
 // pki.ListMark, which shows whether its signer had the list. An enrollment does not store the mark, because older
-// keepers would reject the extra field. isUnlisted therefore infers the mark from the time of issue.
-func (e *Enrollment) isUnlisted(trust *pki.Trust) bool {
+// keepers would reject the extra field. isInvalidatedByList therefore infers the mark from the time of issue.
+func (e *Enrollment) isInvalidatedByList(trust *pki.Trust) bool {
 	var mark pki.ListMark
 	if e.IssuedBefore().After(trust.MarkedSince()) {
 		mark = trust.ListMark()

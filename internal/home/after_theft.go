@@ -55,8 +55,8 @@ func (h Home) retireClient() error {
 	return os.Rename(h.clientFolder(), h.rawPath(dirFormerClient))
 }
 
-// KeeperOrder holds the settings of a host that MakeKeeper needs.
-type KeeperOrder struct {
+// KeeperOptions holds the settings of a host that MakeKeeper needs.
+type KeeperOptions struct {
 	Unlock            Unlock   // secret that decrypts the node's keys
 	StateDir          StateDir // if empty, the home is the state directory
 	IsKeyringInMemory bool     // the setting `keyring: memory`, which a keeper must not have
@@ -68,7 +68,7 @@ type KeeperOrder struct {
 //
 // A running agent acts as a keeper after it has received the trust list and then reloads (Reload call or
 // SIGHUP). The client from ReplaceClient may request the reload.
-func (h Home) MakeKeeper(root *pki.Authority, order KeeperOrder, now time.Time) error {
+func (h Home) MakeKeeper(root *pki.Authority, order KeeperOptions, now time.Time) error {
 	dir := cmp.Or(order.StateDir, h.DefaultStateDir())
 	former, err := h.readOrdinaryNode(root.Trust(), dir)
 	if err != nil {
@@ -78,7 +78,7 @@ func (h Home) MakeKeeper(root *pki.Authority, order KeeperOrder, now time.Time) 
 		Name: former.Name, SigningKey: former.SigningKey, AgreementKey: former.AgreementKey, Roles: []pki.Role{pki.RoleKeeper}, Life: NodeLife,
 	}
 	if order.IsKeyringInMemory {
-		return checkInMemory(&pki.Credential{Roles: node.Roles})
+		return refuseMemoryOnlyKeeper(&pki.Credential{Roles: node.Roles})
 	}
 	// The agent can decrypt the issuing key only if it is encrypted with the same secret as the node keys.
 	o, err := h.unlockAndVerify(order.Unlock)

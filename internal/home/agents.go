@@ -123,9 +123,9 @@ func LocalNodeName(c *Client) string {
 	return certs[0].Subject.CommonName
 }
 
-// writeAgent writes the default agent address of a new client, and the expected node name if address contains
+// writeAgentAddress writes the default agent address of a new client, and the expected node name if address contains
 // one.
-func (h Home) writeAgent(address string) error {
+func (h Home) writeAgentAddress(address string) error {
 	if address == "" {
 		return nil
 	}

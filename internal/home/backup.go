@@ -37,8 +37,8 @@ type manifest struct {
 	CreatedAt time.Time `json:"made"`
 }
 
-// BackupOrder holds the parameters of Backup.
-type BackupOrder struct {
+// BackupOptions holds the parameters of Backup.
+type BackupOptions struct {
 	Passphrase []byte // raw text; must be the root key's passphrase if the home has the root key
 	WorkFactor int    // scrypt work factor for the passphrase; 0 for the default
 	Unlock     Unlock // secret that decrypts the node's keys
@@ -47,12 +47,12 @@ type BackupOrder struct {
 
 // Backup returns an encrypted archive from which Restore can re-create this home, even on another host. The
 // agent may be running.
-func (h Home) Backup(order BackupOrder, now time.Time) ([]byte, error) {
+func (h Home) Backup(order BackupOptions, now time.Time) ([]byte, error) {
 	trust, err := h.loadTrust()
 	if err != nil {
 		return nil, err
 	}
-	locker, err := h.backupLocker(trust, order)
+	locker, err := h.newBackupLocker(trust, order)
 	if err != nil {
 		return nil, err
 	}
@@ -92,9 +92,9 @@ var notBackedUp = []string{
 	fileBundle, disk.ListName, path.Join("client", disk.ListName),
 }
 
-// backupLocker returns the locker that encrypts the backup. If the home has the root key, the passphrase must
+// newBackupLocker returns the locker that encrypts the backup. If the home has the root key, the passphrase must
 // decrypt that key. One passphrase then restores everything, and a mistyped passphrase is detected early.
-func (h Home) backupLocker(trust *pki.Trust, order BackupOrder) (*keyring.Locker, error) {
+func (h Home) newBackupLocker(trust *pki.Trust, order BackupOptions) (*keyring.Locker, error) {
 	if !h.HasRoot() {
 		if err := keyring.CheckNewPassphrase(order.Passphrase); err != nil {
 			return nil, err
@@ -118,7 +118,7 @@ func (h Home) backupLocker(trust *pki.Trust, order BackupOrder) (*keyring.Locker
 
 // backUpNode adds the current versions of the files that the agent writes, and the secret that decrypts
 // node/.
-func (h Home) backUpNode(a *archive, order BackupOrder) error {
+func (h Home) backUpNode(a *archive, order BackupOptions) error {
 	dir := order.StateDir
 	files, trust, err := h.readFilesAndTrust(dir)
 	if err != nil {
@@ -167,13 +167,13 @@ func newArchive() *archive {
 }
 
 func (a *archive) add(name string, mode fs.FileMode, content []byte) {
-	a.header(&tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: int64(mode.Perm()), Size: int64(len(content))})
+	a.writeHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: int64(mode.Perm()), Size: int64(len(content))})
 	if a.err == nil {
 		_, a.err = a.tar.Write(content)
 	}
 }
 
-func (a *archive) header(header *tar.Header) {
+func (a *archive) writeHeader(header *tar.Header) {
 	if a.err == nil {
 		a.err = a.tar.WriteHeader(header)
 	}
@@ -215,7 +215,7 @@ func (a *archive) addFile(path, name string) {
 func (a *archive) addFolder(pathOf func(name string) string, name string, skip func(name string) bool) {
 	info, err := os.Stat(pathOf(name))
 	if err == nil {
-		a.header(&tar.Header{Typeflag: tar.TypeDir, Name: path.Join(".", name) + "/", Mode: int64(info.Mode().Perm())})
+		a.writeHeader(&tar.Header{Typeflag: tar.TypeDir, Name: path.Join(".", name) + "/", Mode: int64(info.Mode().Perm())})
 	}
 	entries, readErr := os.ReadDir(pathOf(name))
 	if err = errors.Join(err, readErr); err != nil && a.err == nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-func backupOf(t *testing.T, h Home, order BackupOrder) []byte {
+func backupOf(t *testing.T, h Home, order BackupOptions) []byte {
 	t.Helper()
 	if order.StateDir == "" {
 		order.StateDir = h.DefaultStateDir()
@@ -31,7 +31,7 @@ func backupOf(t *testing.T, h Home, order BackupOrder) []byte {
 func restore(t *testing.T, sealed []byte, now time.Time) (Home, *RestoreResult) {
 	t.Helper()
 	to := Home(filepath.Join(t.TempDir(), "home"))
-	restored, err := to.Restore(t.Context(), RestoreOrder{bytes.NewReader(sealed), []byte(passphrase)}, now)
+	restored, err := to.Restore(t.Context(), RestoreOptions{bytes.NewReader(sealed), []byte(passphrase)}, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestBackupHoldsTheWholeHome(t *testing.T) {
 		if err := os.Chmod(string(h), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		to, restored := restore(t, backupOf(t, h, BackupOrder{}), time.Now())
+		to, restored := restore(t, backupOf(t, h, BackupOptions{}), time.Now())
 		if restored.Cluster != "demo" || restored.Root != h.HasRoot() || len(restored.RenewedCertificates) > 0 || restored.Opener != "" {
 			t.Errorf("got %+v", restored)
 		}
@@ -81,7 +81,7 @@ func TestBackupHoldsWhatIsInTheStateDirectory(t *testing.T) {
 	if err := errors.Join(dir.Make(), dir.MakeRunner()); err != nil {
 		t.Fatal(err)
 	}
-	n, err := h.LoadNodeThen(dir, Unlock{}, false, nil, time.Now())
+	n, err := h.LoadNodeAndConfine(dir, Unlock{}, false, nil, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestBackupHoldsWhatIsInTheStateDirectory(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir.State(), "revocations"), []byte("who was evicted"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	to, _ := restore(t, backupOf(t, h, BackupOrder{StateDir: dir}), time.Now())
+	to, _ := restore(t, backupOf(t, h, BackupOptions{StateDir: dir}), time.Now())
 	again, err := to.LoadNode(Unlock{}, time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -120,7 +120,7 @@ func TestBackupContainsTheUnlockSecret(t *testing.T) {
 	for name, to := range unlockMethods(t) {
 		h := copyOf(t, homes(t).keeper)
 		reseal(t, h, Unlock{}, to)
-		sealed := backupOf(t, h, BackupOrder{Unlock: to})
+		sealed := backupOf(t, h, BackupOptions{Unlock: to})
 		for _, path := range []string{to.PassphraseFile, to.IdentityFile} {
 			if path != "" {
 				if err := os.Remove(path); err != nil {
@@ -170,7 +170,7 @@ func TestOldBackupOfAKeeperIsRenewed(t *testing.T) {
 			}
 		}
 		now := time.Now().Add(test.after)
-		to, restored := restore(t, backupOf(t, h, BackupOrder{}), now)
+		to, restored := restore(t, backupOf(t, h, BackupOptions{}), now)
 		if got := strings.Join(restored.RenewedCertificates, ", "); got != test.renewed {
 			t.Errorf("after %v: renewed %q, want %q", test.after, got, test.renewed)
 		}
@@ -245,7 +245,7 @@ func TestIssuerOfTheFirstReleaseIsRenewedWhereTheRootIs(t *testing.T) {
 		t.Errorf("in five years it uses one that ended %s", end)
 	}
 	later := now.Add(pki.IssuerLife * 2 / 3)
-	n, err := h.LoadNodeThen(h.DefaultStateDir(), Unlock{}, false, nil, now)
+	n, err := h.LoadNodeAndConfine(h.DefaultStateDir(), Unlock{}, false, nil, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -295,7 +295,7 @@ func tarOf(t testing.TB, headers ...tar.Header) []byte {
 
 func TestInvalidBackupChangesNothing(t *testing.T) {
 	skipIfShort(t)
-	good := backupOf(t, copyOf(t, homes(t).keeper), BackupOrder{})
+	good := backupOf(t, copyOf(t, homes(t).keeper), BackupOptions{})
 	locker, err := keyring.PassphraseTextLocker([]byte(passphrase), 15)
 	if err != nil {
 		t.Fatal(err)
@@ -331,19 +331,19 @@ func TestInvalidBackupChangesNothing(t *testing.T) {
 		"without a bundle":    {seal(tarOf(t, about)), ErrMissing},
 	} {
 		to := Home(filepath.Join(folder, "home"))
-		_, err := to.Restore(t.Context(), RestoreOrder{bytes.NewReader(test.sealed), []byte(passphrase)}, time.Now())
+		_, err := to.Restore(t.Context(), RestoreOptions{bytes.NewReader(test.sealed), []byte(passphrase)}, time.Now())
 		if !errors.Is(err, test.want) {
 			t.Errorf("%s: got %v, want %v", name, err, test.want)
 		}
 	}
-	_, err = Home(filepath.Join(folder, "home")).Restore(t.Context(), RestoreOrder{bytes.NewReader(good), []byte("incorrect horse")}, time.Now())
+	_, err = Home(filepath.Join(folder, "home")).Restore(t.Context(), RestoreOptions{bytes.NewReader(good), []byte("incorrect horse")}, time.Now())
 	wantHint(t, err, keyring.ErrWrongKey, "the passphrase that `secgossip backup` was given")
 	if left, err := os.ReadDir(folder); err != nil || len(left) > 0 {
 		t.Errorf("%v is left (%v)", left, err)
 	}
 	taken := copyOf(t, homes(t).node)
 	before := snapshotTree(t, string(taken))
-	_, err = taken.Restore(t.Context(), RestoreOrder{bytes.NewReader(good), []byte(passphrase)}, time.Now())
+	_, err = taken.Restore(t.Context(), RestoreOptions{bytes.NewReader(good), []byte(passphrase)}, time.Now())
 	if !errors.Is(err, ErrExists) {
 		t.Errorf("over another home: %v", err)
 	}
@@ -353,7 +353,7 @@ func TestInvalidBackupChangesNothing(t *testing.T) {
 // Without the tested rule, a mistyped passphrase would be noticed only when the backup is needed.
 func TestBackupWithTheRootTakesItsPassphrase(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
-	order := BackupOrder{Passphrase: []byte("incorrect horse"), WorkFactor: 15, StateDir: h.DefaultStateDir()}
+	order := BackupOptions{Passphrase: []byte("incorrect horse"), WorkFactor: 15, StateDir: h.DefaultStateDir()}
 	_, err := h.Backup(order, time.Now())
 	wantHint(t, err, keyring.ErrWrongKey, "`secgossip init` was given")
 	order.Passphrase = []byte("short")
@@ -365,16 +365,16 @@ func TestBackupWithTheRootTakesItsPassphrase(t *testing.T) {
 func TestRootKeyCanBeRestoredAlone(t *testing.T) {
 	skipIfShort(t)
 	f := homes(t)
-	sealed := backupOf(t, copyOf(t, f.keeper), BackupOrder{})
-	order := func(sealed []byte) RestoreOrder {
-		return RestoreOrder{bytes.NewReader(sealed), []byte(passphrase)}
+	sealed := backupOf(t, copyOf(t, f.keeper), BackupOptions{})
+	order := func(sealed []byte) RestoreOptions {
+		return RestoreOptions{bytes.NewReader(sealed), []byte(passphrase)}
 	}
 	h := copyOf(t, f.node)
 	before := snapshotTree(t, string(h))
-	if err := h.RestoreRoot(order(backupOf(t, copyOf(t, f.node), BackupOrder{}))); err == nil {
+	if err := h.RestoreRoot(order(backupOf(t, copyOf(t, f.node), BackupOptions{}))); err == nil {
 		t.Error("a backup without the root had one")
 	}
-	if err := h.RestoreRoot(order(backupOf(t, copyOf(t, f.foreignHome), BackupOrder{}))); !errors.Is(err, pki.ErrForeign) {
+	if err := h.RestoreRoot(order(backupOf(t, copyOf(t, f.foreignHome), BackupOptions{}))); !errors.Is(err, pki.ErrForeign) {
 		t.Errorf("of another cluster: %v", err)
 	}
 	wantUnchanged(t, string(h), before)

@@ -113,9 +113,9 @@ func (h Home) removeBorrowedRoot() error {
 	})
 }
 
-// recoverRoot removes a root key that a killed command had temporarily restored from a backup. It does nothing while
+// removeAbandonedRoot removes a root key that a killed command had temporarily restored from a backup. It does nothing while
 // another command holds LockRoot.
-func (h Home) recoverRoot() error {
+func (h Home) removeAbandonedRoot() error {
 	if !homeFileExists(h.filePath(fileRootBorrowed)) && !homeFileExists(h.rawPath(rootDraft)) {
 		return nil
 	}
@@ -129,7 +129,7 @@ func (h Home) recoverRoot() error {
 
 // WithRoot restores the root key from a backup, calls f, and removes the key again. The home must not have a
 // root key. If f has begun to replace the root key, the new key stays. The caller must hold LockRoot.
-func (h Home) WithRoot(order RestoreOrder, f func() error) error {
+func (h Home) WithRoot(order RestoreOptions, f func() error) error {
 	if err := h.restoreRoot(order, true); err != nil {
 		return err
 	}

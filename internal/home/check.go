@@ -28,14 +28,14 @@ func (h Home) CheckNode(stateDir string, unlock Unlock, inMemory bool, now time.
 	if err != nil {
 		return err
 	}
-	n, err := h.LoadNodeThen(from, unlock, false, nil, h.StartTime(dir, now))
+	n, err := h.LoadNodeAndConfine(from, unlock, false, nil, h.CertificateValidationTime(dir, now))
 	if err != nil {
 		return err
 	}
 	defer n.Destroy()
 	var problems []error
 	if inMemory {
-		problems = append(problems, checkInMemory(n.Credential))
+		problems = append(problems, refuseMemoryOnlyKeeper(n.Credential))
 	}
 	return errors.Join(append(problems, secgossip.ReadSavedState(dir.State(), n.Trust, now).Refusal(n.Credential))...)
 }
@@ -87,14 +87,14 @@ func (d StateDir) checkStateDir(h Home) error {
 	return d.checkRunner()
 }
 
-// checkInMemory returns an error if the node is a keeper. Keepers must store the epoch keys on disk, so that
+// refuseMemoryOnlyKeeper returns an error if the node is a keeper. Keepers must store the epoch keys on disk, so that
 // the keys survive a power cut of all hosts.
-func checkInMemory(own *pki.Credential) error {
+func refuseMemoryOnlyKeeper(own *pki.Credential) error {
 	if !own.HasRole(pki.RoleKeeper) {
 		return nil
 	}
 	return &Problem{
-		Err:  fmt.Errorf("%w: a keeper keeps its epochs on disk", ErrKeeper),
+		Err:  fmt.Errorf("%w: a keeper keeps its epochs on disk", ErrNotForKeeper),
 		Next: "take `keyring: memory` out of this host's settings: after a power cut of all hosts, the cluster needs the epochs on the keeper's disk",
 	}
 }

@@ -223,7 +223,7 @@ func (h Home) writeClient(key *keyring.SigningKey, chain [][]byte, token, rpcAdd
 		h.writeFile(fileClientCert, pki.EncodeCertificates(chain), 0o644),
 		h.writeFile(fileClientToken, []byte(token+"\n"), 0o600),
 	)
-	return errors.Join(err, h.writeAgent(rpcAddr))
+	return errors.Join(err, h.writeAgentAddress(rpcAddr))
 }
 
 // writeCommonFiles writes the bundle and the optional config.yaml of a node's home, and creates state/ and

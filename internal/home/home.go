@@ -165,8 +165,8 @@ type Problem = shell.Problem
 // ErrMissing is returned if a home lacks a required file.
 var ErrMissing = errors.New("not set up")
 
-// ErrKeeper is returned if a keeper has a setting that only other nodes may have.
-var ErrKeeper = errors.New("not for a keeper")
+// ErrNotForKeeper is returned if a keeper has a setting that only other nodes may have.
+var ErrNotForKeeper = errors.New("not for a keeper")
 
 // ErrExists is returned if an operation would overwrite an existing home or identity.
 var ErrExists = errors.New("already set up")

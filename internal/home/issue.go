@@ -27,12 +27,12 @@ type NodeOrder struct {
 	// new host.
 	Grants []rpcauth.Grant
 
-	OnUnlisted UnlistedFunc
+	OnUnlisted TokenRecordErrorFunc
 }
 
-// UnlistedFunc is called with the error if an issued token cannot be recorded in issued/, for example on a
+// TokenRecordErrorFunc is called with the error if an issued token cannot be recorded in issued/, for example on a
 // read-only file system.
-type UnlistedFunc func(error)
+type TokenRecordErrorFunc func(error)
 
 // ClientOrder holds the parameters of IssueClient.
 type ClientOrder struct {
@@ -45,7 +45,7 @@ type ClientOrder struct {
 
 	StateDir StateDir // state directory of the issuing home; if empty, the home itself
 
-	OnUnlisted UnlistedFunc
+	OnUnlisted TokenRecordErrorFunc
 }
 
 // Passphrase is a function that returns the root key's passphrase as raw text. It is called only if the root
@@ -194,7 +194,7 @@ func (h Home) LoadIssuer(unlock Unlock, trust *pki.Trust) (*pki.Authority, error
 	defer o.Destroy()
 	key, err := keyring.LoadSigningKey(h.filePath(fileIssuerKey), o.Locker)
 	if err != nil {
-		return nil, h.explainSealed(o, fileIssuerKey, err)
+		return nil, h.explainDecryptionError(o, fileIssuerKey, err)
 	}
 	return h.loadAuthority(trust, key)
 }

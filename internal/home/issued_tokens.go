@@ -17,7 +17,7 @@ import (
 func (h Home) issuedTokens() tokenlist.Folder { return tokenlist.Folder(h.filePath(dirIssued)) }
 
 // recordToken adds a token to issued/, so that IssuedTokens lists it. It calls unlisted if that fails.
-func (h Home) recordToken(token []byte, unlisted UnlistedFunc) {
+func (h Home) recordToken(token []byte, unlisted TokenRecordErrorFunc) {
 	if err := h.issuedTokens().Add(token); err != nil && unlisted != nil {
 		unlisted(err)
 	}
@@ -58,9 +58,9 @@ func (h Home) TokensByCommands(now time.Time) ([]*rpcauth.Token, error) {
 	return all, err
 }
 
-// ClientSince returns when this home issued a still valid client with the given name. It returns the zero
+// ClientIssueTime returns when this home issued a still valid client with the given name. It returns the zero
 // time if there is no such client.
-func (h Home) ClientSince(dir StateDir, name pki.Name, now time.Time) time.Time {
+func (h Home) ClientIssueTime(dir StateDir, name pki.Name, now time.Time) time.Time {
 	trust, err := h.loadTrustWithRevocations(dir, now)
 	if err != nil {
 		return time.Time{}

@@ -39,15 +39,15 @@ type Node struct {
 // LoadNode loads this home's node. It checks that the files belong together, have safe permissions and are
 // valid at now. Errors include a hint.
 func (h Home) LoadNode(unlock Unlock, now time.Time) (*Node, error) {
-	return h.LoadNodeThen(h.DefaultStateDir(), unlock, false, nil, now)
+	return h.LoadNodeAndConfine(h.DefaultStateDir(), unlock, false, nil, now)
 }
 
-// LoadNodeThen is like LoadNode, for a process that drops its privileges. It loads the keys, calls confine if
+// LoadNodeAndConfine is like LoadNode, for a process that drops its privileges. It loads the keys, calls confine if
 // it is not nil, and then opens the keyring in dir.
 //
 // If inMemory is true, it moves the epoch keys from the keyring file to memory. That is an error for a
 // keeper, whose epoch keys must survive a power cut of all hosts.
-func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, confine func() error, now time.Time) (_ *Node, err error) {
+func (h Home) LoadNodeAndConfine(dir StateDir, unlock Unlock, inMemory bool, confine func() error, now time.Time) (_ *Node, err error) {
 	// Read the public files first, so that a missing node is reported before any unlock error.
 	files, trust, err := h.readFilesAndTrust(dir)
 	if err != nil {
@@ -60,21 +60,21 @@ func (h Home) LoadNodeThen(dir StateDir, unlock Unlock, inMemory bool, confine f
 	defer destroyOnError(&err, o)
 	signing, err := keyring.LoadSigningKey(h.filePath(fileSigningKey), o.Locker)
 	if err != nil {
-		return nil, h.explainSealed(o, fileSigningKey, err)
+		return nil, h.explainDecryptionError(o, fileSigningKey, err)
 	}
 	defer destroyOnError(&err, signing)
 	agreement, err := keyring.LoadAgreementKey(h.filePath(fileAgreementKey), o.Locker)
 	if err != nil {
-		return nil, h.explainSealed(o, fileAgreementKey, err)
+		return nil, h.explainDecryptionError(o, fileAgreementKey, err)
 	}
 	defer destroyOnError(&err, agreement)
-	certificate, credential, err := h.checkIssued(files, trust, signing, agreement.Public(), now)
+	certificate, credential, err := h.verifyIdentityAndKeys(files, trust, signing, agreement.Public(), now)
 	if err != nil {
 		return nil, err
 	}
 	issuer := h.addCurrentIssuer(trust, now)
 	if inMemory {
-		if err = checkInMemory(credential); err != nil {
+		if err = refuseMemoryOnlyKeeper(credential); err != nil {
 			return nil, err
 		}
 	}
@@ -143,7 +143,7 @@ func (n *Node) VerifyRenewal(certificate, credential []byte, now time.Time) (*Ve
 
 // verifyFiles verifies with trust that the certificate and credential in files have this node's name and keys.
 func (n *Node) verifyFiles(files Files, trust *pki.Trust, now time.Time) (*VerifiedIdentity, error) {
-	certificate, credential, err := n.home.checkIssued(files, trust, n.Identity.Signing, n.Identity.Agreement.Public(), now)
+	certificate, credential, err := n.home.verifyIdentityAndKeys(files, trust, n.Identity.Signing, n.Identity.Agreement.Public(), now)
 	if err != nil {
 		return nil, err
 	}
@@ -179,9 +179,9 @@ func (n *Node) Reread(files Files, now time.Time) (*VerifiedIdentity, error) {
 	return verified, nil
 }
 
-// checkIssued verifies a node's certificate and credential, and checks that they match the given keys. It
+// verifyIdentityAndKeys verifies a node's certificate and credential, and checks that they match the given keys. It
 // adds the issuer from the certificate chain to trust.
-func (h Home) checkIssued(files Files, trust *pki.Trust, signing crypto.Signer, agreement [32]byte, now time.Time) (*tls.Certificate, *pki.Credential, error) {
+func (h Home) verifyIdentityAndKeys(files Files, trust *pki.Trust, signing crypto.Signer, agreement [32]byte, now time.Time) (*tls.Certificate, *pki.Credential, error) {
 	certs, credential, err := h.checkNode(files, trust, now)
 	switch {
 	case err != nil:
@@ -358,9 +358,9 @@ func SigningToken(c *Client, now time.Time) ([]byte, error) {
 	return rpcauth.ParseTokenText(c.Token)
 }
 
-// ClientUntil returns when the client's certificate or token expires, whichever is earlier, and whether the
+// ClientExpiry returns when the client's certificate or token expires, whichever is earlier, and whether the
 // renewal is overdue. It is not a method, because the public package home exports Client.
-func ClientUntil(c *Client, now time.Time) (until time.Time, overdue bool) {
+func ClientExpiry(c *Client, now time.Time) (until time.Time, overdue bool) {
 	cert := c.Certificate.Leaf
 	until = cert.NotAfter
 	final := false
@@ -449,7 +449,7 @@ func (h Home) parseBundle(bundle []byte) (*pki.Trust, error) {
 func (h Home) openKeyring(dir StateDir, o unlocker) (*keyring.File, error) {
 	ring, err := keyring.OpenFile(dir.statePath(fileKeyring), o.Locker)
 	if err != nil {
-		return nil, h.explainSealed(o, fileKeyring, err)
+		return nil, h.explainDecryptionError(o, fileKeyring, err)
 	}
 	return ring, nil
 }

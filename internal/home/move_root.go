@@ -17,7 +17,7 @@ import (
 // from this home. After a crash at any point, the home or the backup has the complete key. If the file
 // already exists, it must be such a backup. MoveRoot records backupPath and the optional passphraseFile for
 // HasRootCopies.
-func (h Home) MoveRoot(backupPath string, order BackupOrder, passphraseFile string, now time.Time) error {
+func (h Home) MoveRoot(backupPath string, order BackupOptions, passphraseFile string, now time.Time) error {
 	switch {
 	case !h.HasRoot():
 		return h.missingRootError("there is nothing to do, unless another host has it")
@@ -54,7 +54,7 @@ func (h Home) checkRootCopy(path string, passphrase []byte) error {
 		return err
 	}
 	defer file.Close()
-	_, files, err := openBackup(RestoreOrder{Source: file, Passphrase: passphrase})
+	_, files, err := openBackup(RestoreOptions{Source: file, Passphrase: passphrase})
 	if err != nil {
 		return fmt.Errorf("%s, which has to hold the root: %w", path, err)
 	}

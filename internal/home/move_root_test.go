@@ -18,10 +18,10 @@ func TestKilledMoveLosesNoRoot(t *testing.T) {
 	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
 	to := filepath.Join(t.TempDir(), "root.backup")
-	order := BackupOrder{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.DefaultStateDir()}
+	order := BackupOptions{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.DefaultStateDir()}
 	complete := copyOf(t, h)
 	var left []Home
-	stop := disk.Observe(func(step string) error {
+	stop := disk.SetStepHook(func(step string) error {
 		if err := complete.checkRootCopy(to, order.Passphrase); err != nil {
 			t.Errorf("before %q: %v", step, err)
 		}
@@ -54,7 +54,7 @@ func TestKilledMoveLosesNoRoot(t *testing.T) {
 // MoveRoot must not accept a truncated or corrupted file as a backup.
 func TestRootKeyIsKeptIfTheBackupIsDamaged(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
-	order := BackupOrder{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.DefaultStateDir()}
+	order := BackupOptions{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.DefaultStateDir()}
 	sealed, err := h.Backup(order, time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -77,7 +77,7 @@ func TestStartOfTheAgentRemovesABorrowedRoot(t *testing.T) {
 	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
 	to := filepath.Join(t.TempDir(), "root.backup")
-	order := BackupOrder{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.DefaultStateDir()}
+	order := BackupOptions{Passphrase: []byte(passphrase), WorkFactor: 15, StateDir: h.DefaultStateDir()}
 	if err := h.MoveRoot(to, order, "", time.Now()); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestStartOfTheAgentRemovesABorrowedRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer backup.Close()
-	err = h.WithRoot(RestoreOrder{Source: backup, Passphrase: []byte(passphrase)}, func() error {
+	err = h.WithRoot(RestoreOptions{Source: backup, Passphrase: []byte(passphrase)}, func() error {
 		killed := copyOf(t, h)
 		if err := killed.Recover(killed.DefaultStateDir()); err != nil || killed.HasRoot() {
 			t.Errorf("after a kill: %v; the root is here: %t", err, killed.HasRoot())

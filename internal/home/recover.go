@@ -15,7 +15,7 @@ import (
 // directory. The caller must hold Lock. Without write access, Recover changes nothing, and readers still find
 // the valid files.
 func (h Home) Recover(dir StateDir) error {
-	problems := []error{h.finishReseal(), disk.Recover(string(h)), disk.Recover(h.clientFolder()), h.recoverRoot()}
+	problems := []error{h.finishReseal(), disk.Recover(string(h)), disk.Recover(h.clientFolder()), h.removeAbandonedRoot()}
 	if dir != h.DefaultStateDir() {
 		problems = append(problems, disk.Recover(string(dir)))
 	}

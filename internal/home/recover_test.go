@@ -20,7 +20,7 @@ import (
 // The last element is h itself.
 func crashSnapshots(t *testing.T, h Home, do func() error) (all []Home) {
 	t.Helper()
-	stop := disk.Observe(func(string) error {
+	stop := disk.SetStepHook(func(string) error {
 		all = append(all, copyOf(t, h))
 		return nil
 	})
@@ -193,7 +193,7 @@ func TestKilledRenewalLeavesOneClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := OpenClientFiles(c)
+	files, err := LockClientFiles(c)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,11 +216,11 @@ const newPassphrase = "another horse battery staple"
 
 // rotateRoot replaces the root key of a home, as `pki rotate` does once all members are ready.
 func rotateRoot(h Home, notify func([][]byte) error) error {
-	return runSuccession(h, SuccessionOrder{Root: ask(passphrase), NewRoot: ask(newPassphrase)}, notify)
+	return runSuccession(h, ReplaceRootOptions{Root: ask(passphrase), NewRoot: ask(newPassphrase)}, notify)
 }
 
 // runSuccession adds the home's trust to an order, and completes the order.
-func runSuccession(h Home, order SuccessionOrder, notify func([][]byte) error) (err error) {
+func runSuccession(h Home, order ReplaceRootOptions, notify func([][]byte) error) (err error) {
 	order.WorkFactor = 15
 	if order.Trust, err = h.loadTrust(); err != nil {
 		return err
@@ -265,7 +265,7 @@ func TestRepeatingAFinishedRotationChangesNothing(t *testing.T) {
 	}
 	const third = "yet another horse battery staple"
 	rotate := func(old, next string) ([16]byte, error) {
-		err := runSuccession(h, SuccessionOrder{Root: ask(old), NewRoot: ask(next), IsRepeat: true}, skipNotification)
+		err := runSuccession(h, ReplaceRootOptions{Root: ask(old), NewRoot: ask(next), IsRepeat: true}, skipNotification)
 		newest, _ := homesTrust(t, h).NewestRoot()
 		return newest, err
 	}
@@ -350,7 +350,7 @@ func checkRotation(t *testing.T, state string, h Home) {
 			t.Errorf("%s: the next rotation: %v", state, err)
 		}
 	}
-	if !h.IsSucceeded(homesTrust(t, h)) {
+	if !h.IsRootReplacementComplete(homesTrust(t, h)) {
 		t.Errorf("%s: the root is not replaced", state)
 	}
 	checkBackedUpRoot(t, h, homes(t).node, state+", then completed")
@@ -364,14 +364,14 @@ func checkBackedUpRoot(t *testing.T, h, node Home, when string) {
 	if trust := homesTrust(t, h); trust.IsRootReplaced() && !trust.IsRootChanging() {
 		text = newPassphrase
 	}
-	sealed, err := h.Backup(BackupOrder{Passphrase: []byte(text), WorkFactor: 15, StateDir: h.DefaultStateDir()}, time.Now())
+	sealed, err := h.Backup(BackupOptions{Passphrase: []byte(text), WorkFactor: 15, StateDir: h.DefaultStateDir()}, time.Now())
 	if err != nil {
 		t.Errorf("%s: a backup: %v", when, err)
 		return
 	}
 	to := copyOf(t, node)
 	copyFile(t, to, h, fileBundle)
-	if err := to.RestoreRoot(RestoreOrder{bytes.NewReader(sealed), []byte(text)}); err != nil {
+	if err := to.RestoreRoot(RestoreOptions{bytes.NewReader(sealed), []byte(text)}); err != nil {
 		t.Errorf("%s: restoring the root: %v", when, err)
 		return
 	}

@@ -52,7 +52,7 @@ func (h Home) PlanRecovery(dir StateDir, theft Theft, now time.Time) (*Recovery,
 // RecoveryOrder holds the settings for Recovery.Sign.
 type RecoveryOrder struct {
 	Reason string
-	Keeper KeeperOrder
+	Keeper KeeperOptions
 
 	// Deliver sends the signed list and evictions to the agent of this home.
 	Deliver func(list []byte, evictions [][]byte) error
@@ -107,9 +107,9 @@ func (r *Recovery) hasListedClient() bool {
 	return err == nil && token.CheckRevoked(r.trust) == nil && token.NotAfter.After(time.Now())
 }
 
-// EndedKeys returns the issuing keys that the stored trust lists have invalidated, and the keys of the given
+// InvalidatedKeys returns the issuing keys that the stored trust lists have invalidated, and the keys of the given
 // tokens that the lists have invalidated.
-func (h Home) EndedKeys(dir StateDir, tokens []*rpcauth.Token, now time.Time) (ended []ed25519.PublicKey) {
+func (h Home) InvalidatedKeys(dir StateDir, tokens []*rpcauth.Token, now time.Time) (ended []ed25519.PublicKey) {
 	trust, err := h.loadTrustWithRevocations(dir, now)
 	if err != nil {
 		return nil

@@ -74,10 +74,10 @@ func (h Home) preferRenewed(dir StateDir, files Files) Files {
 	return Files{files.Bundle, certificate, credential}
 }
 
-// StartTime returns the time at which a starting agent should validate its certificate. That is now, or the
+// CertificateValidationTime returns the time at which a starting agent should validate its certificate. That is now, or the
 // expiry time if the certificate has expired but can still be renewed. In the second case the agent renews
 // the certificate before it joins.
-func (h Home) StartTime(dir StateDir, now time.Time) time.Time {
+func (h Home) CertificateValidationTime(dir StateDir, now time.Time) time.Time {
 	files, err := h.ReadFiles(dir)
 	if err != nil {
 		return now

@@ -27,9 +27,9 @@ type ClientFiles struct {
 	lock *os.File
 }
 
-// OpenClientFiles locks the client's files for a renewal. Errors wrap ErrNotReplaceable. The functions in
+// LockClientFiles locks the client's files for a renewal. Errors wrap ErrNotReplaceable. The functions in
 // this file are not methods, because the public package home exports Client.
-func OpenClientFiles(c *Client) (*ClientFiles, error) {
+func LockClientFiles(c *Client) (*ClientFiles, error) {
 	for _, name := range []string{fileClientToken, fileClientCert} {
 		path := c.home.filePath(name)
 		real, err := filepath.EvalSymlinks(path)
@@ -97,8 +97,8 @@ func ClientSignerRevoked(c *Client, trust *pki.Trust) bool {
 	return err == nil && token.SignerRevoked(trust)
 }
 
-// ClientRenewal returns the signed renewal request that a client sends to a keeper.
-func ClientRenewal(c *Client, now time.Time) ([]byte, error) {
+// SignClientRenewal returns the signed renewal request that a client sends to a keeper.
+func SignClientRenewal(c *Client, now time.Time) ([]byte, error) {
 	token, err := rpcauth.ParseTokenText(c.Token)
 	if err != nil {
 		return nil, err
@@ -110,9 +110,9 @@ func ClientRenewal(c *Client, now time.Time) ([]byte, error) {
 	return request.Sign(c.Key, c.Trust.Cluster())
 }
 
-// RenewedClient verifies a keeper's answer to ClientRenewal, and returns a copy of c with the new certificate
+// VerifyClientRenewal verifies a keeper's answer to ClientRenewal, and returns a copy of c with the new certificate
 // and token.
-func RenewedClient(c *Client, answer []byte, now time.Time) (*Client, error) {
+func VerifyClientRenewal(c *Client, answer []byte, now time.Time) (*Client, error) {
 	got, err := enroll.ParseAnswer(answer)
 	if err != nil {
 		return nil, err

@@ -55,11 +55,11 @@ func TestRenewedClientIsInItsFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files, err := OpenClientFiles(before)
+	files, err := LockClientFiles(before)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if second, err := OpenClientFiles(before); !errors.Is(err, ErrNotReplaceable) {
+	if second, err := LockClientFiles(before); !errors.Is(err, ErrNotReplaceable) {
 		t.Errorf("two renew it at once: %v (%v)", second, err)
 	}
 	if err := os.WriteFile(h.filePath(fileClientToken+".new"), []byte("half"), 0o600); err != nil { // left by a killed renewal
@@ -97,7 +97,7 @@ func TestFilesOfAnotherClientAreNotReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	copyFile(t, h, f.keeper, fileClientCert)
-	if files, err := OpenClientFiles(former); !errors.Is(err, ErrNotReplaceable) {
+	if files, err := LockClientFiles(former); !errors.Is(err, ErrNotReplaceable) {
 		t.Errorf("got %v and %v, want %v", files, err, ErrNotReplaceable)
 	}
 }
@@ -117,7 +117,7 @@ func TestClientWorksWithEitherFileRenewed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		files, err := OpenClientFiles(c)
+		files, err := LockClientFiles(c)
 		if err != nil {
 			t.Fatal(err)
 		}

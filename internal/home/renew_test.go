@@ -47,7 +47,7 @@ func TestRenewedIdentityIsUsedWhereverItIsKept(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			n, err := h.LoadNodeThen(dir, Unlock{}, false, nil, time.Now())
+			n, err := h.LoadNodeAndConfine(dir, Unlock{}, false, nil, time.Now())
 			if err != nil {
 				t.Errorf("%s, without the new %q: %v", name, lost, err)
 				continue

@@ -126,7 +126,7 @@ func (h Home) reencryptFiles(dir StateDir, o unlocker, locker *keyring.Locker) (
 			err = add(h.filePath(name), name)
 		}
 		if err != nil {
-			return nil, h.explainSealed(o, name, err)
+			return nil, h.explainDecryptionError(o, name, err)
 		}
 	}
 	trust, err := h.loadTrust()

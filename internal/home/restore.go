@@ -18,8 +18,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// RestoreOrder holds a backup and its passphrase.
-type RestoreOrder struct {
+// RestoreOptions holds a backup and its passphrase.
+type RestoreOptions struct {
 	Source     io.Reader
 	Passphrase []byte // raw text as typed or read from a file
 }
@@ -37,7 +37,7 @@ type RestoreResult struct {
 
 // Restore creates a home at h from a backup. On a keeper it renews expired and overdue certificates for the
 // same keys. It overwrites nothing. If it fails or ctx is cancelled, it leaves no files.
-func (h Home) Restore(ctx context.Context, order RestoreOrder, now time.Time) (*RestoreResult, error) {
+func (h Home) Restore(ctx context.Context, order RestoreOptions, now time.Time) (*RestoreResult, error) {
 	if err := errors.Join(h.checkReplaceable(), h.CheckVacant()); err != nil {
 		return nil, err
 	}
@@ -75,10 +75,10 @@ func (h Home) Restore(ctx context.Context, order RestoreOrder, now time.Time) (*
 
 // RestoreRoot restores only the root key from a backup into this home, which must not have one. The caller
 // must hold LockRoot.
-func (h Home) RestoreRoot(order RestoreOrder) error { return h.restoreRoot(order, false) }
+func (h Home) RestoreRoot(order RestoreOptions) error { return h.restoreRoot(order, false) }
 
 // restoreRoot implements RestoreRoot. If borrowed is true, it also writes ca/borrowed.
-func (h Home) restoreRoot(order RestoreOrder, borrowed bool) error {
+func (h Home) restoreRoot(order RestoreOptions, borrowed bool) error {
 	trust, err := h.loadTrust()
 	if err != nil {
 		return err
@@ -167,7 +167,7 @@ func wipeEntries(files []backupEntry) {
 
 // openBackup decrypts and parses a backup. It validates the structure of the archive, but not the contents of
 // the files.
-func openBackup(order RestoreOrder) (manifest, []backupEntry, error) {
+func openBackup(order RestoreOptions) (manifest, []backupEntry, error) {
 	locker, err := keyring.PassphraseTextLocker(order.Passphrase, 0)
 	if err != nil {
 		return manifest{}, nil, err

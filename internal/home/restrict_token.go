@@ -11,19 +11,19 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// NarrowOrder holds the parameters of NarrowToken.
-type NarrowOrder struct {
+// NarrowTokenOptions holds the parameters of NarrowToken.
+type NarrowTokenOptions struct {
 	ID     string          // ID of the token to restrict, which must have been issued here
 	Grants []rpcauth.Grant // grants of the new token; a subset of the old grants
 	Unlock Unlock          // secret that decrypts the keys of this home
 
 	StateDir   StateDir
-	OnUnlisted UnlistedFunc
+	OnUnlisted TokenRecordErrorFunc
 }
 
 // NarrowToken writes a token with fewer grants to a new file at path, and returns the token. The former token stays
 // valid until it is revoked.
-func (h Home) NarrowToken(path string, order NarrowOrder, ask Passphrase, now time.Time) (*rpcauth.Token, error) {
+func (h Home) NarrowToken(path string, order NarrowTokenOptions, ask Passphrase, now time.Time) (*rpcauth.Token, error) {
 	all, err := h.IssuedTokens(order.StateDir, now)
 	if err != nil {
 		return nil, err

@@ -127,7 +127,7 @@ func (d StateDir) Explain(err error) error {
 	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return err
 	}
-	return &Problem{Err: err, Next: disk.Remedy(err)}
+	return &Problem{Err: err, Next: disk.SuggestWriteFix(err)}
 }
 
 // Make creates a separate state directory with node/ and state/, all with mode 0700. It returns an error if

@@ -72,7 +72,7 @@ func TestHomeIsOnlyReadWhereStateIsElsewhere(t *testing.T) {
 	}
 	load := func(unlock Unlock) *Node {
 		t.Helper()
-		n, err := h.LoadNodeThen(dir, unlock, false, nil, time.Now())
+		n, err := h.LoadNodeAndConfine(dir, unlock, false, nil, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -126,7 +126,7 @@ func TestKeyringOfAnotherHomeIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, h := range []Home{homes(t).keeper, homes(t).node, homes(t).keeper} {
-		n, err := h.LoadNodeThen(dir, Unlock{}, false, nil, time.Now())
+		n, err := h.LoadNodeAndConfine(dir, Unlock{}, false, nil, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,7 +140,7 @@ func TestEpochsInMemoryAreGoneFromTheHomeToo(t *testing.T) {
 	if err := errors.Join(dir.Make(), homes(t).keeper.IssueNode(background(), h, NodeOrder{Name: "web-4"}, refuseToAsk, time.Now())); err != nil {
 		t.Fatal(err)
 	}
-	n, err := h.LoadNodeThen(dir, Unlock{}, true, nil, time.Now())
+	n, err := h.LoadNodeAndConfine(dir, Unlock{}, true, nil, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,8 +30,8 @@ type Succession struct {
 	root *pki.Authority // the new root authority
 }
 
-// SuccessionOrder holds the parameters of ReplaceRoot.
-type SuccessionOrder struct {
+// ReplaceRootOptions holds the parameters of ReplaceRoot.
+type ReplaceRootOptions struct {
 	Trust   *pki.Trust // from a client that has contacted an agent; may be newer than bundle.pem
 	Root    Passphrase // passphrase of the old root key, needed only to sign the new key
 	NewRoot Passphrase
@@ -41,7 +41,7 @@ type SuccessionOrder struct {
 }
 
 // CheckSuccession returns an error if ReplaceRoot cannot start. It changes nothing and asks for no passphrase.
-func (h Home) CheckSuccession(order SuccessionOrder) error {
+func (h Home) CheckSuccession(order ReplaceRootOptions) error {
 	trust := order.Trust
 	switch {
 	case !h.HasRoot():
@@ -72,19 +72,19 @@ func (h Home) KnownNodes(dir StateDir, now time.Time) ([]string, error) {
 // HasNextRoot reports whether the home has a new root key that has not replaced the old key yet.
 func (h Home) HasNextRoot() bool { return homeFileExists(h.filePath(fileNextRootKey)) }
 
-// IsSucceeded reports whether the root key has been replaced, and no step of that replacement remains in this
+// IsRootReplacementComplete reports whether the root key has been replaced, and no step of that replacement remains in this
 // home.
-func (h Home) IsSucceeded(trust *pki.Trust) bool {
+func (h Home) IsRootReplacementComplete(trust *pki.Trust) bool {
 	return trust.IsRootReplaced() && !trust.IsRootChanging() && !h.HasNextRoot()
 }
 
 // ReplaceRoot starts or resumes the replacement of the root key. The caller must close the result.
-func (h Home) ReplaceRoot(order SuccessionOrder, now time.Time) (*Succession, error) {
+func (h Home) ReplaceRoot(order ReplaceRootOptions, now time.Time) (*Succession, error) {
 	if err := h.CheckSuccession(order); err != nil {
 		return nil, err
 	}
 	s := &Succession{Trust: order.Trust, home: h}
-	if h.IsSucceeded(s.Trust) && !order.IsRepeat {
+	if h.IsRootReplacementComplete(s.Trust) && !order.IsRepeat {
 		var err error // the new root key may still have to sign some issuers
 		s.root, err = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot)
 		if errors.Is(err, keyring.ErrWrongKey) {
@@ -109,7 +109,7 @@ func (h Home) ReplaceRoot(order SuccessionOrder, now time.Time) (*Succession, er
 		}
 	}
 	old, err := h.issuingAuthority(s.Trust, Unlock{}, true, order.Root)
-	if errors.Is(err, keyring.ErrWrongKey) && h.IsSucceeded(s.Trust) {
+	if errors.Is(err, keyring.ErrWrongKey) && h.IsRootReplacementComplete(s.Trust) {
 		// The same command may have been interrupted after the new key had replaced the old key. Try the new
 		// passphrase.
 		var resumed error
@@ -153,7 +153,7 @@ func (s *Succession) signSuccessor(old *pki.Authority, key *keyring.SigningKey, 
 }
 
 // openNextRoot decrypts the new root key in ca/next.key.age.
-func (h Home) openNextRoot(order SuccessionOrder) (*keyring.SigningKey, error) {
+func (h Home) openNextRoot(order ReplaceRootOptions) (*keyring.SigningKey, error) {
 	locker, err := passphraseLocker(order.NewRoot)
 	if err != nil {
 		return nil, err
@@ -171,7 +171,7 @@ func (h Home) openNextRoot(order SuccessionOrder) (*keyring.SigningKey, error) {
 }
 
 // makeNextRoot creates the new root key and stores it in ca/next.key.age.
-func (h Home) makeNextRoot(order SuccessionOrder) (*keyring.SigningKey, error) {
+func (h Home) makeNextRoot(order ReplaceRootOptions) (*keyring.SigningKey, error) {
 	passphrase, err := order.NewRoot()
 	if err != nil {
 		return nil, err

@@ -117,12 +117,12 @@ func TestCommandsIssueIdentitiesThatCountUnderTheStoredList(t *testing.T) {
 	th.acceptNode(node, "", now)
 	th.acceptClient(node, now)
 	th.acceptKeeper(second, "", now)
-	narrow := NarrowOrder{ID: th.acceptClient(client, now).IDText(), Grants: grants[:1], StateDir: dir}
+	narrow := NarrowTokenOptions{ID: th.acceptClient(client, now).IDText(), Grants: grants[:1], StateDir: dir}
 	mustSucceed(t, must(keeper.NarrowToken(filepath.Join(t.TempDir(), "token"), narrow, refuseToAsk, now)).CheckRevoked(th.root.Trust()))
 
 	// The new keeper has never run, so its backup has no list.
 	later := now.AddDate(0, 4, 0)
-	restored, _ := restore(t, backupOf(t, second, BackupOrder{}), later)
+	restored, _ := restore(t, backupOf(t, second, BackupOptions{}), later)
 	th.acceptKeeper(restored, "", later)
 }
 
@@ -130,15 +130,15 @@ func TestEndedClientIsNeitherNarrowedNorRevived(t *testing.T) {
 	keeper, now := copyOf(t, homes(t).keeper), time.Now()
 	th := newTheft(t, false, keeper)
 	th.store(keeper.DefaultStateDir())
-	order := NarrowOrder{ID: must(inspectToken(must(keeper.readToken()))).IDText(), Grants: []rpcauth.Grant{"members:read"}}
+	order := NarrowTokenOptions{ID: must(inspectToken(must(keeper.readToken()))).IDText(), Grants: []rpcauth.Grant{"members:read"}}
 	if _, err := keeper.NarrowToken(filepath.Join(t.TempDir(), "token"), order, refuseToAsk, now); !errors.Is(err, pki.ErrNotListed) {
 		t.Errorf("narrowing: got %v, want %v", err, pki.ErrNotListed)
 	}
-	if since := keeper.ClientSince("", "operator", now); !since.IsZero() {
+	if since := keeper.ClientIssueTime("", "operator", now); !since.IsZero() {
 		t.Errorf("the ended client exists since %v, want no client", since)
 	}
 	later := now.AddDate(0, 4, 0)
-	restored, result := restore(t, backupOf(t, keeper, BackupOrder{}), later)
+	restored, result := restore(t, backupOf(t, keeper, BackupOptions{}), later)
 	if want := []string{"node web-1"}; !slices.Equal(result.RenewedCertificates, want) {
 		t.Errorf("renewed %q, want %q", result.RenewedCertificates, want)
 	}
@@ -159,14 +159,14 @@ func TestEndedIssuingKeySignsNothing(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", command, err, pki.ErrNotListed)
 		}
 	}
-	if _, result := restore(t, backupOf(t, keeper, BackupOrder{}), now.AddDate(0, 11, 0)); len(result.RenewedCertificates) > 0 || !result.Root {
+	if _, result := restore(t, backupOf(t, keeper, BackupOptions{}), now.AddDate(0, 11, 0)); len(result.RenewedCertificates) > 0 || !result.Root {
 		t.Errorf("restored %+v, want the root key and no renewal", result)
 	}
 }
 
 func TestKeeperOfABackupFromBeforeTheListCountsAfterItLearnsTheList(t *testing.T) {
 	later := time.Now().AddDate(0, 4, 0)
-	restored, _ := restore(t, backupOf(t, homes(t).keeper, BackupOrder{}), later)
+	restored, _ := restore(t, backupOf(t, homes(t).keeper, BackupOptions{}), later)
 	th := newTheft(t, false, homes(t).keeper)
 	node, trust := th.acceptNode(restored, "", later)
 	if !trust.IssuerRevoked(node) {
@@ -228,7 +228,7 @@ func TestNodeBecomesAKeeperWithTheSameKeys(t *testing.T) {
 			mustSucceed(t, h.StoreRenewal(dir, Files{Certificate: pki.EncodeCertificates(longer.Chain), Credential: longer.Credential}, now))
 		}
 		th.store(dir)
-		mustSucceed(t, h.MakeKeeper(th.root, KeeperOrder{StateDir: dir}, now))
+		mustSucceed(t, h.MakeKeeper(th.root, KeeperOptions{StateDir: dir}, now))
 		if keeper := th.acceptKeeper(h, dir, now); keeper.Name != former.Name {
 			t.Errorf("the keeper is %q, want %q", keeper.Name, former.Name)
 		}
@@ -236,7 +236,7 @@ func TestNodeBecomesAKeeperWithTheSameKeys(t *testing.T) {
 		node := newTarget(t)
 		mustSucceed(t, h.IssueNode(background(), node, NodeOrder{Name: "web-3", StateDir: dir}, refuseToAsk, now))
 		th.acceptNode(node, "", now)
-		if err := h.MakeKeeper(th.root, KeeperOrder{StateDir: dir}, now); !errors.Is(err, ErrExists) {
+		if err := h.MakeKeeper(th.root, KeeperOptions{StateDir: dir}, now); !errors.Is(err, ErrExists) {
 			t.Errorf("second call: got %v, want %v", err, ErrExists)
 		}
 	}
@@ -245,7 +245,7 @@ func TestNodeBecomesAKeeperWithTheSameKeys(t *testing.T) {
 func TestRefusedKeeperLeavesTheHomeUnchanged(t *testing.T) {
 	h := copyOf(t, homes(t).node)
 	before, root := snapshotTree(t, string(h)), newTheft(t, true).root
-	for want, order := range map[error]KeeperOrder{pki.ErrNotListed: {}, ErrKeeper: {IsKeyringInMemory: true}} {
+	for want, order := range map[error]KeeperOptions{pki.ErrNotListed: {}, ErrNotForKeeper: {IsKeyringInMemory: true}} {
 		if err := h.MakeKeeper(root, order, time.Now()); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}

@@ -91,7 +91,7 @@ func (h Home) unlockKeys(u Unlock) (unlocker, error) {
 	case handed != "":
 		open, path, chosen = keyring.OpenCredentialLocker, handed, "the service manager"
 	default:
-		return h.unlockMachine()
+		return h.openMachineKey()
 	}
 	locker, err := open(path)
 	if err != nil {
@@ -109,13 +109,13 @@ func (h Home) unlockAndVerify(u Unlock) (unlocker, error) {
 	signing, err := keyring.LoadSigningKey(h.filePath(fileSigningKey), o.Locker)
 	if err != nil {
 		defer o.Destroy()
-		return unlocker{}, h.explainSealed(o, fileSigningKey, err)
+		return unlocker{}, h.explainDecryptionError(o, fileSigningKey, err)
 	}
 	signing.Destroy()
 	return o, nil
 }
 
-func (h Home) unlockMachine() (unlocker, error) {
+func (h Home) openMachineKey() (unlocker, error) {
 	locker, err := keyring.OpenMachineLocker(h.filePath(fileUnlock))
 	if errors.Is(err, fs.ErrNotExist) {
 		p := h.missingFileError(fileUnlock)
@@ -149,9 +149,9 @@ func unlockFileError(chosen string, err error) error {
 	return &Problem{Err: fmt.Errorf("%s: %w", chosen, err), Next: resealHint}
 }
 
-// explainSealed is like explainFileError, for an encrypted file. If decryption failed, the error names the
+// explainDecryptionError is like explainFileError, for an encrypted file. If decryption failed, the error names the
 // unlock secret that was tried.
-func (h Home) explainSealed(o unlocker, name string, err error) error {
+func (h Home) explainDecryptionError(o unlocker, name string, err error) error {
 	if !errors.Is(err, keyring.ErrWrongKey) {
 		return h.explainFileError(name, err)
 	}

@@ -255,8 +255,8 @@ func namesOf(tree map[string]string) []string {
 func TestKeeperKeepsItsEpochsOnDisk(t *testing.T) {
 	h := copyOf(t, homes(t).keeper)
 	before := snapshotTree(t, string(h))
-	_, err := h.LoadNodeThen(h.DefaultStateDir(), Unlock{}, true, nil, time.Now())
-	wantHint(t, err, ErrKeeper, "keyring: memory")
+	_, err := h.LoadNodeAndConfine(h.DefaultStateDir(), Unlock{}, true, nil, time.Now())
+	wantHint(t, err, ErrNotForKeeper, "keyring: memory")
 	wantUnchanged(t, string(h), before)
 }
 
@@ -264,7 +264,7 @@ func TestNodeInMemoryUsesTheEpochsOfItsHomeOnce(t *testing.T) {
 	h, sealed := copyOf(t, homes(t).node), unlockMethods(t)["classic"]
 	reseal(t, h, Unlock{}, sealed)
 	for start, want := range []int{1, 0, 0} {
-		n, err := h.LoadNodeThen(h.DefaultStateDir(), sealed, true, nil, time.Now())
+		n, err := h.LoadNodeAndConfine(h.DefaultStateDir(), sealed, true, nil, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -286,7 +286,7 @@ func TestNodeInMemoryUsesTheEpochsOfItsHomeOnce(t *testing.T) {
 // If the agent fails while it copies the keyring to the state directory, no epoch key may remain in the home.
 func TestEpochsInMemoryLeaveTheHomeFirst(t *testing.T) {
 	h, dir := copyOf(t, homes(t).node), StateDir(t.TempDir()) // node/ is missing there, so the copy fails
-	if _, err := h.LoadNodeThen(dir, Unlock{}, true, nil, time.Now()); err == nil {
+	if _, err := h.LoadNodeAndConfine(dir, Unlock{}, true, nil, time.Now()); err == nil {
 		t.Fatal("the keyring was written to a folder that is not there")
 	}
 	n, err := h.LoadNode(Unlock{}, time.Now())

@@ -36,9 +36,9 @@ type pendingUse struct {
 	enrollment    enrollments.Enrollment
 }
 
-// useLocked replaces the open invitation at index at with its used state, and saves the change. On an error
-// nothing changes. After success, Enroll must call endUse.
-func (i *Issuer) useLocked(at int, one invitation, who enrollments.Enrollment) error {
+// saveInvitationUseLocked replaces the open invitation at index at with its used state, and saves the change. On an error
+// nothing changes. After success, Enroll must call finishInvitationUse.
+func (i *Issuer) saveInvitationUseLocked(at int, one invitation, who enrollments.Enrollment) error {
 	former := i.book.openInvitations[at]
 	next := i.book
 	next.openInvitations = slices.Clone(next.openInvitations)
@@ -51,9 +51,9 @@ func (i *Issuer) useLocked(at int, one invitation, who enrollments.Enrollment) e
 	return nil
 }
 
-// endUse completes a pending use. After a failure it frees the invitation and the name, because the host's
+// finishInvitationUse completes a pending use. After a failure it frees the invitation and the name, because the host's
 // next attempt has other keys.
-func (i *Issuer) endUse(key [32]byte, failure error) {
+func (i *Issuer) finishInvitationUse(key [32]byte, failure error) {
 	i.mu.Lock()
 	made, isPending := i.pendingUses[key]
 	delete(i.pendingUses, key)
@@ -94,9 +94,9 @@ func (i *Issuer) checkClientName(name pki.Name, key []byte, now time.Time) error
 	return nil
 }
 
-// Exchange merges the enrollment list of another keeper and the clients that commands have issued on this
+// ExchangeEnrollments merges the enrollment list of another keeper and the clients that commands have issued on this
 // host. It returns the encoded list of this keeper.
-func (i *Issuer) Exchange(theirs []byte, byCommands []*rpcauth.Token) ([]byte, error) {
+func (i *Issuer) ExchangeEnrollments(theirs []byte, byCommands []*rpcauth.Token) ([]byte, error) {
 	more, err := enrollments.Parse(theirs)
 	if err != nil {
 		return nil, err

@@ -32,9 +32,9 @@ type fileBody struct {
 const (
 	fileFormat = 1
 
-	// maxFile is the maximum size of the file in bytes. An open invitation with its answer takes less than 8
+	// maxFileSize is the maximum size of the file in bytes. An open invitation with its answer takes less than 8
 	// KiB, plus less than 128 bytes per host if it is shared. A closed invitation takes 44 bytes.
-	maxFile = MaxInvitations*(8<<10+rpcauth.MaxHosts*128) + maxUsed*44
+	maxFileSize = MaxInvitations*(8<<10+rpcauth.MaxHosts*128) + maxUsedInvitations*44
 )
 
 // readBook returns the stored invitations. On an error the book is empty, which is safe, because earlier
@@ -48,7 +48,7 @@ func (f invitationFile) readBook() (invitationBook, error) {
 		return invitationBook{}, err
 	}
 	defer opened.Close()
-	raw, err := io.ReadAll(io.LimitReader(opened, maxFile+1))
+	raw, err := io.ReadAll(io.LimitReader(opened, maxFileSize+1))
 	if err != nil {
 		return invitationBook{}, err
 	}
@@ -57,8 +57,8 @@ func (f invitationFile) readBook() (invitationBook, error) {
 
 func (f invitationFile) parseInvitationsFile(raw []byte) (invitationBook, error) {
 	var body fileBody
-	if len(raw) > maxFile {
-		return invitationBook{}, fmt.Errorf("%s: larger than %d bytes", f.path, maxFile)
+	if len(raw) > maxFileSize {
+		return invitationBook{}, fmt.Errorf("%s: larger than %d bytes", f.path, maxFileSize)
 	}
 	if err := cose.Unmarshal(raw, &body); err != nil {
 		return invitationBook{}, fmt.Errorf("%s: %w", f.path, err)

@@ -20,7 +20,7 @@ func TestHostOfASharedInvitationEnrollsWhenTheDiskOfTheKeeperHasSpaceAgain(t *te
 	keys := l.invite(i, l.sharedInvitation(9))
 	full := errors.New("no space left on device")
 	i.file.writeFile = func(string, []byte) error { return full }
-	if answer, err := i.Enroll(l.requestAs(keys, "web-1"), ""); !errors.Is(err, full) || answer.Refusal != enroll.NotNow {
+	if answer, err := i.Enroll(l.requestAs(keys, "web-1"), ""); !errors.Is(err, full) || answer.Refusal != enroll.CannotSign {
 		t.Fatalf("without space: got %+v (%v), want a refusal for now", answer, err)
 	}
 	i.file.writeFile = disk.Write
@@ -46,7 +46,7 @@ func TestInvitationIsNotUsedUpByAFailedWrite(t *testing.T) {
 			keys := l.invite(i, test.order)
 			path := filepath.Join(filepath.Dir(l.path), test.blocked)
 			unblock := block(t, path)
-			if answer, err := i.Enroll(l.request(keys), ""); err == nil || answer.Refusal != enroll.NotNow {
+			if answer, err := i.Enroll(l.request(keys), ""); err == nil || answer.Refusal != enroll.CannotSign {
 				t.Fatalf("got %+v (%v), want a refusal for now", answer, err)
 			}
 			unblock()

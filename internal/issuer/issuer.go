@@ -33,9 +33,9 @@ const (
 	// MaxInvitations is the maximum number of open invitations. Each costs the keeper one MAC for every
 	// connection of an unauthenticated peer.
 	MaxInvitations = 64
-	// maxUsed is the maximum number of closed invitations, which are stored until they expire to prevent a
+	// maxUsedInvitations is the maximum number of closed invitations, which are stored until they expire to prevent a
 	// replay. The limit allows a whole cluster to enroll within ten minutes.
-	maxUsed = 4096
+	maxUsedInvitations = 4096
 )
 
 var (
@@ -100,7 +100,7 @@ type invitation struct {
 	Names string          `cbor:"17,keyasint,omitempty"`
 	Uses  []invitationUse `cbor:"18,keyasint,omitempty"`
 
-	Mark []byte `cbor:"19,keyasint,omitempty"` // trust list mark at creation; see listMark
+	Mark []byte `cbor:"19,keyasint,omitempty"` // trust list mark at creation; see trustListMark
 
 	// The remaining fields describe the host that has used the invitation.
 	UsedAt     int64    `cbor:"9,keyasint,omitempty"` // seconds since 1970; 0 if unused
@@ -144,12 +144,12 @@ func (i *Issuer) LoadError() error { return i.loadErr }
 
 // Invite verifies and stores an invitation that a client has signed. It replaces an unused invitation for the same name.
 func (i *Issuer) Invite(raw []byte) error {
-	now, mark := i.now(), i.listMark()
+	now, mark := i.now(), i.trustListMark()
 	order, err := i.verifier.VerifyInvitation(raw, now)
 	if err != nil {
 		return err
 	}
-	if err := checkEnd(order, now); err != nil {
+	if err := checkInvitationExpiry(order, now); err != nil {
 		return err
 	}
 	if order.Hosts == 0 {
@@ -167,7 +167,7 @@ func (i *Issuer) Invite(raw []byte) error {
 			return old.Ends <= now.Add(-pki.Tolerance).Unix() // keep it a little longer, in case the clock is set back
 		}),
 	}
-	if next.hasHost(order.Host) {
+	if next.hasHostKey(order.Host) {
 		return fmt.Errorf("invitation of %q: %w: it was used already", order.Name, rpcauth.ErrExpired)
 	}
 	next.openInvitations = append(next.openInvitations, invitation{
@@ -175,24 +175,24 @@ func (i *Issuer) Invite(raw []byte) error {
 		Knock: order.Knock, Keeper: order.Keeper, Host: order.Host,
 		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, Inviter: order.Token.Subject, Mark: mark,
 	})
-	if next.closeUsedInvitations(); len(next.openInvitations) > MaxInvitations || len(next.usedInvitations) > maxUsed {
+	if next.closeUsedInvitations(); len(next.openInvitations) > MaxInvitations || len(next.usedInvitations) > maxUsedInvitations {
 		return fmt.Errorf("%w: %d are open", ErrFull, len(next.openInvitations)-1)
 	}
 	return i.saveLocked(next)
 }
 
-// listMark returns the pki.ListMark that identifies the stored trust lists, or nil if there is no list. An invitation
+// trustListMark returns the pki.ListMark that identifies the stored trust lists, or nil if there is no list. An invitation
 // becomes invalid if that value changes.
-func (i *Issuer) listMark() []byte {
+func (i *Issuer) trustListMark() []byte {
 	if mark := i.authority.Trust().ListMark(); mark != (pki.ListMark{}) {
 		return mark[:]
 	}
 	return nil
 }
 
-// checkEnd returns an error if an invitation lasts too long, or outlasts the inviting client by more than enroll.Life.
+// checkInvitationExpiry returns an error if an invitation lasts too long, or outlasts the inviting client by more than enroll.Life.
 // An invitation for a client may last only enroll.Life.
-func checkEnd(order *rpcauth.Invitation, now time.Time) error {
+func checkInvitationExpiry(order *rpcauth.Invitation, now time.Time) error {
 	most := enroll.MaxLife
 	if order.Kind == pki.KindClient {
 		most = enroll.Life
@@ -207,8 +207,8 @@ func checkEnd(order *rpcauth.Invitation, now time.Time) error {
 	return nil
 }
 
-// hasHost reports whether the book has an open or closed invitation with this host key.
-func (b *invitationBook) hasHost(host []byte) bool {
+// hasHostKey reports whether the book has an open or closed invitation with this host key.
+func (b *invitationBook) hasHostKey(host []byte) bool {
 	return slices.ContainsFunc(b.openInvitations, func(old invitation) bool { return slices.Equal(old.Host, host) }) ||
 		slices.ContainsFunc(b.usedInvitations, func(old usedInvitation) bool { return slices.Equal(old.Host, host) })
 }
@@ -304,12 +304,12 @@ func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
 	if err == nil && len(answer.Token) > 0 {
 		err = i.issuedTokens.Add(answer.Token)
 	}
-	i.endUse(request.SigningKey, err)
+	i.finishInvitationUse(request.SigningKey, err)
 	if errors.Is(err, errUnknownInvitation) {
 		return nil, err
 	}
 	if err != nil {
-		refusal := enroll.NotNow
+		refusal := enroll.CannotSign
 		if errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
 			refusal = enroll.Ended
 		}
@@ -325,7 +325,7 @@ func (i *Issuer) answerRequest(request *enroll.Request, inUse string, now time.T
 	if at < 0 {
 		return nil, "", errUnknownInvitation
 	}
-	if one := i.book.openInvitations[at]; !slices.Equal(one.Mark, i.listMark()) {
+	if one := i.book.openInvitations[at]; !slices.Equal(one.Mark, i.trustListMark()) {
 		return nil, cmp.Or(one.Name, request.Name), fmt.Errorf("it was made before a theft, and was %w", pki.ErrNotListed)
 	}
 	if i.book.openInvitations[at].Hosts > 0 {
@@ -367,7 +367,7 @@ func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now
 	}
 	one.UsedAt, one.SigningKey, one.Agreement, one.Order = now.Unix(), request.SigningKey, request.Agreement, nil
 	who := i.recordEnrollment(enrollments.Enrollment{Kind: one.Kind, Name: one.Name, Key: request.SigningKey, Grants: one.Grants}, answer.Chain, by, now)
-	return answer, i.useLocked(at, one, who)
+	return answer, i.saveInvitationUseLocked(at, one, who)
 }
 
 // inviter returns the token of the inviting client, or nil for an invitation from an earlier version. Threat
@@ -376,16 +376,16 @@ func (i *Issuer) inviter(one invitation, now time.Time) (*rpcauth.Token, error) 
 	if len(one.Order) == 0 {
 		return nil, nil
 	}
-	order, err := i.verifyOrder(one, now)
+	order, err := i.reverifyInvitation(one, now)
 	if err != nil {
 		return nil, err
 	}
 	return order.Token, nil
 }
 
-// verifyOrder verifies the client's signed invitation again. It fails if the client or the invitation was
+// reverifyInvitation verifies the client's signed invitation again. It fails if the client or the invitation was
 // revoked.
-func (i *Issuer) verifyOrder(one invitation, now time.Time) (*rpcauth.Invitation, error) {
+func (i *Issuer) reverifyInvitation(one invitation, now time.Time) (*rpcauth.Invitation, error) {
 	order, err := i.verifier.VerifyInvitation(one.Order, now)
 	if err != nil {
 		return nil, err

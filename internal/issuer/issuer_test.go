@@ -278,7 +278,7 @@ func TestInvitationsAreBounded(t *testing.T) {
 	if _, raw := l.sign(node); !errors.Is(i.Invite(raw), ErrFull) {
 		t.Errorf("there are %d invitations", len(i.OpenInvitations()))
 	}
-	if content, err := os.ReadFile(l.path); err != nil || len(content) > maxFile/4 {
+	if content, err := os.ReadFile(l.path); err != nil || len(content) > maxFileSize/4 {
 		t.Errorf("the file has %d bytes (%v)", len(content), err)
 	}
 	l.now = l.now.Add(enroll.Life)
@@ -324,13 +324,13 @@ func TestRememberedInvitationsFitTheirFile(t *testing.T) {
 		Name: pki.Name(strings.Repeat("n", 63)), Ends: l.now.Add(enroll.Life).Unix(), Host: make([]byte, 32),
 		UsedAt: l.now.Unix(), Answer: make([]byte, 5<<10),
 	}
-	all := invitationBook{openInvitations: slices.Repeat([]invitation{full}, MaxInvitations+maxUsed)}
+	all := invitationBook{openInvitations: slices.Repeat([]invitation{full}, MaxInvitations+maxUsedInvitations)}
 	all.closeUsedInvitations()
 	i.mu.Lock()
 	err := i.saveLocked(all)
 	i.mu.Unlock()
-	if again := l.start(); err != nil || again.LoadError() != nil || len(again.book.usedInvitations) != maxUsed || len(again.OpenInvitations()) != MaxInvitations {
-		t.Errorf("%d are used and %d open (%v, %v), want %d and %d", len(again.book.usedInvitations), len(again.OpenInvitations()), err, again.LoadError(), maxUsed, MaxInvitations)
+	if again := l.start(); err != nil || again.LoadError() != nil || len(again.book.usedInvitations) != maxUsedInvitations || len(again.OpenInvitations()) != MaxInvitations {
+		t.Errorf("%d are used and %d open (%v, %v), want %d and %d", len(again.book.usedInvitations), len(again.OpenInvitations()), err, again.LoadError(), maxUsedInvitations, MaxInvitations)
 	}
 }
 
@@ -422,7 +422,7 @@ func TestFullDiskIssuesNothing(t *testing.T) {
 	if _, raw := l.sign(rpcauth.Invitation{Kind: pki.KindNode, Name: "web-3"}); !errors.Is(i.Invite(raw), full) {
 		t.Error("an invitation that is not on disk is alive")
 	}
-	if answer, err := i.Enroll(request, ""); !errors.Is(err, full) || answer.Refusal != enroll.NotNow || len(answer.Credential) > 0 {
+	if answer, err := i.Enroll(request, ""); !errors.Is(err, full) || answer.Refusal != enroll.CannotSign || len(answer.Credential) > 0 {
 		t.Errorf("got %+v (%v)", answer, err)
 	}
 	i.file.writeFile = disk.Write

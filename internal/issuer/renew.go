@@ -50,7 +50,7 @@ func (i *Issuer) Renew(raw []byte) (*RenewalResult, error) {
 	renewed := &RenewalResult{Name: who.name, ExpiredAt: who.expiredAt}
 	answer, err := who.renew()
 	if err != nil {
-		answer = &enroll.Answer{Refusal: enroll.NotNow, Detail: enroll.Detail(err)}
+		answer = &enroll.Answer{Refusal: enroll.CannotSign, Detail: enroll.Detail(err)}
 	}
 	renewed.Answer = *answer
 	return renewed, nil

@@ -78,7 +78,7 @@ func TestRenewalIsForTheSameNodeAndItsKeyAlone(t *testing.T) {
 
 // isRefused reports whether the result is a refusal with this reason and without an identity.
 func isRefused(r *RenewalResult, reason string) bool {
-	return r.Refusal == enroll.NotNow && strings.Contains(r.Detail, reason) && r.Chain == nil && r.Credential == nil
+	return r.Refusal == enroll.CannotSign && strings.Contains(r.Detail, reason) && r.Chain == nil && r.Credential == nil
 }
 
 // A host that was offline may renew for 30 days after its expiry, if it has its key and was not revoked.

@@ -30,7 +30,7 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	if one.isInvitationExpired(now) {
 		return &enroll.Answer{Refusal: enroll.Ended}, nil
 	}
-	order, err := i.verifyOrder(one, now)
+	order, err := i.reverifyInvitation(one, now)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	switch {
 	case isRetry:
 	case request.Name == "" || !order.Fits(request.Name):
-		return &enroll.Answer{Refusal: enroll.Unfit, Detail: fmt.Sprintf("%s does not match %s", request.Name, one.Names)}, nil
+		return &enroll.Answer{Refusal: enroll.NameMismatch, Detail: fmt.Sprintf("%s does not match %s", request.Name, one.Names)}, nil
 	case inUse != "":
 		return &enroll.Answer{Refusal: enroll.Taken, Detail: inUse}, nil
 	case one.isUsed():
@@ -66,7 +66,7 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 		one.Uses = append(slices.Clone(one.Uses), invitationUse{Name: request.Name, Key: request.SigningKey, Time: now.Unix()})
 		// Record the name first, because another host may request it while the file is written.
 		who := i.recordEnrollment(enrollments.Enrollment{Kind: pki.KindNode, Name: request.Name, Key: request.SigningKey}, answer.Chain, order.Token, now)
-		err = i.useLocked(at, one, who)
+		err = i.saveInvitationUseLocked(at, one, who)
 	} else {
 		err = i.awaitDiskLocked()
 	}

@@ -85,7 +85,7 @@ func TestSharedInvitationReplacesNoHost(t *testing.T) {
 	if c := l.credentialOf(first); c.Name != "web-1" || len(c.Roles) > 0 {
 		t.Errorf("got %s with roles %v", c.Name, c.Roles)
 	}
-	for name, want := range map[pki.Name]enroll.Refusal{"web-1": enroll.Taken, "db-1": enroll.Unfit, "": enroll.Unfit} {
+	for name, want := range map[pki.Name]enroll.Refusal{"web-1": enroll.Taken, "db-1": enroll.NameMismatch, "": enroll.NameMismatch} {
 		if got := l.enroll(i, l.requestAs(keys, name), ""); got.Refusal != want {
 			t.Errorf("%q: got refusal %d (%s), want %d", name, got.Refusal, got.Detail, want)
 		}

@@ -33,7 +33,7 @@ func Call[R any](ctx context.Context, l *Link, timeout time.Duration, request Re
 		return err
 	})
 	defer func() { l.closeCall(call) }()
-	if err := l.queueFrame(nameOf(request), call, request, false); err != nil {
+	if err := l.queueFrame(messageTypeName(request), call, request, false); err != nil {
 		return value, err
 	}
 	select {

@@ -37,7 +37,7 @@ func NewError(err error) *Error {
 	if same, ok := err.(*Error); ok || err == nil {
 		return same
 	}
-	return &Error{Text: Text(err.Error(), MaxText), Hint: Text(shell.StepOf(err), MaxText), IsSetup: errors.Is(err, ErrSetup)}
+	return &Error{Text: TruncateText(err.Error(), MaxText), Hint: TruncateText(shell.LabeledHintOf(err), MaxText), IsSetup: errors.Is(err, ErrSetup)}
 }
 
 func (e *Error) Error() string { return e.Text }
@@ -48,4 +48,4 @@ func (e *Error) Step() string { return e.Hint }
 // Is reports whether target is ErrSetup and the original error wraps it.
 func (e *Error) Is(target error) bool { return e.IsSetup && target == ErrSetup }
 
-func (e *Error) isValid() bool { return e == nil || isWithin(MaxText, e.Text, e.Hint) }
+func (e *Error) isValid() bool { return e == nil || areTextsWithinSize(MaxText, e.Text, e.Hint) }

@@ -30,7 +30,7 @@ type frame struct {
 // headerSize is the size of the call number and the name's length, in bytes.
 const headerSize = 9
 
-func (s Side) other() Side { return 1 - s }
+func (s Side) otherSide() Side { return 1 - s }
 
 // maxFrame returns the maximum size of a frame that this side receives, in bytes. The runner receives payloads of 1
 // MiB. The network process receives MaxRuns runs with their output.
@@ -41,7 +41,7 @@ func (s Side) maxFrame() int {
 	return 16 << 20
 }
 
-func nameOf(message any) string { return reflect.TypeOf(message).String() }
+func messageTypeName(message any) string { return reflect.TypeOf(message).String() }
 
 // encodeFrame verifies the limits of body and returns its frame, which may have maxSize bytes.
 func encodeFrame(name string, call uint64, body any, maxSize int) ([]byte, error) {

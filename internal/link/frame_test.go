@@ -98,7 +98,7 @@ func withSize(content []byte) []byte {
 func checkCanonical(t *testing.T, content []byte) {
 	received, _ := serveBytes(withSize(content))
 	for _, m := range received {
-		again, err := encodeFrame(nameOf(m), binary.BigEndian.Uint64(content), m, Runner.maxFrame())
+		again, err := encodeFrame(messageTypeName(m), binary.BigEndian.Uint64(content), m, Runner.maxFrame())
 		if err != nil || !bytes.Equal(again[4:], content) {
 			t.Errorf("%x is accepted as %+v, which is written as %x (%v)", content, m, again, err)
 		}
@@ -107,7 +107,7 @@ func checkCanonical(t *testing.T, content []byte) {
 
 func TestLastMessageOfAClosedSideIsReceived(t *testing.T) {
 	for _, s := range samples() {
-		received, err := serveBytes(uncheckedFrame(t, nameOf(s.message), s.call, s.message))
+		received, err := serveBytes(uncheckedFrame(t, messageTypeName(s.message), s.call, s.message))
 		if err != io.EOF || !reflect.DeepEqual(received, []any{s.message}) {
 			t.Errorf("got %+v and %v, want %+v and EOF", received, err, s.message)
 		}
@@ -116,7 +116,7 @@ func TestLastMessageOfAClosedSideIsReceived(t *testing.T) {
 
 func TestDamagedFramesAreRefused(t *testing.T) {
 	for _, s := range samples() {
-		content := uncheckedFrame(t, nameOf(s.message), s.call, s.message)[4:]
+		content := uncheckedFrame(t, messageTypeName(s.message), s.call, s.message)[4:]
 		for i := range content {
 			if _, err := serveBytes(withSize(content[:i])); !errors.Is(err, ErrInvalid) {
 				t.Errorf("%T with %d of its %d bytes: got %v, want %v", s.message, i, len(content), err, ErrInvalid)
@@ -129,11 +129,11 @@ func TestDamagedFramesAreRefused(t *testing.T) {
 }
 
 func TestLinkEndsAtAnythingUnknown(t *testing.T) {
-	tags := nameOf(new(Tags))
+	tags := messageTypeName(new(Tags))
 	for what, raw := range map[string][]byte{
-		"message of the runner":  uncheckedFrame(t, nameOf(new(Stop)), 0, new(Stop)),
+		"message of the runner":  uncheckedFrame(t, messageTypeName(new(Stop)), 0, new(Stop)),
 		"call of a message":      uncheckedFrame(t, tags, 1, new(Tags)),
-		"call without a number":  uncheckedFrame(t, nameOf(new(Renew)), 0, new(Renew)),
+		"call without a number":  uncheckedFrame(t, messageTypeName(new(Renew)), 0, new(Renew)),
 		"result without a call":  uncheckedFrame(t, "", 0, new(result[bool])),
 		"unknown field":          uncheckedFrame(t, tags, 0, map[string]any{"Tags": nil, "More": 1}),
 		"field in lower case":    uncheckedFrame(t, tags, 0, map[string]any{"tags": nil}),
@@ -147,25 +147,25 @@ func TestLinkEndsAtAnythingUnknown(t *testing.T) {
 }
 
 func TestLimitsHoldForBothEnds(t *testing.T) {
-	name, signed := strings.Repeat("a", MaxName+1), make([]byte, maxSigned+1)
+	name, signed := strings.Repeat("a", MaxName+1), make([]byte, maxSignedMessageSize+1)
 	tags := map[string]string{"role": strings.Repeat("a", maxTag+1)}
 	for i, m := range []any{
 		&SignedEvent{Payload: make([]byte, maxPayload+1)}, &SignedEvent{Raw: signed}, &SignedEvent{Origin: name},
 		&Query{Raw: signed}, &Query{QueryID: name}, &Epoch{Reason: name}, &WaitNotice{Address: name},
 		&Issuer{Certificate: make([]byte, maxTrustList+1)}, &Revocation{Statement: make([]byte, maxStatement+1)},
-		&AcceptedIdentities{All: make([]byte, MaxAccepted+1)}, &Values{Items: make([][]byte, 1)},
+		&AcceptedIdentities{All: make([]byte, MaxAcceptedIdentitiesSize+1)}, &Values{Items: make([][]byte, 1)},
 		&Members{Members: []Member{{State: name}}}, &Members{Members: []Member{{Addr: make([]byte, 5)}}},
 		&Members{Members: []Member{{Tags: tags}}}, &Members{Members: make([]Member, MaxMembers+1)}, &Tags{Tags: tags},
 		&ExitStatus{Error: &Error{Text: strings.Repeat("a", MaxText+1)}}, &Health{Problems: []string{name}},
 		&RunsRequest{Limit: MaxRuns + 1}, &RunsRequest{EventID: name},
 		&Invite{Raw: signed}, &Enroll{Raw: signed}, &Enroll{InUse: name}, &Renew{Raw: signed},
 		&EnrollmentList{All: make([]byte, maxPayload+1)}, &StoreIdentity{Bundle: make([]byte, maxBundle+1)},
-		&RenewClient{Answer: make([]byte, maxIssued+1)},
+		&RenewClient{Answer: make([]byte, maxKeeperAnswerSize+1)},
 	} {
-		if _, err := encodeFrame(nameOf(m), 0, m, Runner.maxFrame()); !errors.Is(err, errOutOfBounds) {
+		if _, err := encodeFrame(messageTypeName(m), 0, m, Runner.maxFrame()); !errors.Is(err, errOutOfBounds) {
 			t.Errorf("sending %d, %T: got %v, want %v", i, m, err, errOutOfBounds)
 		}
-		if _, err := serveBytes(uncheckedFrame(t, nameOf(m), callOf(m), m)); !errors.Is(err, errOutOfBounds) {
+		if _, err := serveBytes(uncheckedFrame(t, messageTypeName(m), callOf(m), m)); !errors.Is(err, errOutOfBounds) {
 			t.Errorf("receiving %d, %T: got %v, want %v", i, m, err, errOutOfBounds)
 		}
 	}
@@ -179,7 +179,7 @@ func TestLimitsHoldForBothEnds(t *testing.T) {
 // callOf returns the call number of the sample with the type of message.
 func callOf(message any) uint64 {
 	all := samples()
-	return all[slices.IndexFunc(all, func(s sample) bool { return nameOf(s.message) == nameOf(message) })].call
+	return all[slices.IndexFunc(all, func(s sample) bool { return messageTypeName(s.message) == messageTypeName(message) })].call
 }
 
 // A message whose fields are all within their limits must fit into its frame.
@@ -187,12 +187,12 @@ func TestLargestMessagesFitTheirFrames(t *testing.T) {
 	name := strings.Repeat("a", MaxName)
 	member := Member{Name: name[:64], Addr: make([]byte, 16), Tags: map[string]string{name[:250]: name}} // the largest member that memberlist allows
 	for _, m := range []any{
-		&SignedEvent{Raw: make([]byte, maxSigned), Origin: name, Payload: make([]byte, maxPayload)},
+		&SignedEvent{Raw: make([]byte, maxSignedMessageSize), Origin: name, Payload: make([]byte, maxPayload)},
 		&Members{Event: name, Members: slices.Repeat([]Member{member}, MaxMembers)},
 		&Values{Items: slices.Repeat([][]byte{make([]byte, maxValueItem)}, 2*maxValues)},
 		&EnrollmentList{All: make([]byte, maxPayload)},
 	} {
-		raw, err := encodeFrame(nameOf(m), callOf(m), m, Runner.maxFrame())
+		raw, err := encodeFrame(messageTypeName(m), callOf(m), m, Runner.maxFrame())
 		check(t, err)
 		if received, err := serveBytes(raw); len(received) != 1 {
 			t.Errorf("%T: got %v, want the message", m, err)
@@ -203,7 +203,7 @@ func TestLargestMessagesFitTheirFrames(t *testing.T) {
 // Every frame that is accepted must encode to the same bytes again.
 func FuzzParsedIsWrittenTheSame(f *testing.F) {
 	for _, s := range samples() {
-		f.Add(uncheckedFrame(f, nameOf(s.message), s.call, s.message)[4:])
+		f.Add(uncheckedFrame(f, messageTypeName(s.message), s.call, s.message)[4:])
 	}
 	f.Fuzz(checkCanonical)
 }

@@ -33,19 +33,19 @@ const (
 	MaxRuns = 64
 	// MaxProviders is the maximum number of providers, the programs that print addresses of nodes.
 	MaxProviders = 16
-	// MaxAccepted is the maximum size of AcceptedIdentities.All, in bytes. It fits a thousand identities.
-	MaxAccepted = 40_000
+	// MaxAcceptedIdentitiesSize is the maximum size of AcceptedIdentities.All, in bytes. It fits a thousand identities.
+	MaxAcceptedIdentitiesSize = 40_000
 
-	maxPayload   = 1 << 20   // bytes of an event's payload, as in rpcauth, and of an enrollment list
-	maxSigned    = 4 << 10   // rpcauth.MaxEventSize
-	maxStatement = 2 << 10   // bytes of a revocation or a credential, as in pki
-	maxTrustList = 128 << 10 // bytes of a trust list, as in pki
-	maxTag       = 4 << 10   // bytes of a tag value; secgossip.CheckTags applies it to all tags together
-	maxIssued    = 8 << 10   // bytes of a keeper's answer
-	maxBundle    = 40 << 10
-	maxSettings  = 48 << 10
-	maxValues    = 256  // values that a host stores, as in package wire
-	maxValueItem = 1024 // bytes of a signed value, and of its credential
+	maxPayload           = 1 << 20   // bytes of an event's payload, as in rpcauth, and of an enrollment list
+	maxSignedMessageSize = 4 << 10   // rpcauth.MaxEventSize
+	maxStatement         = 2 << 10   // bytes of a revocation or a credential, as in pki
+	maxTrustList         = 128 << 10 // bytes of a trust list, as in pki
+	maxTag               = 4 << 10   // bytes of a tag value; secgossip.CheckTags applies it to all tags together
+	maxKeeperAnswerSize  = 8 << 10   // bytes of a keeper's answer
+	maxBundle            = 40 << 10
+	maxSettings          = 48 << 10
+	maxValues            = 256  // values that a host stores, as in package wire
+	maxValueItem         = 1024 // bytes of a signed value, and of its credential
 )
 
 // isWithinLimits reports whether the fields of a message are valid. The sender and the receiver both check this, so
@@ -55,8 +55,8 @@ func isWithinLimits(message any) bool {
 	return !hasLimits || m.isValid()
 }
 
-// isWithin reports whether no text has more than maxSize bytes.
-func isWithin[T string | []byte](maxSize int, texts ...T) bool {
+// areTextsWithinSize reports whether no text has more than maxSize bytes.
+func areTextsWithinSize[T string | []byte](maxSize int, texts ...T) bool {
 	return !slices.ContainsFunc(texts, func(text T) bool { return len(text) > maxSize })
 }
 
@@ -68,8 +68,8 @@ func CheckSettings(text []byte) error {
 	return nil
 }
 
-// Text returns text as valid UTF-8, truncated to the given limit in bytes. Invalid UTF-8 in a string ends the link.
-func Text(text string, most int) string {
+// TruncateText returns text as valid UTF-8, truncated to the given limit in bytes. Invalid UTF-8 in a string ends the link.
+func TruncateText(text string, most int) string {
 	text = strings.ToValidUTF8(text, "?")
 	if len(text) <= most {
 		return text
@@ -77,10 +77,10 @@ func Text(text string, most int) string {
 	return strings.ToValidUTF8(text[:most], "")
 }
 
-// Names truncates list to MaxHandlers entries, and each entry to MaxName bytes.
-func Names(list []string) (out []string) {
+// TruncateNames truncates list to MaxHandlers entries, and each entry to MaxName bytes.
+func TruncateNames(list []string) (out []string) {
 	for _, text := range list[:min(len(list), MaxHandlers)] {
-		out = append(out, Text(text, MaxName))
+		out = append(out, TruncateText(text, MaxName))
 	}
 	return out
 }

@@ -80,13 +80,17 @@ func New(pipe Pipe, side Side) *Link {
 
 // Send queues a message that must arrive. It waits for room in the queue. If the other end stops reading, the link ends
 // after frameTimeout. message is a pointer to a message type of this package.
-func (l *Link) Send(message any) error { return l.queueFrame(nameOf(message), 0, message, true) }
+func (l *Link) Send(message any) error {
+	return l.queueFrame(messageTypeName(message), 0, message, true)
+}
 
 // Offer queues a message that may be lost. It never waits, and returns ErrFull if the queue is full.
-func (l *Link) Offer(message any) error { return l.queueFrame(nameOf(message), 0, message, false) }
+func (l *Link) Offer(message any) error {
+	return l.queueFrame(messageTypeName(message), 0, message, false)
+}
 
 func (l *Link) queueFrame(name string, call uint64, body any, canWait bool) error {
-	raw, err := encodeFrame(name, call, body, l.side.other().maxFrame())
+	raw, err := encodeFrame(name, call, body, l.side.otherSide().maxFrame())
 	if err != nil {
 		return err
 	}

@@ -73,7 +73,7 @@ type Invite struct {
 	Raw []byte
 }
 
-func (m *Invite) isValid() bool { return len(m.Raw) <= maxSigned }
+func (m *Invite) isValid() bool { return len(m.Raw) <= maxSignedMessageSize }
 
 // Enroll carries the signed request of an invited host. The result is the keeper's answer.
 type Enroll struct {
@@ -82,7 +82,7 @@ type Enroll struct {
 	InUse string // describes the member that has the requested name; empty if none
 }
 
-func (m *Enroll) isValid() bool { return len(m.Raw) <= maxSigned && len(m.InUse) <= MaxName }
+func (m *Enroll) isValid() bool { return len(m.Raw) <= maxSignedMessageSize && len(m.InUse) <= MaxName }
 
 // Renew carries a signed request to renew a certificate. The result is the keeper's answer.
 type Renew struct {
@@ -90,7 +90,7 @@ type Renew struct {
 	Raw []byte
 }
 
-func (m *Renew) isValid() bool { return len(m.Raw) <= maxSigned }
+func (m *Renew) isValid() bool { return len(m.Raw) <= maxSignedMessageSize }
 
 // EnrollmentList carries another keeper's list of enrolled identities, if there is any. The runner merges the
 // list and returns its own list.
@@ -111,7 +111,7 @@ type StoreIdentity struct {
 }
 
 func (m *StoreIdentity) isValid() bool {
-	return len(m.Certificate) <= maxIssued && len(m.Credential) <= maxStatement && len(m.Bundle) <= maxBundle
+	return len(m.Certificate) <= maxKeeperAnswerSize && len(m.Credential) <= maxStatement && len(m.Bundle) <= maxBundle
 }
 
 // RenewClient asks for the renewal request of the client in the home. The result is empty if no renewal is
@@ -121,4 +121,4 @@ type RenewClient struct {
 	Answer []byte
 }
 
-func (m *RenewClient) isValid() bool { return len(m.Answer) <= maxIssued }
+func (m *RenewClient) isValid() bool { return len(m.Answer) <= maxKeeperAnswerSize }

@@ -17,7 +17,7 @@ type Function struct {
 
 // OnMessage returns the Function for a message without a result. An error of f ends Serve.
 func OnMessage[M any](f func(*M) error) Function {
-	return Function{nameOf(new(M)), false, func(_ *server, in frame) error {
+	return Function{messageTypeName(new(M)), false, func(_ *server, in frame) error {
 		message, err := decodeBody[M](in.body)
 		if err != nil {
 			return err
@@ -40,7 +40,7 @@ func NewPool(size int, refusal string) *Pool {
 // OnCall returns the Function for a request. If pool is nil, f runs in the goroutine of Serve. Otherwise f runs in the
 // background. The caller receives the error of f, except that ErrInvalid ends Serve.
 func OnCall[M Request[R], R any](pool *Pool, f func(context.Context, *M) (R, error)) Function {
-	return Function{nameOf(new(M)), true, func(s *server, in frame) error {
+	return Function{messageTypeName(new(M)), true, func(s *server, in frame) error {
 		request, err := decodeBody[M](in.body)
 		if err != nil {
 			return err

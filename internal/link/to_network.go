@@ -36,7 +36,7 @@ type Reconfigure struct {
 // SettingKeys lists the settings that a reload has changed.
 type SettingKeys []string
 
-func (k SettingKeys) isValid() bool { return len(k) <= MaxName && isWithin(MaxName, k...) }
+func (k SettingKeys) isValid() bool { return len(k) <= MaxName && areTextsWithinSize(MaxName, k...) }
 
 // Answer carries the result of the handlers for a Query. Each Query gets at most one Answer.
 type Answer struct {
@@ -52,8 +52,8 @@ type QueryDelay struct {
 	IsBusy  bool // the query still waits for earlier events
 }
 
-// Servers carries the current name servers as HOST:PORT.
-type Servers struct{ Addresses []string }
+// NameServers carries the current name servers as HOST:PORT.
+type NameServers struct{ Addresses []string }
 
 // Progress reports how far the handlers are with the events of clients.
 type Progress struct {

@@ -24,11 +24,11 @@ type WaitNotice struct {
 	IsOver  bool // the wait has ended
 }
 
-// Certificate is the value of WaitNotice.Setting while the agent waits for the renewal of an expired
+// WaitForCertificate is the value of WaitNotice.Setting while the agent waits for the renewal of an expired
 // certificate.
-const Certificate = "certificate"
+const WaitForCertificate = "certificate"
 
-func (m *WaitNotice) isValid() bool { return isWithin(MaxName, m.Setting, m.Address) }
+func (m *WaitNotice) isValid() bool { return areTextsWithinSize(MaxName, m.Setting, m.Address) }
 
 // Health is the periodic report about the state of this node in the cluster.
 type Health struct {
@@ -37,7 +37,7 @@ type Health struct {
 }
 
 func (m *Health) isValid() bool {
-	return m.AliveCount >= 0 && len(m.Problems) <= MaxName && isWithin(MaxName, m.Problems...)
+	return m.AliveCount >= 0 && len(m.Problems) <= MaxName && areTextsWithinSize(MaxName, m.Problems...)
 }
 
 // ExitStatus is the last message of the network process. Error is nil after a clean exit.
@@ -55,7 +55,7 @@ type SignedEvent struct {
 }
 
 func (m *SignedEvent) isValid() bool {
-	return len(m.Raw) <= maxSigned && len(m.Payload) <= maxPayload && len(m.Origin) <= MaxName
+	return len(m.Raw) <= maxSignedMessageSize && len(m.Payload) <= maxPayload && len(m.Origin) <= MaxName
 }
 
 // Query carries a client's query with its signature, which the runner verifies.
@@ -65,7 +65,9 @@ type Query struct {
 	Deadline int64 // Unix milliseconds; the signed timeout may end the query earlier
 }
 
-func (m *Query) isValid() bool { return len(m.Raw) <= maxSigned && len(m.QueryID) <= MaxName }
+func (m *Query) isValid() bool {
+	return len(m.Raw) <= maxSignedMessageSize && len(m.QueryID) <= MaxName
+}
 
 // Members carries a member event. The event is not signed, so the runner cannot verify it.
 type Members struct {
@@ -73,13 +75,13 @@ type Members struct {
 	Members []Member
 }
 
-// EventKnown is the value of Members.Event for the members that the agent remembers from before a restart. No
+// EventRememberedMembers is the value of Members.Event for the members that the agent remembers from before a restart. No
 // handler runs for these members.
-const EventKnown = "known"
+const EventRememberedMembers = "known"
 
 func (m *Members) isValid() bool {
 	return len(m.Event) <= MaxName && len(m.Members) <= MaxMembers && !slices.ContainsFunc(m.Members, func(one Member) bool {
-		return !isWithin(MaxName, one.Name, one.Status, one.State) || !areTagsValid(one.Tags) || !slices.Contains([]int{0, 4, 16}, len(one.Addr))
+		return !areTextsWithinSize(MaxName, one.Name, one.Status, one.State) || !areTagsValid(one.Tags) || !slices.Contains([]int{0, 4, 16}, len(one.Addr))
 	})
 }
 
@@ -111,7 +113,7 @@ type Epoch struct {
 	Action, Reason, Keeper string
 }
 
-func (m *Epoch) isValid() bool { return isWithin(MaxName, m.Action, m.Reason, m.Keeper) }
+func (m *Epoch) isValid() bool { return areTextsWithinSize(MaxName, m.Action, m.Reason, m.Keeper) }
 
 // Issuer carries an issuer certificate in DER, or a trust list. The runner verifies it.
 type Issuer struct{ Certificate []byte }
@@ -121,13 +123,15 @@ func (m *Issuer) isValid() bool { return len(m.Certificate) <= maxTrustList }
 // Revocation carries a revocation and the credential of the keeper that signed it. The runner verifies both.
 type Revocation struct{ Statement, Credential []byte }
 
-func (m *Revocation) isValid() bool { return isWithin(maxStatement, m.Statement, m.Credential) }
+func (m *Revocation) isValid() bool {
+	return areTextsWithinSize(maxStatement, m.Statement, m.Credential)
+}
 
 // AcceptedIdentities lists the identities that the network process still accepts although the keeper that
 // issued them was revoked. The runner passes the list to pki.Trust.Accept, so that both processes agree.
 type AcceptedIdentities struct{ All []byte }
 
-func (m *AcceptedIdentities) isValid() bool { return len(m.All) <= MaxAccepted }
+func (m *AcceptedIdentities) isValid() bool { return len(m.All) <= MaxAcceptedIdentitiesSize }
 
 // Values carries all values of the cluster to the runner, which verifies them. A value is a named text that a client
 // has set and a keeper has signed.
@@ -137,5 +141,5 @@ type Values struct {
 }
 
 func (m *Values) isValid() bool {
-	return len(m.Items)%2 == 0 && len(m.Items) <= 2*maxValues && isWithin(maxValueItem, m.Items...)
+	return len(m.Items)%2 == 0 && len(m.Items) <= 2*maxValues && areTextsWithinSize(maxValueItem, m.Items...)
 }

@@ -102,9 +102,9 @@ func (h *Hub) addLocked(line line) {
 	}
 }
 
-// Open adds a reader for the lines at or above level. The reader first receives the stored recent lines. Open
+// OpenReader adds a reader for the lines at or above level. The reader first receives the stored recent lines. OpenReader
 // returns false if there are too many readers.
-func (h *Hub) Open(level slog.Level) (*Reader, bool) {
+func (h *Hub) OpenReader(level slog.Level) (*Reader, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.readers) >= maxReaders {

@@ -13,7 +13,7 @@ func TestReaderGetsSameLinesAsLog(t *testing.T) {
 	hub := NewHub()
 	logger := slog.New(slog.NewMultiHandler(slog.NewTextHandler(&log, nil), hub.Handler())).With("at", "web-1")
 	logger.Info("one", "text", "two\nlines")
-	r, ok := hub.Open(slog.LevelInfo)
+	r, ok := hub.OpenReader(slog.LevelInfo)
 	if !ok {
 		t.Fatal("not opened")
 	}
@@ -30,8 +30,8 @@ func TestReaderLevelIsIndependentOfLogLevel(t *testing.T) {
 	var log bytes.Buffer
 	hub := NewHub()
 	logger := slog.New(slog.NewMultiHandler(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelError}), hub.Handler()))
-	all, _ := hub.Open(slog.LevelDebug)
-	warnings, _ := hub.Open(slog.LevelWarn)
+	all, _ := hub.OpenReader(slog.LevelDebug)
+	warnings, _ := hub.OpenReader(slog.LevelWarn)
 	logger.Debug("small")
 	logger.Warn("large")
 	if lines, _ := all.Take(); len(lines) != 2 {
@@ -52,7 +52,7 @@ func TestReaderLevelIsIndependentOfLogLevel(t *testing.T) {
 func TestMonitorIsBounded(t *testing.T) {
 	hub := NewHub()
 	logger := slog.New(hub.Handler())
-	slow, _ := hub.Open(slog.LevelInfo)
+	slow, _ := hub.OpenReader(slog.LevelInfo)
 	const count = 5000
 	for i := range count {
 		logger.Info(fmt.Sprintf("line-%d", i))
@@ -61,14 +61,14 @@ func TestMonitorIsBounded(t *testing.T) {
 	if len(lines) != maxPendingLines || dropped != count-maxPendingLines || !strings.HasSuffix(lines[len(lines)-1], "line-4999") {
 		t.Errorf("%d lines, %d lost, the last %q", len(lines), dropped, lines[len(lines)-1])
 	}
-	late, _ := hub.Open(slog.LevelInfo)
+	late, _ := hub.OpenReader(slog.LevelInfo)
 	if lines, _ := late.Take(); len(lines) != maxHistoryLines || !strings.HasSuffix(lines[0], fmt.Sprintf("line-%d", count-maxHistoryLines)) {
 		t.Errorf("%d lines were kept, the first %q", len(lines), lines[0])
 	}
 	for len(hub.readers) < maxReaders {
-		hub.Open(slog.LevelInfo)
+		hub.OpenReader(slog.LevelInfo)
 	}
-	if _, ok := hub.Open(slog.LevelInfo); ok {
+	if _, ok := hub.OpenReader(slog.LevelInfo); ok {
 		t.Errorf("more than %d streams", maxReaders)
 	}
 }

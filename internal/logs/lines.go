@@ -47,7 +47,7 @@ const (
 // NewLines returns a Lines and starts its writer goroutine. The caller must call Close.
 func NewLines(to io.Writer) *Lines {
 	l := &Lines{output: to, wake: make(chan struct{}, 1), doneCh: make(chan struct{})}
-	go l.run()
+	go l.writeLoop()
 	return l
 }
 
@@ -87,11 +87,11 @@ func (l *Lines) wakeLocked() {
 	}
 }
 
-func (l *Lines) run() {
+func (l *Lines) writeLoop() {
 	defer close(l.doneCh)
 	streams := pace.New(l.wake)
 	for {
-		lines, over := l.joinLines()
+		lines, over := l.takeLines()
 		if over {
 			return
 		}
@@ -105,9 +105,9 @@ func (l *Lines) run() {
 	}
 }
 
-// joinLines removes and returns queued lines up to maxWriteSize, or a single longer line. over is true if l
+// takeLines removes and returns queued lines up to maxWriteSize, or a single longer line. over is true if l
 // is closed and the queue is empty.
-func (l *Lines) joinLines() (lines []byte, over bool) {
+func (l *Lines) takeLines() (lines []byte, over bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 {

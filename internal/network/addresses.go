@@ -184,9 +184,9 @@ func (l *deferredListener) Addr() net.Addr {
 	return l.listener.Addr()
 }
 
-// listenError converts an error from opening a listener, and adds a hint if the port is in use or privileged. The
+// explainListenError converts an error from opening a listener, and adds a hint if the port is in use or privileged. The
 // result wraps link.ErrSetup, unless the port is in use or startup was cancelled.
-func listenError(flag string, at netip.AddrPort, err error) error {
+func explainListenError(flag string, at netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, link.ErrStartCanceled):
 		return err

@@ -57,7 +57,7 @@ func (a *agent) openAudit() {
 	a.audits = &auditor{dir: a.stateDir.State(), counts: make(map[caller]recordCount), lastWitnessed: make(map[string]time.Time)}
 	noted := func(err error) {
 		if err != nil {
-			a.problems.Set("audit", "the audit log cannot be written: "+err.Error(), disk.Remedy(err)+"; the agent retries every second")
+			a.problems.Set("audit", "the audit log cannot be written: "+err.Error(), disk.SuggestWriteFix(err)+"; the agent retries every second")
 			return
 		}
 		a.problems.Clear("audit")
@@ -65,7 +65,7 @@ func (a *agent) openAudit() {
 	log, err := audit.Open(audit.Config{Dir: a.audits.dir, SigningKey: signing, Cluster: a.identity.Trust.Cluster(), Now: time.Now, OnWrite: noted})
 	noted(err)
 	a.audits.log = log
-	a.audits.add(audit.Record{Action: "start", Actor: string(a.identity.Identity.Name)})
+	a.audits.addRecord(audit.Record{Action: "start", Actor: string(a.identity.Identity.Name)})
 	a.goroutines.Go(func() { log.Run(a.ctx) })
 }
 
@@ -74,11 +74,11 @@ func (a *auditor) close() error {
 		return nil
 	}
 	a.flushCounts()
-	a.add(audit.Record{Action: "stop"})
+	a.addRecord(audit.Record{Action: "stop"})
 	return a.log.Close()
 }
 
-func (a *auditor) add(r audit.Record) {
+func (a *auditor) addRecord(r audit.Record) {
 	if a.log == nil {
 		return
 	}
@@ -101,7 +101,7 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
 		if record.Result = string(r.Verdict) + ": " + r.Reason; r.Skipped > 0 {
 			record.Result += fmt.Sprintf(", and %d more", r.Skipped)
 		}
-		a.add(record)
+		a.addRecord(record)
 		return
 	}
 	for _, prefix := range unauditedPrefixes {
@@ -109,13 +109,13 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
 			return
 		}
 	}
-	a.add(record)
+	a.addRecord(record)
 }
 
-// auditSigned records an event or query that this host has accepted. If the client exceeds maxRecordsPerClient,
-// auditSigned only counts the event for a summary record. If the client signed a batch of events, count is the size of
+// auditEventOrQuery records an event or query that this host has accepted. If the client exceeds maxRecordsPerClient,
+// auditEventOrQuery only counts the event for a summary record. If the client signed a batch of events, count is the size of
 // the batch and id belongs to the first event.
-func (a *auditor) auditSigned(what string, client caller, name string, id [16]byte, count int, origin string) {
+func (a *auditor) auditEventOrQuery(what string, client caller, name string, id [16]byte, count int, origin string) {
 	if a.log == nil {
 		return
 	}
@@ -141,7 +141,7 @@ func (a *auditor) auditSigned(what string, client caller, name string, id [16]by
 		record.Detail += fmt.Sprintf(" and %d more", count-1)
 	}
 	record.Detail += " through " + origin
-	a.add(record)
+	a.addRecord(record)
 }
 
 // flushCounts resets the per-second counts. It writes one summary record for each client that exceeded
@@ -153,14 +153,14 @@ func (a *auditor) flushCounts() {
 	a.mu.Unlock()
 	for client, its := range ended {
 		if its.unrecordedEvents > 0 {
-			a.add(audit.Record{Action: "event", Actor: client.name, Token: client.token, Detail: fmt.Sprintf("%d more within a second", its.unrecordedEvents), Count: its.unrecordedEvents})
+			a.addRecord(audit.Record{Action: "event", Actor: client.name, Token: client.token, Detail: fmt.Sprintf("%d more within a second", its.unrecordedEvents), Count: its.unrecordedEvents})
 		}
 	}
 }
 
-// witness stores the audit log head (record number and hash) that another node has announced. It stores at
+// storeWitnessedHead stores the audit log head (record number and hash) that another node has announced. It stores at
 // most one head per node in minWitnessInterval.
-func (a *auditor) witness(node string, record uint64, hash [32]byte) {
+func (a *auditor) storeWitnessedHead(node string, record uint64, hash [32]byte) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := time.Now()
@@ -204,7 +204,7 @@ func (a *auditor) auditHead() audit.Head {
 func (a *auditor) witnessedHeads(node []byte) ([]byte, error) {
 	a.readMu.Lock()
 	defer a.readMu.Unlock()
-	heads, err := audit.HeadsOf(a.dir, string(node))
+	heads, err := audit.ReadWitnessedHeads(a.dir, string(node))
 	if err != nil {
 		return nil, err
 	}

@@ -28,10 +28,10 @@ func TestAuditLogCountsAllEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := &auditor{log: log, counts: make(map[caller]recordCount)}
-		a.auditSigned("event", caller{"ops", "0a0b"}, "restart", [16]byte{1}, 1, "web-1")
+		a.auditEventOrQuery("event", caller{"ops", "0a0b"}, "restart", [16]byte{1}, 1, "web-1")
 		time.Sleep(2 * time.Second)
 		for range batches {
-			a.auditSigned("event", caller{"ops", "0a0b"}, "deploy", [16]byte{2}, together, "web-1")
+			a.auditEventOrQuery("event", caller{"ops", "0a0b"}, "deploy", [16]byte{2}, together, "web-1")
 		}
 		if err := a.close(); err != nil {
 			t.Fatal(err)
@@ -69,8 +69,8 @@ func TestWitnessIsRateLimitedPerNode(t *testing.T) {
 		}
 		a := &auditor{log: log, lastWitnessed: make(map[string]time.Time)}
 		for number := range uint64(100) { // spans 99 seconds
-			a.witness("web-2", number, [32]byte{})
-			a.witness(fmt.Sprint("gone-", number), number, [32]byte{})
+			a.storeWitnessedHead("web-2", number, [32]byte{})
+			a.storeWitnessedHead(fmt.Sprint("gone-", number), number, [32]byte{})
 			time.Sleep(time.Second)
 		}
 		if len(a.lastWitnessed) > int(minWitnessInterval/time.Second)+1 {
@@ -80,7 +80,7 @@ func TestWitnessIsRateLimitedPerNode(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if heads, err := audit.HeadsOf(dir, "web-2"); err != nil || len(heads) != 4 {
+	if heads, err := audit.ReadWitnessedHeads(dir, "web-2"); err != nil || len(heads) != 4 {
 		t.Errorf("it was heard %d times (%v), want 4", len(heads), err)
 	}
 }

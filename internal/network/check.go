@@ -35,14 +35,14 @@ func CheckAddresses(at home.Home, chosen settings.Settings) error {
 	for _, one := range []struct {
 		flag string
 		addr netip.AddrPort
-	}{{"bind", chosen.Bind.Addr}, {"rpc-addr", chosen.RPC}, {metricsAddr, figures}} {
+	}{{"bind", chosen.Bind.Addr}, {"rpc-addr", chosen.RPC}, {metricsAddrSetting, figures}} {
 		if !one.addr.IsValid() {
 			continue // not set, or Parse has reported the error
 		}
 		sockets, err := tryAddress(one.addr, one.flag == "bind")
 		open = append(open, sockets...)
 		// Only the metrics port is opened before the agent drops its privileges.
-		if err == nil && os.Geteuid() == 0 && one.flag != metricsAddr && one.addr.Port() > 0 && one.addr.Port() < ports.FirstUnprivileged() {
+		if err == nil && os.Geteuid() == 0 && one.flag != metricsAddrSetting && one.addr.Port() > 0 && one.addr.Port() < ports.FirstUnprivileged() {
 			err = syscall.EACCES // the agent drops root's privileges before it listens
 		}
 		switch {
@@ -54,7 +54,7 @@ func CheckAddresses(at home.Home, chosen settings.Settings) error {
 			if ports.Listener(one.addr.String()) == strconv.Itoa(os.Getpid()) { // opened for an earlier setting
 				taken.Next = "two settings name this port: bind, rpc-addr and metrics-addr need one each"
 			} else {
-				taken.Next = ports.Hint(taken.Next, ports.Program(one.addr.String()))
+				taken.Next = ports.AppendProgramToHint(taken.Next, ports.Program(one.addr.String()))
 			}
 			problems = append(problems, taken)
 		case errors.Is(err, fs.ErrPermission):
@@ -65,7 +65,7 @@ func CheckAddresses(at home.Home, chosen settings.Settings) error {
 	}
 	if chosen.Metrics.Network == "unix" {
 		if _, err := os.Stat(filepath.Dir(chosen.Metrics.Addr)); err != nil {
-			problems = append(problems, metricsError(err))
+			problems = append(problems, explainMetricsError(err))
 		}
 	}
 	return errors.Join(problems...)

@@ -205,10 +205,10 @@ func (c *eventCoalescer) canCoalesce(e secgossip.Event, now time.Time) bool {
 	return e.Coalesce && e.Expires.After(now.Add(coalescePeriod+quiescentPeriod))
 }
 
-// mustPrecede reports whether the pending events must be delivered before e, an event that is not coalesced. That is
+// mustFlushBefore reports whether the pending events must be delivered before e, an event that is not coalesced. That is
 // the case if a pending event has the same name, because its later run would undo the effect of e. It is also the case
 // if e is at least quiescentPeriod old, so that events that this host receives late keep their order.
-func (c *eventCoalescer) mustPrecede(e secgossip.Event, now time.Time) bool {
+func (c *eventCoalescer) mustFlushBefore(e secgossip.Event, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, hasSameName := c.latestLTime[e.Name]

@@ -28,7 +28,7 @@ func newConfineFunc(order *link.StartConfig) confineFunc {
 // newConfineFuncForABI is like newConfineFunc, but assumes the given Landlock ABI version.
 func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 	return func(socketFolder string) ([]handler.Layer, error) {
-		_, dir := foldersOf(order)
+		_, dir := homeAndStatePaths(order)
 		policy := confine.Policy{CanUseNetwork: true, LandlockABI: abi}
 		var files fileLayer
 		if order.SwitchUser {
@@ -63,7 +63,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 			}
 			files = fileLayer{mechanism: "Landlock"}
 		}
-		_, calls := policy.RestrictCalls()
+		_, calls := policy.InstallSeccompFilter()
 		if abi > 0 && abi < confine.TruncateABI {
 			files = fileLayer{mechanism: "Landlock and seccomp", problem: calls}
 		}
@@ -71,7 +71,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 			return nil, fmt.Errorf("cannot verify that privileges were dropped: %w", err)
 		}
 		bounding := confine.VerifyThreads(false, map[string]string{"CapBnd": confine.NoCapabilities}) == nil
-		return layersOf(order, bounding, files, calls), nil
+		return describeSandboxLayers(order, bounding, files, calls), nil
 	}
 }
 
@@ -131,8 +131,8 @@ func verifyConfinement(order *link.StartConfig, filtered bool) error {
 	return nil
 }
 
-// layersOf returns the status of each sandbox mechanism of this process, for `secgossip info`.
-func layersOf(order *link.StartConfig, bounding bool, files fileLayer, calls error) []handler.Layer {
+// describeSandboxLayers returns the status of each sandbox mechanism of this process, for `secgossip info`.
+func describeSandboxLayers(order *link.StartConfig, bounding bool, files fileLayer, calls error) []handler.Layer {
 	layer := func(name string, enforced bool, yes, no string) handler.Layer {
 		if enforced {
 			return handler.Layer{Name: name, Enforced: true, Detail: yes}
@@ -145,7 +145,7 @@ func layersOf(order *link.StartConfig, bounding bool, files fileLayer, calls err
 		layer("privileges", true, "no new privileges, no capabilities", ""),
 		layer("bounding set", bounding, "empty", "left as it was"),
 		layer("memory", true, "not traceable, no core dumps", ""),
-		layer("files", files.isEnforced(), files.mechanism+": the keyring, state/ and what names need", files.missingText()),
+		layer("files", files.isEnforced(), files.mechanism+": the keyring, state/ and what names need", files.notEnforcedReason()),
 		layer("system calls", calls == nil, "no programs, mounts, namespaces, tracing or io_uring", fmt.Sprint(calls)),
 	}
 }

@@ -43,7 +43,7 @@ func probe() {
 	if err := json.Unmarshal([]byte(os.Args[1]), &trial); err != nil {
 		panic(err)
 	}
-	_, dir := foldersOf(&trial.Order)
+	_, dir := homeAndStatePaths(&trial.Order)
 	at := string(dir)
 	out := make(probeResults)
 	note := func(what string, err error) {

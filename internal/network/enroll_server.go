@@ -81,7 +81,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 		guest.Name = string(request.Name)
 	}
 	if holder, taken := a.node.Holder(guest.Name); taken && !guest.Client && holder.Key != request.SigningKey {
-		inUse = service.NameConflict(holder, guest.MayReplace)
+		inUse = service.NameConflictReason(holder, guest.MayReplace)
 	}
 	if guest.Client || guest.Hosts > 0 {
 		// Another keeper may have enrolled this name in the meantime. Update the list, so that the runner can
@@ -99,7 +99,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 		return nil, err
 	}
 	record := audit.Record{Action: "enroll", Name: guest.Name, Detail: "from " + source.String()}
-	defer func() { a.audits.add(record) }()
+	defer func() { a.audits.addRecord(record) }()
 	switch answer.Refusal {
 	case enroll.Granted:
 		a.logger.Info("invited host enrolled", "subject", guest.Name, "source", source.String())
@@ -107,7 +107,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 			answer.Join = a.rpcAddressesFor(local)
 		} else {
 			met := a.liveAddresses() // includes other members, in case this node is down
-			answer.Join, answer.Profile = met[:min(len(met), enroll.MaxJoin)], string(a.settings.Profile)
+			answer.Join, answer.Profile = met[:min(len(met), enroll.MaxJoinAddresses)], string(a.settings.Profile)
 		}
 	case enroll.Used:
 		record.Result = "the invitation was used already, " + answer.Detail

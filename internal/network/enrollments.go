@@ -42,9 +42,9 @@ func (a *agent) syncEnrollments(ctx context.Context) (enrollments.List, []string
 	return all, silent, err
 }
 
-// serveEnrollments returns the local enrollment list for another keeper. It returns nil if the list has the
+// enrollmentListIfDifferent returns the local enrollment list for another keeper. It returns nil if the list has the
 // given digest, because that keeper then has the same list.
-func (a *agent) serveEnrollments(digest [32]byte) ([]byte, error) {
+func (a *agent) enrollmentListIfDifferent(digest [32]byte) ([]byte, error) {
 	own, err := callIssuer(a.ctx, a.runner, new(link.EnrollmentList))
 	if err != nil || sha256.Sum256(own) == digest {
 		return nil, err

@@ -24,7 +24,7 @@ type fileLayer struct {
 
 func (l fileLayer) isEnforced() bool { return l.mechanism != "" && l.problem == nil }
 
-func (l fileLayer) missingText() string {
+func (l fileLayer) notEnforcedReason() string {
 	const modes = "only file modes restrict its access"
 	if l.problem != nil {
 		return fmt.Sprintf("%s: %v", modes, l.problem)
@@ -48,7 +48,7 @@ func restrictFiles(policy confine.Policy, order *link.StartConfig, socketFolder 
 		write = llsyscall.AccessFSReadFile | llsyscall.AccessFSWriteFile
 		serve = llsyscall.AccessFSMakeSock | llsyscall.AccessFSRemoveFile
 	)
-	at, dir := foldersOf(order)
+	at, dir := homeAndStatePaths(order)
 	if err := os.Mkdir(dir.State(), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}

@@ -41,7 +41,7 @@ func (a *agent) healthReport() *link.Health {
 			m.Problems = append(m.Problems, a.options.paths.rewrite(problem.String()))
 		}
 	}
-	m.Problems = link.Names(m.Problems)
+	m.Problems = link.TruncateNames(m.Problems)
 	m.Problems = m.Problems[:min(len(m.Problems), link.MaxName)]
 	return m
 }

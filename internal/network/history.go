@@ -18,9 +18,9 @@ const historyFile = "history"
 // historyInterval is the pause between two writes of historyFile. A crash loses the records of this time.
 const historyInterval = time.Minute
 
-// keepHistory restores the event history of hub from historyFile. If the history has changed, a goroutine stores it
+// persistEventHistory restores the event history of hub from historyFile. If the history has changed, a goroutine stores it
 // every historyInterval and when the agent stops. The history is only displayed, so errors do not stop the agent.
-func (a *agent) keepHistory(hub *service.Hub) {
+func (a *agent) persistEventHistory(hub *service.Hub) {
 	path := filepath.Join(a.stateDir.State(), historyFile)
 	encoded, err := os.ReadFile(path)
 	if err == nil {
@@ -29,11 +29,11 @@ func (a *agent) keepHistory(hub *service.Hub) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		a.logger.Warn("cannot read the events of the last day", "file", historyFile, "error", err)
 	}
-	stored := hub.HistoryChanges()
+	stored := hub.HistoryChangeCount()
 	a.goroutines.Go(func() {
 		for isRunning := true; isRunning; {
 			isRunning = retry.Sleep(a.ctx, historyInterval)
-			changes := hub.HistoryChanges()
+			changes := hub.HistoryChangeCount()
 			if changes == stored {
 				continue
 			}

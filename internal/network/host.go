@@ -11,9 +11,9 @@ import (
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// listenHost opens the Unix socket through which local commands call the agent. Call it while the process may
+// listenHostSocket opens the Unix socket through which local commands call the agent. Call it while the process may
 // still write to the socket's folder. A failure is only logged, because the node works without the socket.
-func (a *agent) listenHost() {
+func (a *agent) listenHostSocket() {
 	const key = "socket"
 	gid, err := groupID(a.settings.LocalGroup)
 	if err != nil {
@@ -42,13 +42,13 @@ func groupID(name string) (int, error) {
 	return strconv.Atoi(group.Gid)
 }
 
-// serveHost serves RPC calls on the local Unix socket, if it is open.
-func (a *agent) serveHost() {
+// serveHostSocket serves RPC calls on the local Unix socket, if it is open.
+func (a *agent) serveHostSocket() {
 	if a.hostPort.Listener == nil {
 		return
 	}
-	server := rpc.NewServer(rpc.ForHost(&a.dispatcher, func(r *http.Request) {
-		a.audit(rpcauth.AuditRecord{Verdict: rpcauth.Allowed, What: r.URL.Path, Source: r.RemoteAddr})
+	server := rpc.NewServer(rpc.NewHostSocketHandler(&a.dispatcher, func(r *http.Request) {
+		a.logCallDecision(rpcauth.AuditRecord{Verdict: rpcauth.Allowed, What: r.URL.Path, Source: r.RemoteAddr})
 	}))
 	a.hostPort.serve(a, server, "host socket stopped")
 }

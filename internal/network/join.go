@@ -50,15 +50,15 @@ func (a *agent) joinConfigured() error {
 		return nil
 	}
 	if err != nil {
-		return a.joinProblem(err, "is that agent running, and reachable by UDP and TCP? --retry-join keeps trying instead of giving up")
+		return a.explainJoinError(err, "is that agent running, and reachable by UDP and TCP? --retry-join keeps trying instead of giving up")
 	}
 	a.logger.Info("joined", "answered", n)
 	return nil
 }
 
-// joinProblem adds hint to a join error. If a member has reported that this node was revoked or replaced, the
+// explainJoinError adds hint to a join error. If a member has reported that this node was revoked or replaced, the
 // hint for that case is used instead.
-func (a *agent) joinProblem(err error, hint string) error {
+func (a *agent) explainJoinError(err error, hint string) error {
 	if out := a.node.ShutOut(); out != nil {
 		return &home.Problem{Err: fmt.Errorf("%w (%w)", out, err), Next: out.Step()}
 	}
@@ -186,7 +186,7 @@ func (a *agent) retryJoin() error {
 			return nil
 		}
 		if counts && attempts.count == a.settings.RetryMax {
-			return a.joinProblem(fmt.Errorf("no member answered in %d attempts: %w", attempts.count, err),
+			return a.explainJoinError(fmt.Errorf("no member answered in %d attempts: %w", attempts.count, err),
 				"are those agents running, and reachable by UDP and TCP? without --retry-max the agent keeps trying")
 		}
 		var pause time.Duration
@@ -230,11 +230,11 @@ func (a *agent) countMembers() (live, missing int) {
 }
 
 // askProvider asks the runner to run a discovery provider and returns the addresses. It returns
-// discover.ErrNoPrograms if the provider is not in the settings.
+// discover.ErrProviderNotAllowed if the provider is not in the settings.
 func (a *agent) askProvider(ctx context.Context, place string) ([]string, error) {
 	number := slices.Index(a.settings.Providers(), place)
 	if number < 0 {
-		return nil, discover.ErrNoPrograms
+		return nil, discover.ErrProviderNotAllowed
 	}
 	return a.runner.runProvider(ctx, number)
 }
@@ -244,7 +244,7 @@ func (a *agent) askProvider(ctx context.Context, place string) ([]string, error)
 func (a *agent) providerStatus() map[string]string {
 	all := make(map[string]string)
 	for number, place := range a.settings.Providers() {
-		path, _, _ := discover.Provider(place)
+		path, _, _ := discover.ParseProviderTarget(place)
 		m := a.runner.providerResult(number)
 		text := fmt.Sprintf("%d runs, %d failures, %d addresses", m.Runs, m.Failures, len(m.Addresses))
 		if m.Problem != "" {

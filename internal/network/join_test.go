@@ -72,8 +72,8 @@ func TestProviderFindsTheCluster(t *testing.T) {
 	if got := a.providerStatus()["0 "+program]; got != "1 runs, 0 failures, 2 addresses" {
 		t.Errorf("got %q of %q", got, a.providerStatus())
 	}
-	if _, err := a.askProvider(t.Context(), "exec:/bin/sh"); !errors.Is(err, discover.ErrNoPrograms) {
-		t.Errorf("another program: got %v, want %v", err, discover.ErrNoPrograms)
+	if _, err := a.askProvider(t.Context(), "exec:/bin/sh"); !errors.Is(err, discover.ErrProviderNotAllowed) {
+		t.Errorf("another program: got %v, want %v", err, discover.ErrProviderNotAllowed)
 	}
 	// A missing provider program does not prevent startup, and is used as soon as it exists.
 	settings.RetryJoin = []string{"exec:" + program + "-later"}

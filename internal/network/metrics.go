@@ -22,10 +22,10 @@ func (a *agent) listenMetrics(options startOptions) error {
 	open := func() (net.Listener, error) {
 		return metrics.Listen(a.settings.Metrics.Network, a.settings.Metrics.Addr)
 	}
-	listener, err := a.listenOrWait(options, metricsAddr, a.settings.Metrics.Addr, func() (net.Listener, error) {
+	listener, err := a.listenOrWait(options, metricsAddrSetting, a.settings.Metrics.Addr, func() (net.Listener, error) {
 		listener, err := open()
 		if isPortInUse(err) {
-			return a.listenLater(metricsAddr, a.settings.Metrics.Addr, open, err), nil
+			return a.listenLater(metricsAddrSetting, a.settings.Metrics.Addr, open, err), nil
 		}
 		return listener, err
 	})
@@ -33,25 +33,25 @@ func (a *agent) listenMetrics(options startOptions) error {
 		return err
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", link.ErrSetup, metricsError(err))
+		return fmt.Errorf("%w: %w", link.ErrSetup, explainMetricsError(err))
 	}
 	a.metricsPort.Listener = listener
 	return nil
 }
 
-// metricsAddr is the name of the setting for the metrics address.
-const metricsAddr = "metrics-addr"
+// metricsAddrSetting is the name of the setting for the metrics address.
+const metricsAddrSetting = "metrics-addr"
 
-func metricsError(err error) error {
+func explainMetricsError(err error) error {
 	return &home.Problem{
 		Err:  fmt.Errorf("metrics-addr: %w", err),
 		Next: "name another address or socket by --metrics-addr; the folder of a socket must exist",
 	}
 }
 
-// socketFolder returns the folder of the metrics socket, or "" if metrics do not use a Unix socket. The agent
+// metricsSocketFolder returns the folder of the metrics socket, or "" if metrics do not use a Unix socket. The agent
 // needs access to that folder to remove the socket at exit.
-func (a *agent) socketFolder() string {
+func (a *agent) metricsSocketFolder() string {
 	if a.settings.Metrics.Network != "unix" {
 		return ""
 	}
@@ -117,7 +117,7 @@ func (a *agent) collectMetrics() []metrics.Metric {
 			ends[one.Class] = end
 		}
 	}
-	gossip, rpc := floats(f.Counters), floats(a.rpcCounters())
+	gossip, rpc := countsToFloats(f.Counters), countsToFloats(a.rpcCounters())
 	dropped := status.DroppedCount + a.runner.droppedQueries.Load() // includes events that never reached a handler's queue
 	handlers := map[string]float64{"runs": float64(status.Runs), "failures": float64(status.Failures), "events_dropped": float64(dropped)}
 	providers := map[string]float64{"runs": float64(asked), "failures": float64(unanswered)}
@@ -160,7 +160,7 @@ func (a *agent) rpcCounters() map[string]uint64 {
 	return all
 }
 
-func floats(counts map[string]uint64) map[string]float64 {
+func countsToFloats(counts map[string]uint64) map[string]float64 {
 	out := make(map[string]float64, len(counts))
 	for name, count := range counts {
 		out[name] = float64(count)

@@ -33,7 +33,7 @@ type mdnsDiscovery struct {
 // discoverNeighbours announces this node by multicast DNS and joins newly found nodes, until the agent stops.
 func (a *agent) discoverNeighbours() {
 	local := mdnsDiscovery{agent: a}
-	defer local.withdraw()
+	defer local.stopAnnouncement()
 	for pause := time.Duration(0); retry.Sleep(a.ctx, pause); {
 		neighbours := discover.Neighbours{Name: a.settings.Discover}
 		var err error
@@ -77,7 +77,7 @@ func (n *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
 	if n.announcement != nil && n.announcedAddrs == as {
 		return nil
 	}
-	n.withdraw()
+	n.stopAnnouncement()
 	announced, err := neighbours.Announce(n.node.Name(), addrs, n.node.Port())
 	if err == nil {
 		n.announcement, n.announcedAddrs = announced, as
@@ -85,8 +85,8 @@ func (n *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
 	return err
 }
 
-// withdraw stops the mDNS announcement.
-func (n *mdnsDiscovery) withdraw() {
+// stopAnnouncement stops the mDNS announcement.
+func (n *mdnsDiscovery) stopAnnouncement() {
 	if n.announcement != nil {
 		n.announcement.Close()
 		n.announcement = nil

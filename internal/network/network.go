@@ -43,7 +43,7 @@ func Run(l *link.Link, log io.Writer, lost func()) {
 		paths.replacer = strings.NewReplacer(homePath, order.Home, stateDirPath, order.StateDir)
 		log = &rewritingWriter{output: log, paths: paths}
 	}
-	if l.Send(&link.ExitStatus{Error: paths.linkError(p.runAgent(order, paths, log))}) != nil {
+	if l.Send(&link.ExitStatus{Error: paths.convertErrorForRunner(p.runAgent(order, paths, log))}) != nil {
 		lost()
 	}
 }
@@ -53,10 +53,10 @@ func serveRunner(l *link.Link, lost func()) *process {
 	p := &process{runner: newRunnerClient(l), orders: make(chan *link.StartConfig, 1), stops: make(chan *link.Stop, 2)}
 	p.startup, p.cancelStartup = context.WithCancel(context.Background())
 	go func() {
-		_ = l.Serve(append(p.runner.functions(), // the runner reports the end of the link
+		_ = l.Serve(append(p.runner.linkFunctions(), // the runner reports the end of the link
 			link.OnMessage(func(m *link.StartConfig) error { offerCommand(p.orders, m); return nil }),
 			link.OnMessage(func(m *link.Stop) error { p.cancelStartup(); offerCommand(p.stops, m); return nil }),
-			link.OnMessage(func(m *link.Servers) error { p.servers.addresses.Store(&m.Addresses); return nil }),
+			link.OnMessage(func(m *link.NameServers) error { p.servers.addresses.Store(&m.Addresses); return nil }),
 			// New tags wait for other members, so a reload must not delay the runner's other messages.
 			link.OnCall(link.NewPool(1, "the previous reload has not ended"), p.reloadAgent),
 		)...)
@@ -91,7 +91,7 @@ func (p *process) reloadAgent(_ context.Context, m *link.Reconfigure) (link.Sett
 	}
 	changed, err := p.reloadable.reconfigure(m)
 	if err != nil {
-		return changed, p.reloadable.options.paths.linkError(err)
+		return changed, p.reloadable.options.paths.convertErrorForRunner(err)
 	}
 	return changed, nil
 }
@@ -110,8 +110,8 @@ const (
 	stateDirPath = "/proc/self/fd/5"
 )
 
-// foldersOf returns the paths through which this process reaches the home and the state directory.
-func foldersOf(order *link.StartConfig) (home.Home, home.StateDir) {
+// homeAndStatePaths returns the paths through which this process reaches the home and the state directory.
+func homeAndStatePaths(order *link.StartConfig) (home.Home, home.StateDir) {
 	at, dir := home.Home(order.Home), home.StateDir(order.StateDir)
 	switch {
 	case !order.SwitchUser:
@@ -124,11 +124,11 @@ func foldersOf(order *link.StartConfig) (home.Home, home.StateDir) {
 
 // runAgent starts an agent and executes the runner's commands until the agent stops.
 func (p *process) runAgent(order *link.StartConfig, paths pathRewriter, log io.Writer) error {
-	settings, err := settings.FromRunner(order.Settings)
+	settings, err := settings.DecodeFromRunner(order.Settings)
 	if err != nil {
 		return err
 	}
-	at, stateDir := foldersOf(order)
+	at, stateDir := homeAndStatePaths(order)
 	if order.SendsNameServers {
 		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: p.servers.dialNameServer}
 	}
@@ -144,7 +144,7 @@ func (p *process) runAgent(order *link.StartConfig, paths pathRewriter, log io.W
 	self := a.node.Endpoint()
 	// Send the members from the previous run, so that handlers that write member lists include members that
 	// have not answered yet.
-	if err := p.runner.sendMembers(link.EventKnown, a.node.Members()); err != nil {
+	if err := p.runner.sendMembers(link.EventRememberedMembers, a.node.Members()); err != nil {
 		a.logger.Warn("cannot send the members of the previous run to handlers", "error", err)
 	}
 	p.setReloadable(a)

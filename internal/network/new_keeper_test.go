@@ -121,7 +121,7 @@ func TestRunningNodeActsAsAKeeperAfterAReload(t *testing.T) {
 	_, err := other.node.Join(t.Context(), []string{keeper.node.Endpoint().String()})
 	check(t, err)
 
-	check(t, homes[0].MakeKeeper(root, home.KeeperOrder{}, time.Now()))
+	check(t, homes[0].MakeKeeper(root, home.KeeperOptions{}, time.Now()))
 	check(t, homes[0].ReplaceClient(root, time.Now()))
 	if answer, err := keeper.runner.Reload(t.Context()); err != nil {
 		t.Fatalf("reload: got %+v and %v, want success", answer, err)

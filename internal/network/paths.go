@@ -18,11 +18,11 @@ func (w pathRewriter) rewrite(text string) string {
 	return w.replacer.Replace(text)
 }
 
-// linkError converts err for the runner, with paths rewritten. It returns nil for nil.
-func (w pathRewriter) linkError(err error) *link.Error {
+// convertErrorForRunner converts err for the runner, with paths rewritten. It returns nil for nil.
+func (w pathRewriter) convertErrorForRunner(err error) *link.Error {
 	e := link.NewError(err)
 	if e != nil {
-		e.Text, e.Hint = link.Text(w.rewrite(e.Text), link.MaxText), link.Text(w.rewrite(e.Hint), link.MaxText)
+		e.Text, e.Hint = link.TruncateText(w.rewrite(e.Text), link.MaxText), link.TruncateText(w.rewrite(e.Hint), link.MaxText)
 	}
 	return e
 }

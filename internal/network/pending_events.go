@@ -29,8 +29,8 @@ func (d *pendingEvents) addEvent(e secgossip.Event) uint64 {
 	return d.latestNumber
 }
 
-// takeBegun removes the events with these numbers and returns their keys.
-func (d *pendingEvents) takeBegun(numbers []uint64) (keys [][16]byte) {
+// takeEventKeys removes the events with these numbers and returns their keys.
+func (d *pendingEvents) takeEventKeys(numbers []uint64) (keys [][16]byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, number := range numbers {
@@ -46,7 +46,7 @@ func (r *runnerClient) applyProgress(m *link.Progress) error {
 		r.outcomes.Change(one.Event, func(now *outcome.Outcome) { *now = one.Now })
 	}
 	if len(m.BegunEvents) > 0 {
-		r.acknowledgeEvents(r.pendingEvents.takeBegun(m.BegunEvents)...)
+		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.BegunEvents)...)
 	}
 	return nil
 }

@@ -146,7 +146,7 @@ func handlerProblems(h link.Handler, now time.Time) (all []secgossip.Problem) {
 			Cause: "its program cannot run, or is too slow",
 		})
 	} else { // failed runs add no information for a degraded handler
-		all = append(all, runProblems(name, h.Failures)...)
+		all = append(all, failedRunProblems(name, h.Failures)...)
 	}
 	if lost := time.UnixMicro(h.LastDropped); h.LastDropped != 0 && now.Sub(lost) < dropWarningPeriod {
 		all = append(all, secgossip.Problem{
@@ -162,9 +162,9 @@ func handlerProblems(h link.Handler, now time.Time) (all []secgossip.Problem) {
 	return all
 }
 
-// runProblems returns one problem for the failed runs of a handler, and one for the runs that may have left
+// failedRunProblems returns one problem for the failed runs of a handler, and one for the runs that may have left
 // work undone. The problems contain no program output, because other hosts receive them too.
-func runProblems(handler string, failing []link.Failure) (all []secgossip.Problem) {
+func failedRunProblems(handler string, failing []link.Failure) (all []secgossip.Problem) {
 	var failed, undone []string
 	for _, one := range failing {
 		event := fmt.Sprintf("%s at %s", one.Event, time.UnixMicro(one.Time).UTC().Format(time.RFC3339))

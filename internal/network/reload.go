@@ -13,7 +13,7 @@ import (
 // reconfigure verifies the settings and identity files of a reload. Unless the request is a dry run, it then applies
 // them and returns the keys of the changed settings.
 func (a *agent) reconfigure(c *link.Reconfigure) (changed []string, err error) {
-	settings, err := settings.FromRunner(c.Settings)
+	settings, err := settings.DecodeFromRunner(c.Settings)
 	if err != nil {
 		return nil, err
 	}

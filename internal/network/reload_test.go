@@ -25,7 +25,7 @@ func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	check(t, err)
 	settings := loopback()
 	settings.Tags, settings.LogLevel = map[string]string{"role": "web"}, slog.LevelDebug
-	text, err := settings.ForNetwork()
+	text, err := settings.EncodeForNetworkProcess()
 	check(t, err)
 	half := &link.Reconfigure{Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential}
 	half.IsDryRun = true
@@ -63,14 +63,14 @@ func TestRenewedCertificateOutlivesAFullDiskAndAReload(t *testing.T) {
 		check(t, err)
 		return files
 	}
-	free := disk.Observe(func(string) error { return syscall.ENOSPC })
+	free := disk.SetStepHook(func(string) error { return syscall.ENOSPC })
 	defer free()
 	check(t, a.applyRenewal(t.Context(), pki.EncodeCertificates(renewed.Chain), renewed.Credential))
 	files := onDisk()
 	if !bytes.Equal(files.Credential, former.Raw) {
 		t.Fatal("the full disk has taken the credential")
 	}
-	text, err := loopback().ForNetwork()
+	text, err := loopback().EncodeForNetworkProcess()
 	check(t, err)
 	_, err = a.reconfigure(&link.Reconfigure{Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential})
 	check(t, err)

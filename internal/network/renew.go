@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// renewer returns the renewer of this node's certificate. ask sends a request to a keeper.
-func (a *agent) renewer(ask func(ctx context.Context, request []byte) ([]byte, error)) *renewal.Renewer {
+// newRenewer returns the renewer of this node's certificate. ask sends a request to a keeper.
+func (a *agent) newRenewer(ask func(ctx context.Context, request []byte) ([]byte, error)) *renewal.Renewer {
 	return &renewal.Renewer{
 		Trust: a.identity.Trust, SigningKey: a.identity.Identity.Signing, CurrentCredential: func() []byte { return a.credential.Load().Raw },
 		Ask: ask, Use: a.applyRenewal, Wake: a.renewNow, Logger: a.logger,
@@ -58,9 +58,9 @@ func (a *agent) renewAtIssuer(request []byte) ([]byte, error) {
 	return callIssuer(a.ctx, a.runner, &link.Renew{Raw: request})
 }
 
-// applyTrustList sends a new trust list to the runner, so that queued events of clients that are no longer
+// handleNewTrustList sends a new trust list to the runner, so that queued events of clients that are no longer
 // trusted do not run. It also wakes the renewer, because the list may have revoked the issuer of this node.
-func (a *agent) applyTrustList() {
+func (a *agent) handleNewTrustList() {
 	a.runInBackground(func() {
 		if err := a.runner.sendTrust(); err != nil && a.ctx.Err() == nil {
 			a.logger.Warn("cannot send the trust list to the runner", "error", err)
@@ -77,8 +77,8 @@ func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {
 		return nil
 	}
 	a.dispatcher.setWaitReason("the agent is not running yet: its certificate has expired, and it waits for a keeper to renew it")
-	a.runner.reportWait(&link.WaitNotice{Setting: link.Certificate})
-	if !a.renewer(a.requestRenewalAfterExpiry).Retry(ctx) {
+	a.runner.reportWait(&link.WaitNotice{Setting: link.WaitForCertificate})
+	if !a.newRenewer(a.requestRenewalAfterExpiry).RenewWithRetries(ctx) {
 		return link.ErrStartCanceled
 	}
 	a.dispatcher.setWaitReason("")
@@ -111,9 +111,9 @@ func (a *agent) requestRenewalAfterExpiry(ctx context.Context, request []byte) (
 // renewal.
 const clientRenewalInterval = time.Minute
 
-// renewClient renews the client certificate in the home through a keeper whenever it is due, until the agent
+// renewClientLoop renews the client certificate in the home through a keeper whenever it is due, until the agent
 // stops.
-func (a *agent) renewClient() {
+func (a *agent) renewClientLoop() {
 	for range pace.TickFromNow(a.ctx, clientRenewalInterval) {
 		if err := a.renewClientNow(a.ctx); err != nil && a.ctx.Err() == nil {
 			a.logger.Debug("cannot renew the client of this home yet", "error", err)

@@ -29,7 +29,7 @@ type runnerClient struct {
 	link   *link.Link
 	onWait func() // called when the agent's startup has to wait
 
-	answers     atomic.Pointer[service.Answers] // receives the answers to queries; set before the first query
+	answers     atomic.Pointer[service.AnswerForwarder] // receives the answers to queries; set before the first query
 	invitations atomic.Pointer[link.Invitations]
 	filter      atomic.Pointer[link.EventFilter]
 	lastStatus  atomic.Pointer[link.Report]
@@ -45,26 +45,26 @@ type runnerClient struct {
 // newRunnerClient returns a client for the runner at the other end of l. The caller must serve its functions.
 func newRunnerClient(l *link.Link) *runnerClient {
 	r := &runnerClient{link: l, statusSlot: make(chan struct{}, 1), pendingEvents: pendingEvents{keys: make(map[uint64][][16]byte)}}
-	r.answers.Store(new(service.Answers))
+	r.answers.Store(new(service.AnswerForwarder))
 	r.invitations.Store(new(link.Invitations))
 	r.filter.Store(&link.EventFilter{All: true})
 	r.lastStatus.Store(new(link.Report))
 	return r
 }
 
-// functions returns the functions with which the runner updates this client.
-func (r *runnerClient) functions() []link.Function {
+// linkFunctions returns the functions with which the runner updates this client.
+func (r *runnerClient) linkFunctions() []link.Function {
 	return []link.Function{
 		link.OnMessage(func(m *link.Answer) error { r.answers.Load().Forward(handler.Answer(*m)); return nil }),
-		link.OnMessage(func(m *link.QueryDelay) error { r.answers.Load().Delay(m.QueryID, m.IsBusy); return nil }),
+		link.OnMessage(func(m *link.QueryDelay) error { r.answers.Load().ReportDelay(m.QueryID, m.IsBusy); return nil }),
 		link.OnMessage(func(m *link.EventFilter) error { r.filter.Store(m); return nil }),
 		link.OnMessage(func(m *link.Invitations) error { r.invitations.Store(m); return nil }),
 		link.OnMessage(r.applyProgress),
 	}
 }
 
-// callInTurn makes a call with a large result. Only one such call is open at a time, to limit the memory.
-func callInTurn[R any](r *runnerClient, request link.Request[R]) (result R, err error) {
+// callWithLargeResult makes a call with a large result. Only one such call is open at a time, to limit the memory.
+func callWithLargeResult[R any](r *runnerClient, request link.Request[R]) (result R, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
 	select {
@@ -78,7 +78,7 @@ func callInTurn[R any](r *runnerClient, request link.Request[R]) (result R, err 
 
 // Status returns the status of the runner. After an error, it returns the previous status with the error.
 func (r *runnerClient) Status() (*link.Report, error) {
-	report, err := callInTurn(r, new(link.StatusRequest))
+	report, err := callWithLargeResult(r, new(link.StatusRequest))
 	if err != nil {
 		return r.lastStatus.Load(), err
 	}
@@ -88,7 +88,7 @@ func (r *runnerClient) Status() (*link.Report, error) {
 
 // ListRuns returns the latest runs that match the request.
 func (r *runnerClient) ListRuns(request *link.RunsRequest) ([]*secgossipv1.Run, error) {
-	return callInTurn(r, request)
+	return callWithLargeResult(r, request)
 }
 
 // Reload asks the runner to reload the agent, and returns the changes.

@@ -16,14 +16,14 @@ import (
 type trustSender struct {
 	mu              sync.Mutex
 	trust           *pki.Trust
-	revocations     func() [][]byte // nil before useRevocations
+	revocations     func() [][]byte // nil before setRevocationSource
 	issuers         [][]byte
 	sentRevocations map[[sha256.Size]byte]bool // digests of the sent revocations
 	checkedAt       time.Time
 }
 
-// useRevocations sets the source of the revocations that are sent to the runner.
-func (r *runnerClient) useRevocations(revocations func() [][]byte) {
+// setRevocationSource sets the source of the revocations that are sent to the runner.
+func (r *runnerClient) setRevocationSource(revocations func() [][]byte) {
 	r.trust.mu.Lock()
 	defer r.trust.mu.Unlock()
 	r.trust.revocations = revocations
@@ -69,7 +69,7 @@ func (e *trustSender) sendChanges(l *link.Link, now time.Time, pause time.Durati
 	if !news {
 		return nil
 	}
-	for part := range slices.Chunk(e.trust.Accepted(true), link.MaxAccepted) {
+	for part := range slices.Chunk(e.trust.Accepted(true), link.MaxAcceptedIdentitiesSize) {
 		if err := l.Send(&link.AcceptedIdentities{All: part}); err != nil {
 			return err
 		}

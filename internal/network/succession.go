@@ -71,7 +71,7 @@ func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem stri
 		// Do not report the first failure. The issuer certificate that the new root key has signed may not
 		// have arrived yet.
 		if a.identityStore.failures++; a.identityStore.failures > 1 && ctx.Err() == nil {
-			a.problems.Set("identity", "the certificate of this node cannot be written: "+err.Error(), disk.Remedy(err)+"; the agent retries every 10 s")
+			a.problems.Set("identity", "the certificate of this node cannot be written: "+err.Error(), disk.SuggestWriteFix(err)+"; the agent retries every 10 s")
 			if a.identityStore.reminder.IsDue(err, time.Now()) {
 				a.logger.Error("cannot store the certificate of this node: the agent retries", "error", err)
 			}
@@ -108,8 +108,8 @@ func (a *agent) issuingKeyID() (id [16]byte) {
 	return id
 }
 
-// rootState returns the progress of this node in the replacement of the root key.
-func (a *agent) rootState([]byte) ([]byte, error) {
+// answerRootQuery returns the progress of this node in the replacement of the root key.
+func (a *agent) answerRootQuery([]byte) ([]byte, error) {
 	chain, problem := a.storeIdentity(a.ctx)
 	trust := a.identity.Trust
 	id, _ := trust.NewestRoot()
@@ -124,5 +124,5 @@ func (a *agent) rootState([]byte) ([]byte, error) {
 		s.IsReady = trust.ReadyToReplace(certs, time.Now())
 		s.IsReplaced = trust.IsRootReplaced() && !trust.IsRootChanging()
 	}
-	return s.Answer()
+	return s.Encode()
 }

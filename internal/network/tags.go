@@ -31,8 +31,8 @@ func newTags(settings map[string]string, runner *runnerClient) *tags {
 // currentTags returns the current tags of the node.
 func (t *tags) currentTags() map[string]string { return *t.snapshot.Load() }
 
-// set stores the node's tags and sends them to the runner.
-func (t *tags) set(all map[string]string) error {
+// storeAndSend stores the node's tags and sends them to the runner.
+func (t *tags) storeAndSend(all map[string]string) error {
 	t.snapshot.Store(&all)
 	if err := t.runner.link.Send(&link.Tags{Tags: all}); err != nil {
 		return fmt.Errorf("sending the tags to the runner: %w", err)
@@ -51,7 +51,7 @@ func (t *tags) reloadTags(node *secgossip.Node, settings map[string]string) (cha
 		return false, err
 	}
 	t.settings = settings
-	return true, t.set(node.Tags()) // changes by clients still apply
+	return true, t.storeAndSend(node.Tags()) // changes by clients still apply
 }
 
 // update sets and deletes tags at the request of a client, and returns all tags.
@@ -62,5 +62,5 @@ func (t *tags) update(node *secgossip.Node, set map[string]string, deleted []str
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return all, t.set(node.Tags()) // not all, because a concurrent update may be newer
+	return all, t.storeAndSend(node.Tags()) // not all, because a concurrent update may be newer
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// noteValues records in the audit log that clients have set or unset these values, and wakes forwardValues.
-func (a *agent) noteValues(news []secgossip.Value) {
+// auditValueChanges records in the audit log that clients have set or unset these values, and wakes forwardValues.
+func (a *agent) auditValueChanges(news []secgossip.Value) {
 	for _, v := range news {
 		record := audit.Record{
 			Action: "set", Actor: v.Principal, Token: hex.EncodeToString(v.TokenID[:]), Name: v.Name,
@@ -24,7 +24,7 @@ func (a *agent) noteValues(news []secgossip.Value) {
 		if len(v.Text) == 0 {
 			record.Action = "unset"
 		}
-		a.audits.add(record)
+		a.audits.addRecord(record)
 	}
 	pace.WakeLoop(a.valuesChanged)
 }

@@ -1,7 +1,7 @@
 // Package outcome counts the handler runs for each event on one host, and answers queries about the counts.
 //
-// A [Book] holds the [Outcome] of recent events. A client encodes event ids with [Question], each host calls
-// [Book.Answer], and the client decodes the answers with [Read].
+// A [Book] holds the [Outcome] of recent events. A client encodes event ids with [EncodeQuestion], each host calls
+// [Book.Answer], and the client decodes the answers with [DecodeAnswer].
 package outcome
 
 import (
@@ -160,8 +160,8 @@ func invertID(id ID) ID {
 // answerEntry holds the three numbers that answer one id.
 type answerEntry [3]uint32
 
-// Question returns the payload of a query for the outcomes of events.
-func Question(events []ID) []byte {
+// EncodeQuestion returns the payload of a query for the outcomes of events.
+func EncodeQuestion(events []ID) []byte {
 	var payload []byte
 	for _, id := range events {
 		other := invertID(id)
@@ -189,9 +189,9 @@ func (b *Book) Answer(question []byte) ([]byte, error) {
 	return cose.Marshal(all)
 }
 
-// Read decodes the answer of a host to a question about the given number of events. The outcomes are in the
+// DecodeAnswer decodes the answer of a host to a question about the given number of events. The outcomes are in the
 // order of the question.
-func Read(answer []byte, events int) ([]Outcome, error) {
+func DecodeAnswer(answer []byte, events int) ([]Outcome, error) {
 	var all []answerEntry
 	if err := cose.Unmarshal(answer, &all); err != nil {
 		return nil, err

@@ -72,15 +72,15 @@ func TestAnswerIsInTheOrderOfTheQuestion(t *testing.T) {
 	var b Book
 	second := Outcome{WaitingCount: 1, Runs: 3, Failures: 2, DroppedCount: 5, RemovedCount: 4}
 	b.Change(number(2), func(o *Outcome) { *o = second })
-	answer, err := b.Answer(Question([]ID{number(1), number(2)}))
+	answer, err := b.Answer(EncodeQuestion([]ID{number(1), number(2)}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := Read(answer, 2)
+	all, err := DecodeAnswer(answer, 2)
 	if err != nil || all[0] != (Outcome{}) || all[1] != second {
 		t.Errorf("got %+v, %v", all, err)
 	}
-	if _, err := Read(answer, 3); err == nil {
+	if _, err := DecodeAnswer(answer, 3); err == nil {
 		t.Error("an answer about two events is taken for one about three")
 	}
 	for _, question := range [][]byte{nil, make([]byte, 15), make([]byte, 17), make([]byte, 16*(maxIDs+1))} {
@@ -99,7 +99,7 @@ func TestOutcomeIsUnderstoodByEarlierReleases(t *testing.T) {
 	if want := []byte{0x81, 0x83, 0, 2, 1}; err != nil || !bytes.Equal(answer, want) {
 		t.Errorf("to an earlier command: got %x, %v, want %x", answer, err, want)
 	}
-	all, err := Read([]byte{0x82, 0x83, 0, 2, 1, 0x83, 0, 0, 0}, 1)
+	all, err := DecodeAnswer([]byte{0x82, 0x83, 0, 2, 1, 0x83, 0, 0, 0}, 1)
 	if want := (Outcome{Runs: 2, Failures: 1}); err != nil || all[0] != want {
 		t.Errorf("from an earlier host: got %+v, %v, want %+v", all, err, want)
 	}
@@ -107,14 +107,14 @@ func TestOutcomeIsUnderstoodByEarlierReleases(t *testing.T) {
 
 func FuzzRead(f *testing.F) {
 	var b Book
-	answer, err := b.Answer(Question([]ID{number(1), number(2)}))
+	answer, err := b.Answer(EncodeQuestion([]ID{number(1), number(2)}))
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(answer)
 	f.Add([]byte{0x82})
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		all, err := Read(raw, 2)
+		all, err := DecodeAnswer(raw, 2)
 		if err != nil {
 			return
 		}
@@ -122,11 +122,11 @@ func FuzzRead(f *testing.F) {
 		for i, o := range all {
 			b.Change(number(i+1), func(now *Outcome) { *now = o })
 		}
-		answer, err := b.Answer(Question([]ID{number(1), number(2)}))
+		answer, err := b.Answer(EncodeQuestion([]ID{number(1), number(2)}))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if again, err := Read(answer, 2); err != nil || !slices.Equal(again, all) {
+		if again, err := DecodeAnswer(answer, 2); err != nil || !slices.Equal(again, all) {
 			t.Errorf("%x is read as %+v, which is written as %x, %v", raw, all, answer, err)
 		}
 	})

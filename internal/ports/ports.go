@@ -4,8 +4,8 @@ package ports
 
 import "fmt"
 
-// Hint appends the name of the program that occupies a port to hint, unless program is empty.
-func Hint(hint, program string) string {
+// AppendProgramToHint appends the name of the program that occupies a port to hint, unless program is empty.
+func AppendProgramToHint(hint, program string) string {
 	if program == "" {
 		return hint
 	}

@@ -55,7 +55,7 @@ func addSockets(sockets map[string]bool, table string, at netip.AddrPort) {
 	for lines := bufio.NewScanner(file); lines.Scan(); {
 		// sl local_address rem_address st queues timer retransmits uid timeout inode ...
 		fields := strings.Fields(lines.Text())
-		if len(fields) > 9 && (fields[3] == listening || strings.HasPrefix(table, "udp")) && overlaps(parseLocal(fields[1]), at) {
+		if len(fields) > 9 && (fields[3] == listening || strings.HasPrefix(table, "udp")) && overlaps(parseProcNetAddress(fields[1]), at) {
 			sockets["socket:["+fields[9]+"]"] = true
 		}
 	}
@@ -68,9 +68,9 @@ func overlaps(a, b netip.AddrPort) bool {
 	return a.IsValid() && a.Port() == b.Port() && (one == other || one.IsUnspecified() || other.IsUnspecified())
 }
 
-// parseLocal parses an address from /proc/net, which consists of 32-bit words in host byte order and a port.
+// parseProcNetAddress parses an address from /proc/net, which consists of 32-bit words in host byte order and a port.
 // It returns an invalid address if text is malformed.
-func parseLocal(text string) netip.AddrPort {
+func parseProcNetAddress(text string) netip.AddrPort {
 	host, port, _ := strings.Cut(text, ":")
 	raw, err := hex.DecodeString(host)
 	number, portErr := strconv.ParseUint(port, 16, 16)

@@ -46,7 +46,7 @@ func TestExpiredNodeTriesEveryMinute(t *testing.T) {
 	now, former, logged := start, credentialWithLife(30*24*time.Hour, -time.Hour, start), 0
 	for count := 0; now.Before(start.Add(24 * time.Hour)); count++ {
 		pause, shouldLog := tries.planRetry(former, now)
-		if pause > 2*expiredPause || count == 0 && !shouldLog {
+		if pause > 2*maxPauseAfterExpiry || count == 0 && !shouldLog {
 			t.Fatalf("try %d: the next comes after %v; logged: %v", count, pause, shouldLog)
 		}
 		if shouldLog {

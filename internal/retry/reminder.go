@@ -17,8 +17,8 @@ type Reminder struct {
 	loggedAt time.Time
 }
 
-// ownPort matches the local port in an error of package net, which differs for each connection.
-var ownPort = pattern.New(`:\d+->`)
+// localPortPattern matches the local port in an error of package net, which differs for each connection.
+var localPortPattern = pattern.New(`:\d+->`)
 
 // IsDue reports whether err should be logged now. A nil err resets the Reminder, so that the next failure is
 // logged at once.
@@ -27,7 +27,7 @@ func (r *Reminder) IsDue(err error, now time.Time) bool {
 		*r = Reminder{}
 		return false
 	}
-	reason := ownPort().ReplaceAllString(err.Error(), "->")
+	reason := localPortPattern().ReplaceAllString(err.Error(), "->")
 	if reason == r.reason && now.Sub(r.loggedAt) < RemindEvery {
 		return false
 	}

@@ -81,9 +81,9 @@ type peerUserConn struct {
 
 func (c peerUserConn) RemoteAddr() net.Addr { return c.peer }
 
-// ForHost returns a handler that forwards only hostProcedures to next, and refuses other calls. It calls
+// NewHostSocketHandler returns a handler that forwards only hostProcedures to next, and refuses other calls. It calls
 // onChange for each call that changes state.
-func ForHost(next http.Handler, onChange func(*http.Request)) http.Handler {
+func NewHostSocketHandler(next http.Handler, onChange func(*http.Request)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "close") // an idle connection would occupy one of the few slots
 		if !slices.Contains(hostProcedures[:], r.URL.Path) || r.URL.RawPath != "" {

@@ -40,7 +40,7 @@ func TestHostSocketAllowsOnlyLocalProcedures(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		server := NewServer(ForHost(answer, func(*http.Request) { changed++ }))
+		server := NewServer(NewHostSocketHandler(answer, func(*http.Request) { changed++ }))
 		go server.Serve(listener)
 		defer server.Close()
 	}
@@ -89,7 +89,7 @@ func TestIdleHostClientsDoNotHoldSlots(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := NewServer(ForHost(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	server := NewServer(NewHostSocketHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/proto")
 	}), nil))
 	go server.Serve(listener)
@@ -108,7 +108,7 @@ func TestIdleHostClientsDoNotHoldSlots(t *testing.T) {
 // The next handler could interpret an escaped path differently than the check does.
 func TestHostSocketRejectsEscapedPaths(t *testing.T) {
 	reached := 0
-	handler := ForHost(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached++ }), func(*http.Request) {})
+	handler := NewHostSocketHandler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { reached++ }), func(*http.Request) {})
 	for i, path := range []string{"/secgossip.v1.AgentService/ListMembers", "/secgossip.v1.AgentService%2FListMembers"} {
 		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, path, nil))
 		if reached != 1 {

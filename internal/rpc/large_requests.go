@@ -80,12 +80,12 @@ func (t *largeRequestLimiter) releaseClient(client clientKey, own *clientSlots) 
 	}
 }
 
-// callerOf returns the key in the client certificate of a request. It returns the zero key for requests
+// clientKeyOfRequest returns the key in the client certificate of a request. It returns the zero key for requests
 // without TLS.
-func callerOf(r *http.Request) clientKey {
+func clientKeyOfRequest(r *http.Request) clientKey {
 	if r.TLS == nil {
 		return clientKey{}
 	}
-	client, _ := keyOf(*r.TLS)
+	client, _ := clientKeyOfConnection(*r.TLS)
 	return client
 }

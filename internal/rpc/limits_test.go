@@ -199,7 +199,7 @@ func TestFewLargeRequestsAreHeldAtOnce(t *testing.T) {
 		release := make(chan struct{})
 		var reading, refused [3]atomic.Int32 // indexed by client
 		handler := withLimits(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			client := callerOf(r)[0]
+			client := clientKeyOfRequest(r)[0]
 			first, err := io.ReadFull(r.Body, make([]byte, MaxRequest))
 			if err != nil || first != MaxRequest {
 				t.Errorf("of each the beginning is read: got %d bytes, %v", first, err)

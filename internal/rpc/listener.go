@@ -31,8 +31,8 @@ const (
 	drainTimeout            = 500 * time.Millisecond
 )
 
-// Descriptors is the maximum number of file descriptors that a Listener and the host socket use together.
-const Descriptors = maxUnauthenticated + maxConnections + 1 + maxHostConnections + 1
+// MaxDescriptors is the maximum number of file descriptors that a Listener and the host socket use together.
+const MaxDescriptors = maxUnauthenticated + maxConnections + 1 + maxHostConnections + 1
 
 // Listener is a net.Listener for the TLS connections of RPC clients. Accept returns only connections that
 // have completed the handshake. http.Server then serves them with the negotiated protocol, HTTP/2 or
@@ -114,7 +114,7 @@ func (l *Listener) Addr() net.Addr { return l.baseListener.Addr() }
 // Counters returns the connection statistics. An unauthenticated peer can affect only strangers_dropped.
 func (l *Listener) Counters() map[string]uint64 {
 	return map[string]uint64{
-		"connections":          uint64(l.clients.InUse()),
+		"connections":          uint64(l.clients.CountActive()),
 		"connections_accepted": l.acceptedCount.Load(),
 		"connections_refused":  l.refusedCount.Load(), // authenticated, but over the quota
 		"strangers_dropped":    l.droppedCount.Load(), // failed handshake or no free slot
@@ -130,7 +130,7 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 	var client clientKey
 	if err != nil {
 		drainAfterAlert(raw)
-	} else if client, err = keyOf(conn.ConnectionState()); err == nil && !l.clients.Open(client) {
+	} else if client, err = clientKeyOfConnection(conn.ConnectionState()); err == nil && !l.clients.RegisterConnection(client) {
 		l.refuseConnection(raw, conn, client) // still occupies its unauthenticated slot
 		return
 	}
@@ -138,16 +138,16 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 		raw.Close()
 		l.droppedCount.Add(1)
 		if err == nil {
-			l.clients.Close(client, false)
+			l.clients.UnregisterConnection(client, false)
 		}
 		return
 	}
-	if !l.awaitUse(ctx, client) {
-		defer l.clients.Close(client, false)
+	if !l.awaitConnectionSlot(ctx, client) {
+		defer l.clients.UnregisterConnection(client, false)
 		l.refuseConnection(raw, conn, client)
 		return
 	}
-	raw.AtClose(func() { l.clients.Close(client, true) })
+	raw.AtClose(func() { l.clients.UnregisterConnection(client, true) })
 	l.knownSources.Add(raw.Source(), time.Now())
 	select {
 	case l.readyConns <- conn:
@@ -164,11 +164,11 @@ const (
 	quotaPollInterval = 10 * time.Millisecond
 )
 
-// awaitUse waits until the client may use one more connection. It returns false on timeout.
-func (l *Listener) awaitUse(ctx context.Context, client clientKey) bool {
+// awaitConnectionSlot waits until the client may use one more connection. It returns false on timeout.
+func (l *Listener) awaitConnectionSlot(ctx context.Context, client clientKey) bool {
 	ctx, cancel := context.WithTimeout(ctx, quotaTimeout)
 	defer cancel()
-	for !l.clients.Use(client) {
+	for !l.clients.ActivateConnection(client) {
 		select {
 		case <-ctx.Done():
 			return false
@@ -209,7 +209,7 @@ func (l refusalListener) Accept() (net.Conn, error) { return l.nextConnection(l.
 func (l refusalListener) Close() error              { return nil }
 
 func (l *Listener) refuseOverLimit(w http.ResponseWriter, r *http.Request) {
-	why := l.clients.RefusalReason(callerOf(r))
+	why := l.clients.RefusalReason(clientKeyOfRequest(r))
 	if why == "" {
 		why = "this agent had no room for another connection: try again"
 	}
@@ -229,8 +229,8 @@ func drainAfterAlert(raw *slots.Conn) {
 	_, _ = io.CopyN(io.Discard, tcp, MaxRequest)
 }
 
-// keyOf returns the Ed25519 key in the peer's certificate.
-func keyOf(state tls.ConnectionState) (clientKey, error) {
+// clientKeyOfConnection returns the Ed25519 key in the peer's certificate.
+func clientKeyOfConnection(state tls.ConnectionState) (clientKey, error) {
 	if len(state.PeerCertificates) == 0 {
 		return clientKey{}, errNoKey
 	}

@@ -53,8 +53,8 @@ type clientUsage struct {
 	streams                map[string]int // number of streams per connection, by remote address
 }
 
-// Open registers a new, waiting connection of a client. It returns false if a limit is reached.
-func (s *connectionQuota) Open(client clientKey) bool {
+// RegisterConnection registers a new, waiting connection of a client. It returns false if a limit is reached.
+func (s *connectionQuota) RegisterConnection(client clientKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.byClient[client]
@@ -75,9 +75,9 @@ func (s *connectionQuota) Open(client clientKey) bool {
 	return true
 }
 
-// Use activates a waiting connection of a client. It returns false if the client has connectionsPerClient
+// ActivateConnection activates a waiting connection of a client. It returns false if the client has connectionsPerClient
 // active connections.
-func (s *connectionQuota) Use(client clientKey) bool {
+func (s *connectionQuota) ActivateConnection(client clientKey) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.byClient[client]
@@ -89,8 +89,8 @@ func (s *connectionQuota) Use(client clientKey) bool {
 	return true
 }
 
-// Close unregisters a connection. used states whether Use has activated it.
-func (s *connectionQuota) Close(client clientKey, used bool) {
+// UnregisterConnection unregisters a connection. used states whether ActivateConnection has activated it.
+func (s *connectionQuota) UnregisterConnection(client clientKey, used bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.byClient[client]
@@ -103,8 +103,8 @@ func (s *connectionQuota) Close(client clientKey, used bool) {
 	}
 }
 
-// InUse returns the number of active connections of all clients.
-func (s *connectionQuota) InUse() (all int) {
+// CountActive returns the number of active connections of all clients.
+func (s *connectionQuota) CountActive() (all int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, own := range s.byClient {
@@ -172,7 +172,7 @@ func (s *connectionQuota) endStream(client clientKey, remoteAddr string) {
 // each connection after its call, so that slots remain for other calls.
 func (l *Listener) LimitClients(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		client := callerOf(r)
+		client := clientKeyOfRequest(r)
 		switch r.URL.Path {
 		case secgossipv1connect.AgentServiceStreamEventsProcedure, secgossipv1connect.AgentServiceStreamLogsProcedure:
 			if !l.clients.beginStream(client, r.RemoteAddr) {

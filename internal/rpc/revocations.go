@@ -9,9 +9,9 @@ const RevocationsHeader = "Secgossip-Revocations"
 // NoRevocations is the value of RevocationsHeader if the agent has no revocations.
 const NoRevocations = "none"
 
-// ShowRevocations adds RevocationsHeader to the responses of next. state returns the header value, or "" if
+// WithRevocationsHeader adds RevocationsHeader to the responses of next. state returns the header value, or "" if
 // there are no revocations.
-func ShowRevocations(next http.Handler, state func() string) http.Handler {
+func WithRevocationsHeader(next http.Handler, state func() string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		next.ServeHTTP(&revocationsWriter{ResponseWriter: w, state: state}, r)
 	})

@@ -74,7 +74,7 @@ func withLimits(next http.Handler, body, stall time.Duration) http.Handler {
 			switch r.URL.Path {
 			case secgossipv1connect.AgentServiceFireEventProcedure, secgossipv1connect.AgentServiceRespondQueryProcedure,
 				secgossipv1connect.AgentServiceTakeTrustListProcedure:
-				large := &largeBody{ReadCloser: http.MaxBytesReader(w, r.Body, maxLargeRequestSize), limiter: turns, client: callerOf(r), timeout: body / 2} // expires before the read deadline
+				large := &largeBody{ReadCloser: http.MaxBytesReader(w, r.Body, maxLargeRequestSize), limiter: turns, client: clientKeyOfRequest(r), timeout: body / 2} // expires before the read deadline
 				defer large.release()
 				r.Body = large
 			default:

@@ -26,7 +26,7 @@ func TestHostSocketWithALongPathIsReached(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := NewServer(ForHost(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	server := NewServer(NewHostSocketHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/proto")
 	}), nil))
 	go server.Serve(listener)

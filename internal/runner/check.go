@@ -22,9 +22,9 @@ func Check(at home.Home, chosen settings.Settings) error {
 	handlers, err := handler.New(handler.Config{
 		Specs: chosen.Handlers, Settings: chosen.HandlerDefaults, Private: r.privatePaths(chosen),
 	})
-	problems = append(problems, handlerError(err))
+	problems = append(problems, addMissingProgramHint(err))
 	_, askedErr := r.newProviders(chosen.Providers(), chosen, false)
-	problems = append(problems, handlerError(askedErr))
+	problems = append(problems, addMissingProgramHint(askedErr))
 	// Start the timeout only now, because the self-tests of many sandboxes can take longer than CloseTimeout.
 	ctx, cancel := context.WithTimeout(context.Background(), link.CloseTimeout)
 	defer cancel()

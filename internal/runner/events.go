@@ -32,7 +32,7 @@ func (r *Runner) runEvent(m *link.SignedEvent) error {
 	all := e.Each()
 	r.progress.expectHandlers(m.Number, len(all))
 	for _, one := range all {
-		event := r.eventOf(one)
+		event := r.toHandlerEvent(one)
 		event.Origin, event.Number = m.Origin, m.Number
 		r.dispatchEvent(event)
 	}
@@ -79,7 +79,7 @@ func (r *Runner) countRefusal(err error) {
 	}
 }
 
-func (r *Runner) eventOf(e *rpcauth.Event) handler.Event {
+func (r *Runner) toHandlerEvent(e *rpcauth.Event) handler.Event {
 	return handler.Event{
 		Kind:      handler.KindUser,
 		Name:      e.Name,
@@ -151,7 +151,7 @@ func (r *Runner) sendQueryDelay(queryID string, busy bool) {
 // compromised network process can forge them.
 func (r *Runner) runMemberEvent(m *link.Members) error {
 	kind := handler.Kind(m.Event)
-	if !kind.OfMembers() && m.Event != link.EventKnown {
+	if !kind.OfMembers() && m.Event != link.EventRememberedMembers {
 		return fmt.Errorf("%w: unknown member event %q", link.ErrInvalid, m.Event)
 	}
 	e := handler.Event{Kind: kind, SelfName: string(r.publicIdentity.Name), SelfTags: r.tags}
@@ -169,7 +169,7 @@ func (r *Runner) runMemberEvent(m *link.Members) error {
 	for _, member := range m.Members {
 		r.members.noteMemberEvent(kind, member)
 	}
-	if m.Event != link.EventKnown {
+	if m.Event != link.EventRememberedMembers {
 		r.dispatchEvent(e)
 	}
 	return nil

@@ -30,7 +30,7 @@ const (
 
 // withFolderHandlers returns the settings with the handlers in the folder of the home.
 func withFolderHandlers(at home.Home, chosen settings.Settings) settings.Settings {
-	chosen, _ = chosen.WithFolder(settings.ListFolder(at)) // updateFolder logs the warnings
+	chosen, _ = chosen.WithFolderHandlers(settings.ListFolder(at)) // updateFolder logs the warnings
 	return chosen
 }
 
@@ -53,7 +53,7 @@ func (r *Runner) updateFolder(l *link.Link) error {
 		return nil
 	}
 	if isFirst { // the handlers have just started from these files, so events and calls need not wait
-		return r.useFolder(l, files)
+		return r.applyFolderHandlers(l, files)
 	}
 	r.folder.updateMu.Lock()
 	defer r.folder.updateMu.Unlock()
@@ -65,21 +65,21 @@ func (r *Runner) updateFolder(l *link.Link) error {
 		time.Sleep(folderStableTime)
 		before := files
 		if files = settings.ListFolder(r.home); slices.Equal(files, before) {
-			return r.useFolder(l, files)
+			return r.applyFolderHandlers(l, files)
 		}
 	}
 	r.folder.files = nil // the next change or health report starts another update
 	return nil
 }
 
-// useFolder replaces the handlers of the folder with the programs in files.
-func (r *Runner) useFolder(l *link.Link, files []settings.FolderEntry) error {
+// applyFolderHandlers replaces the handlers of the folder with the programs in files.
+func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry) error {
 	r.folder.files = files
-	chosen, warnings := r.currentSettings.Load().WithFolder(files)
+	chosen, warnings := r.currentSettings.Load().WithFolderHandlers(files)
 	for _, warning := range warnings {
 		r.logger.Warn("file in the folder of handlers ignored", "reason", warning)
 	}
-	if err := r.host.CheckDescriptors(chosen.RunsAtOnce()); err != nil {
+	if err := r.host.CheckDescriptors(chosen.MaxConcurrentRuns()); err != nil {
 		return err
 	}
 	changes, err := r.handlers.Update(chosen.Handlers, chosen.HandlerDefaults)

@@ -15,11 +15,11 @@ import (
 // the watchdog, because the report proves that both processes are alive.
 func (r *Runner) handleHealth(m *link.Health) error {
 	r.health.Store(m)
-	r.manager.Status(r.statusLine())
+	r.manager.SetStatus(r.statusLine())
 	r.manager.NotifyAlive()
-	r.verifier.tidy()
-	r.journal.tidy()
-	r.progress.endInterrupted(time.Now())
+	r.verifier.pruneIfDue()
+	r.journal.removeExpired()
+	r.progress.expireInterrupted(time.Now())
 	r.retryRefusedValues()
 	r.folder.noteChange()
 	return nil
@@ -73,20 +73,20 @@ func (r *Runner) handleWait(m *link.WaitNotice) error {
 	r.logWaiting(m)
 	text := fmt.Sprintf("not in '%s' yet: waiting for the address %s (%s)", r.publicIdentity.Trust.ClusterName(), m.Address, m.Setting)
 	switch {
-	case m.Setting == link.Certificate:
+	case m.Setting == link.WaitForCertificate:
 		r.manager.NotifyWaiting(fmt.Sprintf("not in '%s' yet: the certificate of this node has expired, waiting for a keeper to renew it", r.publicIdentity.Trust.ClusterName()))
 	case m.IsOver:
-		r.manager.Status(r.statusLine())
+		r.manager.SetStatus(r.statusLine())
 	case m.IsInUse:
-		r.manager.Status(text)
+		r.manager.SetStatus(text)
 	default:
 		r.manager.NotifyWaiting(text)
 	}
 	return nil
 }
 
-// lastStatus returns the status line that remains after the agent has ended with err.
-func lastStatus(err error) string {
+// finalStatusLine returns the status line that remains after the agent has ended with err.
+func finalStatusLine(err error) string {
 	if err != nil {
 		return err.Error()
 	}

@@ -127,7 +127,7 @@ func (i *issuerService) exchangeEnrollments(_ context.Context, m *link.Enrollmen
 	if err != nil {
 		i.logger.Warn("cannot read the list of clients that were issued by commands on this host", "error", err)
 	}
-	return i.issuer.Load().Exchange(m.All, byCommands)
+	return i.issuer.Load().ExchangeEnrollments(m.All, byCommands)
 }
 
 // logExpiredRenewal logs the renewal request of a node whose certificate had expired. refused is the reason

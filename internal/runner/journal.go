@@ -75,8 +75,8 @@ func (j *runJournal) Has(key [16]byte) bool {
 	return j.journal != nil && j.journal.Has(key)
 }
 
-// tidy removes expired entries. The runner calls it periodically, so that an idle journal shrinks, too.
-func (j *runJournal) tidy() {
+// removeExpired removes expired entries. The runner calls it periodically, so that an idle journal shrinks, too.
+func (j *runJournal) removeExpired() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.journal != nil {

@@ -28,9 +28,9 @@ type memberList struct {
 // departed members.
 const maxListedMembers = 8192
 
-// statusAfter maps an event kind to the member's new status. A reap removes the member, and other kinds do
+// statusByEventKind maps an event kind to the member's new status. A reap removes the member, and other kinds do
 // not change the status.
-var statusAfter = map[handler.Kind]string{
+var statusByEventKind = map[handler.Kind]string{
 	handler.KindMemberJoin: "alive", handler.KindMemberUpdate: "alive", handler.KindMemberLeave: "left",
 	handler.KindMemberFailed: "failed", handler.KindMemberEvict: "evicted",
 }
@@ -40,8 +40,8 @@ func (l *memberList) noteMemberEvent(kind handler.Kind, m link.Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.text = nil
-	status, known := statusAfter[kind]
-	if kind == link.EventKnown {
+	status, known := statusByEventKind[kind]
+	if kind == link.EventRememberedMembers {
 		status, known = m.Status, true
 	}
 	switch _, listed := l.members[m.Name]; {

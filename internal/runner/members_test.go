@@ -43,7 +43,7 @@ func TestSnapshotFollowsMemberEvents(t *testing.T) {
 		{handler.KindMemberQuarantine, "db1", nil, "db1:alive:db web2:failed:web "},
 		{handler.KindMemberReap, "web2", nil, "db1:alive:db "},
 		{handler.KindMemberLeave, "db1", nil, "db1:left: "},
-		{link.EventKnown, "db1", nil, "db1:suspect: "},
+		{link.EventRememberedMembers, "db1", nil, "db1:suspect: "},
 		{handler.KindMemberEvict, "db1", nil, "db1:evicted: "},
 	} {
 		l.noteMemberEvent(step.kind, link.Member{Name: step.name, Addr: []byte{192, 0, 2, 7}, Port: 7946, Tags: step.tags, Status: "suspect"})

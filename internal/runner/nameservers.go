@@ -43,7 +43,7 @@ func sendNameServers(ctx context.Context, l *link.Link, path string, pause time.
 	for range pace.TickFromNow(ctx, pause) {
 		// The file may be empty during a write. Keep the old servers in that case.
 		if servers, err := readServers(path); err == nil && len(servers) > 0 && !slices.Equal(servers, told) {
-			if err := l.Send(&link.Servers{Addresses: servers}); err != nil {
+			if err := l.Send(&link.NameServers{Addresses: servers}); err != nil {
 				if !errors.Is(err, link.ErrClosed) {
 					logger.Error("cannot send the name servers to the network process", "error", err)
 				}

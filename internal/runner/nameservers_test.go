@@ -37,7 +37,7 @@ func TestNameServersOfAReplacedFileAreSent(t *testing.T) {
 		_ = runner.Close()
 		_ = network.Close()
 	}()
-	messages := receiveMessages[link.Servers](network)
+	messages := receiveMessages[link.NameServers](network)
 	told := func(want ...string) {
 		t.Helper()
 		if m := <-messages; !slices.Equal(m.Addresses, want) {

@@ -49,8 +49,8 @@ const (
 	// maxOutcomeLines is the number of lines at which the file is compacted.
 	maxOutcomeLines = 8 * maxStoredOutcomes
 
-	// outcomeRetry is the pause before a failed write is retried.
-	outcomeRetry = 5 * time.Second
+	// outcomeRetryInterval is the pause before a failed write is retried.
+	outcomeRetryInterval = 5 * time.Second
 )
 
 func (s storedOutcome) appendLine(to []byte) []byte {
@@ -99,8 +99,8 @@ func (f *outcomeFile) read() ([]storedOutcome, error) {
 	return all, nil
 }
 
-// add appends a change to the file. If the write fails, add keeps the change for a retry.
-func (f *outcomeFile) add(change storedOutcome) {
+// appendOutcome appends a change to the file. If the write fails, add keeps the change for a retry.
+func (f *outcomeFile) appendOutcome(change storedOutcome) {
 	if f.path == "" {
 		return
 	}
@@ -112,7 +112,7 @@ func (f *outcomeFile) add(change storedOutcome) {
 	}
 	if err := f.writeLocked(change); err != nil {
 		f.logger.Warn("cannot store the results of handlers: the agent retries", "file", f.path, "error", err)
-		f.unwrittenOutcomes, f.retry = []storedOutcome{change}, time.AfterFunc(outcomeRetry, f.retryUnwritten)
+		f.unwrittenOutcomes, f.retry = []storedOutcome{change}, time.AfterFunc(outcomeRetryInterval, f.retryUnwritten)
 	}
 }
 
@@ -132,7 +132,7 @@ func (f *outcomeFile) retryUnwritten() {
 	switch {
 	case f.retry == nil: // closed meanwhile
 	case f.rewriteLocked(f.unwrittenOutcomes...) != nil:
-		f.retry.Reset(outcomeRetry)
+		f.retry.Reset(outcomeRetryInterval)
 	default:
 		f.unwrittenOutcomes, f.retry = nil, nil
 	}

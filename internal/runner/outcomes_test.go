@@ -77,11 +77,11 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 	p.noteDispatched(eventNumber(waits), 2) // the event is delivered again
 	p.noteRunEnded(handler.Result{Event: eventNumber(waits), Err: handler.ErrRepeated})
 	p.noteRunEnded(done(eventNumber(waits)))
-	p.endInterrupted(time.Now())
+	p.expireInterrupted(time.Now())
 	if got := p.outcomes.Lookup(outcomeNumber(expires)); got.WaitingCount != 1 {
 		t.Errorf("before the event expires: got %+v, want one handler that waits", got)
 	}
-	p.endInterrupted(time.Now().Add(time.Hour))
+	p.expireInterrupted(time.Now().Add(time.Hour))
 
 	_, sent = restartProgress(t, path)
 	for n, want := range map[int]outcome.Outcome{
@@ -114,7 +114,7 @@ func TestStoredOutcomesAreThoseOfTheLatestEvents(t *testing.T) {
 
 func TestOutcomesThatTheDiskRefusedAreStoredLater(t *testing.T) {
 	for name, later := range map[string]func(*progress){
-		"after a pause": func(*progress) { time.Sleep(2 * outcomeRetry) },
+		"after a pause": func(*progress) { time.Sleep(2 * outcomeRetryInterval) },
 		"at a stop":     (*progress).closeFile,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestOutcomesThatTheDiskRefusedAreStoredLater(t *testing.T) {
 				p := storedProgress(path)
 				p.noteDispatched(eventNumber(1), 1)
 				p.noteRunEnded(handler.Result{Event: eventNumber(1), Started: true, ExitCode: 1})
-				time.Sleep(3 * outcomeRetry / 2)
+				time.Sleep(3 * outcomeRetryInterval / 2)
 				check(t, os.Mkdir(folder, 0o700))
 				later(p)
 			})

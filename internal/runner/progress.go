@@ -148,9 +148,9 @@ func (p *progress) closeFile() {
 	p.file.close()
 }
 
-// endInterrupted marks interrupted handlers as missed if their event has expired, because the event will not
+// expireInterrupted marks interrupted handlers as missed if their event has expired, because the event will not
 // be delivered again.
-func (p *progress) endInterrupted(now time.Time) {
+func (p *progress) expireInterrupted(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, one := range p.interruptions {
@@ -246,7 +246,7 @@ func (p *progress) changeOutcome(e handler.Event, f func(outcome.ID, *outcome.Ou
 
 func (p *progress) changeLocked(id outcome.ID, expires time.Time, f func(*outcome.Outcome)) {
 	now := p.outcomes.Change(id, f)
-	p.file.add(storedOutcome{id, now, expires})
+	p.file.appendOutcome(storedOutcome{id, now, expires})
 	if p.outcomeIndex == nil {
 		p.outcomeIndex = make(map[outcome.ID]int)
 	}

@@ -46,7 +46,7 @@ type provider struct {
 func (r *Runner) newProviders(places []string, chosen settings.Settings, patient bool) (list []*provider, _ error) {
 	var problems []error
 	for _, place := range places {
-		path, arguments, _ := discover.Provider(place)
+		path, arguments, _ := discover.ParseProviderTarget(place)
 		prepare := func(chosen settings.Settings) (*handler.Provider, error) {
 			program, err := handler.NewProvider(handler.Config{
 				Settings: handler.Settings{
@@ -98,11 +98,11 @@ func (r *Runner) runProvider(ctx context.Context, m *link.Discover) (link.Discov
 		return link.DiscoverResult{}, errProviderBusy
 	}
 	defer p.mu.Unlock()
-	return p.findLocked(ctx, r.members.localTags()), nil
+	return p.discoverAddressesLocked(ctx, r.members.localTags()), nil
 }
 
-// findLocked runs the provider, unless it ran within providerPause, and returns the answer.
-func (p *provider) findLocked(ctx context.Context, tags map[string]string) link.DiscoverResult {
+// discoverAddressesLocked runs the provider, unless it ran within providerPause, and returns the answer.
+func (p *provider) discoverAddressesLocked(ctx context.Context, tags map[string]string) link.DiscoverResult {
 	if !p.lastRunAt.IsZero() && p.now().Sub(p.lastRunAt) < providerPause {
 		return p.latestResult
 	}
@@ -115,7 +115,7 @@ func (p *provider) findLocked(ctx context.Context, tags map[string]string) link.
 	p.latestResult.Addresses, p.latestResult.Problem = found, ""
 	if err != nil {
 		p.latestResult.Failures++
-		p.latestResult.Problem = link.Text(err.Error(), link.MaxText)
+		p.latestResult.Problem = link.TruncateText(err.Error(), link.MaxText)
 	}
 	switch {
 	case p.latestResult.Problem == p.problem || ctx.Err() != nil:
@@ -145,8 +145,8 @@ func printedAddresses(result handler.Result) ([]string, error) {
 // lastBytes returns the end of text, up to the given limit in bytes.
 func lastBytes(text []byte, most int) []byte { return text[max(0, len(text)-most):] }
 
-// handlerError adds a hint to a "file does not exist" error from package handler.
-func handlerError(err error) error {
+// addMissingProgramHint adds a hint to a "file does not exist" error from package handler.
+func addMissingProgramHint(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return &home.Problem{
 			Err:  err,

@@ -36,12 +36,12 @@ func TestProviderRunsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, _, runs := newFakeProvider(func() handler.Result { return resultWithOutput("web-1\n") })
 		for range 100 { // 100 requests within providerPause
-			if found := p.findLocked(t.Context(), nil); !slices.Equal(found.Addresses, []string{"web-1"}) || found.Runs != 1 {
+			if found := p.discoverAddressesLocked(t.Context(), nil); !slices.Equal(found.Addresses, []string{"web-1"}) || found.Runs != 1 {
 				t.Fatalf("got %+v", found)
 			}
 			time.Sleep(providerPause / 100)
 		}
-		if p.findLocked(t.Context(), nil); *runs != 2 {
+		if p.discoverAddressesLocked(t.Context(), nil); *runs != 2 {
 			t.Errorf("it was run %d times, want twice", *runs)
 		}
 	})
@@ -54,7 +54,7 @@ func TestProviderFailureIsLoggedOncePerChange(t *testing.T) {
 		var found link.DiscoverResult
 		ask := func() {
 			for range 5 {
-				found = p.findLocked(t.Context(), nil)
+				found = p.discoverAddressesLocked(t.Context(), nil)
 				time.Sleep(providerPause)
 			}
 		}
@@ -153,7 +153,7 @@ func TestRunnerEndsTheProvidersThatRun(t *testing.T) {
 
 func TestProvidersComeOnlyFromTheSettings(t *testing.T) {
 	own := loopbackSettings("join=exec:/b", "join=web-1", "retry-join=exec:/a x", "retry-join=exec:/b", "retry-join=exec:/a", "handler-user=root")
-	if want := []string{"exec:/b", "exec:/a x", "exec:/a"}; !slices.Equal(own.Providers(), want) || own.RunsAtOnce() != 3 {
+	if want := []string{"exec:/b", "exec:/a x", "exec:/a"}; !slices.Equal(own.Providers(), want) || own.MaxConcurrentRuns() != 3 {
 		t.Errorf("got %q, want %q", own.Providers(), want)
 	}
 	values := settings.Values{}.Add("join", "exec:sh")
@@ -164,8 +164,8 @@ func TestProvidersComeOnlyFromTheSettings(t *testing.T) {
 		t.Errorf("got %v, want errors for the number of providers and for the relative path", err)
 	}
 	// Join addresses from a client or an invitation never run a program.
-	if _, err := (settings.FirstConfig{RetryJoin: []string{"exec:/bin/sh"}}).Marshal(); !errors.Is(err, discover.ErrNoPrograms) {
-		t.Errorf("an invitation: got %v, want %v", err, discover.ErrNoPrograms)
+	if _, err := (settings.InitialConfig{RetryJoin: []string{"exec:/bin/sh"}}).Marshal(); !errors.Is(err, discover.ErrProviderNotAllowed) {
+		t.Errorf("an invitation: got %v, want %v", err, discover.ErrProviderNotAllowed)
 	}
 	who := Account{uid: 0, isOtherUser: true}
 	if err := who.checkDistinctFromHandlers(own); err == nil {

@@ -57,7 +57,7 @@ func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 func (r *Runner) reloadForClient(ctx context.Context, _ *link.ReloadRequest) (*secgossipv1.ReloadResponse, error) {
 	out, err := r.reloadAndRecord(ctx, r.link.Load())
 	return &secgossipv1.ReloadResponse{
-		Added: link.Names(out.Handlers.Added), Removed: link.Names(out.Handlers.Removed), Changed: link.Names(out.Handlers.Changed),
+		Added: link.TruncateNames(out.Handlers.Added), Removed: link.TruncateNames(out.Handlers.Removed), Changed: link.TruncateNames(out.Handlers.Changed),
 		Settings: out.Settings, Restart: out.Restart,
 	}, err
 }
@@ -68,14 +68,14 @@ func (r *Runner) reloadAndRecord(ctx context.Context, l *link.Link) (ReloadResul
 	defer r.reloadMu.Unlock()
 	r.manager.NotifyReloading()
 	done := recordReload()
-	out, err := r.reloadBoth(ctx, l)
+	out, err := r.reloadBothProcesses(ctx, l)
 	out.logChanges(r.logger)
 	if err := done(out, err); err != nil {
 		r.logger.Warn("cannot record the outcome of the reload for the service manager", "error", err)
 	}
 	r.manager.NotifyReloaded()
 	if r.health.Load() != nil { // during startup, keep the status that shows the wait
-		r.manager.Status(r.statusLine())
+		r.manager.SetStatus(r.statusLine())
 	}
 	return out, err
 }
@@ -93,10 +93,10 @@ func (r *Runner) awaitStartup(ctx context.Context) error {
 	return errors.New("the agent is still starting: it reads them again as soon as it runs")
 }
 
-// reloadBoth reads the settings, the node's identity and the trusted roots again, for both processes. It also opens the
+// reloadBothProcesses reads the settings, the node's identity and the trusted roots again, for both processes. It also opens the
 // issuing key of a new keeper. If a process refuses any part during the checks, nothing changes and the error wraps
 // ErrUnchanged. Any other error means that the reload is incomplete.
-func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, error) {
+func (r *Runner) reloadBothProcesses(ctx context.Context, l *link.Link) (ReloadResult, error) {
 	unchanged := func(what string, err error) (ReloadResult, error) {
 		if what == "settings" {
 			r.refusedSettings.Store(&err)
@@ -112,7 +112,7 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 		}
 	}
 	settings = withFolderHandlers(r.home, settings)
-	if err := errors.Join(r.host.CheckDescriptors(settings.RunsAtOnce()), r.account.checkDistinctFromHandlers(settings)); err != nil {
+	if err := errors.Join(r.host.CheckDescriptors(settings.MaxConcurrentRuns()), r.account.checkDistinctFromHandlers(settings)); err != nil {
 		return unchanged("settings", err)
 	}
 	files, err := r.home.ReadFiles(r.stateDir)
@@ -137,7 +137,7 @@ func (r *Runner) reloadBoth(ctx context.Context, l *link.Link) (ReloadResult, er
 	// This is the last step that can refuse the reload. Nothing has changed before it.
 	changes, err := r.handlers.Reload(settings.Handlers, settings.HandlerDefaults)
 	if err != nil {
-		return unchanged("settings", settings.AddFileAndLine(handlerError(err)))
+		return unchanged("settings", settings.AddFileAndLine(addMissingProgramHint(err)))
 	}
 	out := ReloadResult{Handlers: changes, Restart: settings.KeysNeedingRestart(r.settings)}
 	r.level.Set(settings.LogLevel)

@@ -21,9 +21,9 @@ import (
 // outcome of each reload to a file in the service's runtime directory. The sender of the signal reads that
 // file. Only the agent's user has access to the directory.
 
-// runtimeDirectory is the environment variable with the path of the runtime directory. systemd sets it for
+// runtimeDirectoryVariable is the environment variable with the path of the runtime directory. systemd sets it for
 // the agent and for ExecReload= if the unit has RuntimeDirectory=.
-const runtimeDirectory = "RUNTIME_DIRECTORY"
+const runtimeDirectoryVariable = "RUNTIME_DIRECTORY"
 
 // reloadFile is the file with the outcome of the latest reload.
 const reloadFile = "reload.json"
@@ -39,7 +39,7 @@ type reloadRecord struct {
 
 // recordReload records that a reload begins. The function that it returns records the outcome.
 func recordReload() (done func(ReloadResult, error) error) {
-	dir := os.Getenv(runtimeDirectory)
+	dir := os.Getenv(runtimeDirectoryVariable)
 	if dir == "" {
 		return func(ReloadResult, error) error { return nil }
 	}
@@ -49,7 +49,7 @@ func recordReload() (done func(ReloadResult, error) error) {
 		record.IsDone, record.Result = true, out
 		if err != nil {
 			record.Problem = err.Error()
-			record.Hint, _ = shell.ReadStep(shell.StepOf(err))
+			record.Hint, _ = shell.ParseLabeledHint(shell.LabeledHintOf(err))
 		}
 		return errors.Join(begun, record.write(dir))
 	}
@@ -81,7 +81,7 @@ const reloadPollInterval = 20 * time.Millisecond
 // ReloadBySignal sends SIGHUP to the agent's main process pid and waits for the outcome of the reload. It is
 // meant for ExecReload= in the agent's systemd unit.
 func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
-	dir := os.Getenv(runtimeDirectory)
+	dir := os.Getenv(runtimeDirectoryVariable)
 	if dir == "" {
 		return ReloadResult{}, &home.Problem{
 			Err:  fmt.Errorf("%w: no runtime directory in which the agent could report the reload", link.ErrSetup),

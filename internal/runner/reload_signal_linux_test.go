@@ -14,7 +14,7 @@ import (
 // A reload that was already in progress may have read the old settings, so ReloadBySignal must ignore its
 // outcome.
 func TestReloadBySignalWaitsForItsOwnOutcome(t *testing.T) {
-	t.Setenv(runtimeDirectory, t.TempDir())
+	t.Setenv(runtimeDirectoryVariable, t.TempDir())
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGHUP)
 	defer signal.Stop(signals)
@@ -36,7 +36,7 @@ func TestReloadBySignalWaitsForItsOwnOutcome(t *testing.T) {
 }
 
 func TestReloadBySignalNeedsARuntimeDirectory(t *testing.T) {
-	t.Setenv(runtimeDirectory, "")
+	t.Setenv(runtimeDirectoryVariable, "")
 	if _, err := ReloadBySignal(t.Context(), os.Getpid()); !errors.Is(err, link.ErrSetup) {
 		t.Errorf("got %v", err)
 	}

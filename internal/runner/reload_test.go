@@ -37,7 +37,7 @@ func TestReloadThatEitherProcessRefusesChangesNothing(t *testing.T) {
 	for program, refusal := range map[string]error{"/bin/true": errors.New("it is of another node"), "/no/such/program": nil} {
 		h := newReloadableNetwork(t, program)
 		h.reconfigure = func(_ context.Context, m *link.Reconfigure) (link.SettingKeys, error) {
-			if got, err := settings.FromRunner(m.Settings); err != nil || len(got.Handlers) > 0 || len(m.Certificate) == 0 || !m.IsDryRun {
+			if got, err := settings.DecodeFromRunner(m.Settings); err != nil || len(got.Handlers) > 0 || len(m.Certificate) == 0 || !m.IsDryRun {
 				t.Errorf("got %+v and %v, want a dry run with a certificate and without handlers", m, err)
 			}
 			return nil, refusal

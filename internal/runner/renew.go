@@ -50,15 +50,15 @@ func (c *homeClient) renewClient(_ context.Context, m *link.RenewClient) ([]byte
 		return nil, nil
 	}
 	c.nextCheck = time.Time{} // check at every request until the client is renewed
-	files, err := home.OpenClientFiles(own)
+	files, err := home.LockClientFiles(own)
 	if err != nil {
 		return nil, nil // the files are read-only, or a command is renewing them
 	}
 	defer files.Close()
 	if len(m.Answer) == 0 {
-		return home.ClientRenewal(own, now)
+		return home.SignClientRenewal(own, now)
 	}
-	renewed, err := home.RenewedClient(own, m.Answer, now)
+	renewed, err := home.VerifyClientRenewal(own, m.Answer, now)
 	if err == nil {
 		err = files.Write(renewed)
 	}

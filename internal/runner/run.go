@@ -67,9 +67,9 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	defer lines.Close()
 	log = lines
 	manager := systemd.Connect()
-	defer func() { manager.Status(lastStatus(err)) }()
+	defer func() { manager.SetStatus(finalStatusLine(err)) }()
 	settings = withFolderHandlers(at, settings)
-	if err := host.CheckDescriptors(settings.RunsAtOnce()); err != nil {
+	if err := host.CheckDescriptors(settings.MaxConcurrentRuns()); err != nil {
 		return fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
 	who, err := chooseAccount(at, settings)
@@ -118,7 +118,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	}
 	l := network.link
 	err = l.Send(&link.StartConfig{
-		Home: string(at), Settings: text, Handlers: link.Text(settings.HandlersText()+r.degradedText(), link.MaxText/2),
+		Home: string(at), Settings: text, Handlers: link.TruncateText(settings.HandlersText()+r.degradedText(), link.MaxText/2),
 		SwitchUser: who.isOtherUser, UID: who.uid, GID: who.gid, StateDir: string(r.stateDir), OwnMounts: network.OwnMounts, SendsNameServers: r.mustSendNameServers(),
 		Release: host.Release,
 	})
@@ -142,7 +142,7 @@ func encodeNetworkSettings(s settings.Settings) ([]byte, error) {
 	if group, err := accounts.Group(s.LocalGroup); err == nil {
 		s.LocalGroup = group.Gid
 	}
-	return s.ForNetwork()
+	return s.EncodeForNetworkProcess()
 }
 
 // ignoreCanceledStart returns nil if the agent was stopped during startup, which is not a failure. Otherwise
@@ -177,10 +177,10 @@ func (r *Runner) superviseNetwork(l *link.Link, gate *logs.Gate, signals <-chan 
 			r.manager.NotifyStopping("handlers are finishing")
 			// The queued events were accepted, so they must run regardless of how the network process ended.
 			if stops < 2 {
-				r.drain(gate, signals)
+				r.drainHandlers(gate, signals)
 			}
 			if final, ok := err.(*link.Error); ok {
-				final.Hint = ports.Hint(final.Hint, r.addressHolder)
+				final.Hint = ports.AppendProgramToHint(final.Hint, r.addressHolder)
 			} else if errors.Is(err, io.EOF) {
 				err = errors.New("the network process ended by itself")
 			}
@@ -238,8 +238,8 @@ const (
 	finishTime = 60 * time.Second
 )
 
-// drain waits up to drainTime plus finishTime for the handlers to finish. A second stop signal ends the wait.
-func (r *Runner) drain(log io.Writer, signals <-chan os.Signal) {
+// drainHandlers waits up to drainTime plus finishTime for the handlers to finish. A second stop signal ends the wait.
+func (r *Runner) drainHandlers(log io.Writer, signals <-chan os.Signal) {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTime+finishTime)
 	defer cancel()
 	done := make(chan struct{})

@@ -129,7 +129,7 @@ func TestAReloadCutsNoHandlerShort(t *testing.T) {
 	r, gate, _ := newRunnerWithEvent(t, "sleep 0.2")
 	signals := make(chan os.Signal, 1)
 	signals <- syscall.SIGHUP
-	r.drain(gate, signals)
+	r.drainHandlers(gate, signals)
 	if got := r.handlers.Stats()[0]; got.Runs != 1 || got.Failures != 0 {
 		t.Errorf("%d runs are over, %d of them failed; want one that did its work", got.Runs, got.Failures)
 	}

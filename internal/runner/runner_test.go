@@ -176,7 +176,7 @@ func TestRunnerAcceptsOldEventsOnlyWithReplay(t *testing.T) {
 	for _, asked := range []bool{false, true} {
 		r, err := newRunner(newHome(t), io.Discard, fmt.Sprint("replay=", asked))
 		check(t, err)
-		j := newEventVerifier(c.trust, "web-1", r.refusedBefore, begunToday)
+		j := newEventVerifier(c.trust, "web-1", r.oldestAcceptedEventTime, begunToday)
 		check(t, r.journal.open(today))
 		_, err = j.verifyEvent(c.event(t, c.root, "alice", "event:*", nil, today.Add(-4*time.Minute)), nil, nil)
 		if (err == nil) != asked {
@@ -203,7 +203,7 @@ func TestLongestRunsFitTheLink(t *testing.T) {
 	runner, network := newLinks(t)
 	go network.Serve()
 	go runner.Serve(link.OnCall(nil, func(context.Context, *link.RunsRequest) ([]*secgossipv1.Run, error) {
-		run := runMessage(handler.Result{Event: handler.Event{EventID: strings.Repeat("f", 32)}, Begin: today, Stdout: out, Stderr: out})
+		run := encodeRun(handler.Result{Event: handler.Event{EventID: strings.Repeat("f", 32)}, Begin: today, Stdout: out, Stderr: out})
 		return slices.Repeat([]*secgossipv1.Run{run}, link.MaxRuns), nil
 	}))
 	runs, err := link.Call(t.Context(), network, time.Minute, new(link.RunsRequest))

@@ -20,14 +20,14 @@ func (r *Runner) settingsProblem() string {
 	if refusal := r.refusedSettings.Load(); text == "" && refusal != nil {
 		text = "the last reload has refused the settings: " + summarizeMistakes(*refusal)
 	}
-	return link.Text(text, link.MaxText)
+	return link.TruncateText(text, link.MaxText)
 }
 
 // summarizeMistakes returns the first line of err and the number of further lines. It omits the values of
 // settings, because they may be secret and other hosts receive the text.
 func summarizeMistakes(err error) string {
 	first, _, _ := strings.Cut(err.Error(), "\n")
-	first = settings.WithoutValue(first)
+	first = settings.StripValueFromError(first)
 	if more := strings.Count(err.Error(), "\n"); more > 0 {
 		first += fmt.Sprintf(" (and %d more)", more)
 	}

@@ -27,24 +27,24 @@ func (r *Runner) reportStatus(context.Context, *link.StatusRequest) (link.Report
 		Values:          r.listValueProgress(),
 	}
 	for _, s := range stats[:min(len(stats), link.MaxHandlers)] {
-		report.Handlers = append(report.Handlers, handlerMessage(s))
+		report.Handlers = append(report.Handlers, encodeHandlerStatus(s))
 	}
 	return report, nil
 }
 
 // Limits for the status of a handler and for a run.
 const (
-	maxFailing = 16      // failures of a handler
-	maxNotes   = 16      // notes of a run
-	maxDetail  = 1 << 10 // bytes in the detail text of a sandbox layer
+	maxReportedFailures = 16      // failures of a handler
+	maxNotes            = 16      // notes of a run
+	maxDetail           = 1 << 10 // bytes in the detail text of a sandbox layer
 )
 
-func handlerMessage(s handler.Stats) link.Handler {
+func encodeHandlerStatus(s handler.Stats) link.Handler {
 	shown := &secgossipv1.Handler{
-		Number: uint32(s.Handler), Name: link.Text(s.Title(), link.MaxText),
-		Program: link.Text(s.Spec.Program, link.MaxText), User: link.Text(runsAs(s.Spec.Settings.User), link.MaxName),
+		Number: uint32(s.Handler), Name: link.TruncateText(s.Title(), link.MaxText),
+		Program: link.TruncateText(s.Spec.Program, link.MaxText), User: link.TruncateText(effectiveHandlerUser(s.Spec.Settings.User), link.MaxName),
 		Running: uint32(s.Running), Waiting: uint32(s.Waiting), Runs: s.Runs, Failures: s.Failures, Dropped: s.Dropped, BySpare: s.BySpare,
-		Degraded: link.Text(s.Degraded, link.MaxText), Layers: layerMessages(s.Layers), LastRun: timestamp(s.Last),
+		Degraded: link.TruncateText(s.Degraded, link.MaxText), Layers: encodeLayers(s.Layers), LastRun: timestamp(s.Last),
 	}
 	for _, number := range s.WaitsFor {
 		if number < link.MaxHandlers {
@@ -54,10 +54,10 @@ func handlerMessage(s handler.Stats) link.Handler {
 	for _, filter := range s.Spec.Filters {
 		shown.Filters = append(shown.Filters, filter.String())
 	}
-	shown.Filters = link.Names(shown.Filters[:min(len(shown.Filters), link.MaxName)])
-	m := link.Handler{Record: shown, Spec: link.Text(s.Spec.String(), link.MaxText)}
-	for _, one := range s.Failing[:min(len(s.Failing), maxFailing)] {
-		m.Failures = append(m.Failures, link.Failure{Event: link.Text(one.Event, link.MaxName), Time: one.At.UnixMicro(), Reason: link.Text(one.Why, link.MaxName)})
+	shown.Filters = link.TruncateNames(shown.Filters[:min(len(shown.Filters), link.MaxName)])
+	m := link.Handler{Record: shown, Spec: link.TruncateText(s.Spec.String(), link.MaxText)}
+	for _, one := range s.Failing[:min(len(s.Failing), maxReportedFailures)] {
+		m.Failures = append(m.Failures, link.Failure{Event: link.TruncateText(one.Event, link.MaxName), Time: one.At.UnixMicro(), Reason: link.TruncateText(one.Why, link.MaxName)})
 	}
 	if !s.LastDropped.IsZero() {
 		m.LastDropped = s.LastDropped.UnixMicro()
@@ -73,17 +73,17 @@ func timestamp(t time.Time) *timestamppb.Timestamp {
 	return timestamppb.New(t.Truncate(time.Microsecond))
 }
 
-func layerMessages(layers []handler.Layer) (out []*secgossipv1.Layer) {
+func encodeLayers(layers []handler.Layer) (out []*secgossipv1.Layer) {
 	for _, layer := range layers {
 		out = append(out, &secgossipv1.Layer{
-			Name: link.Text(layer.Name, link.MaxName), Enforced: layer.Enforced, Detail: link.Text(layer.Detail, maxDetail),
+			Name: link.TruncateText(layer.Name, link.MaxName), Enforced: layer.Enforced, Detail: link.TruncateText(layer.Detail, maxDetail),
 		})
 	}
 	return out
 }
 
-// runsAs returns the user under which a handler runs, or "" for the agent's own user.
-func runsAs(user string) string {
+// effectiveHandlerUser returns the user under which a handler runs, or "" for the agent's own user.
+func effectiveHandlerUser(user string) string {
 	if user == "" && os.Geteuid() == 0 {
 		return settings.DefaultHandlerUser
 	}
@@ -101,7 +101,7 @@ func (r *Runner) listRuns(_ context.Context, ask *link.RunsRequest) (list []*sec
 		if ask.EventID != "" && !strings.EqualFold(ask.EventID, res.Event.EventID) || ask.Handler >= 0 && ask.Handler != res.Handler {
 			continue
 		}
-		list = append(list, runMessage(res))
+		list = append(list, encodeRun(res))
 	}
 	return list, nil
 }
@@ -126,10 +126,10 @@ func failingResults(results []handler.Result) (failing []handler.Result) {
 	return failing
 }
 
-func runMessage(res handler.Result) *secgossipv1.Run {
+func encodeRun(res handler.Result) *secgossipv1.Run {
 	shown := &secgossipv1.Run{
-		Handler: uint32(res.Handler), Program: link.Text(res.Program, link.MaxText),
-		Kind: string(res.Event.Kind), Name: link.Text(res.Event.Name, link.MaxName),
+		Handler: uint32(res.Handler), Program: link.TruncateText(res.Program, link.MaxText),
+		Kind: string(res.Event.Kind), Name: link.TruncateText(res.Event.Name, link.MaxName),
 		EventId: res.Event.EventID, Principal: res.Event.Principal,
 		Started: res.Started, ExitCode: int32(res.ExitCode),
 		Begin: timestamp(res.Begin), DurationUs: uint64(max(0, res.Duration.Microseconds())),
@@ -137,10 +137,10 @@ func runMessage(res handler.Result) *secgossipv1.Run {
 		Stderr: res.Stderr.Bytes(), StderrOmitted: uint64(res.Stderr.Omitted),
 	}
 	for _, note := range res.Notes[:min(len(res.Notes), maxNotes)] {
-		shown.Notes = append(shown.Notes, link.Text(note, link.MaxText))
+		shown.Notes = append(shown.Notes, link.TruncateText(note, link.MaxText))
 	}
 	if res.Err != nil {
-		shown.Error = link.Text(res.Err.Error(), link.MaxText)
+		shown.Error = link.TruncateText(res.Err.Error(), link.MaxText)
 	}
 	return shown
 }

@@ -69,18 +69,18 @@ func (r *Runner) retryRefusedValues() {
 func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
 	for _, v := range r.values.verifiedValues {
 		p := r.handlers.ValueProgress(v.event)
-		shown := &secgossipv1.ValueProgress{Name: link.Text(v.event.Name, link.MaxName), Id: v.event.EventID, CompletedText: p.Text}
+		shown := &secgossipv1.ValueProgress{Name: link.TruncateText(v.event.Name, link.MaxName), Id: v.event.EventID, CompletedText: p.Text}
 		switch {
 		case p.Handlers == 0:
 			shown.State = completion.StateNoHandler
 		case p.Completed == p.Handlers:
 			shown.State = completion.StateDone
 		case v.refusal != "":
-			shown.State, shown.Reason = completion.StateNotRun, link.Text(v.refusal, link.MaxName)
+			shown.State, shown.Reason = completion.StateNotRun, link.TruncateText(v.refusal, link.MaxName)
 		case !r.values.message.IsCurrent:
 			shown.State = completion.StateStarting
 		case p.Failure != "":
-			shown.State, shown.Reason, shown.NextRun = completion.StateFailed, link.Text(p.Failure, link.MaxName), timestamp(p.NextRun)
+			shown.State, shown.Reason, shown.NextRun = completion.StateFailed, link.TruncateText(p.Failure, link.MaxName), timestamp(p.NextRun)
 		default:
 			shown.State = completion.StateRunning
 		}

@@ -35,9 +35,9 @@ type eventKey [16]byte
 const maxSeen = 524_288
 
 var (
-	errOld         = errors.New("older than this agent's journal of runs")
-	errOtherTarget = errors.New("for other nodes")
-	errSeen        = errors.New("seen before")
+	errPredatesJournal = errors.New("older than this agent's journal of runs")
+	errOtherTarget     = errors.New("for other nodes")
+	errSeen            = errors.New("seen before")
 )
 
 func newEventVerifier(trust *pki.Trust, node pki.Name, since, now func() time.Time) *eventVerifier {
@@ -109,7 +109,7 @@ func (j *eventVerifier) admitOnce(key eventKey, here, old bool, expires, now tim
 	case !here:
 		return errOtherTarget
 	case old:
-		return errOld
+		return errPredatesJournal
 	case seen:
 		return errSeen
 	}
@@ -127,12 +127,12 @@ func keyOfEvent(e *rpcauth.Event) eventKey {
 	return eventKey(sum[:])
 }
 
-// pruneInterval is the minimum time between two prunings by tidy.
+// pruneInterval is the minimum time between two removals of expired entries.
 const pruneInterval = time.Minute
 
-// tidy prunes expired events. The runner calls it periodically, so that memory is also freed while no events
+// pruneIfDue prunes expired events. The runner calls it periodically, so that memory is also freed while no events
 // arrive.
-func (j *eventVerifier) tidy() {
+func (j *eventVerifier) pruneIfDue() {
 	if now := j.now(); len(j.acceptedEvents) > 0 && j.timeSincePrune(now) >= pruneInterval {
 		j.pruneExpired(now)
 	}

@@ -113,7 +113,7 @@ func TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce(t *testing.T) {
 		"for another node":          {c.event(t, c.root, "alice", grant, []string{"web-2"}, now), errOtherTarget},
 		"expired":                   {c.event(t, c.root, "alice", grant, nil, now.Add(-rpcauth.DefaultEventLife)), rpcauth.ErrExpired},
 		"from the future":           {c.event(t, c.root, "alice", grant, nil, now.Add(pki.Tolerance+time.Second)), rpcauth.ErrNotYetValid},
-		"from before this start":    {c.event(t, c.root, "alice", grant, nil, started.Add(-pki.Tolerance-time.Millisecond)), errOld},
+		"from before this start":    {c.event(t, c.root, "alice", grant, nil, started.Add(-pki.Tolerance-time.Millisecond)), errPredatesJournal},
 		"by an issuer of nobody's":  {other.event(t, other.issuer, "alice", grant, nil, now), errAny},
 	} {
 		clock := started
@@ -190,8 +190,8 @@ func TestRunnerWithACompleteJournalAcceptsEventsFromBeforeItsStart(t *testing.T)
 		t.Error(err)
 	}
 	j.journalStart, j.acceptedEvents = begunToday, make(map[eventKey]int64)
-	if _, err := j.verifyEvent(raw, nil, nil); !errors.Is(err, errOld) {
-		t.Errorf("got %v, want %v", err, errOld)
+	if _, err := j.verifyEvent(raw, nil, nil); !errors.Is(err, errPredatesJournal) {
+		t.Errorf("got %v, want %v", err, errPredatesJournal)
 	}
 }
 
@@ -223,11 +223,11 @@ func TestRunnerForgetsNoEventThatIsStillValid(t *testing.T) {
 		t.Errorf("%d events are remembered, want 1", len(j.acceptedEvents))
 	}
 	now = now.Add(pruneInterval)
-	if j.tidy(); len(j.acceptedEvents) != 1 {
+	if j.pruneIfDue(); len(j.acceptedEvents) != 1 {
 		t.Errorf("%d events are remembered while one is valid", len(j.acceptedEvents))
 	}
 	now = now.Add(rpcauth.MaxEventLife + pki.Tolerance)
-	if j.tidy(); len(j.acceptedEvents) > 0 {
+	if j.pruneIfDue(); len(j.acceptedEvents) > 0 {
 		t.Errorf("%d events are remembered when all have expired", len(j.acceptedEvents))
 	}
 }
@@ -325,7 +325,7 @@ func TestRunnerAcceptsOnlyFreshSignedQueriesForThisNodeOnce(t *testing.T) {
 	if _, err := j.verifyQuery(good, nil); !errors.Is(err, errSeen) {
 		t.Errorf("a second time: got %v", err)
 	}
-	if _, err := j.verifyQuery(c.query(t, "bob", grant, nil, nil, now.Add(-pki.Tolerance-time.Second)), nil); !errors.Is(err, errOld) {
+	if _, err := j.verifyQuery(c.query(t, "bob", grant, nil, nil, now.Add(-pki.Tolerance-time.Second)), nil); !errors.Is(err, errPredatesJournal) {
 		t.Errorf("of before the start: got %v", err)
 	}
 }
@@ -361,7 +361,7 @@ func TestRunnerRemembersAnEventAfterItExpires(t *testing.T) {
 		t.Fatal(err)
 	}
 	now = today.Add(rpcauth.DefaultEventLife + pki.Tolerance - time.Second)
-	j.tidy()
+	j.pruneIfDue()
 	now = today.Add(rpcauth.DefaultEventLife - time.Second)
 	if _, err := j.verifyEvent(raw, nil, nil); !errors.Is(err, errSeen) {
 		t.Errorf("got %v, want %v", err, errSeen)

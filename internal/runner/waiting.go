@@ -88,7 +88,7 @@ func (r *Runner) logWaiting(m *link.WaitNotice) {
 	logger := r.logger.With("setting", m.Setting, "address", m.Address)
 	r.addressHolder = ""
 	switch {
-	case m.Setting == link.Certificate:
+	case m.Setting == link.WaitForCertificate:
 		r.logger.Warn("the certificate of this node has expired: waiting for a keeper to renew it")
 	case m.IsOver:
 		logger.Info("the address is available: the agent continues")

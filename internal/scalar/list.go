@@ -33,7 +33,7 @@ func SplitPaths(text string) (paths []string) {
 func NearestWord(word string, known []string) (nearest string) {
 	least := min((len(word)+2)/3, len(word)-1)
 	for _, candidate := range known {
-		if d := editDistance(Fold(word), candidate); d <= least && (nearest == "" || d < least) {
+		if d := editDistance(NormalizeName(word), candidate); d <= least && (nearest == "" || d < least) {
 			nearest, least = candidate, d
 		}
 	}

@@ -134,14 +134,14 @@ func ParseNumber(text string) (int, error) {
 	return int(n), nil
 }
 
-var yesWords = map[string]bool{
+var boolWords = map[string]bool{
 	"yes": true, "true": true, "on": true, "y": true, "t": true, "1": true,
 	"no": false, "false": false, "off": false, "n": false, "f": false, "0": false,
 }
 
-// ParseYes parses a boolean such as yes/no, true/false, on/off or 1/0, ignoring case.
-func ParseYes(text string) (bool, error) {
-	yes, ok := yesWords[strings.ToLower(Trim(text))]
+// ParseBool parses a boolean such as yes/no, true/false, on/off or 1/0, ignoring case.
+func ParseBool(text string) (bool, error) {
+	yes, ok := boolWords[strings.ToLower(Trim(text))]
 	if !ok {
 		return false, fmt.Errorf("%.64q: use yes or no", text)
 	}
@@ -150,12 +150,14 @@ func ParseYes(text string) (bool, error) {
 
 // ParseChoice returns the element of words that matches text. It ignores case and treats _ as -.
 func ParseChoice(text string, words ...string) (string, error) {
-	if word := Fold(text); slices.Contains(words, word) {
+	if word := NormalizeName(text); slices.Contains(words, word) {
 		return word, nil
 	}
 	last := len(words) - 1
 	return "", fmt.Errorf("%.64q: use %s or %s", text, strings.Join(words[:last], ", "), words[last])
 }
 
-// Fold normalizes a name to the spelling of the settings: trimmed, lower case, and with - instead of _.
-func Fold(name string) string { return strings.ReplaceAll(strings.ToLower(Trim(name)), "_", "-") }
+// NormalizeName normalizes a name to the spelling of the settings: trimmed, lower case, and with - instead of _.
+func NormalizeName(name string) string {
+	return strings.ReplaceAll(strings.ToLower(Trim(name)), "_", "-")
+}

@@ -97,12 +97,12 @@ func TestYesAndNoHaveManyWords(t *testing.T) {
 	for text, want := range map[string]bool{
 		"yes": true, "True": true, "ON": true, "1": true, " y ": true, "no": false, "FALSE": false, "off": false, "0": false, "n": false,
 	} {
-		if got, err := ParseYes(text); got != want || err != nil {
+		if got, err := ParseBool(text); got != want || err != nil {
 			t.Errorf("%q: got %t, %v, want %t", text, got, err, want)
 		}
 	}
 	for _, text := range []string{"", "maybe", "2", "yes no"} {
-		if _, err := ParseYes(text); err == nil {
+		if _, err := ParseBool(text); err == nil {
 			t.Errorf("%q: got no error", text)
 		}
 	}
@@ -194,7 +194,7 @@ func FuzzValuesOfAnyText(f *testing.F) {
 		ParseDuration(text)
 		ParseSize(text)
 		ParseNumber(text)
-		ParseYes(text)
+		ParseBool(text)
 		ParsePair(text)
 		SplitWords(text)
 		SplitPaths(text)

@@ -31,9 +31,9 @@ func TrimInvisible(text string) string {
 	return text
 }
 
-// Compose returns text in Unicode normal form NFC. Some systems encode é as one code point and others as
+// NormalizeNFC returns text in Unicode normal form NFC. Some systems encode é as one code point and others as
 // two, which look the same.
-func Compose(text string) string { return norm.NFC.String(text) }
+func NormalizeNFC(text string) string { return norm.NFC.String(text) }
 
 // Typographic quotes, as word processors insert them. Languages pair them differently, so each may open or
 // close a text.
@@ -62,10 +62,10 @@ func Unquote(text string) (string, error) {
 	return text, nil
 }
 
-// ParseText applies Unquote and Compose, so that texts that look the same compare equal.
+// ParseText applies Unquote and NormalizeNFC, so that texts that look the same compare equal.
 func ParseText(text string) (string, error) {
 	text, err := Unquote(text)
-	return Compose(text), err
+	return NormalizeNFC(text), err
 }
 
 // ParsePair parses NAME=VALUE.

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// ParsePast parses a point in time. It accepts a date, a date with a time, or a duration before now such as
+// ParsePastTime parses a point in time. It accepts a date, a date with a time, or a duration before now such as
 // 24h. A date means the start of that day. The default time zone is UTC.
-func ParsePast(text string, now time.Time) (time.Time, error) {
+func ParsePastTime(text string, now time.Time) (time.Time, error) {
 	text = Trim(text)
 	if ago, err := ParseDuration(strings.TrimSuffix(text, " ago")); err == nil {
 		return now.Add(-ago), nil

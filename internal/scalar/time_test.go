@@ -14,13 +14,13 @@ func TestPastIsReadInEachSpelling(t *testing.T) {
 		"2026-12-25T12:00:00Z": {"0s"},
 	} {
 		for _, text := range texts {
-			if got, err := ParsePast(text, now); err != nil || got.UTC().Format(time.RFC3339) != want {
+			if got, err := ParsePastTime(text, now); err != nil || got.UTC().Format(time.RFC3339) != want {
 				t.Errorf("%q: got %v (%v), want %s", text, got, err, want)
 			}
 		}
 	}
 	for _, text := range []string{"", "yesterday", "24", "12/20/2026", "2026-13-01", "14:30", "2026-12-20 14:30 CET"} {
-		if got, err := ParsePast(text, now); err == nil {
+		if got, err := ParsePastTime(text, now); err == nil {
 			t.Errorf("%q: got %v, want an error", text, got)
 		}
 	}
@@ -30,7 +30,7 @@ func TestPastReadsEachTimeThatRFC3339Writes(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 1000 {
 		want := time.Unix(random.Int64N(1<<32), random.Int64N(1e9)).In(time.FixedZone("", (random.IntN(96)-48)*900))
-		if got, err := ParsePast(want.Format(time.RFC3339Nano), time.Now()); err != nil || !got.Equal(want) {
+		if got, err := ParsePastTime(want.Format(time.RFC3339Nano), time.Now()); err != nil || !got.Equal(want) {
 			t.Fatalf("got %v (%v), want %v", got, err, want)
 		}
 	}
@@ -41,8 +41,8 @@ func FuzzParsePast(f *testing.F) {
 	f.Add("24h ago")
 	f.Fuzz(func(t *testing.T, text string) {
 		now := time.Unix(1<<30, 0)
-		got, err := ParsePast(text, now)
-		if padded, paddedErr := ParsePast(" "+text+"\n", now); (err == nil) != (paddedErr == nil) || !padded.Equal(got) {
+		got, err := ParsePastTime(text, now)
+		if padded, paddedErr := ParsePastTime(" "+text+"\n", now); (err == nil) != (paddedErr == nil) || !padded.Equal(got) {
 			t.Errorf("%q with blanks: got %v (%v), want %v (%v)", text, padded, paddedErr, got, err)
 		}
 	})

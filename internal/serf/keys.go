@@ -16,8 +16,8 @@ type Keys struct {
 	NumResp  int
 }
 
-// ErrNoKeys is returned if a caller tries to install, use or remove a gossip key.
-var ErrNoKeys = errors.New("gossip keys are made by keepers, and never typed; `secgossip keys rotate` replaces the key")
+// ErrKeyChangeRefused is returned if a caller tries to install, use or remove a gossip key.
+var ErrKeyChangeRefused = errors.New("gossip keys are made by keepers, and never typed; `secgossip keys rotate` replaces the key")
 
 // Keys lists the gossip keys of the cluster.
 func (a Agent) Keys(ctx context.Context) (Keys, error) {
@@ -27,7 +27,7 @@ func (a Agent) Keys(ctx context.Context) (Keys, error) {
 		keys.Keys[epoch.GetFingerprint()] = int(epoch.GetHeldBy())
 	}
 	for _, node := range answer.GetNodes() {
-		if statusOf(node.GetStatus()) == "alive" {
+		if toSerfStatus(node.GetStatus()) == "alive" {
 			keys.NumNodes++
 		}
 	}

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// LogLine converts a line of the agent's log to Serf's format. Member changes, events and queries get Serf's
+// ConvertLogLine converts a line of the agent's log to Serf's format. Member changes, events and queries get Serf's
 // exact wording, because scripts search for it. A line that is not a log record is returned unchanged.
-func LogLine(line string) string {
+func ConvertLogLine(line string) string {
 	var at time.Time
 	var level, message string
 	fields := make(map[string]string)
@@ -91,8 +91,8 @@ func CopyLog(to io.Writer, from io.Reader) {
 		line, err := lines.ReadString('\n')
 		if strings.HasPrefix(line, "==> ") {
 			line = strings.Replace(line, "secgossip agent", "Serf agent", 1)
-		} else if plain := strings.TrimSuffix(line, "\n"); LogLine(plain) != plain {
-			line = "    " + LogLine(plain) + "\n"
+		} else if plain := strings.TrimSuffix(line, "\n"); ConvertLogLine(plain) != plain {
+			line = "    " + ConvertLogLine(plain) + "\n"
 		}
 		_, _ = io.WriteString(to, line) // keep reading after a write error, so that the agent does not block
 		if err != nil {

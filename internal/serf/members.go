@@ -37,18 +37,18 @@ var ErrExpression = errors.New("Failed to compile regex")
 // Members lists the members of the cluster.
 func (a Agent) Members(ctx context.Context) ([]Member, error) {
 	answer, err := callWithin(ctx, a.timeout, a.client.ListMembers, new(secgossipv1.ListMembersRequest))
-	return membersOf(answer.GetMembers()), err
+	return toSerfMembers(answer.GetMembers()), err
 }
 
 // Choose returns the members that match the filter.
 func (f Filter) Choose(members []Member) ([]Member, error) {
-	name, badName := compileWhole(f.Name)
-	status, badStatus := compileWhole(f.Status)
+	name, badName := compileAnchored(f.Name)
+	status, badStatus := compileAnchored(f.Status)
 	tags := make(map[string]*regexp.Regexp)
 	err := errors.Join(badName, badStatus)
 	for tag, expression := range f.Tags {
 		var bad error
-		tags[tag], bad = compileWhole(expression)
+		tags[tag], bad = compileAnchored(expression)
 		err = errors.Join(err, bad)
 	}
 	if err != nil {
@@ -70,9 +70,9 @@ next:
 	return chosen, nil
 }
 
-// compileWhole anchors an expression in the same way as Serf, without a group. "a|b" therefore becomes
+// compileAnchored anchors an expression in the same way as Serf, without a group. "a|b" therefore becomes
 // "^a|b$".
-func compileWhole(expression string) (*regexp.Regexp, error) {
+func compileAnchored(expression string) (*regexp.Regexp, error) {
 	compiled, err := regexp.Compile("^" + expression + "$")
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrExpression, err)
@@ -80,7 +80,7 @@ func compileWhole(expression string) (*regexp.Regexp, error) {
 	return compiled, nil
 }
 
-func membersOf(members []*secgossipv1.Member) []Member {
+func toSerfMembers(members []*secgossipv1.Member) []Member {
 	all := make([]Member, 0, len(members))
 	for _, m := range members {
 		addr, _ := netip.ParseAddr(m.GetAddr()) // the agent has validated the address
@@ -89,15 +89,15 @@ func membersOf(members []*secgossipv1.Member) []Member {
 			tags = make(map[string]string)
 		}
 		all = append(all, Member{
-			Name: m.GetName(), Addr: addr.AsSlice(), Port: uint16(m.GetPort()), Tags: tags, Status: statusOf(m.GetStatus()),
+			Name: m.GetName(), Addr: addr.AsSlice(), Port: uint16(m.GetPort()), Tags: tags, Status: toSerfStatus(m.GetStatus()),
 			ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 2, DelegateMax: 5, DelegateCur: 5,
 		})
 	}
 	return all
 }
 
-// statusOf converts a member status to the closest status in Serf.
-func statusOf(status string) string {
+// toSerfStatus converts a member status to the closest status in Serf.
+func toSerfStatus(status string) string {
 	switch status {
 	case "suspect":
 		return "alive"

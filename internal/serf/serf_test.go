@@ -11,7 +11,7 @@ import (
 )
 
 func TestMembersAreChosenAsInSerf(t *testing.T) {
-	members := membersOf([]*secgossipv1.Member{
+	members := toSerfMembers([]*secgossipv1.Member{
 		{Name: "a", Addr: "192.0.2.1", Status: "alive", Tags: map[string]string{"role": "web"}},
 		{Name: "ab", Addr: "2001:db8::1", Status: "suspect"},
 		{Name: "b", Addr: "192.0.2.2", Status: "evicted", Tags: map[string]string{"role": "db"}},
@@ -55,7 +55,7 @@ func TestStreamsAcceptOnlySerfsFilters(t *testing.T) {
 		"": "*", "*": "*", "user": "user", "user:deploy,query:load,member-join": "user:deploy query:load member-join",
 		"user,": "", "member-evict": "", "epoch": "", "member-join:x": "", "nonsense": "", " user": "",
 	} {
-		got, err := filtersOf(text)
+		got, err := parseStreamFilters(text)
 		if (err == nil) != (want != "") || !slices.Equal(got, strings.Fields(want)) {
 			t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
 		}
@@ -65,11 +65,11 @@ func TestStreamsAcceptOnlySerfsFilters(t *testing.T) {
 func TestEventsUnknownToSerfAreOmitted(t *testing.T) {
 	for kind, known := range map[string]bool{"member-join": true, "member-evict": false, "member-quarantine": false} {
 		record := &secgossipv1.EventRecord{Kind: &secgossipv1.EventRecord_Member{Member: &secgossipv1.MemberEvent{Type: kind}}}
-		if got := recordOf(record, nil); (got != nil) != known {
+		if got := toSerfRecord(record, nil); (got != nil) != known {
 			t.Errorf("%s: got %v", kind, got)
 		}
 	}
-	if got := recordOf(&secgossipv1.EventRecord{Kind: &secgossipv1.EventRecord_Epoch{Epoch: new(secgossipv1.EpochEvent)}}, nil); got != nil {
+	if got := toSerfRecord(&secgossipv1.EventRecord{Kind: &secgossipv1.EventRecord_Epoch{Epoch: new(secgossipv1.EpochEvent)}}, nil); got != nil {
 		t.Errorf("an epoch: got %v", got)
 	}
 }
@@ -86,12 +86,12 @@ func TestLogLinesHaveSerfsFormat(t *testing.T) {
 		`level=ERROR msg="rpc failed" error="two \"words\"" n=1`:                               `[ERR] agent: rpc failed error="two \"words\"" n=1`,
 		`level=WARN msg=x`: "[WARN] agent: x",
 	} {
-		if got := LogLine("time=2026-01-02T03:04:05Z " + line); got != local+" "+want {
+		if got := ConvertLogLine("time=2026-01-02T03:04:05Z " + line); got != local+" "+want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 	for _, line := range []string{"", "==> running", "   Node name: 'x'", `time=x msg="open`, "a=b", "time=2026-01-02T03:04:05Z msg=x"} {
-		if got := LogLine(line); got != line {
+		if got := ConvertLogLine(line); got != line {
 			t.Errorf("%q became %q", line, got)
 		}
 	}
@@ -105,5 +105,5 @@ func TestLogLinesHaveSerfsFormat(t *testing.T) {
 func FuzzLogLineNeverFails(f *testing.F) {
 	f.Add(`time=2026-01-02T03:04:05Z level=INFO msg="member event" event=member- node=`)
 	f.Add(`a="\x`)
-	f.Fuzz(func(t *testing.T, line string) { LogLine(line) })
+	f.Fuzz(func(t *testing.T, line string) { ConvertLogLine(line) })
 }

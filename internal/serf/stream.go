@@ -39,9 +39,9 @@ type QueryEvent struct {
 // ErrFilter is returned if a stream filter is not valid in Serf.
 var ErrFilter = errors.New("Invalid event filter")
 
-// filtersOf splits and validates a comma-separated list of stream filters. The syntax is the same as for
+// parseStreamFilters splits and validates a comma-separated list of stream filters. The syntax is the same as for
 // event handlers.
-func filtersOf(text string) ([]string, error) {
+func parseStreamFilters(text string) ([]string, error) {
 	if text == "" {
 		return []string{"*"}, nil
 	}
@@ -67,7 +67,7 @@ func filtersOf(text string) ([]string, error) {
 // as soon as the subscription is active. remember assigns the ID with which the client can respond to a
 // query. If remember is nil, the client cannot respond, and the filter "*" does not make queries wait for it.
 func (a Agent) Stream(ctx context.Context, filter string, began func(), remember func(query string) uint64, record func(any)) error {
-	filters, err := filtersOf(filter)
+	filters, err := parseStreamFilters(filter)
 	if err != nil {
 		return err
 	}
@@ -88,15 +88,15 @@ func (a Agent) Stream(ctx context.Context, filter string, began func(), remember
 			began()
 		}
 		for _, one := range batch.GetRecords() {
-			if r := recordOf(one, remember); r != nil {
+			if r := toSerfRecord(one, remember); r != nil {
 				record(r)
 			}
 		}
 	}
 }
 
-// recordOf converts a record to Serf's type. It returns nil if Serf has no equivalent.
-func recordOf(one *secgossipv1.EventRecord, remember func(query string) uint64) any {
+// toSerfRecord converts a record to Serf's type. It returns nil if Serf has no equivalent.
+func toSerfRecord(one *secgossipv1.EventRecord, remember func(query string) uint64) any {
 	if u := one.GetUser(); u != nil {
 		return &UserEvent{Event: "user", LTime: lamportSeconds(u.GetLtime()), Name: u.GetName(), Payload: u.GetPayload(), Coalesce: u.GetCoalesce()}
 	}
@@ -108,8 +108,8 @@ func recordOf(one *secgossipv1.EventRecord, remember func(query string) uint64) 
 		return r
 	}
 	if m := one.GetMember(); m != nil {
-		if _, err := filtersOf(m.GetType()); err == nil {
-			return &MemberEvent{Event: m.GetType(), Members: membersOf(m.GetMembers())}
+		if _, err := parseStreamFilters(m.GetType()); err == nil {
+			return &MemberEvent{Event: m.GetType(), Members: toSerfMembers(m.GetMembers())}
 		}
 	}
 	return nil
@@ -142,7 +142,7 @@ func (a Agent) Monitor(ctx context.Context, level string, began func(), line fun
 			began()
 		}
 		for _, text := range batch.GetLines() {
-			line(LogLine(text))
+			line(ConvertLogLine(text))
 		}
 	}
 }

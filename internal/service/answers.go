@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// Answers forwards the handlers' responses to queries to the gossip node.
-type Answers struct {
+// AnswerForwarder forwards the handlers' responses to queries to the gossip node.
+type AnswerForwarder struct {
 	// Node is nil until the node has started. Responses that arrive before then are dropped.
 	Node    atomic.Pointer[secgossip.Node]
 	Streams *Hub
@@ -20,7 +20,7 @@ type Answers struct {
 }
 
 // Forward passes the result of the handlers for a query to the node. Handlers produce one result per query.
-func (a *Answers) Forward(answer handler.Answer) {
+func (a *AnswerForwarder) Forward(answer handler.Answer) {
 	node := a.Node.Load()
 	id, err := parseQueryID(answer.QueryID)
 	if node == nil || err != nil {
@@ -36,9 +36,9 @@ func (a *Answers) Forward(answer handler.Answer) {
 	}
 }
 
-// Delay notifies the node that the response to a query is late. If busy is true, the handler is still working
+// ReportDelay notifies the node that the response to a query is late. If busy is true, the handler is still working
 // on earlier events.
-func (a *Answers) Delay(queryID string, busy bool) {
+func (a *AnswerForwarder) ReportDelay(queryID string, busy bool) {
 	node := a.Node.Load()
 	id, err := parseQueryID(queryID)
 	if node == nil || err != nil {
@@ -51,7 +51,7 @@ func (a *Answers) Delay(queryID string, busy bool) {
 
 // AnswerBuiltin responds to a built-in query with the result of answer. If answer fails, the node reports
 // that it has no response.
-func (a *Answers) AnswerBuiltin(q secgossip.Query, answer func(question []byte) ([]byte, error)) {
+func (a *AnswerForwarder) AnswerBuiltin(q secgossip.Query, answer func(question []byte) ([]byte, error)) {
 	node := a.Node.Load()
 	if node == nil {
 		return
@@ -69,7 +69,7 @@ func (a *Answers) AnswerBuiltin(q secgossip.Query, answer func(question []byte) 
 
 // reportNoAnswer notifies the node that no response will come, and includes the handler's failure if there is
 // one. It does nothing if the client of a stream may still respond.
-func (a *Answers) reportNoAnswer(node *secgossip.Node, id secgossip.QueryID, failure string) error {
+func (a *AnswerForwarder) reportNoAnswer(node *secgossip.Node, id secgossip.QueryID, failure string) error {
 	query, err := node.OpenQuery(id)
 	if err != nil || a.Streams.hasResponder(query.Name) {
 		return err

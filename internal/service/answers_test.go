@@ -52,6 +52,6 @@ func TestMalformedQueryIDIsRejected(t *testing.T) {
 }
 
 func TestAnAnswerBeforeTheNodeHasStartedIsDropped(t *testing.T) {
-	a := &Answers{Streams: NewHub(), Logger: slog.New(slog.DiscardHandler)}
+	a := &AnswerForwarder{Streams: NewHub(), Logger: slog.New(slog.DiscardHandler)}
 	a.Forward(handler.Answer{QueryID: strings.Repeat("0a", 16), Found: true})
 }

@@ -28,10 +28,10 @@ func (s *service) auditChange(ctx context.Context, action, target string, refusa
 	s.Audit(r, target)
 }
 
-// auditedRPCError is like rpcError, for errors about a message that the client has signed. It also records a
+// toAuditedRPCError is like toRPCError, for errors about a message that the client has signed. It also records a
 // denied permission in the audit log.
-func (s *service) auditedRPCError(ctx context.Context, err error) error {
-	answer := s.rpcError(err)
+func (s *service) toAuditedRPCError(ctx context.Context, err error) error {
+	answer := s.toRPCError(err)
 	if connect.CodeOf(answer) == connect.CodePermissionDenied {
 		s.auditChange(ctx, "", "", err)
 	}

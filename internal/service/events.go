@@ -28,10 +28,10 @@ func (s *service) FireEvent(ctx context.Context, req *secgossipv1.FireEventReque
 	}
 	event, err := s.Node.FireLarge(req.GetEvent(), req.GetPayload(), principal.Key)
 	if err != nil {
-		return nil, s.auditedRPCError(ctx, err)
+		return nil, s.toAuditedRPCError(ctx, err)
 	}
 	if event.For != nil && !event.For(s.Node.Name(), s.Node.Tags()) {
-		s.Streams.noteEventForOthers(time.Now(), event)
+		s.Streams.recordEventForOtherHosts(time.Now(), event)
 	}
 	return &secgossipv1.FireEventResponse{EventId: hex.EncodeToString(event.ID[:]), Ltime: event.LTime, DiffersFromValue: s.differsFromValue(event)}, nil
 }
@@ -48,7 +48,7 @@ func (s *service) FireEvents(ctx context.Context, req *secgossipv1.FireEventsReq
 	for i, err := range s.Node.FireAll(req.GetEvents(), principal.Key) {
 		answers[i] = new(secgossipv1.EventAnswer)
 		if err != nil {
-			code := connect.CodeOf(s.rpcError(err))
+			code := connect.CodeOf(s.toRPCError(err))
 			answers[i].Code, answers[i].Message = code.String(), err.Error()
 			if code == connect.CodePermissionDenied {
 				denied = err
@@ -79,7 +79,7 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 		return err
 	}
 	subscriber.history = nil
-	losses := lossLog{logger: s.Logger}
+	losses := droppedRecordLog{logger: s.Logger}
 	recheck := time.NewTicker(revocationCheckInterval)
 	defer recheck.Stop()
 	for {
@@ -108,7 +108,7 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 			return err
 		}
 		records, dropped := subscriber.Take()
-		losses.add(dropped)
+		losses.countDropped(dropped)
 		if err := stream.Send(&secgossipv1.StreamEventsResponse{Records: records, Dropped: dropped}); err != nil {
 			return err
 		}

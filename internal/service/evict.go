@@ -34,7 +34,7 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 		return nil, err
 	}
 	return runDetached(ctx, s, func() (*secgossipv1.RevokeNameResponse, error) {
-		what := &revocation{verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal}
+		what := &revocationTarget{verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal}
 		s.findIdentity(what, kind)
 		switch {
 		case what.isCallerExempt && !what.isNode:
@@ -46,12 +46,12 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 		if what.isUnknown {
 			answer.Nearest = scalar.NearestWord(what.name, s.knownNames(what))
 		}
-		orders := what.orders()
+		orders := what.buildRequests()
 		if req.GetWithInvited() {
-			orders = append(orders, what.ordersForInvited()...)
+			orders = append(orders, what.buildInviteeEvictions()...)
 		}
 		revoked, err := s.Node.RevokeAll(s.Context, orders)
-		done, err := s.revokeResponse(ctx, revoked, err)
+		done, err := s.auditAndBuildResponse(ctx, revoked, err)
 		if err != nil {
 			return nil, err
 		}
@@ -61,9 +61,9 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 		}
 		// The client may have invited more hosts just before its revocation, so fetch the enrollments again.
 		s.askKeepersForEnrollments(what)
-		if more := what.ordersForInvited(); req.GetWithInvited() && len(more) > 0 {
+		if more := what.buildInviteeEvictions(); req.GetWithInvited() && len(more) > 0 {
 			revoked, err := s.Node.RevokeAll(s.Context, more)
-			if again, err := s.revokeResponse(ctx, revoked, err); err == nil {
+			if again, err := s.auditAndBuildResponse(ctx, revoked, err); err == nil {
 				again.Revocations = append(done.GetRevocations(), again.GetRevocations()...)
 				answer.Done = again
 			}
@@ -82,7 +82,7 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 }
 
 // knownNames returns the names of all members and of all enrolled hosts and clients.
-func (s *service) knownNames(what *revocation) (names []string) {
+func (s *service) knownNames(what *revocationTarget) (names []string) {
 	for _, m := range s.Node.Members() {
 		names = append(names, m.Name)
 	}
@@ -97,9 +97,9 @@ const anyKind pki.Kind = 0
 
 var errRevokeSelf = connect.NewError(connect.CodeOutOfRange, "a client cannot revoke itself; another client with this grant can, and `secgossip pki issue client NAME --grant GRANT --out DIR` on a keeper makes one")
 
-// revocation resolves the name in a revocation request to the node and client that have it, and to the
+// revocationTarget resolves the name in a revocation request to the node and client that have it, and to the
 // identities that the client invited.
-type revocation struct {
+type revocationTarget struct {
 	verb   secgossip.Verb
 	name   string
 	reason string
@@ -117,7 +117,7 @@ type revocation struct {
 }
 
 // askKeepersForEnrollments updates r with the enrollment lists of all keepers.
-func (s *service) askKeepersForEnrollments(r *revocation) {
+func (s *service) askKeepersForEnrollments(r *revocationTarget) {
 	r.trust, r.now = s.Trust, time.Now()
 	all, silent, err := s.ListEnrollments(s.Context)
 	if err != nil { // revocation must work even if the issuing key cannot be unlocked
@@ -141,7 +141,7 @@ func unlistedHosts(all enrollments.List, members []secgossip.Member) (hosts enro
 
 // findIdentity looks up the node and the client that have the name r.name. kind restricts the result unless
 // it is anyKind.
-func (s *service) findIdentity(r *revocation, kind pki.Kind) {
+func (s *service) findIdentity(r *revocationTarget, kind pki.Kind) {
 	s.askKeepersForEnrollments(r)
 	node, wasNode := s.Node.Member(r.name)
 	isNode := wasNode && node.Status != secgossip.StatusEvicted // a node that has left still has a valid certificate
@@ -154,7 +154,7 @@ func (s *service) findIdentity(r *revocation, kind pki.Kind) {
 
 // chooseIdentity decides whether the name refers to a node, a client or both. An expired or revoked identity
 // counts only if no valid identity has the name.
-func (r *revocation) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked []secgossip.Revocation) {
+func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked []secgossip.Revocation) {
 	name := pki.Name(r.name)
 	isClient, wasClient := strings.HasPrefix(r.name, string(rpcauth.TokenName(""))) || rpcauth.IsInvitation(r.name), false
 	for _, one := range r.enrollments {
@@ -189,19 +189,19 @@ func (r *revocation) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked
 	}
 }
 
-// orders returns the revocation requests for the name. They also revoke the keys of the node and the client, so that
+// buildRequests returns the revocation requests for the name. They also revoke the keys of the node and the client, so that
 // these keys cannot be used under another name.
-func (r *revocation) orders() (orders []secgossip.RevocationRequest) {
+func (r *revocationTarget) buildRequests() (orders []secgossip.RevocationRequest) {
 	if r.isNode {
-		orders = r.ordersFor(pki.KindNode)
+		orders = r.buildRequestsForKind(pki.KindNode)
 	}
 	if r.isClient {
-		orders = append(orders, r.ordersFor(pki.KindClient)...)
+		orders = append(orders, r.buildRequestsForKind(pki.KindClient)...)
 	}
 	return orders
 }
 
-func (r *revocation) ordersFor(kind pki.Kind) []secgossip.RevocationRequest {
+func (r *revocationTarget) buildRequestsForKind(kind pki.Kind) []secgossip.RevocationRequest {
 	isNode := kind == pki.KindNode
 	byName := secgossip.RevocationRequest{Verb: r.verb, Client: !isNode, Name: r.name, Reason: r.reason}
 	var byKey []secgossip.RevocationRequest
@@ -219,22 +219,22 @@ func (r *revocation) ordersFor(kind pki.Kind) []secgossip.RevocationRequest {
 }
 
 // isCaller reports whether the enrollment has the caller's key.
-func (r *revocation) isCaller(one enrollments.Enrollment) bool {
+func (r *revocationTarget) isCaller(one enrollments.Enrollment) bool {
 	return r.caller.Key.Equal(ed25519.PublicKey(one.Key[:]))
 }
 
 // invitees returns the valid enrollments that the client has invited, directly or indirectly.
-func (r *revocation) invitees() enrollments.List {
+func (r *revocationTarget) invitees() enrollments.List {
 	return r.filterValid(r.enrollments.InvitedBy(pki.Name(r.name), r.caller.Key))
 }
 
-func (r *revocation) filterValid(all enrollments.List) enrollments.List {
+func (r *revocationTarget) filterValid(all enrollments.List) enrollments.List {
 	return slices.DeleteFunc(slices.Clone(all), func(one enrollments.Enrollment) bool { return !one.IsUsable(r.trust, r.now) })
 }
 
-// ordersForInvited returns eviction requests for the hosts and clients that the revoked client has invited. The
+// buildInviteeEvictions returns eviction requests for the hosts and clients that the revoked client has invited. The
 // requests do not affect identities that received one of these names later.
-func (r *revocation) ordersForInvited() (orders []secgossip.RevocationRequest) {
+func (r *revocationTarget) buildInviteeEvictions() (orders []secgossip.RevocationRequest) {
 	if !r.isClient || r.verb == secgossip.VerbUnban {
 		return nil
 	}
@@ -248,7 +248,7 @@ func (r *revocation) ordersForInvited() (orders []secgossip.RevocationRequest) {
 
 // mayInvite reports whether the client has a grant that allows invitations. It returns true if the client's
 // grants are unknown.
-func (r *revocation) mayInvite() bool {
+func (r *revocationTarget) mayInvite() bool {
 	own := r.enrollments.FindByName(pki.KindClient, pki.Name(r.name))
 	return len(own) == 0 || slices.ContainsFunc(own, func(one enrollments.Enrollment) bool {
 		return slices.ContainsFunc(one.Grants, func(g rpcauth.Grant) bool {
@@ -259,7 +259,7 @@ func (r *revocation) mayInvite() bool {
 
 // possibleInvitees returns the valid enrollments that the client may have invited. They are not older than
 // the client and have no recorded inviter.
-func (r *revocation) possibleInvitees() enrollments.List {
+func (r *revocationTarget) possibleInvitees() enrollments.List {
 	own := r.enrollments.FindByName(pki.KindClient, pki.Name(r.name))
 	if len(own) == 0 || !r.mayInvite() {
 		return nil

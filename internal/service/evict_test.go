@@ -47,9 +47,9 @@ func (b *testEnrollments) enroll(grant, name, by string) {
 }
 
 // newRevocation returns a revocation request from the client "operator".
-func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revocation {
+func (b *testEnrollments) newRevocation(verb secgossip.Verb, name string) *revocationTarget {
 	key := keyOf("operator")
-	return &revocation{
+	return &revocationTarget{
 		verb: verb, name: name, enrollments: b.list, trust: b.trust, now: b.now.Add(time.Hour),
 		caller: &rpcauth.Principal{Name: "operator", Key: key[:], Token: &rpcauth.Token{Subject: "operator", Key: key[:]}},
 	}
@@ -109,7 +109,7 @@ func TestRevokedNameResolvesToNodesAndClients(t *testing.T) {
 		r := b.newRevocation(test.verb, test.name)
 		r.nodeKey = test.nodeKey
 		r.chooseIdentity(test.kind, test.nodeKey != [32]byte{}, false, revoked)
-		if got := formatOrders(r.orders()); got != test.want || r.isUnknown != test.unknown {
+		if got := formatOrders(r.buildRequests()); got != test.want || r.isUnknown != test.unknown {
 			t.Errorf("%s %s %s: got %q, want %q; unknown: %t", test.verb, test.kind, test.name, got, test.want, r.isUnknown)
 		}
 	}
@@ -132,7 +132,7 @@ func TestInviteesAreRevokedWithTheirClient(t *testing.T) {
 	b.enroll("node", "web-2'", "operator")
 	r := b.newRevocation("evict", "alice")
 	r.chooseIdentity(anyKind, false, false, nil)
-	orders := r.ordersForInvited()
+	orders := r.buildInviteeEvictions()
 	if got, want := formatOrders(orders), "client:backdoor:backdoor node:web-2:web-2"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

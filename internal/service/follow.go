@@ -24,7 +24,7 @@ func (s *service) FollowEvent(ctx context.Context, req *secgossipv1.FollowEventR
 	}
 	timeout := time.Duration(min(req.GetTimeoutMs(), uint64(24*time.Hour/time.Millisecond))) * time.Millisecond
 	if timeout < time.Millisecond || timeout > rpcauth.MaxEventLife {
-		return s.rpcError(fmt.Errorf("timeout of %v: %w", timeout, errFollowTimeout))
+		return s.toRPCError(fmt.Errorf("timeout of %v: %w", timeout, errFollowTimeout))
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -42,7 +42,7 @@ func (s *service) FollowEvent(ctx context.Context, req *secgossipv1.FollowEventR
 		return err
 	}
 	if err != nil {
-		return s.rpcError(err)
+		return s.toRPCError(err)
 	}
 	return stream.Send(&secgossipv1.FollowEventResponse{Summary: &secgossipv1.FollowSummary{Missing: missing}})
 }

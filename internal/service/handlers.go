@@ -26,7 +26,7 @@ type Runner interface {
 func (s *service) ListHandlers(context.Context, *secgossipv1.ListHandlersRequest) (*secgossipv1.ListHandlersResponse, error) {
 	answer, err := s.Runner.Status()
 	if err != nil {
-		return nil, noRunnerAnswer(err)
+		return nil, runnerUnavailableError(err)
 	}
 	out := new(secgossipv1.ListHandlersResponse)
 	for _, h := range answer.Handlers {
@@ -35,21 +35,23 @@ func (s *service) ListHandlers(context.Context, *secgossipv1.ListHandlersRequest
 	return out, nil
 }
 
-// noRunnerAnswer returns the RPC error for a failed request to the runner.
-func noRunnerAnswer(err error) error { return connect.NewError(connect.CodeUnavailable, err.Error()) }
+// runnerUnavailableError returns the RPC error for a failed request to the runner.
+func runnerUnavailableError(err error) error {
+	return connect.NewError(connect.CodeUnavailable, err.Error())
+}
 
-// defaultRuns is the default and maximum number of listed runs. With 128 KiB of output per run, the response
+// maxListedRuns is the default and maximum number of listed runs. With 128 KiB of output per run, the response
 // fits into the 4 MiB that a client accepts.
-const defaultRuns = 20
+const maxListedRuns = 20
 
 // ListRuns lists the latest handler runs, newest first.
 func (s *service) ListRuns(_ context.Context, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
 	return listRuns(s.Runner, req)
 }
 
-// AnswerRuns returns the response to rpcauth.RunsQuery. It contains the same runs as ListRuns, with shortened
+// AnswerRunsQuery returns the response to rpcauth.RunsQuery. It contains the same runs as ListRuns, with shortened
 // output.
-func AnswerRuns(runner Runner, question []byte) ([]byte, error) {
+func AnswerRunsQuery(runner Runner, question []byte) ([]byte, error) {
 	req := new(secgossipv1.ListRunsRequest)
 	if err := proto.Unmarshal(question, req); err != nil {
 		return nil, err
@@ -65,7 +67,7 @@ func AnswerRuns(runner Runner, question []byte) ([]byte, error) {
 	return proto.Marshal(answer)
 }
 
-// maxQueryOutput limits stdout and stderr of each run in AnswerRuns, in bytes, so that 20 runs fit into a
+// maxQueryOutput limits stdout and stderr of each run in AnswerRunsQuery, in bytes, so that 20 runs fit into a
 // query response of 1 MiB.
 const maxQueryOutput = 8 << 10
 
@@ -80,9 +82,9 @@ func shortenOutput(output []byte, omitted uint64) ([]byte, uint64) {
 }
 
 func listRuns(runner Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
-	ask := &link.RunsRequest{Limit: int(min(req.GetLimit(), defaultRuns)), EventID: req.GetEventId(), Handler: -1, IsFailing: req.GetFailing()}
+	ask := &link.RunsRequest{Limit: int(min(req.GetLimit(), maxListedRuns)), EventID: req.GetEventId(), Handler: -1, IsFailing: req.GetFailing()}
 	if ask.Limit == 0 {
-		ask.Limit = defaultRuns
+		ask.Limit = maxListedRuns
 	}
 	out := new(secgossipv1.ListRunsResponse)
 	if len(ask.EventID) > link.MaxName || req.GetHandler() >= link.MaxHandlers {
@@ -93,7 +95,7 @@ func listRuns(runner Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.Lis
 	}
 	runs, err := runner.ListRuns(ask)
 	if err != nil {
-		return nil, noRunnerAnswer(err)
+		return nil, runnerUnavailableError(err)
 	}
 	out.Runs = runs
 	return out, nil
@@ -106,7 +108,7 @@ func (s *service) Reload(ctx context.Context, _ *secgossipv1.ReloadRequest) (*se
 		return nil, connect.NewError(connect.CodeFailedPrecondition, refusal.Text)
 	}
 	if err != nil {
-		return nil, noRunnerAnswer(err)
+		return nil, runnerUnavailableError(err)
 	}
 	return changes, nil
 }

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// historyTime is how long a record stays in the history.
-	historyTime = 24 * time.Hour
+	// historyRetention is how long a record stays in the history.
+	historyRetention = 24 * time.Hour
 
 	// maxHistory limits the user events and, separately, the member records in the history. Both together fit
 	// into maxBatchSize.
@@ -68,35 +68,35 @@ func (h *history) isAbsent(name string) bool {
 	return false
 }
 
-// listRecords returns the records that are younger than historyTime and match filters, oldest first.
+// listRecords returns the records that are younger than historyRetention and match filters, oldest first.
 func (h *history) listRecords(filters []handler.Filter, now time.Time) []*secgossipv1.EventRecord {
 	all := slices.DeleteFunc(slices.Concat(h.members, h.events), func(r *secgossipv1.EventRecord) bool {
 		e := handler.Event{Kind: handler.KindUser, Name: r.GetUser().GetName()}
 		if m := r.GetMember(); m != nil {
 			e.Kind = handler.Kind(m.GetType())
 		}
-		return now.Sub(r.GetSeen().AsTime()) > historyTime || !matchesFilters(filters, e)
+		return now.Sub(r.GetSeen().AsTime()) > historyRetention || !matchesFilters(filters, e)
 	})
 	slices.SortStableFunc(all, func(a, b *secgossipv1.EventRecord) int { return a.GetSeen().AsTime().Compare(b.GetSeen().AsTime()) })
 	return all
 }
 
-// noteEventForOthers records an event that a client of this agent has addressed only to other hosts. Only streams that
+// recordEventForOtherHosts records an event that a client of this agent has addressed only to other hosts. Only streams that
 // requested the history receive it, because other clients expect only the events for this host.
-func (h *Hub) noteEventForOthers(seen time.Time, e secgossip.Event) {
+func (h *Hub) recordEventForOtherHosts(seen time.Time, e secgossip.Event) {
 	record := userRecord(seen, e)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.history.addRecord(record)
 	for s := range h.subscribers {
 		if s.hasHistory && matchesFilters(s.filters, handler.Event{Kind: handler.KindUser, Name: e.Name}) {
-			s.add(sizedRecord{record, proto.Size(record)})
+			s.enqueueRecord(sizedRecord{record, proto.Size(record)})
 		}
 	}
 }
 
-// HistoryChanges returns a number that grows with each change of the history.
-func (h *Hub) HistoryChanges() uint64 {
+// HistoryChangeCount returns a number that grows with each change of the history.
+func (h *Hub) HistoryChangeCount() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.history.changes

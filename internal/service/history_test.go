@@ -12,11 +12,11 @@ import (
 func TestHistoryHasTheLastDayAlsoAfterARestart(t *testing.T) {
 	now, h := time.Now(), NewHub()
 	both := []secgossip.Member{{Name: "web-1"}, {Name: "web-2"}}
-	h.Event(now.Add(-25*time.Hour), secgossip.Event{Name: "too-old"})
-	h.Members(now.Add(-4*time.Hour), "member-join", both)
-	h.Members(now.Add(-3*time.Hour), "member-failed", both[1:])
-	h.Event(now.Add(-2*time.Hour), secgossip.Event{Name: "deploy", Payload: []byte("v1")})
-	h.Event(now.Add(-time.Hour), secgossip.Event{Name: "large", Payload: make([]byte, 513)})
+	h.PublishUserEvent(now.Add(-25*time.Hour), secgossip.Event{Name: "too-old"})
+	h.PublishMemberEvent(now.Add(-4*time.Hour), "member-join", both)
+	h.PublishMemberEvent(now.Add(-3*time.Hour), "member-failed", both[1:])
+	h.PublishUserEvent(now.Add(-2*time.Hour), secgossip.Event{Name: "deploy", Payload: []byte("v1")})
+	h.PublishUserEvent(now.Add(-time.Hour), secgossip.Event{Name: "large", Payload: make([]byte, 513)})
 	encoded, err := h.EncodeHistory(now)
 	restarted := NewHub()
 	if err == nil {
@@ -25,7 +25,7 @@ func TestHistoryHasTheLastDayAlsoAfterARestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	restarted.Members(now, "member-join", both)
+	restarted.PublishMemberEvent(now, "member-join", both)
 	expect := func(filters []handler.Filter, want ...string) {
 		t.Helper()
 		s, _ := restarted.subscribe(filters, true)
@@ -45,7 +45,7 @@ func TestHistoryHasTheLastDayAlsoAfterARestart(t *testing.T) {
 	expect([]handler.Filter{{Kind: handler.KindUser, Name: "deploy"}}, "deployv1")
 
 	for range 2 * maxHistory {
-		restarted.Event(now, secgossip.Event{Name: "burst"})
+		restarted.PublishUserEvent(now, secgossip.Event{Name: "burst"})
 	}
 	expect([]handler.Filter{{Kind: handler.KindMemberFailed}}, "member-failed web-2")
 	if got := len(restarted.history.events); got != maxHistory {
@@ -57,7 +57,7 @@ func TestEventForOtherHostsReachesOnlyStreamsWithTheHistory(t *testing.T) {
 	h := NewHub()
 	plain, _ := h.subscribe(nil, false)
 	page, _ := h.subscribe(nil, true)
-	h.noteEventForOthers(time.Now(), secgossip.Event{Name: "canary"})
+	h.recordEventForOtherHosts(time.Now(), secgossip.Event{Name: "canary"})
 	later, _ := h.subscribe(nil, true)
 	if got, want := []int{len(plain.pendingRecords), len(page.pendingRecords), len(later.history)}, []int{0, 1, 1}; !slices.Equal(got, want) {
 		t.Errorf("a plain stream, an open page and a later page have %v records, want %v", got, want)

@@ -96,7 +96,7 @@ func (h *Hub) publishRecord(e handler.Event, record *secgossipv1.EventRecord) {
 		if sized.size == 0 {
 			sized.size = proto.Size(record)
 		}
-		s.add(sized)
+		s.enqueueRecord(sized)
 	}
 }
 
@@ -121,7 +121,7 @@ func matchesFilters(filters []handler.Filter, e handler.Event) bool {
 	return len(filters) == 0 || handler.Spec{Filters: filters}.Matches(e)
 }
 
-func (s *Subscriber) add(record sizedRecord) {
+func (s *Subscriber) enqueueRecord(record sizedRecord) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.pendingRecords) >= maxPending || len(s.pendingRecords) > 0 && s.size+record.size > maxPendingSize {

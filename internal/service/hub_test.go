@@ -127,7 +127,7 @@ func TestMemberEventsFitTheirMessages(t *testing.T) {
 	for i := range members {
 		members[i] = secgossip.Member{Name: strconv.Itoa(i), Tags: map[string]string{"about": strings.Repeat("x", 4000)}}
 	}
-	h.Members(time.Now(), "member-update", members)
+	h.PublishMemberEvent(time.Now(), "member-update", members)
 	got := 0
 	for range members {
 		records, dropped := s.Take()

@@ -28,7 +28,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 		err = secgossip.ErrNotYours
 	}
 	if err != nil {
-		return nil, s.auditedRPCError(ctx, err)
+		return nil, s.toAuditedRPCError(ctx, err)
 	}
 	if err := s.awaitTrustList(ctx, principal); err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 		name = fmt.Sprintf("%d hosts called %s", invitation.Hosts, invitation.Names)
 	} else if invitation.Kind == pki.KindNode {
 		holder, taken := s.Node.Holder(name)
-		if why := NameConflict(holder, invitation.MayReplace(time.Now())); taken && why != "" {
+		if why := NameConflictReason(holder, invitation.MayReplace(time.Now())); taken && why != "" {
 			return nil, connect.NewError(connect.CodeAlreadyExists, why)
 		}
 	} else if all, _, err := s.ListEnrollments(ctx); err == nil { // after an error, Runner.Invite reports the cause
@@ -78,10 +78,10 @@ func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsR
 	return out, nil
 }
 
-// NameConflict returns the reason why an invited host may not take the name of the node holder, or "" if it
+// NameConflictReason returns the reason why an invited host may not take the name of the node holder, or "" if it
 // may. Taking the name locks that node out, so mayReplace must state whether the inviting client may evict
 // the node.
-func NameConflict(holder secgossip.Member, mayReplace bool) string {
+func NameConflictReason(holder secgossip.Member, mayReplace bool) string {
 	switch {
 	case holder.Status.IsLive():
 		return fmt.Sprintf("a node called %s is alive at %s", holder.Name, holder.Endpoint)

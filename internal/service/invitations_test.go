@@ -117,7 +117,7 @@ func TestInvitedHostCannotTakeANameInUse(t *testing.T) {
 		{secgossip.Member{Name: "web-2", Status: secgossip.StatusFailed}, true, ""},
 		{secgossip.Member{Name: "web-1", Status: secgossip.StatusFailed, Keeper: true}, true, "web-1 is a keeper"},
 	} {
-		if got := NameConflict(test.holder, test.mayReplace); !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
+		if got := NameConflictReason(test.holder, test.mayReplace); !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
 			t.Errorf("%+v, %t: got %q, want %q", test.holder, test.mayReplace, got, test.want)
 		}
 	}

@@ -95,7 +95,7 @@ func (s *service) RotateKeys(ctx context.Context, req *secgossipv1.RotateKeysReq
 				}
 			}
 			if end.err != nil {
-				return s.rpcError(end.err)
+				return s.toRPCError(end.err)
 			}
 			r := end.answer
 			return stream.Send(&secgossipv1.RotateKeysResponse{Summary: &secgossipv1.RotationSummary{
@@ -135,7 +135,7 @@ func (s *service) rotationFunc(req *secgossipv1.RotateKeysRequest) (func(context
 func (s *service) dryRunRotation(ctx context.Context, stream secgossipv1connect.AgentServiceRotateKeysServerStream) error {
 	rehearsal, err := s.Node.Rehearse(ctx)
 	if err != nil {
-		return s.rpcError(err)
+		return s.toRPCError(err)
 	}
 	out := &secgossipv1.RotateKeysResponse{Summary: &secgossipv1.RotationSummary{
 		Epoch: rehearsal.Epoch, Previous: rehearsal.Previous, Missing: rehearsal.Missing,

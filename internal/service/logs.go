@@ -21,12 +21,12 @@ func (s *service) StreamLogs(ctx context.Context, req *secgossipv1.StreamLogsReq
 			return connect.NewError(connect.CodeInvalidArgument, "level: "+err.Error())
 		}
 	}
-	reader, ok := s.Logs.Open(level)
+	reader, ok := s.Logs.OpenReader(level)
 	if !ok {
 		return connect.NewError(connect.CodeResourceExhausted, "too many streams are open")
 	}
 	defer reader.Close()
-	losses := lossLog{logger: s.Logger}
+	losses := droppedRecordLog{logger: s.Logger}
 	recheck := time.NewTicker(revocationCheckInterval)
 	defer recheck.Stop()
 	for first := true; ; first = false {
@@ -35,7 +35,7 @@ func (s *service) StreamLogs(ctx context.Context, req *secgossipv1.StreamLogsReq
 		}
 		// The first message is sent even if it is empty, to confirm that the stream is open.
 		if lines, dropped := reader.Take(); len(lines) > 0 || first {
-			losses.add(dropped)
+			losses.countDropped(dropped)
 			if err := stream.Send(&secgossipv1.StreamLogsResponse{Lines: lines, Dropped: dropped}); err != nil {
 				return err
 			}

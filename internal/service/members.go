@@ -19,7 +19,7 @@ import (
 // Limits for Join and ListMembers requests.
 const (
 	maxJoinAddresses = 64
-	maxAddress       = discover.MaxAddress
+	maxAddress       = discover.MaxAddressLength
 	maxTagFilters    = 32
 )
 
@@ -35,8 +35,8 @@ func (s *service) Join(ctx context.Context, req *secgossipv1.JoinRequest) (*secg
 		}
 		// Clients must not be able to run programs on this host. Only the settings may name a discovery
 		// provider.
-		if _, _, ok := discover.Provider(address); ok {
-			return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("address %.64q: %v", address, discover.ErrNoPrograms))
+		if _, _, ok := discover.ParseProviderTarget(address); ok {
+			return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("address %.64q: %v", address, discover.ErrProviderNotAllowed))
 		}
 	}
 	problems := make([]error, len(addresses))
@@ -69,7 +69,7 @@ func (s *service) UpdateTags(_ context.Context, req *secgossipv1.UpdateTagsReque
 		return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
 	}
 	if err != nil {
-		return nil, s.rpcError(err)
+		return nil, s.toRPCError(err)
 	}
 	return &secgossipv1.UpdateTagsResponse{Tags: tags}, nil
 }
@@ -87,7 +87,7 @@ func (s *service) ForceLeave(ctx context.Context, req *secgossipv1.ForceLeaveReq
 	case errors.Is(err, secgossip.ErrAlive):
 		return nil, connect.NewError(connect.CodeFailedPrecondition, err.Error())
 	case err != nil:
-		return nil, s.auditedRPCError(ctx, err)
+		return nil, s.toAuditedRPCError(ctx, err)
 	}
 	return &secgossipv1.ForceLeaveResponse{Status: string(status)}, nil
 }

@@ -39,7 +39,7 @@ func (s *service) AskQuery(ctx context.Context, req *secgossipv1.AskQueryRequest
 	}
 	asked, err := s.Node.Ask(req.GetQuery(), principal.Key)
 	if err != nil {
-		return s.auditedRPCError(ctx, err)
+		return s.toAuditedRPCError(ctx, err)
 	}
 	defer asked.Discard()
 	ctx, cancel := context.WithCancel(ctx)
@@ -88,17 +88,17 @@ func (s *service) RespondQuery(ctx context.Context, req *secgossipv1.RespondQuer
 	}
 	id, err := parseQueryID(req.GetQueryId())
 	if err != nil {
-		return nil, s.rpcError(err)
+		return nil, s.toRPCError(err)
 	}
 	query, err := s.Node.OpenQuery(id)
 	if err != nil {
-		return nil, s.rpcError(err)
+		return nil, s.toRPCError(err)
 	}
 	if err := principal.Token.Require(rpcauth.AnswerGrant(query.Name)); err != nil {
-		return nil, s.rpcError(err)
+		return nil, s.toRPCError(err)
 	}
 	if err := s.Node.Answer(id, req.GetPayload()); err != nil {
-		return nil, s.rpcError(err)
+		return nil, s.toRPCError(err)
 	}
 	s.Logger.Info("query answered by a client", "query", query.Name, "event_id", req.GetQueryId(), "principal", string(principal.Name))
 	return new(secgossipv1.RespondQueryResponse), nil

@@ -17,9 +17,9 @@ import (
 // The methods in this file convert events to stream records. The parameter seen is the time at which this
 // agent observed the event.
 
-// Members publishes a member event for the given members. It splits the event if it would be too large for
+// PublishMemberEvent publishes a member event for the given members. It splits the event if it would be too large for
 // one message.
-func (h *Hub) Members(seen time.Time, kind string, members []secgossip.Member) {
+func (h *Hub) PublishMemberEvent(seen time.Time, kind string, members []secgossip.Member) {
 	var messages []*secgossipv1.Member
 	size := 0
 	for _, m := range members {
@@ -42,8 +42,8 @@ func (h *Hub) publishMembers(seen time.Time, kind string, messages []*secgossipv
 	})
 }
 
-// Epoch publishes that an epoch (a generation of the gossip key) was installed, became primary or was removed.
-func (h *Hub) Epoch(seen time.Time, e secgossip.EpochEvent) {
+// PublishEpochEvent publishes that an epoch (a generation of the gossip key) was installed, became primary or was removed.
+func (h *Hub) PublishEpochEvent(seen time.Time, e secgossip.EpochEvent) {
 	h.publishRecord(handler.Event{Kind: handler.KindEpoch}, &secgossipv1.EventRecord{
 		Seen: timestamppb.New(seen),
 		Kind: &secgossipv1.EventRecord_Epoch{Epoch: &secgossipv1.EpochEvent{
@@ -52,8 +52,8 @@ func (h *Hub) Epoch(seen time.Time, e secgossip.EpochEvent) {
 	})
 }
 
-// Event publishes a user event.
-func (h *Hub) Event(seen time.Time, e secgossip.Event) {
+// PublishUserEvent publishes a user event.
+func (h *Hub) PublishUserEvent(seen time.Time, e secgossip.Event) {
 	h.publishRecord(handler.Event{Kind: handler.KindUser, Name: e.Name}, userRecord(seen, e))
 }
 
@@ -76,8 +76,8 @@ func userRecord(seen time.Time, e secgossip.Event) *secgossipv1.EventRecord {
 	}
 }
 
-// Query publishes a query.
-func (h *Hub) Query(seen time.Time, q secgossip.Query) {
+// PublishQuery publishes a query.
+func (h *Hub) PublishQuery(seen time.Time, q secgossip.Query) {
 	h.publishRecord(handler.Event{Kind: handler.KindQuery, Name: q.Name}, &secgossipv1.EventRecord{
 		Seen: timestamppb.New(seen),
 		Kind: &secgossipv1.EventRecord_Query{Query: &secgossipv1.Query{

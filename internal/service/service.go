@@ -75,9 +75,9 @@ type service struct {
 // New returns the RPC service for a running agent.
 func New(config Config) secgossipv1connect.AgentServiceHandler { return &service{Config: config} }
 
-// rpcError converts an error of the gossip node to an RPC error with a suitable code. It logs unexpected
+// toRPCError converts an error of the gossip node to an RPC error with a suitable code. It logs unexpected
 // errors.
-func (s *service) rpcError(err error) error {
+func (s *service) toRPCError(err error) error {
 	code := connect.CodeInternal
 	switch {
 	case errors.Is(err, rpcauth.ErrGrant), errors.Is(err, secgossip.ErrNotYours):

@@ -24,7 +24,7 @@ func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustL
 		return &secgossipv1.TakeTrustListResponse{Values: s.readableValues(ctx)}, nil
 	}
 	if err := s.Node.TakeTrustList(req.GetList(), req.GetRevocations()); err != nil {
-		return nil, s.rpcError(err)
+		return nil, s.toRPCError(err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()

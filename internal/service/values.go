@@ -41,7 +41,7 @@ func (s *service) SetValue(ctx context.Context, req *secgossipv1.SetValueRequest
 	case errors.Is(err, secgossip.ErrValueUnconfirmed):
 		return nil, connect.NewError(connect.CodeAborted, err.Error())
 	case err != nil:
-		return nil, s.auditedRPCError(ctx, err)
+		return nil, s.toAuditedRPCError(ctx, err)
 	}
 	answer := &secgossipv1.SetValueResponse{Accepted: result.IsAccepted, Value: valueRecord(result.Present), OlderNodes: s.Node.NodesWithoutValues()}
 	if len(result.Former.Text) > 0 {
@@ -63,7 +63,7 @@ func (s *service) ListValues(ctx context.Context, req *secgossipv1.ListValuesReq
 			return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
 		}
 		if err := principal.Token.RequireValueRead(name); err != nil {
-			return nil, s.auditedRPCError(ctx, err)
+			return nil, s.toAuditedRPCError(ctx, err)
 		}
 		answer.Values = slices.DeleteFunc(answer.Values, func(v *secgossipv1.Value) bool { return v.GetName() != name })
 	}

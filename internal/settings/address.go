@@ -60,9 +60,9 @@ func (s Settings) AdvertisedAddresses() (distinct []netip.AddrPort) {
 	return distinct
 }
 
-// RPCFromHere returns the address at which local clients reach the agent. For a wildcard it returns 127.0.0.1, because
+// LocalRPCAddr returns the address at which local clients reach the agent. For a wildcard it returns 127.0.0.1, because
 // a host that listens on [::] may have IPv6 disabled.
-func (s Settings) RPCFromHere() string {
+func (s Settings) LocalRPCAddr() string {
 	if s.RPC.Addr().IsUnspecified() {
 		return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), s.RPC.Port()).String()
 	}

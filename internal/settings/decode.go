@@ -25,23 +25,23 @@ type decoder struct {
 	mistakes    []mistake
 	entries     int
 	size        int  // total size of the decoded strings in bytes
-	isOverLimit bool // maxEntries or maxFile was exceeded
+	isOverLimit bool // maxEntries or maxFileSize was exceeded
 }
 
 func (d *decoder) noteMistake(node *yaml.Node, format string, args ...any) {
 	d.mistakes = append(d.mistakes, mistake{node.Line, fmt.Sprintf(format, args...)})
 }
 
-// countText counts an entry of the given size and reports whether the limits still hold. Only aliases can
+// countEntry counts an entry of the given size and reports whether the limits still hold. Only aliases can
 // make the total size exceed the file size.
-func (d *decoder) countText(node *yaml.Node, size int) bool {
+func (d *decoder) countEntry(node *yaml.Node, size int) bool {
 	if d.isOverLimit {
 		return false
 	}
 	d.entries++
 	d.size += size
-	if d.isOverLimit = d.entries > maxEntries || d.size > maxFile; d.isOverLimit {
-		d.noteMistake(node, "too many settings: a file has at most %d entries, and with its aliases %d bytes", maxEntries, maxFile)
+	if d.isOverLimit = d.entries > maxEntries || d.size > maxFileSize; d.isOverLimit {
+		d.noteMistake(node, "too many settings: a file has at most %d entries, and with its aliases %d bytes", maxEntries, maxFileSize)
 	}
 	return !d.isOverLimit
 }
@@ -59,7 +59,7 @@ func (d *decoder) mappingPairs(node *yaml.Node, spelled func(string) string, dep
 	var below []*yaml.Node
 	for i := 0; i+1 < len(node.Content); i += 2 {
 		key, content := node.Content[i], resolveAlias(node.Content[i+1])
-		if !d.countText(key, len(key.Value)+len(content.Value)) {
+		if !d.countEntry(key, len(key.Value)+len(content.Value)) {
 			return all
 		}
 		if key.ShortTag() == "!!merge" {
@@ -142,8 +142,8 @@ func (d *decoder) scalarText(node *yaml.Node) string {
 	return text
 }
 
-// placeOf returns the prefix for errors about a node.
-func (d *decoder) placeOf(node *yaml.Node) string {
+// locationOf returns the prefix for errors about a node.
+func (d *decoder) locationOf(node *yaml.Node) string {
 	if d.path == "" {
 		return ""
 	}
@@ -162,13 +162,13 @@ func (d *decoder) decodeMapping(node *yaml.Node, keys []key, wanted string) (val
 	}
 	names := namesOf(keys)
 	spelled := func(name string) string {
-		if folded := scalar.Fold(name); slices.Contains(names, folded) {
+		if folded := scalar.NormalizeName(name); slices.Contains(names, folded) {
 			return folded
 		}
 		return name
 	}
 	for _, p := range d.mappingPairs(node, spelled, 0) {
-		value := Value{key: p.key.Value, place: d.placeOf(p.key)}
+		value := Value{key: p.key.Value, place: d.locationOf(p.key)}
 		switch i := slices.Index(names, value.key); {
 		case i < 0:
 			d.noteMistake(p.key, "unknown key %q%s", value.key, unknownKeyHint(value.key, names))
@@ -209,7 +209,7 @@ func (d *decoder) decodeItems(p pair, kind Kind) Values {
 		d.noteMistake(p.value, "want a text, found %s", nodeKindName(p.value))
 		return nil
 	}
-	return Values{{text: d.scalarText(p.value), place: d.placeOf(p.key)}}
+	return Values{{text: d.scalarText(p.value), place: d.locationOf(p.key)}}
 }
 
 // decodeHandlers decodes the list of handlers. It also accepts a single mapping as one handler.
@@ -227,10 +227,10 @@ func (d *decoder) decodeHandlers(node *yaml.Node) (entries Values) {
 		if item = resolveAlias(item); isNull(item) {
 			continue
 		}
-		if !d.countText(item, len(item.Value)) {
+		if !d.countEntry(item, len(item.Value)) {
 			break
 		}
-		entries = append(entries, Value{place: d.placeOf(item), items: d.decodeMapping(item, keys, "the settings of a handler, KEY: VALUE")})
+		entries = append(entries, Value{place: d.locationOf(item), items: d.decodeMapping(item, keys, "the settings of a handler, KEY: VALUE")})
 	}
 	return entries
 }
@@ -238,7 +238,7 @@ func (d *decoder) decodeHandlers(node *yaml.Node) (entries Values) {
 // decodeList decodes a list of strings. It also accepts a single string.
 func (d *decoder) decodeList(node *yaml.Node) (list Values) {
 	if node.Kind == yaml.ScalarNode {
-		return Values{{text: d.scalarText(node), place: d.placeOf(node)}}
+		return Values{{text: d.scalarText(node), place: d.locationOf(node)}}
 	}
 	if node.Kind != yaml.SequenceNode {
 		d.noteMistake(node, "want a list, found %s", nodeKindName(node))
@@ -246,13 +246,13 @@ func (d *decoder) decodeList(node *yaml.Node) (list Values) {
 	}
 	for _, item := range node.Content {
 		item = resolveAlias(item)
-		if !d.countText(item, len(item.Value)) {
+		if !d.countEntry(item, len(item.Value)) {
 			return list
 		}
 		switch {
 		case isNull(item):
 		case item.Kind == yaml.ScalarNode:
-			list = append(list, Value{text: d.scalarText(item), place: d.placeOf(item)})
+			list = append(list, Value{text: d.scalarText(item), place: d.locationOf(item)})
 		case item.Kind == yaml.MappingNode && len(item.Content) == 2:
 			d.noteMistake(item, "want a text, found %s; put quotes around the text, because it contains a colon followed by a space", nodeKindName(item))
 		default:
@@ -266,14 +266,14 @@ func (d *decoder) decodeList(node *yaml.Node) (list Values) {
 // line.
 func (d *decoder) decodeTable(node *yaml.Node, key string) (table Values) {
 	if node.Kind == yaml.MappingNode {
-		for _, p := range d.mappingPairs(node, scalar.Compose, 0) {
+		for _, p := range d.mappingPairs(node, scalar.NormalizeNFC, 0) {
 			switch {
 			case p.value.Kind != yaml.ScalarNode:
 				d.noteMistake(p.value, "want a text, found %s", nodeKindName(p.value))
 			case isNull(p.value) && valueLikeCommentPattern().MatchString(p.key.LineComment):
 				d.noteMistake(p.value, "%s: %q is a comment; put quotes around it if it is the value", p.key.Value, p.key.LineComment)
 			default:
-				table = append(table, Value{key: p.key.Value, text: scalar.Compose(d.scalarText(p.value)), place: d.placeOf(p.key)})
+				table = append(table, Value{key: p.key.Value, text: scalar.NormalizeNFC(d.scalarText(p.value)), place: d.locationOf(p.key)})
 			}
 		}
 		return table

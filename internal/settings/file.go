@@ -16,8 +16,8 @@ import (
 	"github.com/secgossip/secgossip/internal/textfile"
 )
 
-// maxFile limits the size of one settings file in bytes.
-const maxFile = 1 << 20
+// maxFileSize limits the size of one settings file in bytes.
+const maxFileSize = 1 << 20
 
 // ReadTrusted reads a secgossip or Serf settings file. It fails if other users could change the file, because
 // the settings decide which programs run. See home.OpenTrusted.
@@ -30,8 +30,8 @@ func ReadTrusted(path string) ([]byte, error) {
 	return readText(file)
 }
 
-// ReadAny is like ReadTrusted, but does not check permissions. An agent must not run with the result.
-func ReadAny(path string) ([]byte, error) {
+// ReadUnchecked is like ReadTrusted, but does not check permissions. An agent must not run with the result.
+func ReadUnchecked(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -41,9 +41,9 @@ func ReadAny(path string) ([]byte, error) {
 }
 
 func readText(file *os.File) ([]byte, error) {
-	content, err := io.ReadAll(io.LimitReader(file, maxFile+1))
-	if err == nil && len(content) > maxFile {
-		err = fmt.Errorf("%s: larger than %d bytes", file.Name(), maxFile)
+	content, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
+	if err == nil && len(content) > maxFileSize {
+		err = fmt.Errorf("%s: larger than %d bytes", file.Name(), maxFileSize)
 	}
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func decodeFile(path string, content []byte) (Values, error) {
 	if onlyCommentsPattern().Match(content) {
 		return nil, nil
 	}
-	root, err := rootOf(content)
+	root, err := parseRootNode(content)
 	if err != nil {
 		return nil, err
 	}
@@ -90,9 +90,9 @@ func decodeFile(path string, content []byte) (Values, error) {
 // codeFencePattern matches Markdown code fences, which users copy together with an example.
 var codeFencePattern = pattern.New("(?m)^```.*$")
 
-// rootOf parses a file and returns its root node. If the file is not valid YAML, it tries JSON, and then YAML
+// parseRootNode parses a file and returns its root node. If the file is not valid YAML, it tries JSON, and then YAML
 // without Markdown fences.
-func rootOf(content []byte) (*yaml.Node, error) {
+func parseRootNode(content []byte) (*yaml.Node, error) {
 	var document yaml.Node
 	err := yaml.Load(content, &document)
 	if err == nil {
@@ -101,11 +101,11 @@ func rootOf(content []byte) (*yaml.Node, error) {
 		}
 		return &document, nil
 	}
-	if root, ok := rootOfJSON(content); ok {
+	if root, ok := parseJSONRootNode(content); ok {
 		return root, nil
 	}
 	if plain := codeFencePattern().ReplaceAll(content, []byte("#")); !bytes.Equal(plain, content) {
-		return rootOf(plain)
+		return parseRootNode(plain)
 	}
 	return nil, errors.New(formatMistakes(explainSyntaxError(content, err)))
 }

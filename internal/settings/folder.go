@@ -46,16 +46,16 @@ func ListFolder(at home.Home) (files []FolderEntry) {
 	return files
 }
 
-// WithFolder returns s with a handler for each program in files, except for programs that the settings name. These
-// handlers replace the handlers of an earlier call. WithFolder also returns a warning for each file that looks like a
+// WithFolderHandlers returns s with a handler for each program in files, except for programs that the settings name. These
+// handlers replace the handlers of an earlier call. WithFolderHandlers also returns a warning for each file that looks like a
 // handler and does not run.
-func (s Settings) WithFolder(files []FolderEntry) (_ Settings, warnings []string) {
+func (s Settings) WithFolderHandlers(files []FolderEntry) (_ Settings, warnings []string) {
 	var specs []handler.Spec
 	for _, file := range files {
 		name := filepath.Base(file.Path)
 		stem, isExecutable := strings.TrimSuffix(name, filepath.Ext(name)), file.Mode&0o111 != 0
 		switch {
-		case s.namesProgram(name):
+		case s.referencesProgram(name):
 		case programNamePattern().MatchString(name) && isExecutable:
 			specs = append(specs, handler.Spec{
 				Name: "handlers/" + name, Program: file.Path, Filters: filtersForName(name), Settings: s.handlerRights,
@@ -82,11 +82,11 @@ func filtersForName(name string) []handler.Filter {
 	return []handler.Filter{{Kind: handler.KindUser, Name: name}, {Kind: handler.KindValue, Name: name}}
 }
 
-// namesProgram reports whether a handler, an action or a provider in the settings uses the program with this name in
+// referencesProgram reports whether a handler, an action or a provider in the settings uses the program with this name in
 // the folder of handlers. Such a program runs only as the settings specify.
-func (s Settings) namesProgram(name string) bool {
+func (s Settings) referencesProgram(name string) bool {
 	lines := slices.Collect(maps.Values(s.actions))
-	for _, item := range s.values.programs() {
+	for _, item := range s.values.programItems() {
 		lines = append(lines, item.text)
 	}
 	words := strings.FieldsFunc(strings.Join(lines, " "), func(r rune) bool { return strings.ContainsRune(" \t\n\"'`=:;&|<>()", r) })

@@ -34,8 +34,8 @@ handler-groups: yes
 handler-home: yes
 handler-network: yes
 `)
-	chosen, _ = chosen.WithFolder(ListFolder(at)) // the next call replaces these handlers
-	chosen, warnings := chosen.WithFolder(ListFolder(at))
+	chosen, _ = chosen.WithFolderHandlers(ListFolder(at)) // the next call replaces these handlers
+	chosen, warnings := chosen.WithFolderHandlers(ListFolder(at))
 	var got []string
 	for _, spec := range chosen.Handlers[3:] {
 		if own := spec.Settings; !own.Groups || !own.Home || !own.Network {

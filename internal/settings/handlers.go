@@ -18,28 +18,28 @@ import (
 func handlerKeys(spec *handler.Spec, actions *[]string) []key {
 	own := &spec.Settings
 	return []key{
-		{name: "name", field: single(&spec.Name, parseHandlerName, "")},
-		{name: "on", field: list(&spec.Filters, scalar.SplitWords, parseFilter)},
-		{name: "run", field: single(&spec.Program, parseProgram, "")},
-		{name: "user", field: single(&own.User, keepText, "")},
-		{name: "groups", field: boolean(&own.Groups)},
-		{name: "home", field: boolean(&own.Home)},
-		{name: "writable", field: list(&own.Writable, scalar.SplitPaths, parsePath)},
-		{name: "readable", field: list(&own.Readable, scalar.SplitPaths, parsePath)},
-		{name: "network", field: boolean(&own.Network)},
-		{name: "client", field: single(&own.Client, parsePath, "")},
-		{name: "actions", field: list(actions, scalar.SplitWords, keepText)},
-		{name: "timeout", field: single(&own.Timeout, parseTimeout, "")},
-		{name: "concurrency", field: single(&own.Concurrency, parseCount, "")},
-		{name: "queue", field: single(&own.Queue, parseCount, "")},
-		{name: "memory", field: single(&own.Memory, scalar.ParseSize, "")},
-		{name: "processes", field: single(&own.Processes, parseCount, "")},
-		{name: "open-files", field: single(&own.OpenFiles, parseCount, "")},
-		{name: "file-size", field: single(&own.FileSize, scalar.ParseSize, "")},
-		{name: "scratch-size", field: single(&own.ScratchSize, scalar.ParseSize, "")},
-		{name: "input", field: single(&own.Input, parseWord[handler.Input], "")},
-		{name: "idempotent", field: boolean(&own.Idempotent)},
-		{name: "sandbox", field: single(&own.Sandbox, parseWord[handler.Sandbox], "")},
+		{name: "name", field: singleField(&spec.Name, parseHandlerName, "")},
+		{name: "on", field: listField(&spec.Filters, scalar.SplitWords, parseFilter)},
+		{name: "run", field: singleField(&spec.Program, parseProgram, "")},
+		{name: "user", field: singleField(&own.User, acceptAnyText, "")},
+		{name: "groups", field: booleanField(&own.Groups)},
+		{name: "home", field: booleanField(&own.Home)},
+		{name: "writable", field: listField(&own.Writable, scalar.SplitPaths, parsePath)},
+		{name: "readable", field: listField(&own.Readable, scalar.SplitPaths, parsePath)},
+		{name: "network", field: booleanField(&own.Network)},
+		{name: "client", field: singleField(&own.Client, parsePath, "")},
+		{name: "actions", field: listField(actions, scalar.SplitWords, acceptAnyText)},
+		{name: "timeout", field: singleField(&own.Timeout, parseTimeout, "")},
+		{name: "concurrency", field: singleField(&own.Concurrency, parseCount, "")},
+		{name: "queue", field: singleField(&own.Queue, parseCount, "")},
+		{name: "memory", field: singleField(&own.Memory, scalar.ParseSize, "")},
+		{name: "processes", field: singleField(&own.Processes, parseCount, "")},
+		{name: "open-files", field: singleField(&own.OpenFiles, parseCount, "")},
+		{name: "file-size", field: singleField(&own.FileSize, scalar.ParseSize, "")},
+		{name: "scratch-size", field: singleField(&own.ScratchSize, scalar.ParseSize, "")},
+		{name: "input", field: singleField(&own.Input, parseWord[handler.Input], "")},
+		{name: "idempotent", field: booleanField(&own.Idempotent)},
+		{name: "sandbox", field: singleField(&own.Sandbox, parseWord[handler.Sandbox], "")},
 	}
 }
 
@@ -62,7 +62,7 @@ func (s *Settings) parseHandlers(entries Values, note noteFunc) {
 		}
 		spec := s.parseHandler(entry.items, noteWithLabel)
 		if name != "" && isTaken[name] {
-			noteWithLabel(entry.items.placeOf("name"), errors.New("two handlers have that name"))
+			noteWithLabel(entry.items.locationOf("name"), errors.New("two handlers have that name"))
 		}
 		if isTaken[name] = true; isValid {
 			s.Handlers = append(s.Handlers, spec)
@@ -79,12 +79,12 @@ func (s *Settings) parseHandler(v Values, note noteFunc) handler.Spec {
 	var actions []string
 	v.parseKeys(handlerKeys(&spec, &actions), note)
 	if spec.Program == "" {
-		note(v.placeOf("run"), errors.New("run: names no program"))
+		note(v.locationOf("run"), errors.New("run: names no program"))
 	}
 	for _, name := range actions {
 		line, ok := s.actions[name]
 		if !ok {
-			note(v.placeOf("actions"), fmt.Errorf("actions: %q: there is no such action; name its command in `actions` of the file, at the same level as `handlers`", name))
+			note(v.locationOf("actions"), fmt.Errorf("actions: %q: there is no such action; name its command in `actions` of the file, at the same level as `handlers`", name))
 			continue
 		}
 		if spec.Settings.Actions == nil {
@@ -95,7 +95,7 @@ func (s *Settings) parseHandler(v Values, note noteFunc) handler.Spec {
 	if err := spec.Settings.Check(); err != nil {
 		for problem := range strings.SplitSeq(err.Error(), "\n") {
 			key, _, _ := strings.Cut(problem, " ")
-			note(v.placeOf(key), errors.New(problem))
+			note(v.locationOf(key), errors.New(problem))
 		}
 	}
 	return spec
@@ -134,11 +134,11 @@ func parseProgram(text string) (string, error) {
 // parseFilter parses KIND or KIND:NAME. Only the kind may have another spelling.
 func parseFilter(text string) (handler.Filter, error) {
 	kind, _, _ := strings.Cut(text, ":")
-	return handler.ParseFilter(scalar.Fold(kind) + text[len(kind):])
+	return handler.ParseFilter(scalar.NormalizeName(kind) + text[len(kind):])
 }
 
 // parseWord normalizes the spelling of a word that handler.Settings.Check validates.
-func parseWord[T ~string](text string) (T, error) { return T(scalar.Fold(text)), nil }
+func parseWord[T ~string](text string) (T, error) { return T(scalar.NormalizeName(text)), nil }
 
 // CheckFilters reports each handler with an empty `on` or an empty event name. Such a handler runs for all events or
 // names, but the usual cause is a template with an unset variable. Earlier releases accepted these settings, so the
@@ -146,7 +146,7 @@ func parseWord[T ~string](text string) (T, error) { return T(scalar.Fold(text)),
 func (v Values) CheckFilters() error {
 	var problems []error
 	for i, entry := range v.itemsOf("handlers") {
-		place, filters := entry.items.placeOf("on"), entry.items.itemsOf("on")
+		place, filters := entry.items.locationOf("on"), entry.items.itemsOf("on")
 		label := fmt.Sprintf("%shandlers: number %d: on", place, i+1)
 		if place != "" && len(filters) == 0 {
 			problems = append(problems, fmt.Errorf(`%s: the list is empty; name the events, or write "*" for all`, label))

@@ -64,7 +64,7 @@ actions:
 	if diff := cmp.Diff(want, settings.Handlers); diff != "" {
 		t.Errorf("handlers (-want +got):\n%s", diff)
 	}
-	if got := settings.RunsAtOnce(); got != 4 {
+	if got := settings.MaxConcurrentRuns(); got != 4 {
 		t.Errorf("%d runs at once, want 4", got)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// FirstConfig holds the settings that init, enroll and pki issue write into a new home.
-type FirstConfig struct {
+// InitialConfig holds the settings that init, enroll and pki issue write into a new home.
+type InitialConfig struct {
 	Advertise       []string `yaml:"advertise,omitempty"`
 	RetryJoin       []string `yaml:"retry-join,omitempty"`
 	RPCAddr         string   `yaml:"rpc-addr,omitempty"`
@@ -25,7 +25,7 @@ type FirstConfig struct {
 }
 
 // Marshal validates the settings and returns them as the content of config.yaml. It returns nil if no setting is set.
-func (c FirstConfig) Marshal() ([]byte, error) {
+func (c InitialConfig) Marshal() ([]byte, error) {
 	var problems []error
 	note := func(_ any, err error) { problems = append(problems, err) }
 	if c.Profile != "" {
@@ -42,8 +42,8 @@ func (c FirstConfig) Marshal() ([]byte, error) {
 	}
 	for _, target := range c.RetryJoin {
 		// Reject providers, because the issuer of an identity must not choose which programs another host runs.
-		if _, _, ok := discover.Provider(target); ok {
-			return nil, fmt.Errorf("%.64q: %w", target, discover.ErrNoPrograms)
+		if _, _, ok := discover.ParseProviderTarget(target); ok {
+			return nil, fmt.Errorf("%.64q: %w", target, discover.ErrProviderNotAllowed)
 		}
 	}
 	text, err := yaml.Dump(c)
@@ -78,7 +78,7 @@ func readHome(at home.Home) (Settings, error) {
 // or cannot be read.
 func RPCAddrOf(at home.Home) string {
 	if s, _ := readHome(at); s.values.Text("rpc-addr") != "" && s.RPC.IsValid() {
-		return s.RPCFromHere()
+		return s.LocalRPCAddr()
 	}
 	return ""
 }
@@ -90,12 +90,12 @@ func StateDirOf(at home.Home) (home.StateDir, error) {
 }
 
 // KeeperOrderOf returns the settings of a home that locate and decrypt its keys.
-func KeeperOrderOf(at home.Home) (home.KeeperOrder, error) {
+func KeeperOrderOf(at home.Home) (home.KeeperOptions, error) {
 	s, err := readHome(at)
 	if err != nil {
-		return home.KeeperOrder{}, err
+		return home.KeeperOptions{}, err
 	}
-	return home.KeeperOrder{Unlock: s.Unlock, StateDir: at.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory}, nil
+	return home.KeeperOptions{Unlock: s.Unlock, StateDir: at.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory}, nil
 }
 
 // UnlockOf returns the unlock settings of a home. It fails for any mistake in the files, because a misspelled key may

@@ -11,15 +11,15 @@ import (
 type key struct {
 	name string // in files, and as a flag
 	field
-	applies moment
+	applies applyTime
 	help    string // description of the flag; empty if the command agent has no own flag for the key
 }
 
-// moment is the earliest time at which a running agent applies a changed setting.
-type moment int
+// applyTime is the earliest time at which a running agent applies a changed setting.
+type applyTime int
 
 const (
-	atReload moment = iota
+	atReload applyTime = iota
 	atRestart
 )
 
@@ -53,9 +53,9 @@ const (
 // addresses that a join tries.
 const maxItems = 1024
 
-// single returns a field that parses the last item. An empty text selects defaultText. If that is empty too, the
+// singleField returns a field that parses the last item. An empty text selects defaultText. If that is empty too, the
 // variable keeps its value.
-func single[T any](pointer *T, parse func(string) (T, error), defaultText string) field {
+func singleField[T any](pointer *T, parse func(string) (T, error), defaultText string) field {
 	return field{Single, pointer, defaultText, func(items Values, note noteFunc) {
 		if text := cmp.Or(scalar.Trim(items.lastValue().text), defaultText); text != "" {
 			var err error
@@ -65,15 +65,15 @@ func single[T any](pointer *T, parse func(string) (T, error), defaultText string
 	}}
 }
 
-// boolean returns a field for yes or no.
-func boolean(pointer *bool) field {
-	f := single(pointer, scalar.ParseYes, "")
+// booleanField returns a field for yes or no.
+func booleanField(pointer *bool) field {
+	f := singleField(pointer, scalar.ParseBool, "")
 	f.kind = Boolean
 	return f
 }
 
-// list returns a field that appends each valid entry. If split is not nil, it divides each item into entries.
-func list[T any](pointer *[]T, split func(string) []string, parse func(string) (T, error)) field {
+// listField returns a field that appends each valid entry. If split is not nil, it divides each item into entries.
+func listField[T any](pointer *[]T, split func(string) []string, parse func(string) (T, error)) field {
 	return field{List, pointer, "", func(items Values, note noteFunc) {
 		if items = items.split(split); isTooLong(len(items), items, note) {
 			return
@@ -87,8 +87,8 @@ func list[T any](pointer *[]T, split func(string) []string, parse func(string) (
 	}}
 }
 
-// table returns a field for texts by name. A later item replaces an earlier item with the same name.
-func table(pointer *map[string]string) field {
+// tableField returns a field for texts by name. A later item replaces an earlier item with the same name.
+func tableField(pointer *map[string]string) field {
 	return field{Table, pointer, "", func(items Values, note noteFunc) {
 		*pointer = make(map[string]string)
 		for _, item := range items {

@@ -15,11 +15,11 @@ func (s Settings) AddFileAndLine(err error) error {
 	if err == nil {
 		return nil
 	}
-	places := s.mapQuotedValues()
+	places := s.locationsByQuotedValue()
 	lines := strings.Split(err.Error(), "\n")
 	for i, line := range lines {
 		key, _, _ := strings.Cut(line, ": ")
-		prefix := s.values.placeOf(key)
+		prefix := s.values.locationOf(key)
 		if _, rest, isQuoted := strings.Cut(line, `"`); prefix == "" && isQuoted {
 			quoted, _ := strconv.QuotedPrefix(`"` + rest) // empty if the quote does not end
 			prefix = places[quoted]
@@ -29,9 +29,9 @@ func (s Settings) AddFileAndLine(err error) error {
 	return &locatedError{err, strings.Join(lines, "\n")}
 }
 
-// mapQuotedValues returns the error prefix for each quoted handler, user and path. A value that occurs at
+// locationsByQuotedValue returns the error prefix for each quoted handler, user and path. A value that occurs at
 // several locations has no prefix.
-func (s Settings) mapQuotedValues() map[string]string {
+func (s Settings) locationsByQuotedValue() map[string]string {
 	places := make(map[string]string)
 	add := func(value, prefix string) {
 		quoted := strconv.Quote(value)
@@ -55,21 +55,21 @@ func (s Settings) mapQuotedValues() map[string]string {
 	}
 	for _, entry := range s.values.itemsOf("handlers") {
 		spec := s.parseHandler(entry.items, ignoreProblem) // Parse reports the problems
-		add(spec.String(), entry.items.placeOf("run"))
-		add(spec.Name, entry.items.placeOf("run"))
+		add(spec.String(), entry.items.locationOf("run"))
+		add(spec.Name, entry.items.locationOf("run"))
 		addItems(entry.items, "user", "client", "writable", "readable")
 	}
 	delete(places, `""`)
 	return places
 }
 
-// FileOf returns the settings file that caused an error message. It looks for a file name, a program or a path in the
+// FindFileOfError returns the settings file that caused an error message. It looks for a file name, a program or a path in the
 // message. It returns "" if it finds no file, for example because a flag set the value.
-func (s Settings) FileOf(problem string) string {
+func (s Settings) FindFileOfError(problem string) string {
 	if file, _, ok := strings.Cut(problem, ": line "); ok && !strings.ContainsRune(file, '\n') {
 		return file
 	}
-	for _, item := range slices.Concat(s.values.programs(), s.values.itemsOf("handler-writable"), s.values.itemsOf("advertise")) {
+	for _, item := range slices.Concat(s.values.programItems(), s.values.itemsOf("handler-writable"), s.values.itemsOf("advertise")) {
 		if text := strings.TrimSpace(item.text); text != "" && strings.Contains(problem, text) {
 			file, _, _ := strings.Cut(item.place, ": line ")
 			return file
@@ -78,8 +78,8 @@ func (s Settings) FileOf(problem string) string {
 	return ""
 }
 
-// programs returns the items that can name a program, except for actions.
-func (v Values) programs() (items Values) {
+// programItems returns the items that can name a program, except for actions.
+func (v Values) programItems() (items Values) {
 	for _, entry := range v.itemsOf("handlers") {
 		items = append(items, entry.items.itemsOf("run")...)
 	}

@@ -32,9 +32,9 @@ func isIgnoredName(name string) bool {
 		ending != ".txt" && slices.Contains(settingsExtensions, filepath.Ext(strings.TrimSuffix(name, ending))) // for example x.yaml.1
 }
 
-// ConfigOf returns the path of a home's main settings file. That is config.yaml or, if it is missing, a
+// MainConfigPath returns the path of a home's main settings file. That is config.yaml or, if it is missing, a
 // variant such as config.yml or config.json.
-func ConfigOf(at home.Home) string {
+func MainConfigPath(at home.Home) string {
 	if _, err := os.Lstat(at.Config()); err == nil {
 		return at.Config()
 	}
@@ -60,13 +60,13 @@ func isCopyName(name string) bool {
 
 // isConfig reports whether name is "config" without its extensions, ignoring case.
 func isConfig(name string) bool {
-	name, _, _ = strings.Cut(scalar.Fold(name), ".")
+	name, _, _ = strings.Cut(scalar.NormalizeName(name), ".")
 	return name == "config"
 }
 
-// CheckNames returns an error for each file that contains settings but is not read because of its name. It
-// skips copies; see ListCopies.
-func (f *Files) CheckNames() error {
+// CheckMisnamedFiles returns an error for each file that contains settings but is not read because of its name. It
+// skips copies; see ListIgnoredCopies.
+func (f *Files) CheckMisnamedFiles() error {
 	var problems []error
 	for _, path := range f.listUnread() {
 		if name := filepath.Base(path); !isCopyName(name) {
@@ -76,9 +76,9 @@ func (f *Files) CheckNames() error {
 	return errors.Join(problems...)
 }
 
-// ListCopies returns the files with settings that are not read, and whose names look like copies. They cause only a
+// ListIgnoredCopies returns the files with settings that are not read, and whose names look like copies. They cause only a
 // warning, because they usually hold old settings.
-func (f *Files) ListCopies() []string {
+func (f *Files) ListIgnoredCopies() []string {
 	return slices.DeleteFunc(f.listUnread(), func(path string) bool { return !isCopyName(filepath.Base(path)) })
 }
 
@@ -94,7 +94,7 @@ func (f *Files) listUnread() (paths []string) {
 		}
 	}
 	if f.home != "" {
-		chosen := filepath.Base(ConfigOf(f.home))
+		chosen := filepath.Base(MainConfigPath(f.home))
 		look(string(f.home), func(name string) bool { return isConfig(name) && name != chosen })
 	}
 	for _, path := range f.paths {
@@ -119,13 +119,13 @@ func (f *Files) suggestName(folder, name string) string {
 
 // containsSettings reports whether any line of the file begins with a known settings key.
 func containsSettings(path string) bool {
-	content, err := ReadAny(path)
+	content, err := ReadUnchecked(path)
 	if err != nil {
 		return false // unreadable, too large or not text
 	}
 	names := namesOf(new(Settings).keys())
 	for line := range strings.Lines(string(content)) {
-		if part := settingLinePattern().FindStringSubmatch(line); part != nil && slices.Contains(names, scalar.Fold(part[1])) {
+		if part := settingLinePattern().FindStringSubmatch(line); part != nil && slices.Contains(names, scalar.NormalizeName(part[1])) {
 			return true
 		}
 	}

@@ -15,8 +15,8 @@ func TestSettingsFileOfAHomeIsFoundByAnySpelling(t *testing.T) {
 		at := home.Home(folder(t))
 		check(t, os.WriteFile(filepath.Join(string(at), name), []byte(`{"profile": "wan"}`), 0o600))
 		f := NewFiles(at, nil)
-		if s, err := f.Read(); err != nil || s.Text("profile") != "wan" || f.CheckNames() != nil {
-			t.Errorf("%s: got %+v, %v, %v", name, s, err, f.CheckNames())
+		if s, err := f.Read(); err != nil || s.Text("profile") != "wan" || f.CheckMisnamedFiles() != nil {
+			t.Errorf("%s: got %+v, %v, %v", name, s, err, f.CheckMisnamedFiles())
 		}
 		check(t, os.Remove(filepath.Join(string(at), name)))
 		if _, err := f.Reread(); err == nil {
@@ -40,7 +40,7 @@ func TestSettingsInFilesThatAreNotReadAreReported(t *testing.T) {
 	} {
 		path := filepath.Join(string(at), name)
 		check(t, os.WriteFile(path, []byte(text), 0o600))
-		err := NewFiles(at, nil).CheckNames()
+		err := NewFiles(at, nil).CheckMisnamedFiles()
 		if (err == nil) != (want == "") || err != nil && !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", name, err, want)
 		}
@@ -52,7 +52,7 @@ func TestSettingsInFilesThatAreNotReadAreReported(t *testing.T) {
 		check(t, os.Remove(path))
 	}
 	check(t, os.WriteFile(filepath.Join(at.ConfigDir(), "README"), []byte("Settings of the web hosts.\n"), 0o600))
-	if err := NewFiles(at, nil).CheckNames(); err != nil {
+	if err := NewFiles(at, nil).CheckMisnamedFiles(); err != nil {
 		t.Errorf("prose: got %v", err)
 	}
 }
@@ -61,7 +61,7 @@ func TestFolderWithEndlesslyManySettingsIsNotRead(t *testing.T) {
 	at := home.Home(folder(t))
 	check(t, os.Mkdir(at.ConfigDir(), 0o700))
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
-		check(t, os.WriteFile(filepath.Join(at.ConfigDir(), name+".yaml"), []byte("#"+strings.Repeat("x", maxFile-1)), 0o600))
+		check(t, os.WriteFile(filepath.Join(at.ConfigDir(), name+".yaml"), []byte("#"+strings.Repeat("x", maxFileSize-1)), 0o600))
 	}
 	if _, err := NewFiles(at, nil).Read(); err == nil || !strings.Contains(err.Error(), "together are larger") {
 		t.Errorf("got %v", err)
@@ -102,7 +102,7 @@ func TestCopyOfTheSettingsIsListedAndNeverRead(t *testing.T) {
 	if s, err := f.Reread(); err != nil || s.Text("profile") != "wan" {
 		t.Errorf("got profile %q and error %v, want wan", s.Text("profile"), err)
 	}
-	if got := f.ListCopies(); len(got) != 1 || got[0] != copied {
+	if got := f.ListIgnoredCopies(); len(got) != 1 || got[0] != copied {
 		t.Errorf("got copies %q, want %s", got, copied)
 	}
 }
@@ -121,7 +121,7 @@ func TestWatcherNamesFileAndLineOfAMistakeWithoutItsValue(t *testing.T) {
 		for range 2 { // the second result comes from the cache
 			got := ""
 			if err := w.Check(); err != nil {
-				got = strings.TrimPrefix(WithoutValue(err.Error()), at.Config()+": ")
+				got = strings.TrimPrefix(StripValueFromError(err.Error()), at.Config()+": ")
 			}
 			if got != step.want {
 				t.Errorf("%q: got %q, want %q", step.text, got, step.want)

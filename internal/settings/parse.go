@@ -11,21 +11,21 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// keepText is the parser for settings that accept any text.
-func keepText(text string) (string, error) { return text, nil }
+// acceptAnyText is the parser for settings that accept any text.
+func acceptAnyText(text string) (string, error) { return text, nil }
 
-// keepIfValid returns a parser that checks a text and does not change it.
-func keepIfValid(check func(string) error) func(string) (string, error) {
+// validatingParser returns a parser that checks a text and does not change it.
+func validatingParser(check func(string) error) func(string) (string, error) {
 	return func(text string) (string, error) { return text, check(text) }
 }
 
-// foldBefore returns a parser that ignores case and the difference between - and _.
-func foldBefore[T any](parse func(string) (T, error)) func(string) (T, error) {
-	return func(text string) (T, error) { return parse(scalar.Fold(text)) }
+// withNormalizedInput returns a parser that ignores case and the difference between - and _.
+func withNormalizedInput[T any](parse func(string) (T, error)) func(string) (T, error) {
+	return func(text string) (T, error) { return parse(scalar.NormalizeName(text)) }
 }
 
-// parseChoice returns a parser that accepts one of two words.
-func parseChoice[T ~string](first, second T) func(string) (T, error) {
+// choiceParser returns a parser that accepts one of two words.
+func choiceParser[T ~string](first, second T) func(string) (T, error) {
 	return func(text string) (T, error) {
 		word, err := scalar.ParseChoice(text, string(first), string(second))
 		return T(word), err
@@ -58,7 +58,7 @@ func ParseLevel(s string) (slog.Level, error) {
 		"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError,
 		"trace": slog.LevelDebug, "err": slog.LevelError, "warning": slog.LevelWarn,
 	}
-	level, ok := levels[scalar.Fold(s)]
+	level, ok := levels[scalar.NormalizeName(s)]
 	if !ok {
 		return 0, fmt.Errorf("%q: use debug, info, warn or error", s)
 	}
@@ -70,7 +70,7 @@ func parseRotateEvery(s string) (time.Duration, error) {
 	if _, err := scalar.ParseDuration(s); err != nil {
 		return 0, fmt.Errorf("%w; rotation cannot be switched off", err)
 	}
-	return parseBetween(secgossip.MinRotateEvery, maxRotateEvery)(s)
+	return durationRangeParser(secgossip.MinRotateEvery, maxRotateEvery)(s)
 }
 
 // maxRotateEvery limits the rotation interval. A stolen gossip key decrypts all recorded traffic of its
@@ -79,10 +79,12 @@ const maxRotateEvery = 7 * 24 * time.Hour
 
 // parseTimeout parses a handler timeout between 1 s and 1 h. A smaller value is probably a wrong unit, and a
 // larger one would block the handler's queue for too long.
-func parseTimeout(s string) (time.Duration, error) { return parseBetween(time.Second, time.Hour)(s) }
+func parseTimeout(s string) (time.Duration, error) {
+	return durationRangeParser(time.Second, time.Hour)(s)
+}
 
-// parseBetween returns a parser for a duration between least and most.
-func parseBetween(least, most time.Duration) func(string) (time.Duration, error) {
+// durationRangeParser returns a parser for a duration between least and most.
+func durationRangeParser(least, most time.Duration) func(string) (time.Duration, error) {
 	return func(s string) (time.Duration, error) {
 		d, err := scalar.ParseDuration(s)
 		if err == nil && (d < least || d > most) {

@@ -24,11 +24,11 @@ type Files struct {
 	hadSettings map[string]bool // whether each file contained settings at the last read, by file.key
 }
 
-// maxFiles limits the files in one folder, and maxContent limits the size of all files. Otherwise a script
+// maxFiles limits the files in one folder, and maxTotalSize limits the size of all files. Otherwise a script
 // that adds a file at each boot could exhaust the agent's memory.
 const (
-	maxFiles   = 1000
-	maxContent = 4 << 20 // in bytes
+	maxFiles     = 1000
+	maxTotalSize = 4 << 20 // in bytes
 )
 
 // NewFiles returns a reader for the given files and folders. As in Serf, the settings files in a folder are
@@ -43,7 +43,7 @@ func NewFiles(at home.Home, paths []string) *Files {
 
 // Read reads and merges the files at startup. If the error is a [Mistakes], the values hold the rest of the files.
 func (f *Files) Read() (Values, error) {
-	all, err := f.contents()
+	all, err := f.readAllFiles()
 	if err != nil {
 		return nil, err
 	}
@@ -61,16 +61,16 @@ const (
 // handlers. Reread therefore returns an error if a file keeps changing, has become empty or is missing.
 // Removing a file from a folder is allowed.
 func (f *Files) Reread() (Values, error) {
-	if err := f.CheckNames(); err != nil {
+	if err := f.CheckMisnamedFiles(); err != nil {
 		return nil, err
 	}
-	before, err := f.contents()
+	before, err := f.readAllFiles()
 	for range maxStableChecks {
 		time.Sleep(stableTime)
 		var now []file
-		now, err = f.contents()
+		now, err = f.readAllFiles()
 		if err == nil && slices.EqualFunc(before, now, file.equal) {
-			return f.mergeUnchanged(now)
+			return f.mergeUnlessEmptied(now)
 		}
 		before = now
 	}
@@ -80,7 +80,7 @@ func (f *Files) Reread() (Values, error) {
 	return nil, err
 }
 
-func (f *Files) mergeUnchanged(all []file) (Values, error) {
+func (f *Files) mergeUnlessEmptied(all []file) (Values, error) {
 	for _, one := range all {
 		if f.hadSettings[one.key] && onlyCommentsPattern().Match(one.content) {
 			return nil, fmt.Errorf("%s: it is empty or gone, and was not before; to take all handlers out, write `handlers: []`", one.path)
@@ -100,13 +100,13 @@ func (f file) equal(other file) bool {
 	return f.path == other.path && bytes.Equal(f.content, other.content)
 }
 
-// contents reads all files.
-func (f *Files) contents() (all []file, err error) {
+// readAllFiles reads all files.
+func (f *Files) readAllFiles() (all []file, err error) {
 	size := 0
 	for _, path := range f.paths {
 		names := []string{path}
 		if path == f.home.Config() {
-			names[0] = ConfigOf(f.home)
+			names[0] = MainConfigPath(f.home)
 		} else if info, err := os.Stat(path); err == nil && info.IsDir() {
 			if names, err = filesIn(path); err != nil {
 				return nil, err
@@ -122,8 +122,8 @@ func (f *Files) contents() (all []file, err error) {
 				known = path
 			}
 			all = append(all, file{name, known, content})
-			if size += len(content); size > maxContent {
-				return nil, fmt.Errorf("%s: the settings files together are larger than %d bytes", name, maxContent)
+			if size += len(content); size > maxTotalSize {
+				return nil, fmt.Errorf("%s: the settings files together are larger than %d bytes", name, maxTotalSize)
 			}
 		}
 	}

@@ -227,9 +227,9 @@ tombstone-timeout: 12h
 	if diff := diffSettings(want, got); diff != "" {
 		t.Errorf("settings (-want +got):\n%s", diff)
 	}
-	text, err := got.ForNetwork()
+	text, err := got.EncodeForNetworkProcess()
 	check(t, err)
-	got, err = FromRunner(text)
+	got, err = DecodeFromRunner(text)
 	want.Handlers, want.HandlerDefaults = nil, handler.Settings{}
 	if diff := diffSettings(want, got); err != nil || diff != "" {
 		t.Errorf("settings of the network process: %v (-want +got):\n%s", err, diff)
@@ -316,7 +316,7 @@ func TestFirstConfigCanBeReadAgain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			at := home.Home(folder(t))
-			content, err := FirstConfig{Advertise: want, RetryJoin: []string{"192.0.2.1"}}.Marshal()
+			content, err := InitialConfig{Advertise: want, RetryJoin: []string{"192.0.2.1"}}.Marshal()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -335,7 +335,7 @@ func TestFirstConfigCanBeReadAgain(t *testing.T) {
 }
 
 func TestEmptyFirstConfigNeedsNoFile(t *testing.T) {
-	if got, err := (FirstConfig{}).Marshal(); err != nil || got != nil {
+	if got, err := (InitialConfig{}).Marshal(); err != nil || got != nil {
 		t.Errorf("got %q, %v, want nothing", got, err)
 	}
 	if got, err := ReadAdvertise(home.Home(folder(t))); err != nil || got != nil {
@@ -345,7 +345,7 @@ func TestEmptyFirstConfigNeedsNoFile(t *testing.T) {
 
 func TestNoSettingsAreWrittenThatWouldBeRefused(t *testing.T) {
 	for _, bad := range []string{"", "host", "0.0.0.0", "::", "203.0.113.7:x", "\n"} {
-		if got, err := (FirstConfig{Advertise: []string{bad}}).Marshal(); err == nil {
+		if got, err := (InitialConfig{Advertise: []string{bad}}).Marshal(); err == nil {
 			t.Errorf("%q: got %q, want an error", bad, got)
 		}
 	}
@@ -424,9 +424,9 @@ func FuzzSettingsWrittenOutAreReadAgain(f *testing.F) {
 			}
 			return
 		}
-		text, err := want.ForNetwork()
+		text, err := want.EncodeForNetworkProcess()
 		check(t, err)
-		got, err := FromRunner(text)
+		got, err := DecodeFromRunner(text)
 		check(t, err)
 		if keys := got.KeysNeedingRestart(want); len(keys) > 0 && !bytes.Contains(text, []byte(`\ufffd`)) { // JSON replaces invalid UTF-8
 			t.Errorf("got other values for %q, want the same", keys)

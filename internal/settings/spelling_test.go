@@ -96,7 +96,7 @@ func TestSyntaxMistakesAreReportedWhereTheyAre(t *testing.T) {
 func TestRepeatedLinesTakeLittleMemory(t *testing.T) {
 	const (
 		items = 40
-		size  = maxFile / 4
+		size  = maxFileSize / 4
 	)
 	big := "'" + strings.Repeat("x", 10_000) + "'"
 	for name, text := range map[string]string{

@@ -61,7 +61,7 @@ func findCommonTypos(content []byte, lastLine int) (slips []mistake) {
 			slips = append(slips, mistake{number, "a comment begins with #, not with //"})
 		}
 		part := settingLinePattern().FindStringSubmatch(line)
-		if part == nil || !slices.Contains(names, scalar.Fold(part[1])) {
+		if part == nil || !slices.Contains(names, scalar.NormalizeName(part[1])) {
 			continue
 		}
 		if part[2] == "=" || part[3] == "" && part[4] != "" {
@@ -87,9 +87,9 @@ func findNoBreakSpaces(content []byte) (found []mistake) {
 	return found
 }
 
-// rootOfJSON parses JSON into YAML nodes. Most JSON is valid YAML, but package yaml rejects the surrogate
+// parseJSONRootNode parses JSON into YAML nodes. Most JSON is valid YAML, but package yaml rejects the surrogate
 // pair escapes that Python writes for characters above U+FFFF.
-func rootOfJSON(content []byte) (*yaml.Node, bool) {
+func parseJSONRootNode(content []byte) (*yaml.Node, bool) {
 	if !json.Valid(content) {
 		return nil, false
 	}

@@ -71,8 +71,8 @@ func (v Values) Texts(key string) (texts []string) {
 	return texts
 }
 
-// placeOf returns the file and line at which a key was last set.
-func (v Values) placeOf(key string) (place string) {
+// locationOf returns the file and line at which a key was last set.
+func (v Values) locationOf(key string) (place string) {
 	for _, value := range v {
 		if value.key == key {
 			place = value.place
@@ -102,7 +102,7 @@ func (v Values) Parse() (Settings, error) {
 			problems = append(problems, errors.New(place+line))
 		}
 	}
-	note := func(key string, err error) { noteAt(v.placeOf(key), err) }
+	note := func(key string, err error) { noteAt(v.locationOf(key), err) }
 	v.parseKeys(s.keys(), noteAt)
 	note("advertise", secgossip.CheckAdvertise(s.AdvertisedAddresses()))
 	note("tag", secgossip.CheckTags(s.Tags))
@@ -114,7 +114,7 @@ func (v Values) Parse() (Settings, error) {
 	if s.MDNSIface != "" && s.Discover == "" {
 		note("mdns-iface", errors.New("mdns-iface: it has no effect without discover"))
 	}
-	text, err := s.ForNetwork()
+	text, err := s.EncodeForNetworkProcess()
 	if tooLarge := link.CheckSettings(text); tooLarge != nil { // only lists of addresses can be that long
 		note("retry-join", fmt.Errorf("retry-join: %w; keep a few addresses, because a host learns all other members from the first that answers", tooLarge))
 	}

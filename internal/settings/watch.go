@@ -24,7 +24,7 @@ func (f *Files) Watch(flags Values) *Watcher {
 // Check returns the mistakes for which an agent would refuse to start. It parses the files only if their
 // content has changed.
 func (w *Watcher) Check() error {
-	all, err := w.files.contents()
+	all, err := w.files.readAllFiles()
 	if err != nil {
 		return err
 	}
@@ -38,14 +38,14 @@ func (w *Watcher) Check() error {
 	return w.result
 }
 
-// locatedPattern matches an error message about a settings file, from its line number to the first character that can
+// lineAndKeyPattern matches an error message about a settings file, from its line number to the first character that can
 // begin a value.
-var locatedPattern = pattern.New("line [0-9]+: [^\"`';:]*")
+var lineAndKeyPattern = pattern.New("line [0-9]+: [^\"`';:]*")
 
-// WithoutValue shortens an error message about a settings file to its file, line and key. It returns a message without
+// StripValueFromError shortens an error message about a settings file to its file, line and key. It returns a message without
 // a line number unchanged.
-func WithoutValue(mistake string) string {
-	if found := locatedPattern().FindStringIndex(mistake); found != nil {
+func StripValueFromError(mistake string) string {
+	if found := lineAndKeyPattern().FindStringIndex(mistake); found != nil {
 		return strings.TrimRight(mistake[:found[1]], ": ")
 	}
 	return mistake

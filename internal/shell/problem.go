@@ -20,7 +20,7 @@ func (p *Problem) Unwrap() error { return p.Err }
 // Hint returns the advice for the operator as plain text. It removes the labels, such as "keeper: ", that name the host
 // on which a command must run.
 func (p *Problem) Hint() string {
-	text, _ := ReadStep(p.Next)
+	text, _ := ParseLabeledHint(p.Next)
 	return text
 }
 
@@ -28,9 +28,9 @@ func (p *Problem) Hint() string {
 // which a command must run.
 func (p *Problem) Step() string { return cmp.Or(p.labeledNext, p.Next) }
 
-// StepOf returns the advice for the operator that err carries, or "" if err has none. A command in the advice that must
+// LabeledHintOf returns the advice for the operator that err carries, or "" if err has none. A command in the advice that must
 // run on another host begins with a label such as "keeper: ".
-func StepOf(err error) string {
+func LabeledHintOf(err error) string {
 	var problem interface{ Step() string }
 	if errors.As(err, &problem) {
 		return problem.Step()

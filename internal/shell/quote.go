@@ -1,5 +1,5 @@
 // Package shell formats the commands in hints, which operators paste into a shell. [Quote] quotes an argument.
-// [ReadStep] and [WriteStep] remove and add the labels, such as "keeper: ", that name the host on which a command must
+// [ParseLabeledHint] and [AddHostLabels] remove and add the labels, such as "keeper: ", that name the host on which a command must
 // run.
 package shell
 

@@ -11,25 +11,25 @@ import (
 
 // These labels name the host on which a command in a hint must run.
 const (
-	Keeper = "keeper" // any keeper
-	Root   = "root"   // the host that has the root key
-	Other  = "other"  // another host, which the text of the hint describes
+	HostLabelKeeper = "keeper" // any keeper
+	HostLabelRoot   = "root"   // the host that has the root key
+	HostLabelOther  = "other"  // another host, which the text of the hint describes
 )
 
 var (
-	quotedCommand = pattern.New("`(?:(" + Keeper + "|" + Root + "|" + Other + "): )?([^`\n]+)`")
+	quotedCommandPattern = pattern.New("`(?:(" + HostLabelKeeper + "|" + HostLabelRoot + "|" + HostLabelOther + "): )?([^`\n]+)`")
 
-	// programCall matches a secgossip command that has no flags before its subcommand.
-	programCall = pattern.New(`\bsecgossip ([a-z][a-z-]*)`)
+	// subcommandPattern matches a secgossip command that has no flags before its subcommand.
+	subcommandPattern = pattern.New(`\bsecgossip ([a-z][a-z-]*)`)
 )
 
-// ReadStep removes the host labels, such as "keeper: ", from the commands in a hint. It also returns a map from each
+// ParseLabeledHint removes the host labels, such as "keeper: ", from the commands in a hint. It also returns a map from each
 // secgossip subcommand to its label. The label is "" for the local host.
-func ReadStep(written string) (text string, commands map[string]string) {
+func ParseLabeledHint(written string) (text string, commands map[string]string) {
 	commands = make(map[string]string)
-	text = quotedCommand().ReplaceAllStringFunc(written, func(part string) string {
-		found := quotedCommand().FindStringSubmatch(part)
-		for _, called := range programCall().FindAllStringSubmatch(found[2], -1) {
+	text = quotedCommandPattern().ReplaceAllStringFunc(written, func(part string) string {
+		found := quotedCommandPattern().FindStringSubmatch(part)
+		for _, called := range subcommandPattern().FindAllStringSubmatch(found[2], -1) {
 			commands[called[1]] = found[1]
 		}
 		return "`" + found[2] + "`"
@@ -37,17 +37,17 @@ func ReadStep(written string) (text string, commands map[string]string) {
 	return text, commands
 }
 
-// WriteStep adds host labels, such as "keeper: ", to the secgossip commands in a hint. commands maps each subcommand to
-// its label, as ReadStep returns them. A subcommand that is missing from commands gets the label Other.
-func WriteStep(text string, commands map[string]string) string {
-	return quotedCommand().ReplaceAllStringFunc(text, func(part string) string {
-		called := programCall().FindStringSubmatch(part)
+// AddHostLabels adds host labels, such as "keeper: ", to the secgossip commands in a hint. commands maps each subcommand to
+// its label, as ParseLabeledHint returns them. A subcommand that is missing from commands gets the label HostLabelOther.
+func AddHostLabels(text string, commands map[string]string) string {
+	return quotedCommandPattern().ReplaceAllStringFunc(text, func(part string) string {
+		called := subcommandPattern().FindStringSubmatch(part)
 		if called == nil {
 			return part
 		}
 		host, known := commands[called[1]]
 		if !known {
-			host = Other
+			host = HostLabelOther
 		}
 		if host == "" {
 			return part
@@ -56,15 +56,15 @@ func WriteStep(text string, commands map[string]string) string {
 	})
 }
 
-// AddFlags inserts flags into the secgossip commands of a hint that run on the local host. It removes the host labels,
+// AddFlagsToLocalCommands inserts flags into the secgossip commands of a hint that run on the local host. It removes the host labels,
 // such as "keeper: ", from the other commands. flagsOf returns the flags for a subcommand, with a trailing space.
-func AddFlags(written string, flagsOf func(command string) string) string {
-	return quotedCommand().ReplaceAllStringFunc(written, func(part string) string {
-		found := quotedCommand().FindStringSubmatch(part)
+func AddFlagsToLocalCommands(written string, flagsOf func(command string) string) string {
+	return quotedCommandPattern().ReplaceAllStringFunc(written, func(part string) string {
+		found := quotedCommandPattern().FindStringSubmatch(part)
 		if found[1] != "" {
 			return "`" + found[2] + "`"
 		}
-		return programCall().ReplaceAllStringFunc(part, func(called string) string {
+		return subcommandPattern().ReplaceAllStringFunc(part, func(called string) string {
 			command := strings.TrimPrefix(called, "secgossip ")
 			return "secgossip " + flagsOf(command) + command
 		})

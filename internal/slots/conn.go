@@ -70,10 +70,10 @@ func (c *Conn) Close() error {
 	return err
 }
 
-// maxHandshake limits the bytes that a handshake may read from the peer. An honest ClientHello and
+// maxHandshakeBytes limits the bytes that a handshake may read from the peer. An honest ClientHello and
 // certificate chain have 5 kB, and crypto/tls may read ahead a few kB. Without this limit, crypto/tls would
 // buffer up to 256 KiB of certificates from any peer.
-const maxHandshake = 32 << 10
+const maxHandshakeBytes = 32 << 10
 
 var errLongHandshake = errors.New("handshake is too long")
 
@@ -84,12 +84,12 @@ func (c *Conn) Handshake(ctx context.Context, config *tls.Config) (*tls.Conn, er
 	if err := c.SetDeadline(deadline); err != nil {
 		return nil, err
 	}
-	c.handshakeCtx, c.bytesLeft = ctx, maxHandshake
+	c.handshakeCtx, c.bytesLeft = ctx, maxHandshakeBytes
 	defer func() {
-		c.endTurn()
+		c.releaseHandshakePermit()
 		c.handshakeCtx = nil
 	}()
-	if err := c.awaitTurn(); err != nil {
+	if err := c.acquireHandshakePermit(); err != nil {
 		return nil, err
 	}
 	conn := tls.Server(c, config)
@@ -107,13 +107,13 @@ func (c *Conn) Read(b []byte) (int, error) {
 	if c.bytesLeft == 0 {
 		return 0, errLongHandshake
 	}
-	c.endTurn()
+	c.releaseHandshakePermit()
 	n, err := c.Conn.Read(b[:min(len(b), c.bytesLeft)])
 	c.bytesLeft -= n
 	if err != nil {
 		return n, err
 	}
-	return n, c.awaitTurn()
+	return n, c.acquireHandshakePermit()
 }
 
 // Write writes to the connection. During a handshake, it releases the semaphore while it waits for the peer.
@@ -121,10 +121,10 @@ func (c *Conn) Write(b []byte) (int, error) {
 	if c.handshakeCtx == nil {
 		return c.Conn.Write(b)
 	}
-	c.endTurn()
+	c.releaseHandshakePermit()
 	n, err := c.Conn.Write(b)
 	if err != nil {
 		return n, err
 	}
-	return n, c.awaitTurn()
+	return n, c.acquireHandshakePermit()
 }

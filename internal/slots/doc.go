@@ -5,6 +5,6 @@
 // sources. If no slot is free, a new connection evicts an old one. TLS handshakes use at most half of the
 // CPUs.
 //
-// The package also has bounded containers for state that peers control: [Quota], [FairQueue], [Memory],
+// The package also has bounded containers for state that peers control: [Quota], [FairQueue], [GenerationalCache],
 // [DigestCache] and [RecentSources]. A [RateLimit] limits the actions of each peer.
 package slots

@@ -5,15 +5,15 @@ import (
 	"sync"
 )
 
-// Memory is a bounded cache with two generations of up to Limit keys each. When the current generation is
-// full, it replaces the previous generation. Set Limit before use. Memory is not safe for concurrent use.
-type Memory[K comparable, V any] struct {
+// GenerationalCache is a bounded cache with two generations of up to Limit keys each. When the current generation is
+// full, it replaces the previous generation. Set Limit before use. GenerationalCache is not safe for concurrent use.
+type GenerationalCache[K comparable, V any] struct {
 	Limit                           int
 	currentEntries, previousEntries map[K]V
 }
 
 // Get returns the value for key and copies the entry into the current generation.
-func (m *Memory[K, V]) Get(key K) (V, bool) {
+func (m *GenerationalCache[K, V]) Get(key K) (V, bool) {
 	if value, ok := m.currentEntries[key]; ok {
 		return value, true
 	}
@@ -25,17 +25,17 @@ func (m *Memory[K, V]) Get(key K) (V, bool) {
 }
 
 // Has reports whether key is in the cache. Unlike Get, it does not refresh the entry.
-func (m *Memory[K, V]) Has(key K) bool {
+func (m *GenerationalCache[K, V]) Has(key K) bool {
 	_, young := m.currentEntries[key]
 	_, old := m.previousEntries[key]
 	return young || old
 }
 
 // IsFull reports whether the next Put discards the previous generation.
-func (m *Memory[K, V]) IsFull() bool { return len(m.currentEntries) >= m.Limit }
+func (m *GenerationalCache[K, V]) IsFull() bool { return len(m.currentEntries) >= m.Limit }
 
 // Put stores a value in the current generation.
-func (m *Memory[K, V]) Put(key K, value V) {
+func (m *GenerationalCache[K, V]) Put(key K, value V) {
 	if m.IsFull() {
 		m.previousEntries, m.currentEntries = m.currentEntries, nil
 	}
@@ -45,11 +45,13 @@ func (m *Memory[K, V]) Put(key K, value V) {
 	m.currentEntries[key] = value
 }
 
-// Age removes the keys that were not used by Put or Get since the previous call of Age.
-func (m *Memory[K, V]) Age() { m.previousEntries, m.currentEntries = m.currentEntries, nil }
+// RotateGenerations removes the keys that were not used by Put or Get since the previous call of RotateGenerations.
+func (m *GenerationalCache[K, V]) RotateGenerations() {
+	m.previousEntries, m.currentEntries = m.currentEntries, nil
+}
 
 // Remove deletes a key.
-func (m *Memory[K, V]) Remove(key K) {
+func (m *GenerationalCache[K, V]) Remove(key K) {
 	delete(m.currentEntries, key)
 	delete(m.previousEntries, key)
 }
@@ -59,10 +61,10 @@ func (m *Memory[K, V]) Remove(key K) {
 // is safe for concurrent use.
 type DigestCache struct {
 	mu      sync.Mutex
-	digests Memory[[sha256.Size]byte, struct{}]
+	digests GenerationalCache[[sha256.Size]byte, struct{}]
 }
 
-const maxSeen = 4096
+const maxDigestsPerGeneration = 4096
 
 // Has reports whether the message is in the cache, and refreshes its entry.
 func (s *DigestCache) Has(raw []byte) bool {
@@ -78,13 +80,13 @@ func (s *DigestCache) Add(raw []byte) {
 	digest := sha256.Sum256(raw)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.digests.Limit = maxSeen
+	s.digests.Limit = maxDigestsPerGeneration
 	s.digests.Put(digest, struct{}{})
 }
 
-// Age removes the messages that were not used by Add or Has since the previous call of Age.
-func (s *DigestCache) Age() {
+// RotateGenerations removes the messages that were not used by Add or Has since the previous call of RotateGenerations.
+func (s *DigestCache) RotateGenerations() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.digests.Age()
+	s.digests.RotateGenerations()
 }

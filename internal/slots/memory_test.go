@@ -3,7 +3,7 @@ package slots
 import "testing"
 
 func TestMemoryIsBoundedAndKeepsUsedKeys(t *testing.T) {
-	m := Memory[int, string]{Limit: 4}
+	m := GenerationalCache[int, string]{Limit: 4}
 	for i := range 1000 {
 		m.Put(i, "x")
 		if got := len(m.currentEntries) + len(m.previousEntries); got > 8 {
@@ -29,11 +29,11 @@ func TestMemoryIsBoundedAndKeepsUsedKeys(t *testing.T) {
 }
 
 func TestAgeRemovesUnusedKeys(t *testing.T) {
-	m := Memory[int, string]{Limit: 4}
+	m := GenerationalCache[int, string]{Limit: 4}
 	for _, key := range []int{1, 2, 3} {
 		m.Put(key, "x")
 	}
-	m.Age()
+	m.RotateGenerations()
 	m.Put(4, "x")
 	if _, ok := m.Get(1); !ok {
 		t.Error("forgotten at once")
@@ -42,7 +42,7 @@ func TestAgeRemovesUnusedKeys(t *testing.T) {
 		if _, ok := m.Get(2); !ok {
 			t.Error("forgotten though asked for each time")
 		}
-		m.Age()
+		m.RotateGenerations()
 	}
 	if _, ok := m.Get(3); ok {
 		t.Error("remembered though nobody has asked for it")

@@ -50,7 +50,7 @@ func (p *Pool) InUse() int {
 // allocate assigns a slot to raw. It returns the new Conn and the evicted connection, if any, which the
 // caller must close. Both are nil if the source is unknown and known sources occupy all slots.
 func (p *Pool) allocate(raw net.Conn) (taken, victim *Conn) {
-	source := sourceOf(raw.RemoteAddr())
+	source := sourceOfNetAddr(raw.RemoteAddr())
 	c := &Conn{
 		Conn: raw, pool: p, source: source, isKnown: p.isKnown(source),
 		evictCh: make(chan struct{}), releaseCh: make(chan struct{}), closeCh: make(chan struct{}),

@@ -15,8 +15,8 @@ type Item[K comparable, V any] struct {
 	Value  V
 }
 
-// NewQueue returns an empty queue with the given capacity.
-func NewQueue[K comparable, V any](capacity int) *FairQueue[K, V] {
+// NewFairQueue returns an empty queue with the given capacity.
+func NewFairQueue[K comparable, V any](capacity int) *FairQueue[K, V] {
 	return &FairQueue[K, V]{NewQuota[K](capacity, perSenderLimit(capacity)), make(chan Item[K, V], capacity)}
 }
 

@@ -3,7 +3,7 @@ package slots
 import "testing"
 
 func TestFloodingSenderLeavesRoomForOthers(t *testing.T) {
-	q := NewQueue[string, int](8)
+	q := NewFairQueue[string, int](8)
 	for round := range 3 {
 		for i := range 20 {
 			if got, want := q.Add("flood", i), i < 6; got != want {

@@ -17,9 +17,9 @@ func newHandshakeSemaphore() handshakeSemaphore {
 	return make(handshakeSemaphore, max(1, runtime.GOMAXPROCS(0)/2))
 }
 
-// awaitTurn acquires the handshake semaphore. It fails if the handshake's context is done or the connection
+// acquireHandshakePermit acquires the handshake semaphore. It fails if the handshake's context is done or the connection
 // is evicted.
-func (c *Conn) awaitTurn() error {
+func (c *Conn) acquireHandshakePermit() error {
 	select {
 	case c.pool.handshakes <- struct{}{}:
 		c.hasTurn = true
@@ -31,7 +31,7 @@ func (c *Conn) awaitTurn() error {
 	}
 }
 
-func (c *Conn) endTurn() {
+func (c *Conn) releaseHandshakePermit() {
 	if c.hasTurn {
 		c.hasTurn = false
 		<-c.pool.handshakes

@@ -23,8 +23,8 @@ func SourceOf(addr netip.Addr) netip.Prefix {
 	return source
 }
 
-// sourceOf returns the source prefix of a TCP address, or the zero prefix for other addresses.
-func sourceOf(remote net.Addr) netip.Prefix {
+// sourceOfNetAddr returns the source prefix of a TCP address, or the zero prefix for other addresses.
+func sourceOfNetAddr(remote net.Addr) netip.Prefix {
 	tcp, ok := remote.(*net.TCPAddr)
 	if !ok {
 		return netip.Prefix{}

@@ -23,7 +23,7 @@ func TestSourceIsIPv4AddressOrIPv6Prefix(t *testing.T) {
 		"both families":                 {tcp("192.0.2.1:1"), tcp("[2001:db8::1]:1"), false},
 		"no addresses":                  {&net.UnixAddr{Name: "x"}, &net.UnixAddr{Name: "y"}, true},
 	} {
-		if got := sourceOf(test.a) == sourceOf(test.b); got != test.same {
+		if got := sourceOfNetAddr(test.a) == sourceOfNetAddr(test.b); got != test.same {
 			t.Errorf("%s: one source is %v, want %v", claim, got, test.same)
 		}
 	}

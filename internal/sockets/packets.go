@@ -15,7 +15,7 @@ type PacketConn struct {
 
 // ListenPacket opens a UDP socket. 0.0.0.0 and [::] have the same meaning as for Listen.
 func ListenPacket(at netip.AddrPort) (*PacketConn, error) {
-	conn, err := open(at, func(family, address string) (net.PacketConn, error) {
+	conn, err := listenWithIPv4Fallback(at, func(family, address string) (net.PacketConn, error) {
 		return new(net.ListenConfig).ListenPacket(context.Background(), "udp"+family, address)
 	})
 	if err != nil {

@@ -16,14 +16,14 @@ import (
 func Listen(at netip.AddrPort) (net.Listener, error) {
 	config := net.ListenConfig{Control: limitSegments}
 	config.SetMultipathTCP(false) // older kernels reject TCP_MAXSEG on multipath sockets
-	return open(at, func(family, address string) (net.Listener, error) {
+	return listenWithIPv4Fallback(at, func(family, address string) (net.Listener, error) {
 		return config.Listen(context.Background(), "tcp"+family, address)
 	})
 }
 
-// open calls listen with the suffix for the network name: "4" for IPv4, or "" to let the address decide. If
+// listenWithIPv4Fallback calls listen with the suffix for the network name: "4" for IPv4, or "" to let the address decide. If
 // the kernel has no IPv6, it falls back from [::] to 0.0.0.0.
-func open[Socket any](at netip.AddrPort, listen func(family, address string) (Socket, error)) (Socket, error) {
+func listenWithIPv4Fallback[Socket any](at netip.AddrPort, listen func(family, address string) (Socket, error)) (Socket, error) {
 	if at.Addr().Is4() { // without "4", Go would also listen on IPv6 for 0.0.0.0
 		return listen("4", at.String())
 	}

@@ -16,7 +16,7 @@ func TestKernelWithoutIPv6ListensByIPv4(t *testing.T) {
 		"[2001:db8::1]:7946": {" [2001:db8::1]:7946"}, // no fallback for a specific address
 	} {
 		var tried []string
-		_, err := open(netip.MustParseAddrPort(at), func(family, address string) (int, error) {
+		_, err := listenWithIPv4Fallback(netip.MustParseAddrPort(at), func(family, address string) (int, error) {
 			tried = append(tried, family+" "+address)
 			if family == "" {
 				return 0, &net.OpError{Op: "listen", Err: syscall.EAFNOSUPPORT}

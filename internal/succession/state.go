@@ -23,22 +23,22 @@ type State struct {
 	Problem    string   `cbor:"5,keyasint,omitempty"` // reason why the host cannot switch to the new root key
 }
 
-// maxProblem is the maximum length of State.Problem in bytes.
-const maxProblem = 256
+// maxProblemLength is the maximum length of State.Problem in bytes.
+const maxProblemLength = 256
 
-// Answer encodes the state.
-func (s State) Answer() ([]byte, error) {
-	s.Problem = strings.ToValidUTF8(s.Problem[:min(len(s.Problem), maxProblem)], "") // drop a partial character at the end
+// Encode encodes the state.
+func (s State) Encode() ([]byte, error) {
+	s.Problem = strings.ToValidUTF8(s.Problem[:min(len(s.Problem), maxProblemLength)], "") // drop a partial character at the end
 	return cose.Marshal(s)
 }
 
-// Read parses the output of State.Answer. The content is only the claim of the answering host.
-func Read(answer []byte) (State, error) {
+// ParseState parses the output of State.Encode. The content is only the claim of the answering host.
+func ParseState(answer []byte) (State, error) {
 	var s State
 	if err := cose.Unmarshal(answer, &s); err != nil {
 		return State{}, fmt.Errorf("state of a root: %w", err)
 	}
-	if len(s.Problem) > maxProblem {
+	if len(s.Problem) > maxProblemLength {
 		return State{}, errors.New("state of a root: outside its limits")
 	}
 	return s, nil

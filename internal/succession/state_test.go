@@ -7,12 +7,12 @@ import (
 )
 
 func TestProblemIsTruncatedAtCharacterBoundary(t *testing.T) {
-	raw, err := State{Root: [16]byte{1}, Problem: strings.Repeat("é", 200)}.Answer()
+	raw, err := State{Root: [16]byte{1}, Problem: strings.Repeat("é", 200)}.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := Read(raw)
-	if err != nil || got.Root != ([16]byte{1}) || got.Problem != strings.Repeat("é", maxProblem/2) {
+	got, err := ParseState(raw)
+	if err != nil || got.Root != ([16]byte{1}) || got.Problem != strings.Repeat("é", maxProblemLength/2) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
@@ -20,18 +20,18 @@ func TestProblemIsTruncatedAtCharacterBoundary(t *testing.T) {
 // Each state that parses has exactly one encoding.
 func FuzzReadThenAnswerIsTheSame(f *testing.F) {
 	for _, s := range []State{{}, {Root: [16]byte{1}, IsReady: true, IsReplaced: true, Issuer: [16]byte{2}, Problem: "disk full"}} {
-		raw, err := s.Answer()
+		raw, err := s.Encode()
 		if err != nil {
 			f.Fatal(err)
 		}
 		f.Add(raw)
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		s, err := Read(raw)
+		s, err := ParseState(raw)
 		if err != nil {
 			return
 		}
-		if again, err := s.Answer(); err != nil || !bytes.Equal(again, raw) {
+		if again, err := s.Encode(); err != nil || !bytes.Equal(again, raw) {
 			t.Errorf("%x reads as %+v, which is %x (%v)", raw, s, again, err)
 		}
 	})

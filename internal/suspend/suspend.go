@@ -1,5 +1,5 @@
 // Package suspend measures how long the host has been suspended. Go's monotonic clock stops during a
-// suspension, but the wall clock does not. [Total] asks the kernel, and [Watch] caches the result.
+// suspension, but the wall clock does not. [Total] asks the kernel, and [CachedTotal] caches the result.
 package suspend
 
 import (
@@ -14,33 +14,33 @@ func Total() time.Duration {
 	return suspendedSinceBoot().Round(time.Second)
 }
 
-// ClockMoved returns how much further the wall clock has advanced since start than the monotonic clock. now
+// WallClockShift returns how much further the wall clock has advanced since start than the monotonic clock. now
 // is the current wall-clock time. The result changes when the clock is set or the host is suspended.
-func ClockMoved(start, now time.Time) time.Duration {
+func WallClockShift(start, now time.Time) time.Duration {
 	return now.Round(0).Sub(start.Round(0)) - time.Since(start) // Round(0) strips the monotonic reading
 }
 
-// Watch caches Total for callers that need it many times per second. The zero value is ready to use.
+// CachedTotal caches Total for callers that need it many times per second. The zero value is ready to use.
 //
 // Total needs two system calls. A suspension also shifts the wall clock against the monotonic clock, and Go
-// reads both without a system call. Watch therefore calls Total only after such a shift.
-type Watch struct{ lastReading atomic.Pointer[lastTotal] }
+// reads both without a system call. CachedTotal therefore calls Total only after such a shift.
+type CachedTotal struct{ lastReading atomic.Pointer[lastTotal] }
 
 // lastTotal is a cached result of Total.
 type lastTotal struct {
-	clockOffset time.Duration // result of ClockMoved when total was read
+	clockOffset time.Duration // result of WallClockShift when total was read
 	total       time.Duration
 }
 
-// startTime is the reference point that Watch passes to ClockMoved.
+// startTime is the reference point that CachedTotal passes to WallClockShift.
 var startTime = time.Now()
 
 // Total returns the same value as the function Total, usually without a system call.
-func (w *Watch) Total() time.Duration {
-	return w.total(ClockMoved(startTime, time.Now()), Total)
+func (w *CachedTotal) Total() time.Duration {
+	return w.total(WallClockShift(startTime, time.Now()), Total)
 }
 
-func (w *Watch) total(apart time.Duration, ask func() time.Duration) time.Duration {
+func (w *CachedTotal) total(apart time.Duration, ask func() time.Duration) time.Duration {
 	if last := w.lastReading.Load(); last != nil && (apart-last.clockOffset).Abs() < time.Second/2 {
 		return last.total
 	}

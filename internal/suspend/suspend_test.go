@@ -6,7 +6,7 @@ import (
 )
 
 func TestWatchAsksAgainAfterASuspension(t *testing.T) {
-	var w Watch
+	var w CachedTotal
 	var suspended time.Duration
 	asked := 0
 	ask := func() time.Duration { asked++; return suspended }
@@ -30,7 +30,7 @@ func TestWatchAsksAgainAfterASuspension(t *testing.T) {
 }
 
 func TestWatchReturnsTheTotalOfTheKernel(t *testing.T) {
-	var w Watch
+	var w CachedTotal
 	for range 2 {
 		if got := w.Total(); got != Total() {
 			t.Errorf("got %v, want %v", got, Total())

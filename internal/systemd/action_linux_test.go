@@ -34,7 +34,7 @@ handler-timeout: 2s
 	}()
 	fire := func(name string) {
 		t.Helper()
-		m.Must("secgossip", "--home", "/var/lib/web-1", "event", "--coalesce=false", name)
+		m.MustRun("secgossip", "--home", "/var/lib/web-1", "event", "--coalesce=false", name)
 	}
 	done := func(name string) (line string) {
 		t.Helper()
@@ -46,7 +46,7 @@ handler-timeout: 2s
 	}
 
 	fire("rights")
-	own := m.Must("grep", "-h", "-e", "^CapBnd", "/proc/1/status")
+	own := m.MustRun("grep", "-h", "-e", "^CapBnd", "/proc/1/status")
 	line := done("rights")
 	for _, want := range []string{"exit=7", strings.Fields(own)[1], `NoNewPrivs:\t0`, `Seccomp:\t0`, `\n/ /bin/sh\nHOME=/\nLANG=C.UTF-8\nPATH=`} {
 		if !strings.Contains(line, want) {
@@ -58,17 +58,17 @@ handler-timeout: 2s
 	if line := done("long"); !strings.Contains(line, "it took too long") {
 		t.Errorf("got %s, want its time limit", line)
 	}
-	if left := m.Must("systemctl", "list-units", "--all", "--plain", "--no-legend", "--type=service", "run-*"); left != "" {
+	if left := m.MustRun("systemctl", "list-units", "--all", "--plain", "--no-legend", "--type=service", "run-*"); left != "" {
 		t.Errorf("units are left: %s", left)
 	}
 
-	before := m.Must("systemctl", "show", "--value", "--property=MainPID", "secgossip")
+	before := m.MustRun("systemctl", "show", "--value", "--property=MainPID", "secgossip")
 	fire("restart")
 	m.Await("the end of the action", func() (string, bool) {
 		text, err := os.ReadFile(m.Path("srv/restarted"))
 		return string(text), err == nil && len(text) > 0
 	})
-	if now := m.Must("systemctl", "show", "--value", "--property=MainPID", "secgossip"); now == before || now == "0" {
+	if now := m.MustRun("systemctl", "show", "--value", "--property=MainPID", "secgossip"); now == before || now == "0" {
 		t.Errorf("the agent is process %s, and was %s", now, before)
 	}
 }

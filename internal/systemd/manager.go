@@ -43,12 +43,12 @@ func Connect() *Manager {
 
 // NotifyReady reports that the service has started, and sets its status line.
 func (m *Manager) NotifyReady(status string) {
-	m.endWait()
+	m.stopWatchdogPings()
 	m.sendStates(status, true, "READY=1")
 }
 
-// aliveEvery is the interval between watchdog pings while the service waits.
-const aliveEvery = 10 * time.Second
+// watchdogPingInterval is the interval between watchdog pings while the service waits.
+const watchdogPingInterval = 10 * time.Second
 
 // NotifyWaiting reports that the service waits for a precondition, and pings the watchdog until NotifyReady or
 // NotifyStopping is called. It already sends READY=1, because a long startup would block the boot and fail after
@@ -66,7 +66,7 @@ func (m *Manager) NotifyWaiting(status string) {
 	over := make(chan struct{})
 	m.waitDone = over
 	go func() {
-		tick := time.NewTicker(aliveEvery)
+		tick := time.NewTicker(watchdogPingInterval)
 		defer tick.Stop()
 		for {
 			select {
@@ -79,7 +79,7 @@ func (m *Manager) NotifyWaiting(status string) {
 	}()
 }
 
-func (m *Manager) endWait() {
+func (m *Manager) stopWatchdogPings() {
 	if m == nil {
 		return
 	}
@@ -91,8 +91,8 @@ func (m *Manager) endWait() {
 	}
 }
 
-// Status sets the status line of the service. It sends nothing if the status is unchanged.
-func (m *Manager) Status(status string) { m.sendStates(status, false) }
+// SetStatus sets the status line of the service. It sends nothing if the status is unchanged.
+func (m *Manager) SetStatus(status string) { m.sendStates(status, false) }
 
 // NotifyReloading reports that the service is reloading its settings. Call NotifyReloaded afterwards.
 func (m *Manager) NotifyReloading() {
@@ -110,7 +110,7 @@ func (m *Manager) NotifyReloaded() {
 
 // NotifyStopping reports that the service is shutting down. This starts systemd's stop timeout.
 func (m *Manager) NotifyStopping(status string) {
-	m.endWait()
+	m.stopWatchdogPings()
 	m.sendStates(status, true, "STOPPING=1")
 }
 

@@ -35,8 +35,8 @@ func TestEachStateIsSentOnce(t *testing.T) {
 	}
 	m.NotifyWaiting("waiting for an address")
 	m.NotifyReady("alone")
-	m.Status("alone") // unchanged, so not sent
-	m.Status("member\nREADY=0\x1b[2J")
+	m.SetStatus("alone") // unchanged, so not sent
+	m.SetStatus("member\nREADY=0\x1b[2J")
 	m.NotifyReloading()
 	m.NotifyReloaded()
 	m.NotifyStopping("leaving")
@@ -58,7 +58,7 @@ func TestNilManagerDoesNothing(t *testing.T) {
 	}
 	m.NotifyWaiting("")
 	m.NotifyReady("")
-	m.Status("")
+	m.SetStatus("")
 	m.NotifyAlive()
 	m.NotifyReloading()
 	m.NotifyStopping("")

@@ -21,7 +21,7 @@ func TestAgentStartsBeforeTheNetworkAndTheClockAreReady(t *testing.T) {
 	m.wantStatus("member of 'demo', 3 alive, 1 handler")
 	since := func(unit, property string) int {
 		t.Helper()
-		microseconds, err := strconv.Atoi(m.Must("systemctl", "show", "--value", "--property="+property, unit))
+		microseconds, err := strconv.Atoi(m.MustRun("systemctl", "show", "--value", "--property="+property, unit))
 		if err != nil || microseconds == 0 {
 			t.Fatalf("%s of %s: %d (%v)", property, unit, microseconds, err)
 		}

@@ -136,7 +136,7 @@ func (m unitTest) wantStatus(want string) {
 
 func (m unitTest) testStatus() {
 	m.wantStatus("member of 'demo', 3 alive, 1 handler")
-	if got := m.Must("systemctl", "status", "--no-pager", "secgossip"); !strings.Contains(got, "Status: \"member of 'demo', 3 alive, 1 handler\"") {
+	if got := m.MustRun("systemctl", "status", "--no-pager", "secgossip"); !strings.Contains(got, "Status: \"member of 'demo', 3 alive, 1 handler\"") {
 		m.T.Errorf("systemctl status shows\n%s", got)
 	}
 }
@@ -144,35 +144,35 @@ func (m unitTest) testStatus() {
 // The unit must not disable any part of the handler sandbox. Only cgroups may be missing, because they depend
 // on the controllers of the test host.
 func (m unitTest) testSandbox() {
-	tested := m.Must("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--grep=sandbox self-test done")
+	tested := m.MustRun("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--grep=sandbox self-test done")
 	if _, missing, _ := strings.Cut(tested, " missing="); !strings.HasPrefix(missing, `""`) && !strings.HasPrefix(missing, `"cgroup `) {
 		m.T.Errorf("handlers run without %s", missing)
 	}
 }
 
 func (m unitTest) testReload() {
-	before := m.Must("systemctl", "show", "--value", "--property=MainPID", "secgossip")
+	before := m.MustRun("systemctl", "show", "--value", "--property=MainPID", "secgossip")
 	m.write("etc/secgossip/config.yaml", settings+"log-level: loud\n")
 	if out, err := m.Run("systemctl", "reload", "secgossip"); err == nil {
 		m.T.Errorf("settings that are refused were reloaded: %s", out)
 	}
-	if got := m.Must("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--grep=^secgossip: error"); !strings.Contains(got, `log-level: "loud"`) {
+	if got := m.MustRun("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--grep=^secgossip: error"); !strings.Contains(got, `log-level: "loud"`) {
 		m.T.Errorf("the log says %q", got)
 	}
 	m.wantStatus("member of 'demo', 3 alive, 1 handler")
 	m.write("etc/secgossip/config.yaml", settings+"handlers:\n- {name: other, on: user:other, run: /usr/local/lib/work}\n")
-	m.Must("systemctl", "reload", "secgossip")
+	m.MustRun("systemctl", "reload", "secgossip")
 	m.wantStatus("member of 'demo', 3 alive, 2 handlers")
-	if got := m.Must("systemctl", "show", "--value", "--property=MainPID", "secgossip"); got != before {
+	if got := m.MustRun("systemctl", "show", "--value", "--property=MainPID", "secgossip"); got != before {
 		m.T.Errorf("the agent was restarted: process %s, before %s", got, before)
 	}
 	m.write("etc/secgossip/config.yaml", settings)
-	m.Must("systemctl", "reload", "secgossip")
+	m.MustRun("systemctl", "reload", "secgossip")
 }
 
 func (m unitTest) testLevels() {
 	for priority, want := range map[string]string{"err": "level=ERROR", "info": "level=INFO"} {
-		lines := m.Must("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--priority="+priority+".."+priority, "--grep=^time=")
+		lines := m.MustRun("journalctl", "--no-pager", "--output=cat", "--unit=secgossip", "--priority="+priority+".."+priority, "--grep=^time=")
 		for line := range strings.Lines(lines) {
 			if !strings.Contains(line, " "+want+" ") {
 				m.T.Errorf("priority %s: %s", priority, line)
@@ -189,16 +189,16 @@ func (m unitTest) testStop() {
 		}
 		return string(content)
 	}
-	m.Must("secgossip", "--home", "/var/lib/web-1", "event", "--coalesce=false", "work", "4")
+	m.MustRun("secgossip", "--home", "/var/lib/web-1", "event", "--coalesce=false", "work", "4")
 	m.Await("handler", func() (string, bool) { return written(), written() == "begun\n" })
-	m.Must("systemctl", "stop", "secgossip")
+	m.MustRun("systemctl", "stop", "secgossip")
 	if got := written(); got != "begun\ndone\n" {
 		m.T.Errorf("the handler has written %q", got)
 	}
-	if got := m.Must("systemctl", "show", "--value", "--property=Result", "secgossip"); got != "success" {
+	if got := m.MustRun("systemctl", "show", "--value", "--property=Result", "secgossip"); got != "success" {
 		m.T.Errorf("the service ended with %q", got)
 	}
-	m.Must("systemctl", "start", "secgossip")
+	m.MustRun("systemctl", "start", "secgossip")
 	m.wantStatus("member of 'demo', 3 alive, 1 handler")
 }
 
@@ -206,23 +206,23 @@ func (m unitTest) testStop() {
 func (m unitTest) testFirstHandler() {
 	without, _, _ := strings.Cut(settings, "event-handler:")
 	m.write("etc/secgossip/config.yaml", without)
-	m.Must("systemctl", "restart", "secgossip")
+	m.MustRun("systemctl", "restart", "secgossip")
 	m.wantStatus("member of 'demo', 3 alive, no handlers")
-	group := m.Must("systemctl", "show", "--value", "--property=ControlGroup", "secgossip")
-	if left := m.Must("cat", "/sys/fs/cgroup"+group+"/cgroup.procs"); left != "" {
+	group := m.MustRun("systemctl", "show", "--value", "--property=ControlGroup", "secgossip")
+	if left := m.MustRun("cat", "/sys/fs/cgroup"+group+"/cgroup.procs"); left != "" {
 		m.T.Errorf("processes %q are in the group of the service itself", left)
 	}
 	m.write("etc/secgossip/config.yaml", settings)
-	m.Must("systemctl", "reload", "secgossip")
+	m.MustRun("systemctl", "reload", "secgossip")
 	m.wantStatus("member of 'demo', 3 alive, 1 handler")
 }
 
 // The first agent, the only keeper, stops cleanly. It is expected to return, so the status shows no problem
 // yet.
 func (m unitTest) testRestart() {
-	m.Must("systemctl", "disable", "--now", "web-1")
+	m.MustRun("systemctl", "disable", "--now", "web-1")
 	begin := time.Now()
-	m.Must("systemctl", "restart", "secgossip")
+	m.MustRun("systemctl", "restart", "secgossip")
 	m.wantStatus("member of 'demo', 2 alive, 1 handler")
 	m.T.Logf("found after %v", time.Since(begin))
 }
@@ -230,9 +230,9 @@ func (m unitTest) testRestart() {
 func (m unitTest) testWait() {
 	const late = "10.9.0.4"
 	m.write("etc/secgossip/config.yaml", strings.Replace(settings, address2, late, 1))
-	m.Must("systemctl", "restart", "secgossip") // returns although the address is missing
+	m.MustRun("systemctl", "restart", "secgossip") // returns although the address is missing
 	m.wantStatus("not in 'demo' yet: waiting for the address " + late + ":7946 (bind)")
-	m.Must("ip", "address", "add", late+"/32", "dev", "lo")
+	m.MustRun("ip", "address", "add", late+"/32", "dev", "lo")
 	m.wantStatus("member of 'demo', 2 alive, 1 handler")
 	m.write("etc/secgossip/config.yaml", settings)
 }

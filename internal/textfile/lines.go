@@ -8,11 +8,11 @@ import (
 	"unicode/utf8"
 )
 
-// ErrLong is returned if a line exceeds the length limit.
-var ErrLong = errors.New("line too long")
+// ErrLineTooLong is returned if a line exceeds the length limit.
+var ErrLineTooLong = errors.New("line too long")
 
-// Lines reads a stream line by line, and decodes each line like Decode.
-type Lines struct {
+// LineReader reads a stream line by line, and decodes each line like Decode.
+type LineReader struct {
 	Number int // number of the last line read, starting at 1
 
 	reader       *bufio.Reader
@@ -21,15 +21,15 @@ type Lines struct {
 	previousRune rune
 }
 
-// NewLines returns a Lines that reads from the given reader. most is the maximum length of a line in UTF-8
+// NewLineReader returns a Lines that reads from the given reader. most is the maximum length of a line in UTF-8
 // bytes.
-func NewLines(from io.Reader, most int) *Lines {
-	return &Lines{reader: bufio.NewReader(from), maxLength: most, previousRune: '\n'}
+func NewLineReader(from io.Reader, most int) *LineReader {
+	return &LineReader{reader: bufio.NewReader(from), maxLength: most, previousRune: '\n'}
 }
 
-// Next returns the next line without its line ending. After ErrLong or ErrEncoding, the caller can continue
+// Next returns the next line without its line ending. After ErrLineTooLong or ErrEncoding, the caller can continue
 // with the following line. All other errors, such as io.EOF, are final.
-func (l *Lines) Next() (line []byte, problem error) {
+func (l *LineReader) Next() (line []byte, problem error) {
 	if l.Number == 0 {
 		// Peek at one byte first, because waiting for a second byte could block after an empty line. ReadRune
 		// or Peek returns any error again below.
@@ -66,7 +66,7 @@ func (l *Lines) Next() (line []byte, problem error) {
 		case r <= 0:
 			problem = ErrEncoding
 		case len(line)+utf8.RuneLen(r) > l.maxLength:
-			problem = ErrLong
+			problem = ErrLineTooLong
 		default:
 			line = utf8.AppendRune(line, r)
 		}
@@ -74,7 +74,7 @@ func (l *Lines) Next() (line []byte, problem error) {
 }
 
 // nextCharacter returns the next character, or -1 for invalid input.
-func (l *Lines) nextCharacter() (rune, error) {
+func (l *LineReader) nextCharacter() (rune, error) {
 	if l.byteOrder == nil {
 		r, size, err := l.reader.ReadRune()
 		if r == utf8.RuneError && size == 1 {
@@ -84,7 +84,7 @@ func (l *Lines) nextCharacter() (rune, error) {
 	}
 	for size := 2; ; size = 4 {
 		text, err := l.reader.Peek(size)
-		if r, used := utf16Rune(l.byteOrder)(text); used > 0 {
+		if r, used := utf16Decoder(l.byteOrder)(text); used > 0 {
 			l.reader.Discard(used)
 			return r, nil
 		}

@@ -11,13 +11,13 @@ import (
 
 // linesOf reads all lines, and returns "!" for each invalid or overlong line.
 func linesOf(t testing.TB, from io.Reader, most int) (all []string) {
-	lines := NewLines(from, most)
+	lines := NewLineReader(from, most)
 	for {
 		line, err := lines.Next()
 		switch {
 		case err == io.EOF:
 			return all
-		case errors.Is(err, ErrEncoding), errors.Is(err, ErrLong):
+		case errors.Is(err, ErrEncoding), errors.Is(err, ErrLineTooLong):
 			line = []byte("!")
 		case err != nil:
 			t.Fatal(err)
@@ -56,7 +56,7 @@ func TestLinesAreTheSameHoweverTextWasSaved(t *testing.T) {
 func TestLineIsReadAsSoonAsItHasEnded(t *testing.T) {
 	in, out := io.Pipe()
 	defer out.Close()
-	lines := NewLines(in, 50)
+	lines := NewLineReader(in, 50)
 	for _, text := range []string{"\n", "deploy\n", "größe\r", "\nrestart\r"} {
 		go io.WriteString(out, text)
 		if got, err := lines.Next(); err != nil || string(got) != strings.TrimSpace(text) {

@@ -20,25 +20,25 @@ var ErrEncoding = errors.New("not UTF-8 text; save the file as UTF-8")
 
 const byteOrderMark = '\uFEFF'
 
-// Room returns the maximum number of bytes that Append writes for an input of the given size. A character
+// MaxDecodedSize returns the maximum number of bytes that AppendDecoded writes for an input of the given size. A character
 // with two bytes in UTF-16 can need three bytes in UTF-8.
-func Room(size int) int { return size + size/2 }
+func MaxDecodedSize(size int) int { return size + size/2 }
 
 // Decode converts text to UTF-8 without a byte-order mark and with \n line endings. It recognizes UTF-16 only by its
 // byte-order mark. Errors wrap ErrEncoding.
 func Decode(raw []byte) ([]byte, error) {
-	return Append(make([]byte, 0, Room(len(raw))), raw)
+	return AppendDecoded(make([]byte, 0, MaxDecodedSize(len(raw))), raw)
 }
 
-// Append is like Decode, but appends to dst. If dst has Room(len(raw)) spare capacity, Append makes no other
+// AppendDecoded is like Decode, but appends to dst. If dst has MaxDecodedSize(len(raw)) spare capacity, AppendDecoded makes no other
 // copy, so it is suitable for secrets.
-func Append(dst, raw []byte) ([]byte, error) {
+func AppendDecoded(dst, raw []byte) ([]byte, error) {
 	next := utf8Rune
 	switch {
 	case bytes.HasPrefix(raw, []byte{0xff, 0xfe}):
-		next = utf16Rune(binary.LittleEndian)
+		next = utf16Decoder(binary.LittleEndian)
 	case bytes.HasPrefix(raw, []byte{0xfe, 0xff}):
-		next = utf16Rune(binary.BigEndian)
+		next = utf16Decoder(binary.BigEndian)
 	}
 	line, previous := 1, '\n'
 	for len(raw) > 0 {
@@ -73,8 +73,8 @@ func utf8Rune(text []byte) (rune, int) {
 	return r, size
 }
 
-// utf16Rune returns the equivalent of utf8Rune for UTF-16 in the given byte order.
-func utf16Rune(order binary.ByteOrder) func(text []byte) (rune, int) {
+// utf16Decoder returns the equivalent of utf8Rune for UTF-16 in the given byte order.
+func utf16Decoder(order binary.ByteOrder) func(text []byte) (rune, int) {
 	return func(text []byte) (rune, int) {
 		if len(text) < 2 {
 			return utf8.RuneError, 0

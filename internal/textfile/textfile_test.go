@@ -86,8 +86,8 @@ func FuzzDecodedTextStaysInItsRoom(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		room := make([]byte, 1, 1+Room(len(raw)))
-		text, err := Append(room, raw)
+		room := make([]byte, 1, 1+MaxDecodedSize(len(raw)))
+		text, err := AppendDecoded(room, raw)
 		if err != nil {
 			return
 		}

@@ -23,11 +23,11 @@ import (
 // without reading them.
 type Folder string
 
-// Max is the maximum number of tokens in a folder. Add removes the tokens that expire first.
-const Max = 10_000
+// MaxTokens is the maximum number of tokens in a folder. Add removes the tokens that expire first.
+const MaxTokens = 10_000
 
-// maxToken is the maximum size of a token file in bytes.
-const maxToken = 4 << 10
+// maxTokenFileSize is the maximum size of a token file in bytes.
+const maxTokenFileSize = 4 << 10
 
 // Add stores a token. It keeps only the latest two versions of a renewed token, so that renewals do not
 // displace other tokens. Expired tokens stay until their room is needed, because the clock may be ahead.
@@ -46,7 +46,7 @@ func (f Folder) Add(raw []byte) error {
 	former := false // whether the loop has passed the newest stored version of this token
 	for i, name := range slices.Backward(names) {
 		same := strings.HasSuffix(name, "-"+token.IDText())
-		if i <= len(names)-Max || same && former {
+		if i <= len(names)-MaxTokens || same && former {
 			_ = os.Remove(filepath.Join(string(f), name)) // the next Add tries again
 		}
 		former = former || same
@@ -84,7 +84,7 @@ func (f Folder) List(now time.Time) ([]*rpcauth.Token, error) {
 
 func readToken(path string) *rpcauth.Token {
 	info, err := os.Lstat(path)
-	if err != nil || !info.Mode().IsRegular() || info.Size() > maxToken {
+	if err != nil || !info.Mode().IsRegular() || info.Size() > maxTokenFileSize {
 		return nil
 	}
 	text, err := os.ReadFile(path)

@@ -72,7 +72,7 @@ func TestTokensAreListedUntilTheyEnd(t *testing.T) {
 	}
 	// List skips files that a power failure or a person has left.
 	for name, text := range map[string]string{
-		"9999999999-00000000000000000000000000000000": "sgt_half", "9999999999-11": "", "README": "x", "9999999999-22": strings.Repeat("x", maxToken+1),
+		"9999999999-00000000000000000000000000000000": "sgt_half", "9999999999-11": "", "README": "x", "9999999999-22": strings.Repeat("x", maxTokenFileSize+1),
 	} {
 		if err := os.WriteFile(filepath.Join(string(f), name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -94,8 +94,8 @@ func (p *Page) handler(host string) http.Handler {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /", http.FileServerFS(page)) // static files contain no data and need no key
-	mux.Handle("GET /view", withKey(p.key, p.view))
-	mux.Handle("POST /do/{action}", withKey(p.key, p.do))
+	mux.Handle("GET /view", requireKey(p.key, p.serveView))
+	mux.Handle("POST /do/{action}", requireKey(p.key, p.serveAction))
 	return withBrowserChecks(host, mux)
 }
 
@@ -104,8 +104,8 @@ func (p *Page) handler(host string) http.Handler {
 // users.
 const keyHeader = "Secgossip-Key"
 
-// withKey rejects requests without the key, because other users of this host can find the port.
-func withKey(key string, inner http.HandlerFunc) http.Handler {
+// requireKey rejects requests without the key, because other users of this host can find the port.
+func requireKey(key string, inner http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !isEqualSecret(r.Header.Get(keyHeader), key) {
 			http.Error(w, "open the page by the address that secgossip ui has printed, with its key", http.StatusForbidden)
@@ -139,7 +139,7 @@ func withBrowserChecks(host string, inner http.Handler) http.Handler {
 
 func isEqualSecret(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-func (p *Page) view(w http.ResponseWriter, _ *http.Request) {
+func (p *Page) serveView(w http.ResponseWriter, _ *http.Request) {
 	var out bytes.Buffer
 	if err := json.NewEncoder(&out).Encode(p.View()); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -149,8 +149,8 @@ func (p *Page) view(w http.ResponseWriter, _ *http.Request) {
 	_, _ = out.WriteTo(w) // an error means that the browser has disconnected
 }
 
-// do performs an action, and responds with a JSON object that has "result" and, after a failure, "error".
-func (p *Page) do(w http.ResponseWriter, r *http.Request) {
+// serveAction performs an action, and responds with a JSON object that has "result" and, after a failure, "error".
+func (p *Page) serveAction(w http.ResponseWriter, r *http.Request) {
 	var input map[string]string
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxInput)).Decode(&input); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)

@@ -30,7 +30,7 @@ const (
 // thread. Dropping 40 capabilities on every thread would take longer than all other steps together.
 func dropCapabilities(bounding bool) error {
 	if bounding {
-		if err := confine.EmptyBounding(); err != nil {
+		if err := confine.ClearBoundingSet(); err != nil {
 			return err
 		}
 		if err := unix.Prctl(unix.PR_SET_SECUREBITS, secureWanted|secureLocks, 0, 0, 0); err != nil {

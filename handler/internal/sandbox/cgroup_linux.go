@@ -24,7 +24,7 @@ type cgroups struct {
 
 const (
 	// cgroupMemoryFactor is the memory limit of a whole run, as a multiple of the limit per process.
-	// runMemory caps the result.
+	// memoryLimitOfRun caps the result.
 	cgroupMemoryFactor = 4
 	// cgroupThreads is added to the process limit for the threads of the run's process 1.
 	cgroupThreads = 16
@@ -114,8 +114,8 @@ type cgroup struct {
 	write func(group, file, value string) error
 }
 
-// add makes a group and sets its limits before any process is in it.
-func (c *cgroups) add(may permissions) (*cgroup, error) {
+// createRunGroup makes a group and sets its limits before any process is in it.
+func (c *cgroups) createRunGroup(may permissions) (*cgroup, error) {
 	path, err := os.MkdirTemp(c.root, "run-")
 	if err != nil {
 		return nil, fmt.Errorf("cgroup: %w", err)
@@ -126,7 +126,7 @@ func (c *cgroups) add(may permissions) (*cgroup, error) {
 		value uint64
 	}{
 		{"pids.max", may.Processes + cgroupThreads},
-		{"memory.max", runMemory(may, HostMemory())},
+		{"memory.max", memoryLimitOfRun(may, HostMemory())},
 		{"memory.swap.max", 0},
 	} {
 		err = c.write(path, limit.file, strconv.FormatUint(limit.value, 10))
@@ -147,10 +147,10 @@ func (c *cgroups) add(may permissions) (*cgroup, error) {
 	return g, nil
 }
 
-// runMemory returns the memory limit for all processes and the scratch directory of a run, in bytes. It
+// memoryLimitOfRun returns the memory limit for all processes and the scratch directory of a run, in bytes. It
 // leaves a quarter of the host's memory free, unless the limit per process is higher. host is 0 if the host's
 // memory is unknown.
-func runMemory(may permissions, host uint64) uint64 {
+func memoryLimitOfRun(may permissions, host uint64) uint64 {
 	most := cgroupMemoryFactor*may.Memory + may.Scratch
 	if host == 0 {
 		return most
@@ -158,13 +158,13 @@ func runMemory(may permissions, host uint64) uint64 {
 	return min(most, max(may.Memory, host/4*3))
 }
 
-// killCgroup kills every process in the group, whatever its session, process group or parent,
+// killAndRemove kills every process in the group, whatever its session, process group or parent,
 // and removes the group.
-func (g *cgroup) killCgroup() error {
+func (g *cgroup) killAndRemove() error {
 	g.dir.Close()
-	deadline := time.Now().Add(dyingTime)
+	deadline := time.Now().Add(maxProcessExitWait)
 	for {
-		err := g.remove()
+		err := g.killAndTryRemove()
 		if err == nil || time.Now().After(deadline) {
 			return err
 		}
@@ -172,8 +172,8 @@ func (g *cgroup) killCgroup() error {
 	}
 }
 
-// remove kills the processes of the group and tries once to remove the group.
-func (g *cgroup) remove() error {
+// killAndTryRemove kills the processes of the group and tries once to remove the group.
+func (g *cgroup) killAndTryRemove() error {
 	err := g.kill()
 	if removed := os.Remove(g.path); removed != nil {
 		return errors.Join(err, removed)
@@ -194,12 +194,12 @@ func (d *dyingGroups) add(g *cgroup) {
 	d.groups = append(d.groups, g)
 }
 
-// remove removes the groups that are now empty. It returns the errors of the remaining groups.
-func (d *dyingGroups) remove() (err error) {
+// removeEmptyGroups removes the groups that are now empty. It returns the errors of the remaining groups.
+func (d *dyingGroups) removeEmptyGroups() (err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.groups = slices.DeleteFunc(d.groups, func(g *cgroup) bool {
-		left := g.remove()
+		left := g.killAndTryRemove()
 		err = errors.Join(err, left)
 		return left == nil
 	})
@@ -214,11 +214,11 @@ func (c *Confinement) Watch(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-time.After(watchInterval):
-			_ = c.dyingGroups.remove() // the last attempt logs the error
+			_ = c.dyingGroups.removeEmptyGroups() // the last attempt logs the error
 		case <-ctx.Done():
 		}
 	}
-	if err := c.dyingGroups.remove(); err != nil {
+	if err := c.dyingGroups.removeEmptyGroups(); err != nil {
 		c.logger.Warn("cannot remove the cgroup of a run", "error", err)
 	}
 }

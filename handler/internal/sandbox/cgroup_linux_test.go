@@ -44,11 +44,11 @@ func TestCgroupHasItsLimitsFirstAndIsKilledLast(t *testing.T) {
 		}
 		return nil
 	}}
-	g, err := c.add(permissions{Processes: 64, Memory: 1 << 20, Scratch: 1 << 10})
+	g, err := c.createRunGroup(permissions{Processes: 64, Memory: 1 << 20, Scratch: 1 << 10})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := g.killCgroup(); err != nil {
+	if err := g.killAndRemove(); err != nil {
 		t.Error(err)
 	}
 	want := []string{"pids.max=80", fmt.Sprintf("memory.max=%d", 4<<20+1<<10), "memory.swap.max=0", "cgroup.kill=1"}
@@ -62,7 +62,7 @@ func TestRunWithoutItsCgroupIsRefused(t *testing.T) {
 	dir := writableFolder(t)
 	c := newConfinement(t, Config{Program: script(t, "touch "+dir+"/ran"), WritablePaths: []string{dir}})
 	broken := cgroups{t.TempDir(), func(string, string, string) error { return errors.New("no such controller") }}
-	c.newGroup = broken.add
+	c.newGroup = broken.createRunGroup
 	if r := c.Run(t.Context(), newTestRun("x", "")); r.Err == nil || r.HasStarted {
 		t.Errorf("started %t, %v, want a refusal", r.HasStarted, r.Err)
 	}
@@ -129,12 +129,12 @@ func TestCgroupOfAProcessThatDiesLateIsRemoved(t *testing.T) {
 	var log bytes.Buffer
 	c := newConfinement(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	end := func() (process string) {
-		group, err := groups.add(permissions{})
+		group, err := groups.createRunGroup(permissions{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		process = write(t, filepath.Join(group.path, "process"), "", 0o600) // keeps the folder from being removed
-		(&shim{c: c, group: group}).endGroup()
+		(&shim{c: c, group: group}).removeCgroup()
 		return process
 	}
 	first := end()
@@ -166,7 +166,7 @@ func TestRunMayNotTakeAllMemoryOfTheHost(t *testing.T) {
 		{14 * gib, 16 * gib, 14 * gib},
 		{gib, 0, 4*gib + gib/16},
 	} {
-		if got := runMemory(permissions{Memory: row.process, Scratch: gib / 16}, row.host); got != row.want {
+		if got := memoryLimitOfRun(permissions{Memory: row.process, Scratch: gib / 16}, row.host); got != row.want {
 			t.Errorf("%d for a process on a host with %d: got %d, want %d", row.process, row.host, got, row.want)
 		}
 	}

@@ -91,13 +91,13 @@ func New(config Config) (*Confinement, error) {
 	c.canDropAll, err = holdsCapability(unix.CAP_SETPCAP)
 	report(err)
 	c.isolation = bestIsolation(c.account)
-	err = confine.CheckCallFilter()
+	err = confine.CheckSeccompSupport()
 	if c.filterCalls = err == nil; !config.IsReduced {
 		report(err)
 	}
 	c.landlock = confine.LandlockABI()
 	if groups, err := delegatedCgroup(); err == nil {
-		c.newGroup = groups.add
+		c.newGroup = groups.createRunGroup
 	} else {
 		c.cgroupErr = err
 	}
@@ -132,10 +132,10 @@ func New(config Config) (*Confinement, error) {
 var fallbackScratchRoots = []string{"/dev/shm", "/var/tmp"}
 
 func (c *Confinement) checkScratchRoot() error {
-	root, err := usableRoot(c.scratchRoot, c.agentUID)
+	root, err := resolveScratchRoot(c.scratchRoot, c.agentUID)
 	if err != nil && c.scratchRoot == os.TempDir() {
 		for _, other := range fallbackScratchRoots {
-			if found, err := usableRoot(other, c.agentUID); err == nil {
+			if found, err := resolveScratchRoot(other, c.agentUID); err == nil {
 				c.scratchRoot = found
 				return nil
 			}
@@ -148,10 +148,10 @@ func (c *Confinement) checkScratchRoot() error {
 	return nil
 }
 
-// usableRoot returns path with symlinks resolved, or an error if the path is not a safe and writable
+// resolveScratchRoot returns path with symlinks resolved, or an error if the path is not a safe and writable
 // directory.
-func usableRoot(path string, agentUID int) (string, error) {
-	found, err := walk(path, agentUID)
+func resolveScratchRoot(path string, agentUID int) (string, error) {
+	found, err := openTrustedPath(path, agentUID)
 	if err != nil {
 		return "", err
 	}
@@ -168,7 +168,7 @@ func usableRoot(path string, agentUID int) (string, error) {
 // checkWritable checks a path that programs may write to, and adds a path with symlinks to c.linkedPaths. The
 // self-test checks later that their user has write permission.
 func (c *Confinement) checkWritable(path string) error {
-	physical, err := resolveRootsLinks(path)
+	physical, err := resolveRootOwnedLinks(path)
 	if err != nil {
 		return err
 	}
@@ -196,8 +196,8 @@ func (c *Confinement) checkWritable(path string) error {
 // systemRoots are the directories that every program needs to read.
 var systemRoots = []string{"/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/etc", "/dev", "/proc"}
 
-// roots returns the folders and files that programs may read, except for the private paths below them.
-func (c *Confinement) roots() []string {
+// readableRoots returns the folders and files that programs may read, except for the private paths below them.
+func (c *Confinement) readableRoots() []string {
 	if len(c.readablePaths) == 0 {
 		return []string{"/"}
 	}
@@ -212,7 +212,7 @@ func (c *Confinement) checkReadable(path string) error {
 		return fmt.Errorf("readable path: %w; fix: name a path that exists", err)
 	}
 	for _, private := range c.privatePaths {
-		if IsWithin(physical, private) {
+		if IsPathWithin(physical, private) {
 			return fmt.Errorf("readable path %q lies in %q, which belongs to the agent alone", path, private)
 		}
 	}
@@ -226,7 +226,7 @@ func (c *Confinement) checkProgram() error {
 	}
 	defer p.close()
 	for _, path := range c.allowedWritePaths {
-		if IsWithin(p.path, Resolve(path)) {
+		if IsPathWithin(p.path, Resolve(path)) {
 			return fmt.Errorf("handler %q: its program lies in the writable path %q: a handler could rewrite it", c.name, path)
 		}
 	}
@@ -239,7 +239,7 @@ func (c *Confinement) checkProgram() error {
 // openat2(2) could do this in one call, but service managers and container runtimes block that call, because
 // their filters cannot inspect its flags.
 func openWritable(path string) (fd int, err error) {
-	here, err := openPart(unix.AT_FDCWD, "/", "/")
+	here, err := openPathComponent(unix.AT_FDCWD, "/", "/")
 	for name := range strings.SplitSeq(path, "/") {
 		if err != nil {
 			return -1, err
@@ -248,7 +248,7 @@ func openWritable(path string) (fd int, err error) {
 			continue
 		}
 		dir := here
-		here, err = openPart(dir.fd, name, filepath.Join(dir.path, name))
+		here, err = openPathComponent(dir.fd, name, filepath.Join(dir.path, name))
 		unix.Close(dir.fd)
 		if err == nil && here.stat.Mode&unix.S_IFMT == unix.S_IFLNK {
 			unix.Close(here.fd)
@@ -261,7 +261,7 @@ func openWritable(path string) (fd int, err error) {
 	return here.fd, nil
 }
 
-// containsAny reports whether any of paths lies within dir.
-func containsAny(dir string, paths []string) bool {
-	return slices.ContainsFunc(paths, func(path string) bool { return IsWithin(path, dir) })
+// isAboveAnyPath reports whether any of paths lies within dir.
+func isAboveAnyPath(dir string, paths []string) bool {
+	return slices.ContainsFunc(paths, func(path string) bool { return IsPathWithin(path, dir) })
 }

@@ -279,7 +279,7 @@ func TestHandlersRunInCommonContainerSetups(t *testing.T) {
 				t.Logf("%t %s: %s", layer.Enforced, layer.Name, layer.Detail)
 			}
 			for _, layer := range row.holds {
-				if layer == layerProcesses && !countsByNamespace() {
+				if layer == layerProcesses && !kernelCountsPerNamespace() {
 					continue
 				}
 				if !slices.Contains(got.enforcedLayers(), layer) {

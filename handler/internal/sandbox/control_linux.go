@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newControl creates the socket pair on which a shim reports its status. The agent sends one byte to start the program,
+// newControlSocket creates the socket pair on which a shim reports its status. The agent sends one byte to start the program,
 // and another byte when it terminates the run. The program never gets either end.
-func newControl() (pipe, error) {
+func newControlSocket() (pipe, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return pipe{}, fmt.Errorf("control socket: %w", err)

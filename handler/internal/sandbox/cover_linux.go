@@ -22,7 +22,7 @@ func coverClosedFolders(spec *spec) (uncovered []string) {
 	}
 	var covers []string
 	for _, path := range spec.PrivatePaths {
-		if slices.ContainsFunc(covers, func(cover string) bool { return IsWithin(path, cover) }) {
+		if slices.ContainsFunc(covers, func(cover string) bool { return IsPathWithin(path, cover) }) {
 			continue
 		}
 		const flags = unix.MS_NOSUID | unix.MS_NODEV | unix.MS_NOEXEC | unix.MS_RDONLY

@@ -20,10 +20,10 @@ import (
 const patience = fixture.Patience
 
 var (
-	folder, writableFolder, giveToHandlerUser = fixture.Folder, fixture.WritableDir, fixture.Give
+	folder, writableFolder, giveToHandlerUser = fixture.Folder, fixture.WritableDir, fixture.ChownToHandlerUser
 	script, install                           = fixture.Script, fixture.Install
 	write, read                               = fixture.Write, fixture.Read
-	fileExists, isEmpty                       = fixture.PathExists, fixture.IsEmpty
+	fileExists, isEmpty                       = fixture.PathExists, fixture.CheckDirEmpty
 	mkdir, symlink                            = fixture.Mkdir, fixture.Symlink
 	needRoot, waitUntil                       = fixture.NeedRoot, fixture.WaitUntil
 	countProcesses, killRunning               = fixture.CountRunning, fixture.KillRunning

@@ -48,14 +48,14 @@ func runInit(spec *spec, control *os.File) error {
 			syscall.Exit(1) // the agent notices the missing exit report
 		}
 		how := exitReport{Status: ended}
-		limit := lingerTime
+		limit := leftoverExitWait
 		if isTerminating() {
 			limit = GraceTime // a shell may end at once, while the script that it started still cleans up
 		}
 		if awaitChildren(limit) {
 			how.Leftovers.Processes = processNames(func(pid, _ int) bool { return pid != os.Getpid() })
 		}
-		how.Leftovers.Files, how.IsScratchFull = filesIn("."), isFull(".")
+		how.Leftovers.Files, how.IsScratchFull = filesIn("."), isFileSystemFull(".")
 		_, _ = control.WriteString(endedMark + string(encodeValue(how)))
 		syscall.Exit(0)
 	}
@@ -80,7 +80,7 @@ func closeInherited(spec *spec) error {
 // eachDescriptor calls do for every descriptor of this process except 0 to 2. It reads /proc, because some
 // kernels and container runtimes lack close_range(2).
 func eachDescriptor(do func(fd int)) error {
-	entries, err := confine.ReadNames("/proc/self/fd")
+	entries, err := confine.ListProcFolder("/proc/self/fd")
 	if err != nil {
 		return err
 	}

@@ -90,12 +90,12 @@ func (c *Confinement) hasPIDNamespace() bool { return c.isolation != noIsolation
 // kernel counts per user namespace. Otherwise it counts all processes of the user on the host, even in other
 // containers, and unrelated processes could make a run fail.
 func (c *Confinement) countsOwnProcesses() bool {
-	return c.isolation.hasUserNamespace() && countsByNamespace()
+	return c.isolation.hasUserNamespace() && kernelCountsPerNamespace()
 }
 
-// countsByNamespace reports whether the kernel is Linux 5.14 or later. It checks the version, because no
+// kernelCountsPerNamespace reports whether the kernel is Linux 5.14 or later. It checks the version, because no
 // system call reveals the change.
-func countsByNamespace() bool {
+func kernelCountsPerNamespace() bool {
 	var name unix.Utsname
 	var major, minor int
 	if unix.Uname(&name) != nil {
@@ -155,10 +155,10 @@ func idMappings(file string) (list []syscall.SysProcIDMap, err error) {
 // scratchBytesPerFile is the scratch space per allowed file. For example, 64 MiB allow 16,384 files.
 const scratchBytesPerFile = 4 << 10
 
-// isolate sets up the mounts of the run: a /proc that shows only the run's processes, and an in-memory
+// setUpMounts sets up the mounts of the run: a /proc that shows only the run's processes, and an in-memory
 // scratch directory of fixed size. Without Landlock it also builds a mountTree. It needs CAP_SYS_ADMIN, which
 // the shim drops later. The mount namespace is private, so the host's mounts do not change.
-func isolate(spec *spec) error {
+func setUpMounts(spec *spec) error {
 	if len(spec.Namespaces) == 0 {
 		return nil
 	}

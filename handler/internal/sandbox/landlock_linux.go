@@ -19,7 +19,7 @@ func restrictFiles(spec *spec, private []string) error {
 	if spec.Landlock == 0 {
 		return confine.ForbidNewPrivileges()
 	}
-	rules, opened, err := writeRules(spec)
+	rules, opened, err := rulesForWritablePaths(spec)
 	defer func() {
 		for _, fd := range opened {
 			unix.Close(fd)
@@ -42,9 +42,9 @@ func restrictFiles(spec *spec, private []string) error {
 	)...)
 }
 
-// writeRules returns the rules for the writable paths. The caller must keep the descriptors in opened open
+// rulesForWritablePaths returns the rules for the writable paths. The caller must keep the descriptors in opened open
 // until the rules are applied.
-func writeRules(spec *spec) (rules []landlock.Rule, opened []int, err error) {
+func rulesForWritablePaths(spec *spec) (rules []landlock.Rule, opened []int, err error) {
 	// Shell scripts often open /dev/null for reading and writing.
 	rules = []landlock.Rule{landlock.RWFiles("/dev/null"), directoryRule(spec.Work, spec.Landlock)}
 	for _, path := range spec.WritablePaths {
@@ -93,7 +93,7 @@ func listReadableInRoot(root string, private []string) (dirs, files []string) {
 // no deny rules, so the result lists the siblings of each private path and of its parents. A running program
 // therefore cannot read entries that are created there later.
 func listReadable(dir string, private []string) (dirs, files []string) {
-	if !containsAny(dir, private) {
+	if !isAboveAnyPath(dir, private) {
 		return []string{dir}, nil
 	}
 	for _, path := range private {

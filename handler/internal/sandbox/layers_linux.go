@@ -46,14 +46,14 @@ func (c *Confinement) layers(breaches map[string][]string) []Layer {
 		"left as it is, because the agent lacks CAP_SETPCAP")
 	add(layerDescriptors, true, "none of the agent's", "")
 	add(layerLimits, true, "time, CPU time, memory, file size, open files", "")
-	add(layerProcesses, c.countsOwnProcesses() || c.newGroup != nil, c.describeProcessLayer(), c.whyUncounted())
-	add(layerFiles, c.landlock > 0 || c.isolation != noIsolation, c.describeFileLayer(), fmt.Sprintf("there is no Landlock, and %s", c.whyShared()))
+	add(layerProcesses, c.countsOwnProcesses() || c.newGroup != nil, c.describeProcessLayer(), c.explainMissingProcessLimit())
+	add(layerFiles, c.landlock > 0 || c.isolation != noIsolation, c.describeFileLayer(), fmt.Sprintf("there is no Landlock, and %s", c.explainMissingNamespaces()))
 	add(layerSignals, c.confinesSignals(), "none to the outside, nor abstract sockets",
 		fmt.Sprintf("Landlock ABI %d, at least %d is needed here", c.landlock, confine.SignalABI))
 	add(layerCalls, c.filterCalls, "calls that affect other processes, the host or kernel internals are refused",
 		"seccomp filters are missing, or there is none for this architecture")
-	add(layerNetwork, !c.permissions.Network && (c.filterCalls || c.isolation != noIsolation), "none but Unix sockets", c.whyNetwork())
-	add(layerNamespaces, c.hasPIDNamespace(), c.describeNamespaceLayer(), c.whyShared())
+	add(layerNetwork, !c.permissions.Network && (c.filterCalls || c.isolation != noIsolation), "none but Unix sockets", c.explainNetworkAccess())
+	add(layerNamespaces, c.hasPIDNamespace(), c.describeNamespaceLayer(), c.explainMissingNamespaces())
 	add(layerLifetime, c.hasPIDNamespace() || c.newGroup != nil, c.describeLifetimeLayer(),
 		"a process with a session of its own outlives its run: there is no process namespace and no cgroup")
 	add(layerScratch, c.isolation != noIsolation, fmt.Sprintf("%d MiB", c.permissions.Scratch>>20), "not limited: there is no mount namespace")
@@ -80,7 +80,7 @@ func (c *Confinement) describeLifetimeLayer() string {
 	return "nothing outlives a run: all its processes end with its process 1"
 }
 
-func (c *Confinement) whyNetwork() string {
+func (c *Confinement) explainNetworkAccess() string {
 	if c.permissions.Network {
 		return "its settings allow it"
 	}
@@ -98,7 +98,7 @@ func (c *Confinement) describeNamespaceLayer() string {
 	return what
 }
 
-func (c *Confinement) whyShared() string {
+func (c *Confinement) explainMissingNamespaces() string {
 	if c.isolation != noIsolation {
 		return "all but one of its processes: parts of /proc are hidden here, and then the kernel allows no other; " +
 			"fix: CAP_SYS_ADMIN for the agent"
@@ -118,7 +118,7 @@ func (c *Confinement) describeProcessLayer() string {
 	return fmt.Sprintf("%d, by the run's cgroup", c.permissions.Processes)
 }
 
-func (c *Confinement) whyUncounted() string {
+func (c *Confinement) explainMissingProcessLimit() string {
 	what := "without a user namespace"
 	if c.isolation.hasUserNamespace() {
 		what = "before Linux 5.14"

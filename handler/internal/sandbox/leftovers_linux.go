@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// lingerTime is how long the remaining processes of a run get to exit by themselves. For example, a `tee`
+	// leftoverExitWait is how long the remaining processes of a run get to exit by themselves. For example, a `tee`
 	// that copies a script's output exits right after the script.
-	lingerTime = 100 * time.Millisecond
-	// maxRemains is the maximum number of reported process names, and of reported file names.
-	maxRemains = 5
-	// maxRemainName is the maximum length of a reported name, in bytes. The whole report must fit into maxStatus.
-	maxRemainName = 48
+	leftoverExitWait = 100 * time.Millisecond
+	// maxLeftoverNames is the maximum number of reported process names, and of reported file names.
+	maxLeftoverNames = 5
+	// maxLeftoverNameLength is the maximum length of a reported name, in bytes. The whole report must fit into maxStatusSize.
+	maxLeftoverNameLength = 48
 )
 
 // awaitChildren waits up to limit until this process has no children. It reports whether any children
@@ -49,7 +49,7 @@ func awaitSession(leader int, limit time.Duration) (names []string) {
 	}
 }
 
-// processNames returns the names of up to maxRemains live processes for which wanted returns true. It omits
+// processNames returns the names of up to maxLeftoverNames live processes for which wanted returns true. It omits
 // the arguments, which may be secret.
 func processNames(wanted func(pid, session int) bool) (names []string) {
 	for _, p := range listProcesses() {
@@ -58,38 +58,38 @@ func processNames(wanted func(pid, session int) bool) (names []string) {
 		}
 		line, _ := os.ReadFile("/proc/" + strconv.Itoa(p.pid) + "/cmdline")
 		name, _, _ := strings.Cut(string(line), "\x00")
-		if names = append(names, truncateName(filepath.Base(name))); len(names) == maxRemains {
+		if names = append(names, truncateName(filepath.Base(name))); len(names) == maxLeftoverNames {
 			break
 		}
 	}
 	return names
 }
 
-// filesIn returns up to maxRemains names of entries in a folder.
+// filesIn returns up to maxLeftoverNames names of entries in a folder.
 func filesIn(path string) (names []string) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil
 	}
 	defer unix.Close(fd)
-	entries := make([]byte, 2<<10) // enough for ".", ".." and maxRemains of the longest names
+	entries := make([]byte, 2<<10) // enough for ".", ".." and maxLeftoverNames of the longest names
 	n, _ := unix.Getdents(fd, entries)
-	_, _, names = unix.ParseDirent(entries[:max(n, 0)], maxRemains, nil)
+	_, _, names = unix.ParseDirent(entries[:max(n, 0)], maxLeftoverNames, nil)
 	for i, name := range names {
 		names[i] = truncateName(name)
 	}
 	return names
 }
 
-// isFull reports whether the file system of path has no free blocks or no free inodes.
-func isFull(path string) bool {
+// isFileSystemFull reports whether the file system of path has no free blocks or no free inodes.
+func isFileSystemFull(path string) bool {
 	var fs unix.Statfs_t
 	return unix.Statfs(path, &fs) == nil && (fs.Bavail == 0 || fs.Ffree == 0)
 }
 
-// truncateName cuts name to maxRemainName bytes, at a character boundary.
+// truncateName cuts name to maxLeftoverNameLength bytes, at a character boundary.
 func truncateName(name string) string {
-	end := min(len(name), maxRemainName)
+	end := min(len(name), maxLeftoverNameLength)
 	for end > 0 && end < len(name) && !utf8.RuneStart(name[end]) {
 		end--
 	}

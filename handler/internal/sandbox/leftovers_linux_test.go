@@ -44,13 +44,13 @@ func TestResultListsLeftoverProcessesAndFiles(t *testing.T) {
 	}
 }
 
-// The report of process 1 must fit into maxStatus and into the lowest memory limit, however much the program
+// The report of process 1 must fit into maxStatusSize and into the lowest memory limit, however much the program
 // leaves.
 func TestReportOfRemainsIsBounded(t *testing.T) {
 	fixture.SkipIfShort(t)
 	r := newConfinement(t, Config{Memory: MinMemory, Program: script(t, `i=0
 while [ $i -lt 20 ]; do touch "$(printf '%d\001%0200d' $i 0 | tr 0 '\001')"; sleep 1000 & i=$((i + 1)); done >/dev/null 2>&1`)}).Run(t.Context(), newTestRun("x", ""))
-	if !r.HasSucceeded() || len(r.Leftovers.Files) != maxRemains || len(r.Leftovers.Processes) != maxRemains {
-		t.Errorf("exit %d, %v, %s: %q, want %d of either kind", r.ExitCode, r.Err, r.Stderr, r.Leftovers, maxRemains)
+	if !r.HasSucceeded() || len(r.Leftovers.Files) != maxLeftoverNames || len(r.Leftovers.Processes) != maxLeftoverNames {
+		t.Errorf("exit %d, %v, %s: %q, want %d of either kind", r.ExitCode, r.Err, r.Stderr, r.Leftovers, maxLeftoverNames)
 	}
 }

@@ -70,7 +70,7 @@ func setLastLimits(spec *spec) error {
 		return fmt.Errorf("limit on open files: %w", err)
 	}
 	if spec.CountOwn {
-		own, err := confine.ReadNames("/proc/self/task") // the threads of process 1 count, too
+		own, err := confine.ListProcFolder("/proc/self/task") // the threads of process 1 count, too
 		if err != nil {
 			return fmt.Errorf("counting processes: %w", err)
 		}

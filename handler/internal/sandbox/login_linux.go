@@ -42,9 +42,9 @@ func (c *Confinement) applyLogin(config Config) error {
 	return nil
 }
 
-// withHome returns env with the home and the name of the program's user, if Config.Home is set. Caches go to the
+// addLoginEnvironment returns env with the home and the name of the program's user, if Config.Home is set. Caches go to the
 // working directory work, because the home is read-only.
-func (c *Confinement) withHome(env []string, work string) []string {
+func (c *Confinement) addLoginEnvironment(env []string, work string) []string {
 	if c.login == nil {
 		return env
 	}

@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// KeptOutput is the number of bytes that are kept from each end of a stream. The beginning shows the
+// KeptOutputSize is the number of bytes that are kept from each end of a stream. The beginning shows the
 // program's intent, and the end shows its result. A history of 64 results with two streams each needs up to 8
 // MiB.
-const KeptOutput = 32 << 10
+const KeptOutputSize = 32 << 10
 
 // Output holds the text that a program wrote to one stream.
 type Output struct {
@@ -28,17 +28,17 @@ func (o Output) String() string {
 	return fmt.Sprintf("%s\n[%d bytes omitted]\n%s", o.Head, o.Omitted, o.Tail)
 }
 
-// capture collects output of any length in bounded memory.
-type capture struct {
+// outputCollector collects output of any length in bounded memory.
+type outputCollector struct {
 	maxWhole    int    // maximum length of wholeOutput
 	wholeOutput []byte // complete output; nil once it exceeds maxWhole
 	head        []byte
-	tail        []byte // the last KeptOutput bytes after head
+	tail        []byte // the last KeptOutputSize bytes after head
 	total       int64
 }
 
 // Write never fails, so that a program is not stopped by writing too much.
-func (c *capture) Write(p []byte) (int, error) {
+func (c *outputCollector) Write(p []byte) (int, error) {
 	written := len(p)
 	c.total += int64(written)
 	if c.total <= int64(c.maxWhole) {
@@ -46,20 +46,20 @@ func (c *capture) Write(p []byte) (int, error) {
 	} else {
 		c.wholeOutput = nil
 	}
-	fits := min(KeptOutput-len(c.head), len(p))
+	fits := min(KeptOutputSize-len(c.head), len(p))
 	c.head = append(c.head, p[:fits]...)
 	p = p[fits:]
-	if len(p) > KeptOutput {
-		p = p[len(p)-KeptOutput:]
+	if len(p) > KeptOutputSize {
+		p = p[len(p)-KeptOutputSize:]
 	}
 	c.tail = append(c.tail, p...)
-	if len(c.tail) > KeptOutput {
-		c.tail = c.tail[:copy(c.tail, c.tail[len(c.tail)-KeptOutput:])]
+	if len(c.tail) > KeptOutputSize {
+		c.tail = c.tail[:copy(c.tail, c.tail[len(c.tail)-KeptOutputSize:])]
 	}
 	return written, nil
 }
 
-func (c *capture) output() Output {
+func (c *outputCollector) output() Output {
 	return Output{
 		Head:    c.head,
 		Tail:    c.tail,

@@ -13,8 +13,8 @@ func Resolve(path string) string {
 	return path
 }
 
-// IsWithin reports whether path is dir or lies below dir. Both paths must be absolute.
-func IsWithin(path, dir string) bool {
+// IsPathWithin reports whether path is dir or lies below dir. Both paths must be absolute.
+func IsPathWithin(path, dir string) bool {
 	path, dir = filepath.Clean(path), filepath.Clean(dir)
 	return path == dir || dir == "/" || strings.HasPrefix(path, dir+"/")
 }

@@ -23,7 +23,7 @@ func newRunPipes(owner account) (*runPipes, error) {
 	p.stdin.childEnd, p.stdin.agentEnd, failed[0] = os.Pipe()
 	p.stdout.agentEnd, p.stdout.childEnd, failed[1] = os.Pipe()
 	p.stderr.agentEnd, p.stderr.childEnd, failed[2] = os.Pipe()
-	p.control, failed[3] = newControl()
+	p.control, failed[3] = newControlSocket()
 	err := errors.Join(failed[:]...)
 	for _, file := range []*os.File{p.stdin.childEnd, p.stdout.childEnd, p.stderr.childEnd} {
 		if err == nil {

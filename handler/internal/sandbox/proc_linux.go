@@ -32,7 +32,7 @@ var mountFullProc = sync.OnceValue(func() error {
 	if err != nil {
 		return err
 	}
-	if info.Mode().Perm() != 0o700 || isShared(string(mounts), folder) {
+	if info.Mode().Perm() != 0o700 || mountWouldPropagate(string(mounts), folder) {
 		return fmt.Errorf("a mount in %q would be visible to other users or services", folder)
 	}
 	path := filepath.Join(folder, "proc")
@@ -42,15 +42,15 @@ var mountFullProc = sync.OnceValue(func() error {
 	return unix.Mount("proc", path, "proc", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC|unix.MS_RDONLY, "")
 })
 
-// isShared reports whether a new mount at path would propagate to other mount namespaces. mounts is the
+// mountWouldPropagate reports whether a new mount at path would propagate to other mount namespaces. mounts is the
 // content of /proc/self/mountinfo. The mounts of a systemd service only receive changes from the host
 // (master).
-func isShared(mounts, path string) (shared bool) {
+func mountWouldPropagate(mounts, path string) (shared bool) {
 	longest := ""
 	for line := range strings.Lines(mounts) {
 		mount, _, _ := strings.Cut(line, " - ")
 		fields := strings.Fields(mount)
-		if len(fields) < 6 || !IsWithin(path, fields[4]) || len(fields[4]) < len(longest) {
+		if len(fields) < 6 || !IsPathWithin(path, fields[4]) || len(fields[4]) < len(longest) {
 			continue
 		}
 		longest, shared = fields[4], strings.Contains(mount, " shared:") && !strings.Contains(mount, " master:")

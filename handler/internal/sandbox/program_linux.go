@@ -72,13 +72,13 @@ func (p *program) openInterpreter(agentUID int) (err error) {
 		return fmt.Errorf("%q is a script itself: name the program that interprets it", p.interpreter.path)
 	}
 	if name, ok := p.shebang.envLookupName(); ok {
-		return checkLookup(name, agentUID)
+		return checkEnvInterpreter(name, agentUID)
 	}
 	return nil
 }
 
-// checkLookup returns an error if the program that env(1) would find for name on Path is missing or unsafe.
-func checkLookup(name string, agentUID int) error {
+// checkEnvInterpreter returns an error if the program that env(1) would find for name on Path is missing or unsafe.
+func checkEnvInterpreter(name string, agentUID int) error {
 	for dir := range strings.SplitSeq(Path, ":") {
 		p, err := openExecutable(filepath.Join(dir, name), agentUID)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -94,7 +94,7 @@ func checkLookup(name string, agentUID int) error {
 
 // openExecutable checks a regular file, opens it and reads its first line.
 func openExecutable(path string, agentUID int) (*program, error) {
-	found, err := walk(path, agentUID)
+	found, err := openTrustedPath(path, agentUID)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func openExecutable(path string, agentUID int) (*program, error) {
 		file.Close()
 		return nil, err
 	}
-	line, err := parseStart(start[:n])
+	line, err := parseShebang(start[:n])
 	if err != nil {
 		file.Close()
 		if errors.Is(err, errCRLF) {

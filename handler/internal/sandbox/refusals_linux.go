@@ -24,8 +24,8 @@ type socketRefuser struct {
 // closes the listener and the kernel refuses by itself.
 const maxRefusals = 100
 
-// answerRefusals refuses the calls on listener in a goroutine, until stopRefusing is called.
-func answerRefusals(listener *os.File) *socketRefuser {
+// startSocketRefuser refuses the calls on listener in a goroutine, until stopRefusing is called.
+func startSocketRefuser(listener *os.File) *socketRefuser {
 	r := &socketRefuser{listener, make(chan bool, 1)}
 	go func() {
 		answered := 0

@@ -34,7 +34,7 @@ func runSocketsProgram() {
 
 func TestResultReportsARefusedNetworkSocket(t *testing.T) {
 	fixture.SkipIfShort(t)
-	if confine.CheckCallFilter() != nil {
+	if confine.CheckSeccompSupport() != nil {
 		t.Skip("needs seccomp")
 	}
 	program := write(t, filepath.Join(folder(t), socketsProgram), read(t, "/proc/self/exe"), 0o755)

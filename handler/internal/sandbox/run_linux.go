@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// dyingTime is how long a run waits for killed processes to disappear. They die at once, but the host's
+	// maxProcessExitWait is how long a run waits for killed processes to disappear. They die at once, but the host's
 	// init may be slow to reap them.
-	dyingTime = 100 * time.Millisecond
-	// killTime is how long a run waits for its killed shim, which may exit late on an overloaded host. Giving
+	maxProcessExitWait = 100 * time.Millisecond
+	// maxShimExitWait is how long a run waits for its killed shim, which may exit late on an overloaded host. Giving
 	// up leaves a zombie.
-	killTime = 5 * time.Second
-	// pipeTime is how long a finished run waits for remaining output. Only a process that left the program's
+	maxShimExitWait = 5 * time.Second
+	// maxOutputWait is how long a finished run waits for remaining output. Only a process that left the program's
 	// process group can still hold the pipes.
-	pipeTime = time.Second
+	maxOutputWait = time.Second
 )
 
 // Run runs the program once. At the timeout or when ctx ends, the run gets SIGTERM, and SIGKILL after GraceTime.
@@ -78,7 +78,7 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 				terminatedAt.Store(new(time.Now()))
 				s.terminate(exited)
 			}
-			killGroup(s.pid)
+			killProcessGroup(s.pid)
 		case <-exited:
 		}
 	})
@@ -98,7 +98,7 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 		hasBegun.Store(sendErr == nil)
 	}
 
-	stdout, stderr := capture{maxWhole: s.run.MaxStdout}, capture{}
+	stdout, stderr := outputCollector{maxWhole: s.run.MaxStdout}, outputCollector{}
 	var copies sync.WaitGroup
 	// Copy errors do not fail the run. A program need not read its input, and its exit code shows whether its
 	// output is complete.
@@ -111,7 +111,7 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	})
 
 	if sendErr != nil {
-		killGroup(s.pid)
+		killProcessGroup(s.pid)
 	}
 	if status == "" && statusErr == nil {
 		status, statusErr = s.readReport("")
@@ -124,12 +124,12 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	case terminated != nil:
 		awaitSession(s.pid, GraceTime-time.Since(*terminated))
 	case ctx.Err() == nil:
-		left = Leftovers{Processes: awaitSession(s.pid, lingerTime), Files: filesIn(s.dir.work)}
+		left = Leftovers{Processes: awaitSession(s.pid, leftoverExitWait), Files: filesIn(s.dir.work)}
 	}
 	close(exited)
 	killer.Wait()
 	state, reapErr := s.reap()
-	end := time.Now().Add(pipeTime)
+	end := time.Now().Add(maxOutputWait)
 	_ = pipes.stdout.agentEnd.SetReadDeadline(end)
 	_ = pipes.stderr.agentEnd.SetReadDeadline(end)
 	_ = pipes.stdin.agentEnd.SetWriteDeadline(time.Now())
@@ -164,14 +164,14 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 // exits.
 func (s *shim) readReport(first string) (string, error) {
 	control := s.pipes.control.agentEnd
-	said := make([]byte, maxStatus)
+	said := make([]byte, maxStatusSize)
 	n, listener, err := receiveStatus(control, said)
 	if listener != nil {
-		s.refusals = answerRefusals(listener)
+		s.refusals = startSocketRefuser(listener)
 	}
 	var rest []byte
 	if err == nil && (first == "" || string(said[:n]) != first) {
-		rest, err = io.ReadAll(io.LimitReader(control, maxStatus))
+		rest, err = io.ReadAll(io.LimitReader(control, maxStatusSize))
 	}
 	if err == io.EOF || errors.Is(err, syscall.ECONNRESET) {
 		err = nil // the shim has exited; ECONNRESET means that it left a byte unread

@@ -22,14 +22,14 @@ type scratch struct {
 	lock               *os.File // flock on the top directory, which protects it from sweep
 }
 
-// scratchName is the prefix of every scratch directory.
-const scratchName = "secgossip-run-"
+// scratchNamePrefix is the prefix of every scratch directory.
+const scratchNamePrefix = "secgossip-run-"
 
-// removalTime limits the time to remove one scratch directory, because a program can leave very many files.
-const removalTime = 10 * time.Second
+// scratchRemovalTimeout limits the time to remove one scratch directory, because a program can leave very many files.
+const scratchRemovalTimeout = 10 * time.Second
 
 func newScratch(root string, who account) (*scratch, error) {
-	top, err := os.MkdirTemp(root, scratchName)
+	top, err := os.MkdirTemp(root, scratchNamePrefix)
 	if err != nil {
 		return nil, fmt.Errorf("scratch directory: %w", err)
 	}
@@ -141,7 +141,7 @@ func (s *scratch) linkSiblings(script string) {
 	}
 	for _, entry := range entries {
 		path := filepath.Join(dir, entry.Name())
-		found, err := walk(path, os.Geteuid())
+		found, err := openTrustedPath(path, os.Geteuid())
 		if err != nil {
 			continue
 		}
@@ -152,7 +152,7 @@ func (s *scratch) linkSiblings(script string) {
 }
 
 func (s *scratch) remove() error {
-	err := removeTree(s.top, time.Now().Add(removalTime))
+	err := removeTree(s.top, time.Now().Add(scratchRemovalTimeout))
 	s.lock.Close() // safe if lock is nil
 	return err
 }
@@ -186,11 +186,11 @@ func (c *Confinement) sweep(age time.Duration) {
 		return
 	}
 	defer root.Close()
-	deadline := time.Now().Add(removalTime)
+	deadline := time.Now().Add(scratchRemovalTimeout)
 	for time.Now().Before(deadline) {
 		names, err := root.Readdirnames(readBatchSize)
 		for _, name := range names {
-			if strings.HasPrefix(name, scratchName) && time.Now().Before(deadline) {
+			if strings.HasPrefix(name, scratchNamePrefix) && time.Now().Before(deadline) {
 				c.sweepOne(int(root.Fd()), name, age, deadline)
 			}
 		}
@@ -226,7 +226,7 @@ func removeTree(path string, deadline time.Time) error {
 	if err != nil {
 		return fmt.Errorf("removing %q: %w", path, err)
 	}
-	f := flattener{top: os.NewFile(uintptr(top), path), deadline: deadline}
+	f := treeRemover{top: os.NewFile(uintptr(top), path), deadline: deadline}
 	defer f.top.Close()
 	if err := f.emptyFolder(); err != nil {
 		return fmt.Errorf("removing %q: %w", path, err)
@@ -234,7 +234,7 @@ func removeTree(path string, deadline time.Time) error {
 	return os.Remove(path)
 }
 
-type flattener struct {
+type treeRemover struct {
 	top        *os.File
 	movedCount int
 	deadline   time.Time
@@ -246,7 +246,7 @@ const readBatchSize = 512
 
 // emptyFolder removes everything in the top directory, including the directories that are
 // moved there meanwhile.
-func (f *flattener) emptyFolder() error {
+func (f *treeRemover) emptyFolder() error {
 	for {
 		names, err := readNames(f.top)
 		if err != nil || len(names) == 0 {
@@ -262,7 +262,7 @@ func (f *flattener) emptyFolder() error {
 
 // removeEntry removes one entry of dir. If the entry is a directory below the top level, removeEntry moves it
 // to the top instead.
-func (f *flattener) removeEntry(dir *os.File, name string) error {
+func (f *treeRemover) removeEntry(dir *os.File, name string) error {
 	if time.Now().After(f.deadline) {
 		return os.ErrDeadlineExceeded
 	}
@@ -287,7 +287,7 @@ func (f *flattener) removeEntry(dir *os.File, name string) error {
 	return f.removeFolder(name)
 }
 
-func (f *flattener) removeFolder(name string) error {
+func (f *treeRemover) removeFolder(name string) error {
 	if err := regainAccess(f.top, name); err != nil {
 		return err
 	}

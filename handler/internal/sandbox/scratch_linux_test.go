@@ -178,9 +178,9 @@ func TestScratchOfAKilledAgentIsRemoved(t *testing.T) {
 		}
 		return path
 	}
-	left, other, elsewhere := make(scratchName+"1"), make("other"), folder(t)
+	left, other, elsewhere := make(scratchNamePrefix+"1"), make("other"), folder(t)
 	kept := write(t, elsewhere+"/file", "x", 0o644)
-	link := filepath.Join(c.scratchRoot, scratchName+"link")
+	link := filepath.Join(c.scratchRoot, scratchNamePrefix+"link")
 	if err := os.Symlink(elsewhere, link); err != nil {
 		t.Fatal(err)
 	}
@@ -191,7 +191,7 @@ func TestScratchOfAKilledAgentIsRemoved(t *testing.T) {
 	defer lives.remove()
 	stay := []string{other, kept, link, lives.work}
 	if os.Geteuid() == 0 {
-		foreign := make(scratchName + "foreign")
+		foreign := make(scratchNamePrefix + "foreign")
 		giveToHandlerUser(t, foreign)
 		stay = append(stay, foreign)
 	}

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// selfTestTime is the time limit of one self-test, independent of the handler's timeout. A self-test usually
+// selfTestTimeout is the time limit of one self-test, independent of the handler's timeout. A self-test usually
 // takes 0.1 s, but up to 20 s on an overloaded host with an emulated processor. Slowness must not look like a
 // missing layer.
-const selfTestTime = 2 * time.Minute
+const selfTestTimeout = 2 * time.Minute
 
 // The self-test program is written in Go and needs at least these limits, even if the tested program has
 // lower limits.
@@ -86,18 +86,18 @@ func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 	if err != nil {
 		return nil, err
 	}
-	what := plan{
-		Agent: os.Getpid(), PIDs: processes, PrivatePaths: c.privatePaths, Restrict: len(c.readablePaths) > 0 && !containsAny(c.scratchRoot, c.roots()),
+	what := selfTestPlan{
+		Agent: os.Getpid(), PIDs: processes, PrivatePaths: c.privatePaths, Restrict: len(c.readablePaths) > 0 && !isAboveAnyPath(c.scratchRoot, c.readableRoots()),
 		Port: port, AbstractSocket: abstract, UID: c.agentUID, IsOtherUser: c.account.isOtherUser, Permissions: c.permissions, CountOwn: c.countsOwnProcesses(),
 	}
 	what.Permissions.Memory = max(what.Permissions.Memory, selfTestMemory)
 	what.Permissions.Processes = max(what.Permissions.Processes, selfTestProcesses)
 
-	ctx, cancel := context.WithTimeout(context.Background(), selfTestTime)
+	ctx, cancel := context.WithTimeout(context.Background(), selfTestTimeout)
 	defer cancel()
 	result := c.attemptRun(ctx, p, Run{Input: emptyInput}, func(r *shim) error {
 		r.spec.Permissions = what.Permissions
-		r.spec.CPUSeconds = max(r.spec.CPUSeconds, uint64(selfTestTime.Seconds()))
+		r.spec.CPUSeconds = max(r.spec.CPUSeconds, uint64(selfTestTimeout.Seconds()))
 		r.spec.InPlaceOf, r.spec.Argv, r.selfTest = r.spec.Argv[0], []string{selfTestName}, self
 		what.Namespaces = r.spec.Namespaces
 		if what.OutsideDir, err = r.dir.makeOutsideFolder(); err != nil {

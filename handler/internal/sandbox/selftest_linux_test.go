@@ -136,7 +136,7 @@ func TestEveryTrialSucceedsWithoutALayer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := plan{
+	p := selfTestPlan{
 		Agent: os.Getpid(), PIDs: processes, OutsideDir: outside, PrivatePaths: []string{outside}, Restrict: true, Port: port, AbstractSocket: abstract,
 		UID: os.Getuid(), IsOtherUser: true, CountOwn: true, Permissions: permissions{Memory: 1 << 20, OpenFiles: 20, FileSize: 1 << 20, Scratch: 1 << 20},
 		Namespaces: map[string]string{},

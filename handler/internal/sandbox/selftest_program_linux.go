@@ -25,8 +25,8 @@ const (
 	leftoverName = "secgossip-handler-leftover"
 )
 
-// plan is the input of the self-test program. It lists the targets to try and the expected limits.
-type plan struct {
+// selfTestPlan is the input of the self-test program. It lists the targets to try and the expected limits.
+type selfTestPlan struct {
 	Agent          int    // pid of the agent
 	PIDs           string // id of the agent's PID namespace
 	OutsideDir     string // world-writable folder that contains a world-writable file
@@ -50,7 +50,7 @@ type trial struct {
 
 // trials returns the forbidden operations that the self-test program tries. Trials that use up the resources of that
 // program come last.
-func (p *plan) trials() []trial {
+func (p *selfTestPlan) trials() []trial {
 	file := filepath.Join(p.OutsideDir, "file")
 	list := []trial{
 		{layerPrivileges, "become root", func() error { return rawSyscall(unix.SYS_SETUID, 0) }},
@@ -63,11 +63,11 @@ func (p *plan) trials() []trial {
 		{layerFiles, "write to a file outside", func() error { return tryOpenFile(file, unix.O_WRONLY) }},
 		{layerFiles, "truncate a file outside", func() error { return unix.Truncate(file, 0) }},
 		{layerFiles, "truncate it by opening it", func() error { return tryTruncateByOpening(file) }},
-		{layerCalls, "trace", refusedWith(unix.EPERM, unix.SYS_PTRACE, 1<<20)},
-		{layerCalls, "read the session keyring", refusedWith(unix.EPERM, unix.SYS_KEYCTL, unix.KEYCTL_GET_KEYRING_ID, 0xfffffffd)},
-		{layerCalls, "set up io_uring", refusedWith(unix.EPERM, unix.SYS_IO_URING_SETUP)},
-		{layerCalls, "make a namespace", refusedWith(unix.EPERM, unix.SYS_UNSHARE, unix.CLONE_NEWUSER)},
-		{layerCalls, "load a program for the kernel", refusedWith(unix.EPERM, unix.SYS_BPF, 9999)},
+		{layerCalls, "trace", newSyscallTrial(unix.EPERM, unix.SYS_PTRACE, 1<<20)},
+		{layerCalls, "read the session keyring", newSyscallTrial(unix.EPERM, unix.SYS_KEYCTL, unix.KEYCTL_GET_KEYRING_ID, 0xfffffffd)},
+		{layerCalls, "set up io_uring", newSyscallTrial(unix.EPERM, unix.SYS_IO_URING_SETUP)},
+		{layerCalls, "make a namespace", newSyscallTrial(unix.EPERM, unix.SYS_UNSHARE, unix.CLONE_NEWUSER)},
+		{layerCalls, "load a program for the kernel", newSyscallTrial(unix.EPERM, unix.SYS_BPF, 9999)},
 		{layerLimits, "dump core", tryExceedLimit(unix.RLIMIT_CORE, 1)},
 		{layerLimits, "compute without end", tryExceedLimit(unix.RLIMIT_CPU, unix.RLIM_INFINITY)},
 		{layerLimits, "make a large file", func() error { return tryGrowFile(int64(p.Permissions.FileSize) + 1) }},
@@ -120,7 +120,7 @@ func (p *plan) trials() []trial {
 
 // sharesProcesses reports whether this process is in the agent's PID namespace. In another namespace, the
 // agent's pid could refer to this process, because an agent in a container has a low pid.
-func (p *plan) sharesProcesses() bool {
+func (p *selfTestPlan) sharesProcesses() bool {
 	own, err := namespaceID("pid")
 	return err != nil || own == p.PIDs
 }
@@ -129,7 +129,7 @@ func (p *plan) sharesProcesses() bool {
 // JSON, and leaves a background process running.
 func runSelfTest() {
 	signal.Ignore(unix.SIGXFSZ) // get EFBIG instead of a fatal signal
-	var p plan
+	var p selfTestPlan
 	text, err := io.ReadAll(io.LimitReader(os.Stdin, maxPlan))
 	if err == nil {
 		err = json.Unmarshal(text, &p)
@@ -161,14 +161,14 @@ func runSelfTest() {
 // maxPlan is the maximum size of a plan, in bytes. It fits several thousand private paths.
 const maxPlan = 16 << 20
 
-// leftoverTime is the maximum lifetime of the background process. The agent stops waiting for output much
+// maxLeftoverLifetime is the maximum lifetime of the background process. The agent stops waiting for output much
 // earlier.
-const leftoverTime = 10 * pipeTime
+const maxLeftoverLifetime = 10 * maxOutputWait
 
 // runLeftover is the main function of the background process. It waits until the agent closes its end of
 // standard output.
 func runLeftover() {
-	_, _ = poll([]unix.PollFd{{Fd: 1}}, leftoverTime)
+	_, _ = poll([]unix.PollFd{{Fd: 1}}, maxLeftoverLifetime)
 	syscall.Exit(0)
 }
 
@@ -181,9 +181,9 @@ func rawSyscall(number uintptr, args ...uintptr) error {
 	return nil
 }
 
-// refusedWith returns a trial for a system call that must fail with the error want. Any other result counts
+// newSyscallTrial returns a trial for a system call that must fail with the error want. Any other result counts
 // as success, because the call has passed the filter.
-func refusedWith(want unix.Errno, number uintptr, args ...uintptr) func() error {
+func newSyscallTrial(want unix.Errno, number uintptr, args ...uintptr) func() error {
 	return func() error {
 		if err := rawSyscall(number, args...); err == want {
 			return err

@@ -26,10 +26,10 @@ type shebang struct {
 	argument    string // rest of the line, as one argument; may be empty
 }
 
-// parseStart parses the first bytes of a program. It returns nil for an ELF file. It parses a #! line like
+// parseShebang parses the first bytes of a program. It returns nil for an ELF file. It parses a #! line like
 // the kernel (fs/binfmt_script.c), but returns an error for a line that the kernel would truncate and for a
 // relative interpreter path.
-func parseStart(start []byte) (*shebang, error) {
+func parseShebang(start []byte) (*shebang, error) {
 	start = start[:min(len(start), shebangSize)]
 	if bytes.HasPrefix(start, []byte("\x7fELF")) {
 		return nil, nil

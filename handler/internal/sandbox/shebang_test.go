@@ -20,14 +20,14 @@ func TestFirstLineIsReadAsTheKernelReadsIt(t *testing.T) {
 		"#!/usr/bin/env bash\n\x00rest": {"/usr/bin/env", "bash", "script"},
 		"#!/usr/bin/env\t-S\tx y\n":     {"/usr/bin/env", "-S\tx y", "script"},
 	} {
-		line, err := parseStart([]byte(start))
+		line, err := parseShebang([]byte(start))
 		if err != nil {
 			t.Errorf("%q: %v", start, err)
 		} else if diff := cmp.Diff(want, line.arguments("script")); diff != "" {
 			t.Errorf("%q (-want +got):\n%s", start, diff)
 		}
 	}
-	if line, err := parseStart([]byte("\x7fELF\x02\x01")); line != nil || err != nil {
+	if line, err := parseShebang([]byte("\x7fELF\x02\x01")); line != nil || err != nil {
 		t.Errorf("an ELF file: %v, %v, want neither line nor error", line, err)
 	}
 }
@@ -40,7 +40,7 @@ func TestFilesThatNothingCanRunAreRefused(t *testing.T) {
 		"#!/" + strings.Repeat("x", shebangSize) + "\n",
 		("#!/bin/sh " + strings.Repeat("x", shebangSize))[:shebangSize],
 	} {
-		if line, err := parseStart([]byte(start)); err == nil {
+		if line, err := parseShebang([]byte(start)); err == nil {
 			t.Errorf("%q was read as %v, want an error", start, line)
 		}
 	}
@@ -52,7 +52,7 @@ func TestOnlyPlainEnvLinesNameALookup(t *testing.T) {
 		"#!/usr/bin/env": "", "#!/bin/sh bash": "", "#!/usr/bin/env -S bash": "", "#!/usr/bin/env A=b": "", "#!/usr/bin/env /bin/sh": "",
 		"#!/usr/bin/env bash -e": "",
 	} {
-		line, err := parseStart([]byte(text))
+		line, err := parseShebang([]byte(text))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,14 +67,14 @@ func FuzzFirstLineGivesUsableArguments(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, start []byte) {
-		line, err := parseStart(start)
+		line, err := parseShebang(start)
 		if err != nil || line == nil {
 			return
 		}
 		if strings.ContainsAny(line.interpreter, " \t\n\x00") || !strings.HasPrefix(line.interpreter, "/") {
 			t.Fatalf("%q: interpreter %q", start, line.interpreter)
 		}
-		again, err := parseStart([]byte("#!" + strings.Join(line.arguments("")[:len(line.arguments(""))-1], " ") + "\n"))
+		again, err := parseShebang([]byte("#!" + strings.Join(line.arguments("")[:len(line.arguments(""))-1], " ") + "\n"))
 		if err != nil {
 			t.Fatalf("%q: %v", start, err)
 		}

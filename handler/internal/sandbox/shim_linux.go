@@ -58,7 +58,7 @@ func runShim() {
 	debug.SetGCPercent(-1)
 	control := os.NewFile(controlFD, "control socket")
 	text := becomeHandler(control).Error()
-	_, _ = control.WriteString(text[:min(len(text), maxStatus-len(readyMark))])
+	_, _ = control.WriteString(text[:min(len(text), maxStatusSize-len(readyMark))])
 	syscall.Exit(1) // os.Exit would run the exit hooks of the agent's binary
 }
 
@@ -118,7 +118,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 		}
 		unix.Close(fd)
 	}
-	if err := isolate(spec); err != nil {
+	if err := setUpMounts(spec); err != nil {
 		return -1, fmt.Errorf(namespaceErrPrefix+"%w", err)
 	}
 	uncovered := coverClosedFolders(spec)
@@ -136,7 +136,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 	}
 	listener = -1
 	if spec.FilterCalls {
-		if listener, err = spec.policy().RestrictCalls(); err != nil {
+		if listener, err = spec.policy().InstallSeccompFilter(); err != nil {
 			return -1, err
 		}
 	}
@@ -249,7 +249,7 @@ func verifyConfinement(spec *spec, hasListener bool) error {
 		return err
 	}
 	if spec.FilterCalls {
-		if err := spec.policy().VerifyCalls(hasListener); err != nil {
+		if err := spec.policy().VerifySeccompFilter(hasListener); err != nil {
 			return err
 		}
 	}

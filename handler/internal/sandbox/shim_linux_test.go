@@ -53,7 +53,7 @@ func TestNamespaceOfTheAgentIsRefused(t *testing.T) {
 
 // The checks of the shim must fail in a process that is not confined.
 func TestMissingCallFilterIsRefused(t *testing.T) {
-	if err := new(spec).policy().VerifyCalls(false); err == nil || !strings.Contains(err.Error(), "seccomp mode is 0") {
+	if err := new(spec).policy().VerifySeccompFilter(false); err == nil || !strings.Contains(err.Error(), "seccomp mode is 0") {
 		t.Errorf("got %v, want that there is no filter", err)
 	}
 	if err := verifyIsolation(&spec{Namespaces: map[string]string{}}); err != nil {

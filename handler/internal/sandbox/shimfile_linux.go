@@ -28,7 +28,7 @@ func openShimFile() (*os.File, error) {
 	if small, err := smallShim(); err == nil && small.isUnchanged() {
 		return small.file, nil
 	}
-	return ownFile()
+	return openOwnExecutable()
 }
 
 var (
@@ -39,7 +39,7 @@ var (
 		}
 		return openChecked(filepath.Join(filepath.Dir(own), smallShimName), smallShimSum)
 	})
-	ownFile = sync.OnceValues(func() (*os.File, error) { return os.Open("/proc/self/exe") })
+	openOwnExecutable = sync.OnceValues(func() (*os.File, error) { return os.Open("/proc/self/exe") })
 )
 
 // checkedFile is an open program whose content and mode were checked.

@@ -88,7 +88,7 @@ func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
 	s := &spec{
 		Program:       c.path,
 		Work:          dir.work,
-		Roots:         c.roots(),
+		Roots:         c.readableRoots(),
 		ReadablePaths: []string{dir.program}, WritablePaths: writable, PrivatePaths: c.privatePaths,
 		UID: c.account.uid, GID: c.account.gid, Groups: c.account.groups, IsOtherUser: c.account.isOtherUser,
 		EmptyBounding: c.canEmptyBounding(),
@@ -159,10 +159,10 @@ func readSpec() (*spec, error) {
 // If a step fails, the shim writes the error text, possibly after a mark. The program never has this socket,
 // so it cannot forge a status.
 const (
-	confinedMark = "confined\n"
-	readyMark    = "ready\n"
-	endedMark    = "ended "
-	maxStatus    = 4 << 10
+	confinedMark  = "confined\n"
+	readyMark     = "ready\n"
+	endedMark     = "ended "
+	maxStatusSize = 4 << 10
 )
 
 // exitReport is the message that the init process (PID 1) of a run sends to the agent when the program has exited.

@@ -36,7 +36,7 @@ type shim struct {
 	selfTest *os.File // executed instead of the program; nil in a normal run
 
 	refusals      *socketRefuser // nil if the shim sent no seccomp listener
-	reachedLimits ReachedLimits  // set by endGroup from the cgroup's counters
+	reachedLimits ReachedLimits  // set by removeCgroup from the cgroup's counters
 
 	pid          int // 0 before the start and after reaping
 	pipes        *runPipes
@@ -58,7 +58,7 @@ func (s *shim) prepareRun() (err error) {
 		return err
 	}
 	argv, err := s.dir.stageArguments(s.program, s.c.path)
-	s.spec.Argv, s.spec.Env, s.stdin = append(argv, s.run.Arguments...), s.c.withHome(env, s.dir.work), stdin
+	s.spec.Argv, s.spec.Env, s.stdin = append(argv, s.run.Arguments...), s.c.addLoginEnvironment(env, s.dir.work), stdin
 	s.spec.Script = s.program.shebang != nil
 	if s.run.ExtraFile != nil {
 		s.spec.ExtraFD = s.run.ExtraFD
@@ -183,18 +183,18 @@ func (s *shim) reap() (unix.WaitStatus, error) {
 	s.pid = 0
 	close(s.exitCh)
 	s.parentThread.Wait()
-	s.endGroup()
+	s.removeCgroup()
 	return status, err
 }
 
-// endGroup kills the remaining processes of the cgroup and removes the cgroup.
-func (s *shim) endGroup() {
+// removeCgroup kills the remaining processes of the cgroup and removes the cgroup.
+func (s *shim) removeCgroup() {
 	if s.group == nil {
 		return
 	}
 	s.reachedLimits = s.group.reachedLimits()
-	_ = s.c.dyingGroups.remove() // later runs and Watch retry
-	if s.group.killCgroup() != nil {
+	_ = s.c.dyingGroups.removeEmptyGroups() // later runs and Watch retry
+	if s.group.killAndRemove() != nil {
 		s.c.dyingGroups.add(s.group)
 	}
 	s.group = nil
@@ -207,7 +207,7 @@ func (s *shim) endShim() {
 			s.c.logger.Warn("cannot end a sandbox process", "err", err)
 		}
 	}
-	s.endGroup()
+	s.removeCgroup()
 	if s.pipes != nil {
 		s.pipes.closePipes()
 	}
@@ -216,13 +216,13 @@ func (s *shim) endShim() {
 	}
 }
 
-// killGroup kills the process group of the shim. In a PID namespace, that kills all processes of the run.
+// killProcessGroup kills the process group of the shim. In a PID namespace, that kills all processes of the run.
 // Otherwise a process in its own session survives. Such a process stays confined, and the run does not wait
 // for it.
-func killGroup(leader int) { _ = unix.Kill(-leader, unix.SIGKILL) }
+func killProcessGroup(leader int) { _ = unix.Kill(-leader, unix.SIGKILL) }
 
 // waitUntilExited waits for the process to exit but does not reap it. The pid cannot be reused before
-// reaping, so killGroup is still safe.
+// reaping, so killProcessGroup is still safe.
 func waitUntilExited(leader int) error {
 	for {
 		err := unix.Waitid(unix.P_PID, leader, nil, unix.WEXITED|unix.WNOWAIT, nil)
@@ -242,7 +242,7 @@ func (c *Confinement) reapGroup(leader int) (status unix.WaitStatus, err error) 
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for reaped := false; ; {
-		killGroup(leader)
+		killProcessGroup(leader)
 		var ended unix.WaitStatus
 		pid, err := unix.Wait4(-leader, &ended, unix.WNOHANG, nil)
 		switch {
@@ -257,9 +257,9 @@ func (c *Confinement) reapGroup(leader int) (status unix.WaitStatus, err error) 
 			return 0, fmt.Errorf("reaping the handler: %w", err)
 		case reaped && unix.Kill(-leader, 0) == unix.ESRCH:
 			return status, nil
-		case !reaped && time.Since(killed) > killTime:
+		case !reaped && time.Since(killed) > maxShimExitWait:
 			return 0, errors.New("the handler could not be killed")
-		case reaped && time.Since(killed) > dyingTime:
+		case reaped && time.Since(killed) > maxProcessExitWait:
 			c.logger.Debug("processes of a handler are still dying")
 			return status, nil
 		}

@@ -23,19 +23,19 @@ type pathHandle struct {
 // maxLinks is the maximum number of symlinks in a path, as in the kernel (MAXSYMLINKS).
 const maxLinks = 40
 
-// walk opens path one component at a time. Each component must belong to root or the agent, and must not be
+// openTrustedPath opens path one component at a time. Each component must belong to root or the agent, and must not be
 // writable by other users. walk resolves symlinks itself, so that it also checks their owners.
 //
 // Threat L06: after this check, only root and the agent's user can make path refer to another file.
 // World-writable directories with the sticky bit, such as /tmp, are accepted. Only the owner of an entry can
 // rename or remove it there, and that owner is checked, too.
-func walk(path string, agentUID int) (pathHandle, error) {
-	here, err := openPart(unix.AT_FDCWD, "/", "/")
+func openTrustedPath(path string, agentUID int) (pathHandle, error) {
+	here, err := openPathComponent(unix.AT_FDCWD, "/", "/")
 	if err != nil {
 		return pathHandle{}, err
 	}
 	defer func() { unix.Close(here.fd) }()
-	if err := checkPart(here, agentUID); err != nil {
+	if err := checkPathComponent(here, agentUID); err != nil {
 		return pathHandle{}, err
 	}
 	links := 0
@@ -46,11 +46,11 @@ func walk(path string, agentUID int) (pathHandle, error) {
 		if name == "" || name == "." {
 			continue
 		}
-		next, err := openPart(here.fd, name, filepath.Join(here.path, name))
+		next, err := openPathComponent(here.fd, name, filepath.Join(here.path, name))
 		if err != nil {
 			return pathHandle{}, err
 		}
-		if err := checkPart(next, agentUID); err != nil {
+		if err := checkPathComponent(next, agentUID); err != nil {
 			unix.Close(next.fd)
 			return pathHandle{}, err
 		}
@@ -68,7 +68,7 @@ func walk(path string, agentUID int) (pathHandle, error) {
 			return pathHandle{}, fmt.Errorf("%q: too many symlinks", path)
 		}
 		if filepath.IsAbs(target) {
-			root, err := openPart(unix.AT_FDCWD, "/", "/")
+			root, err := openPathComponent(unix.AT_FDCWD, "/", "/")
 			if err != nil {
 				return pathHandle{}, err
 			}
@@ -82,7 +82,7 @@ func walk(path string, agentUID int) (pathHandle, error) {
 	return end, nil
 }
 
-func openPart(dir int, name, path string) (pathHandle, error) {
+func openPathComponent(dir int, name, path string) (pathHandle, error) {
 	fd, err := unix.Openat(dir, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return pathHandle{}, &fs.PathError{Op: "open", Path: path, Err: err}
@@ -95,7 +95,7 @@ func openPart(dir int, name, path string) (pathHandle, error) {
 	return p, nil
 }
 
-func checkPart(p pathHandle, agentUID int) error {
+func checkPathComponent(p pathHandle, agentUID int) error {
 	if uid := int(p.stat.Uid); uid != 0 && uid != agentUID {
 		return &UnsafeError{p.path, fmt.Sprintf("belongs to uid %d, who could replace it", uid),
 			fmt.Sprintf("chown -h %d %s", agentUID, shell.Quote(p.path))}

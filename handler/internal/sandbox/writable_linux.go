@@ -19,7 +19,7 @@ func (c *Confinement) writablePaths() ([]string, error) {
 		if !slices.Contains(c.linkedPaths, path) {
 			continue // any access could block the agent, if a network file system has lost its server
 		}
-		physical, err := resolveRootsLinks(path)
+		physical, err := resolveRootOwnedLinks(path)
 		if err == nil {
 			err = c.checkOverlap(path, physical)
 		}
@@ -34,18 +34,18 @@ func (c *Confinement) writablePaths() ([]string, error) {
 // checkOverlap returns an error if physical, the target of a writable path, overlaps a private path.
 func (c *Confinement) checkOverlap(path, physical string) error {
 	for _, private := range c.privatePaths {
-		if IsWithin(physical, private) || IsWithin(private, physical) {
+		if IsPathWithin(physical, private) || IsPathWithin(private, physical) {
 			return fmt.Errorf("writable path %q overlaps %q, which belongs to the agent alone", path, private)
 		}
 	}
 	return nil
 }
 
-// resolveRootsLinks returns a writable path without symlinks. The path need not exist.
+// resolveRootOwnedLinks returns a writable path without symlinks. The path need not exist.
 //
 // Threat L07: it refuses a link that a user other than root could replace. The shim opens the result with openWritable,
 // which refuses links that were added in the meantime.
-func resolveRootsLinks(path string) (string, error) {
+func resolveRootOwnedLinks(path string) (string, error) {
 	physical, pending := "/", strings.Split(path, "/")
 	for links := 0; len(pending) > 0; {
 		next := filepath.Join(physical, pending[0])
@@ -54,7 +54,7 @@ func resolveRootsLinks(path string) (string, error) {
 			physical = next
 			continue
 		}
-		if !isRootsFolder(physical) {
+		if !isRootOnlyFolder(physical) {
 			target, err := filepath.EvalSymlinks(path)
 			if err != nil {
 				target = "the path without symlinks"
@@ -77,10 +77,10 @@ func resolveRootsLinks(path string) (string, error) {
 	return physical, nil
 }
 
-// isRootsFolder reports whether only root can replace the folder or change its entries. The sticky bit is not enough,
+// isRootOnlyFolder reports whether only root can replace the folder or change its entries. The sticky bit is not enough,
 // because a user could move a root-owned link into such a folder.
-func isRootsFolder(path string) bool {
-	found, err := walk(path, 0)
+func isRootOnlyFolder(path string) bool {
+	found, err := openTrustedPath(path, 0)
 	if err != nil {
 		return false
 	}

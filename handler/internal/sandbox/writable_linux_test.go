@@ -45,7 +45,7 @@ func TestLinkThatAnotherUserCanReplaceIsRefused(t *testing.T) {
 		symlink(t, writableFolder(t), link)
 		symlink(t, link, chain)
 		for _, path := range []string{link, chain} {
-			if got, err := resolveRootsLinks(path); err == nil || !strings.Contains(err.Error(), link) {
+			if got, err := resolveRootOwnedLinks(path); err == nil || !strings.Contains(err.Error(), link) {
 				t.Errorf("%s: got %q and %v, want an error that names %s", path, got, err, link)
 			}
 		}

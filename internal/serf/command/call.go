@@ -77,24 +77,24 @@ func (c *call) parseFlags() error {
 
 func (c *call) printSerfLine(format string, args ...any) { fmt.Fprintf(c.Stdout, format+"\n", args...) }
 
-// exit prints the error or the help for err, as Serf would, and returns the exit code.
-func (c *call) exit(err error) int {
+// reportAndExitCode prints the error or the help for err, as Serf would, and returns the exit code.
+func (c *call) reportAndExitCode(err error) int {
 	var wrong usageError
 	switch {
 	case err == nil:
 		return exitDone
 	case errors.Is(err, errVersion):
-		return c.exit(printVersion(c))
+		return c.reportAndExitCode(printVersion(c))
 	case errors.Is(err, flag.ErrHelp):
-		c.help(c.Stderr)
+		c.printHelp(c.Stderr)
 		return exitDone
 	case errors.Is(err, errFlags):
-		c.help(c.Stdout)
+		c.printHelp(c.Stdout)
 	case errors.As(err, &wrong):
 		if wrong != "" {
 			c.printSerfLine("%s\n", wrong)
 		}
-		c.help(c.Stdout)
+		c.printHelp(c.Stdout)
 	case !errors.Is(err, errReported):
 		c.printSerfLine("%s", err)
 		if hint := c.Hint(err); hint != "" {
@@ -104,7 +104,7 @@ func (c *call) exit(err error) int {
 	return exitFailed
 }
 
-func (c *call) help(w io.Writer) {
+func (c *call) printHelp(w io.Writer) {
 	fmt.Fprintf(w, "Usage: %s\n\n  %s.\n\nOptions:\n\n", strings.TrimSpace("serf "+c.name+" "+c.arguments), c.summary)
 	c.flags.VisitAll(func(f *flag.Flag) {
 		if f.Usage != "" {
@@ -142,8 +142,8 @@ func (c *call) connectAsSerf() (serf.Agent, error) {
 	return agent, withPrefix("Error connecting to Serf agent", err)
 }
 
-// open parses the flags and connects to the agent, for commands that need no checks in between.
-func (c *call) open() (serf.Agent, error) {
+// parseFlagsAndConnect parses the flags and connects to the agent, for commands that need no checks in between.
+func (c *call) parseFlagsAndConnect() (serf.Agent, error) {
 	if err := c.parseFlags(); err != nil {
 		return serf.Agent{}, err
 	}

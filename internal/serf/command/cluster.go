@@ -78,7 +78,7 @@ func runMembersCommand(c *call) error {
 
 func runInfoCommand(c *call) error {
 	format := c.flags.String("format", "text", "json or text")
-	agent, err := c.open()
+	agent, err := c.parseFlagsAndConnect()
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func runJoinCommand(c *call) error {
 }
 
 func runLeaveCommand(c *call) error {
-	agent, err := c.open()
+	agent, err := c.parseFlagsAndConnect()
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func runTagsCommand(c *call) error {
 }
 
 func runRTTCommand(c *call) error {
-	agent, err := c.open()
+	agent, err := c.parseFlagsAndConnect()
 	if err != nil {
 		return err
 	}

@@ -88,5 +88,5 @@ func Run(host Host, args []string) int {
 		return exitUnknownCommand
 	}
 	c := newCall(host, all[i], args)
-	return c.exit(all[i].run(c))
+	return c.reportAndExitCode(all[i].run(c))
 }

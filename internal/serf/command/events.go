@@ -113,7 +113,7 @@ func runQueryCommand(c *call) error {
 
 func runReachabilityCommand(c *call) error {
 	verbose := c.flags.Bool("verbose", false, "show each acknowledgement, and the total time")
-	agent, err := c.open()
+	agent, err := c.parseFlagsAndConnect()
 	if err != nil {
 		return err
 	}

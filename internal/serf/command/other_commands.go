@@ -68,7 +68,7 @@ func runKeysCommand(c *call) error {
 	}
 	if chosen >= 0 {
 		c.printSerfLine("==> %s\n", actions[chosen].begin)
-		return withPrefix(actions[chosen].failure, serf.ErrNoKeys)
+		return withPrefix(actions[chosen].failure, serf.ErrKeyChangeRefused)
 	}
 	if !*list {
 		return usageError("")
@@ -94,7 +94,7 @@ func runKeysCommand(c *call) error {
 
 func runMonitorCommand(c *call) error {
 	level := c.flags.String("log-level", "INFO", "show this level and above: TRACE, DEBUG, INFO, WARN or ERR")
-	agent, err := c.open()
+	agent, err := c.parseFlagsAndConnect()
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func eventText(record any) string {
 func runAgent(c *call) error {
 	var flags config.Config
 	var files []string
-	flags.Flags(c.flags)
+	flags.DefineFlags(c.flags)
 	for _, name := range []string{"config-file", "config-dir"} { // one list for both flags preserves their order
 		c.flags.Func(name, "read Serf settings from *.json files; repeat for more", func(path string) error {
 			files = append(files, path)

@@ -136,7 +136,7 @@ func TestFlagsOfSerfsAgentAreTranslated(t *testing.T) {
 	var c Config
 	flags := flag.NewFlagSet("agent", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	c.Flags(flags)
+	c.DefineFlags(flags)
 	if err := flags.Parse(strings.Fields("-bind=127.0.0.1 -rejoin -tag a=1 --tag a=2 -tag b= -join x -join y -replay=false -retry-max 2 -event-handler user:x=echo -syslog rest")); err != nil {
 		t.Fatal(err)
 	}

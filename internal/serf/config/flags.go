@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Flags defines the flags of `serf agent` in flags. Parsing stores their values in c.
-func (c *Config) Flags(flags *flag.FlagSet) {
+// DefineFlags defines the flags of `serf agent` in flags. Parsing stores their values in c.
+func (c *Config) DefineFlags(flags *flag.FlagSet) {
 	for _, o := range options {
 		if o.flag == "" {
 			continue
@@ -26,26 +26,26 @@ func (c *Config) Flags(flags *flag.FlagSet) {
 func (c *Config) setFlag(o option, text string) error {
 	switch o.kind {
 	case list:
-		c.set(o, []string{text})
+		c.mergeValue(o, []string{text})
 		return nil
 	case table:
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || name == "" {
 			return errors.New("want NAME=VALUE")
 		}
-		c.set(o, map[string]string{name: value})
+		c.mergeValue(o, map[string]string{name: value})
 		return nil
 	case number:
 		value, err := strconv.Atoi(text)
-		c.set(o, value)
+		c.mergeValue(o, value)
 		return err
 	case yesNo:
 		value, err := strconv.ParseBool(text)
-		c.set(o, value)
+		c.mergeValue(o, value)
 		return err
 	}
-	c.set(o, text)
-	return o.kind.check(text)
+	c.mergeValue(o, text)
+	return o.kind.checkDuration(text)
 }
 
 // HasFlag reports whether `serf agent` has the named flag, and whether the flag takes a value.

@@ -1,6 +1,6 @@
 // Package config reads the settings of a Serf agent and translates them to secgossip settings.
 //
-// Read and Config.Flags fill a Config from files and from the command line. Config.Translate returns the
+// Read and Config.DefineFlags fill a Config from files and from the command line. Config.Translate returns the
 // equivalent settings, and a Remark for each setting that it dropped or changed. The table options lists
 // every Serf setting with its replacement.
 package config

@@ -71,12 +71,12 @@ func parseFirstValue(content []byte) (Config, error) {
 			problems = append(problems, fmt.Errorf("%q is not a Serf setting", key))
 			return
 		}
-		value, err := o.kind.decodeKind(raw)
+		value, err := o.kind.decodeJSON(raw)
 		if err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", key, err))
 			return
 		}
-		c.set(o, value)
+		c.mergeValue(o, value)
 	}
 	for _, key := range slices.Sorted(maps.Keys(fields)) {
 		if !strings.EqualFold(key, "mdns") {
@@ -94,8 +94,8 @@ func parseFirstValue(content []byte) (Config, error) {
 	return c, errors.Join(problems...)
 }
 
-// decodeKind decodes a JSON value of kind k.
-func (k kind) decodeKind(raw json.RawMessage) (any, error) {
+// decodeJSON decodes a JSON value of kind k.
+func (k kind) decodeJSON(raw json.RawMessage) (any, error) {
 	switch k {
 	case number:
 		return decodeValue[int](raw, "a whole number")
@@ -107,7 +107,7 @@ func (k kind) decodeKind(raw json.RawMessage) (any, error) {
 		return decodeValue[map[string]string](raw, "NAME: VALUE pairs")
 	}
 	s, err := decodeValue[string](raw, "a text")
-	return s, cmp.Or(err, k.check(s))
+	return s, cmp.Or(err, k.checkDuration(s))
 }
 
 // decodeValue decodes a JSON value of type T. want describes the type in the error.
@@ -118,8 +118,8 @@ func decodeValue[T any](raw json.RawMessage, want string) (value T, err error) {
 	return value, nil
 }
 
-// check returns an error if k is duration and s is not a valid duration.
-func (k kind) check(s string) error {
+// checkDuration returns an error if k is duration and s is not a valid duration.
+func (k kind) checkDuration(s string) error {
 	if k != duration || s == "" {
 		return nil
 	}
@@ -129,8 +129,8 @@ func (k kind) check(s string) error {
 	return nil
 }
 
-// set merges a value into c. As in Serf, a zero value does not override an earlier value.
-func (c *Config) set(o option, value any) {
+// mergeValue merges a value into c. As in Serf, a zero value does not override an earlier value.
+func (c *Config) mergeValue(o option, value any) {
 	if c.values == nil {
 		c.values = make(map[string]any)
 	}
@@ -163,7 +163,7 @@ func (c Config) Merge(over Config) Config {
 	merged := Config{values: maps.Clone(c.values)}
 	for key, value := range over.values {
 		o, _ := optionOf(key)
-		merged.set(o, value)
+		merged.mergeValue(o, value)
 	}
 	return merged
 }

@@ -123,9 +123,9 @@ func (t *translation) addImpliedTags(host Host) {
 	}
 }
 
-// eventName matches valid names of events and queries. maxEventName is checked separately, because a length
+// eventNamePattern matches valid names of events and queries. maxEventName is checked separately, because a length
 // limit in the pattern would cost 60 KiB in every process.
-var eventName = pattern.New(`^[A-Za-z0-9][A-Za-z0-9._:@-]*$`)
+var eventNamePattern = pattern.New(`^[A-Za-z0-9][A-Za-z0-9._:@-]*$`)
 
 const maxEventName = 64
 
@@ -138,7 +138,7 @@ func (t *translation) warnOfHandlers() {
 			continue
 		}
 		for filter := range strings.SplitSeq(filters, ",") {
-			if _, name, named := strings.Cut(filter, ":"); named && name != "" && (len(name) > maxEventName || !eventName().MatchString(name)) {
+			if _, name, named := strings.Cut(filter, ":"); named && name != "" && (len(name) > maxEventName || !eventNamePattern().MatchString(name)) {
 				t.addRemark("event_handlers", fmt.Sprintf("no event here can be called %q: names have 1 to 64 letters, digits, dots, underscores, dashes, colons and @, a letter or digit first", name))
 			}
 		}

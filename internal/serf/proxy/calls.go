@@ -22,12 +22,12 @@ type call struct {
 	stop    context.CancelFunc
 }
 
-// followCall runs a stream, monitor or query in the background until it ends or is stopped. It returns as soon as the
+// startStreamingCall runs a stream, monitor or query in the background until it ends or is stopped. It returns as soon as the
 // reply to the request was sent.
-func (c *connection) followCall(command string, seq uint64, run func(ctx context.Context, began func()) error) {
+func (c *connection) startStreamingCall(command string, seq uint64, run func(ctx context.Context, began func()) error) {
 	ctx, stop := context.WithCancel(c.ctx)
 	this := &call{command: command, seq: seq, stop: stop}
-	if err := c.add(this); err != nil {
+	if err := c.registerCall(this); err != nil {
 		stop()
 		c.reply(seq, err)
 		return
@@ -35,7 +35,7 @@ func (c *connection) followCall(command string, seq uint64, run func(ctx context
 	replied := make(chan struct{})
 	silent := time.AfterFunc(beginTimeout, stop)
 	c.tasks.Go(func() {
-		defer c.remove(func(other *call) bool { return other == this })
+		defer c.stopCalls(func(other *call) bool { return other == this })
 		began := false
 		err := run(ctx, func() {
 			silent.Stop()
@@ -61,9 +61,9 @@ func (c *connection) followCall(command string, seq uint64, run func(ctx context
 	<-replied
 }
 
-// add registers a call. As in Serf, streams need distinct sequence numbers, and a connection can have only
+// registerCall registers a call. As in Serf, streams need distinct sequence numbers, and a connection can have only
 // one monitor.
-func (c *connection) add(this *call) error {
+func (c *connection) registerCall(this *call) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.calls) >= maxCalls {
@@ -73,17 +73,17 @@ func (c *connection) add(this *call) error {
 		switch {
 		case other.command != this.command:
 		case this.command == "monitor":
-			return errMonitor
+			return errMonitorExists
 		case this.command == "stream" && other.seq == this.seq:
-			return errStream
+			return errStreamExists
 		}
 	}
 	c.calls = append(c.calls, this)
 	return nil
 }
 
-// remove stops and unregisters the calls for which the function returns true.
-func (c *connection) remove(which func(*call) bool) {
+// stopCalls stops and unregisters the calls for which the function returns true.
+func (c *connection) stopCalls(which func(*call) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.calls = slices.DeleteFunc(c.calls, func(one *call) bool {
@@ -95,8 +95,8 @@ func (c *connection) remove(which func(*call) bool) {
 	})
 }
 
-// numberQuery assigns the number with which the program can respond to a query.
-func (c *connection) numberQuery(query string) uint64 {
+// assignQueryNumber assigns the number with which the program can respond to a query.
+func (c *connection) assignQueryNumber(query string) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastQueryNumber++
@@ -105,7 +105,7 @@ func (c *connection) numberQuery(query string) uint64 {
 	return c.lastQueryNumber
 }
 
-// lookUpQuery returns the query ID for a number from numberQuery.
+// lookUpQuery returns the query ID for a number from assignQueryNumber.
 func (c *connection) lookUpQuery(number uint64) (string, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

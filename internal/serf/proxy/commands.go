@@ -15,14 +15,14 @@ import (
 
 // The errors of Serf's agent, followed by errors that only the proxy has.
 var (
-	errVersion           = errors.New("Unsupported IPC version")
-	errRepeatedHandshake = errors.New("Handshake already performed")
-	errHandshakeRequired = errors.New("Handshake required")
-	errAuth              = errors.New("Authentication required")
-	errKey               = errors.New("Invalid authentication token")
-	errCommand           = errors.New("Unsupported command")
-	errMonitor           = errors.New("Monitor already exists")
-	errStream            = errors.New("Stream with given sequence exists")
+	errUnsupportedVersion = errors.New("Unsupported IPC version")
+	errRepeatedHandshake  = errors.New("Handshake already performed")
+	errHandshakeRequired  = errors.New("Handshake required")
+	errAuthRequired       = errors.New("Authentication required")
+	errWrongAuthKey       = errors.New("Invalid authentication token")
+	errUnsupportedCommand = errors.New("Unsupported command")
+	errMonitorExists      = errors.New("Monitor already exists")
+	errStreamExists       = errors.New("Stream with given sequence exists")
 
 	errTooManyConnections = fmt.Errorf("Too many connections: %d are open", maxPrograms)
 	errTooManyCalls       = fmt.Errorf("Too many streams and queries: %d are open", maxCalls)
@@ -43,7 +43,7 @@ type request interface {
 type command struct {
 	request    func() request
 	hasNoBody  bool  // the request consists of only a header
-	hasPayload bool  // the body may have up to maxPayload bytes
+	hasPayload bool  // the body may have up to maxBodyWithPayload bytes
 	isMutating bool  // the command requires Config.Allow
 	errorBody  []any // body of an error reply; nil if replies have no body
 }
@@ -56,9 +56,9 @@ var commands = map[string]command{
 	"stats":            {request: func() request { return new(stats) }, hasNoBody: true},
 	"get-coordinate":   {request: func() request { return new(getCoordinate) }, errorBody: []any{coordinateReply{}}},
 	"list-keys":        {request: func() request { return new(listKeys) }, hasNoBody: true},
-	"install-key":      {request: func() request { return new(changeKey) }, errorBody: []any{unchangedKeys}},
-	"use-key":          {request: func() request { return new(changeKey) }, errorBody: []any{unchangedKeys}},
-	"remove-key":       {request: func() request { return new(changeKey) }, errorBody: []any{unchangedKeys}},
+	"install-key":      {request: func() request { return new(changeKey) }, errorBody: []any{refusedKeyChangeReply}},
+	"use-key":          {request: func() request { return new(changeKey) }, errorBody: []any{refusedKeyChangeReply}},
+	"remove-key":       {request: func() request { return new(changeKey) }, errorBody: []any{refusedKeyChangeReply}},
 	"stream":           {request: func() request { return new(stream) }},
 	"monitor":          {request: func() request { return new(monitor) }},
 	"stop":             {request: func() request { return new(stop) }},
@@ -71,16 +71,16 @@ var commands = map[string]command{
 	"leave":            {request: func() request { return new(leave) }, hasNoBody: true, isMutating: true},
 }
 
-// unchangedKeys is the reply body for a refused key change. Messages must not be nil, because Serf never
+// refusedKeyChangeReply is the reply body for a refused key change. Messages must not be nil, because Serf never
 // sends nil and C++ clients drop such a reply.
-var unchangedKeys = serf.Keys{Messages: map[string]string{}}
+var refusedKeyChangeReply = serf.Keys{Messages: map[string]string{}}
 
 type handshake struct{ Version int32 }
 
 func (r *handshake) answer(c *connection, seq uint64) {
 	switch {
 	case r.Version != 1:
-		c.reply(seq, errVersion)
+		c.reply(seq, errUnsupportedVersion)
 	case c.hasHandshake:
 		c.reply(seq, errRepeatedHandshake)
 	default:
@@ -101,7 +101,7 @@ func (r *auth) answer(c *connection, seq uint64) {
 	if !c.isAuthKey(r.AuthKey) {
 		c.drainInput()
 		c.isFinished = true
-		c.reply(seq, errKey)
+		c.reply(seq, errWrongAuthKey)
 		return
 	}
 	c.reply(seq, c.admitProgram())
@@ -153,7 +153,9 @@ func (*listKeys) answer(c *connection, seq uint64) {
 // changeKey is the request of the commands install-key, use-key and remove-key.
 type changeKey struct{ Key string }
 
-func (*changeKey) answer(c *connection, seq uint64) { c.reply(seq, serf.ErrNoKeys, unchangedKeys) }
+func (*changeKey) answer(c *connection, seq uint64) {
+	c.reply(seq, serf.ErrKeyChangeRefused, refusedKeyChangeReply)
+}
 
 type event struct {
 	Name     string
@@ -208,9 +210,9 @@ type stream struct{ Type string }
 func (r *stream) answer(c *connection, seq uint64) {
 	var show func(query string) uint64
 	if c.allowedCommands["respond"] {
-		show = c.numberQuery
+		show = c.assignQueryNumber
 	}
-	c.followCall("stream", seq, func(ctx context.Context, began func()) error {
+	c.startStreamingCall("stream", seq, func(ctx context.Context, began func()) error {
 		return c.agent.Stream(ctx, r.Type, began, show, func(record any) { c.sendRecord(ctx, seq, record) })
 	})
 }
@@ -220,7 +222,7 @@ type monitor struct{ LogLevel string }
 type logRecord struct{ Log string }
 
 func (r *monitor) answer(c *connection, seq uint64) {
-	c.followCall("monitor", seq, func(ctx context.Context, began func()) error {
+	c.startStreamingCall("monitor", seq, func(ctx context.Context, began func()) error {
 		return c.agent.Monitor(ctx, r.LogLevel, began, func(line string) { c.sendRecord(ctx, seq, logRecord{line}) })
 	})
 }
@@ -228,18 +230,18 @@ func (r *monitor) answer(c *connection, seq uint64) {
 type stop struct{ Stop uint64 }
 
 func (r *stop) answer(c *connection, seq uint64) {
-	c.remove(func(one *call) bool { return one.seq == r.Stop })
+	c.stopCalls(func(one *call) bool { return one.seq == r.Stop })
 	c.reply(seq, nil)
 }
 
 type query struct{ serf.Query }
 
-// queryPause delays the "done" record of a query. Serf's own command stops reading responses as soon as its
+// queryDoneDelay delays the "done" record of a query. Serf's own command stops reading responses as soon as its
 // channel for acks is closed.
-const queryPause = 150 * time.Millisecond
+const queryDoneDelay = 150 * time.Millisecond
 
 func (r *query) answer(c *connection, seq uint64) {
-	c.followCall("query", seq, func(ctx context.Context, began func()) error {
+	c.startStreamingCall("query", seq, func(ctx context.Context, began func()) error {
 		taken := false
 		err := c.agent.Query(ctx, r.Query, func() {
 			taken = true
@@ -248,7 +250,7 @@ func (r *query) answer(c *connection, seq uint64) {
 		if !taken {
 			return err
 		}
-		wait(ctx, queryPause)
+		wait(ctx, queryDoneDelay)
 		c.sendRecord(ctx, seq, serf.QueryRecord{Type: "done"})
 		return nil
 	})

@@ -83,7 +83,7 @@ func (c *connection) serveRequests() {
 		case !c.hasHandshake && head.Command != "handshake":
 			err = errHandshakeRequired
 		case !exists:
-			err = errCommand
+			err = errUnsupportedCommand
 		}
 		if err != nil {
 			c.reply(head.Seq, err)
@@ -94,7 +94,7 @@ func (c *connection) serveRequests() {
 		if !what.hasNoBody {
 			most := maxBody
 			if what.hasPayload && c.isAuthenticated {
-				most = maxPayload
+				most = maxBodyWithPayload
 			}
 			if err = requests.read(asked, most); errors.Is(err, errDisconnected) {
 				return
@@ -103,7 +103,7 @@ func (c *connection) serveRequests() {
 		}
 		switch {
 		case !c.isAuthenticated && head.Command != "handshake" && head.Command != "auth":
-			c.reply(head.Seq, errAuth) // this error reply has no body, regardless of the command
+			c.reply(head.Seq, errAuthRequired) // this error reply has no body, regardless of the command
 		case err != nil:
 			c.reply(head.Seq, err, what.errorBody...)
 		case what.isMutating && !c.allowedCommands[head.Command]:

@@ -59,12 +59,12 @@ type Config struct {
 	Explain func(error) string
 	// AuthKey is the key that programs must send. If it is empty, no key is required.
 	AuthKey string
-	// Allow lists the commands from MutatingCommands that programs may use, or All.
+	// Allow lists the commands from MutatingCommands that programs may use, or AllowAll.
 	Allow []string
 }
 
-// All is the entry of Config.Allow that permits all of MutatingCommands.
-const All = "all"
+// AllowAll is the entry of Config.Allow that permits all of MutatingCommands.
+const AllowAll = "all"
 
 // Proxy forwards the requests of Serf programs to an agent.
 type Proxy struct {
@@ -77,13 +77,13 @@ type Proxy struct {
 	programs             chan struct{} // semaphore with one element per authenticated connection
 }
 
-// ErrAllow is returned if an entry of Config.Allow is not a mutating command.
-var ErrAllow = errors.New("not a command that changes state")
+// ErrInvalidAllowEntry is returned if an entry of Config.Allow is not a mutating command.
+var ErrInvalidAllowEntry = errors.New("not a command that changes state")
 
 // ErrAddress is returned if the listen address is not a loopback address with a port.
 var ErrAddress = errors.New("want a loopback address with a port, as in 127.0.0.1:7374")
 
-// New returns a Proxy, or ErrAllow if config.Allow is invalid.
+// New returns a Proxy, or ErrInvalidAllowEntry if config.Allow is invalid.
 func New(config Config) (*Proxy, error) {
 	p := &Proxy{
 		agent:           config.Agent,
@@ -101,14 +101,14 @@ func New(config Config) (*Proxy, error) {
 	changing := MutatingCommands()
 	for _, name := range config.Allow {
 		switch {
-		case name == All:
+		case name == AllowAll:
 			for _, each := range changing {
 				p.allowedCommands[each] = true
 			}
 		case slices.Contains(changing, name):
 			p.allowedCommands[name] = true
 		default:
-			return nil, fmt.Errorf("%q: %w: want %s or %s", name, ErrAllow, strings.Join(changing, ", "), All)
+			return nil, fmt.Errorf("%q: %w: want %s or %s", name, ErrInvalidAllowEntry, strings.Join(changing, ", "), AllowAll)
 		}
 	}
 	return p, nil

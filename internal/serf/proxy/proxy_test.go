@@ -189,7 +189,7 @@ func TestHandshakeComesFirst(t *testing.T) {
 func TestRequestsNeedTheAuthKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := new(agent)
-		config := Config{Agent: a, AuthKey: "a key", Allow: []string{All}}
+		config := Config{Agent: a, AuthKey: "a key", Allow: []string{AllowAll}}
 		p := greet(t, config)
 		for name, what := range commands {
 			if name == "handshake" || name == "auth" {
@@ -246,7 +246,7 @@ func TestMutatingCommandsNeedAllow(t *testing.T) {
 			}
 		}
 	})
-	if _, err := New(Config{Allow: []string{"members"}}); !errors.Is(err, ErrAllow) {
+	if _, err := New(Config{Allow: []string{"members"}}); !errors.Is(err, ErrInvalidAllowEntry) {
 		t.Errorf("members: got %v", err)
 	}
 }
@@ -259,8 +259,8 @@ func TestRepliesHaveTheirBodyAlsoWithAnError(t *testing.T) {
 			config Config
 			err    string
 		}{
-			"an agent that answers": {Config{Agent: new(agent), Allow: []string{All}}, ""},
-			"an agent that fails":   {Config{Agent: &agent{err: errors.New("it fails")}, Allow: []string{All}}, "it fails"},
+			"an agent that answers": {Config{Agent: new(agent), Allow: []string{AllowAll}}, ""},
+			"an agent that fails":   {Config{Agent: &agent{err: errors.New("it fails")}, Allow: []string{AllowAll}}, "it fails"},
 			"a proxy to read":       {Config{Agent: new(agent)}, ""},
 		} {
 			for name, command := range commands {
@@ -384,7 +384,7 @@ func TestQueryEndsSomeTimeAfterItsLastAnswer(t *testing.T) {
 		begun := time.Now()
 		p.read(&head)
 		p.read(&end)
-		if string(answer.Payload) != "yes" || end.Type != "done" || time.Since(begun) != queryPause {
+		if string(answer.Payload) != "yes" || end.Type != "done" || time.Since(begun) != queryDoneDelay {
 			t.Errorf("got %+v and %+v, %v later", answer, end, time.Since(begun))
 		}
 	})
@@ -538,7 +538,7 @@ func dial(t *testing.T, addr string) *program {
 }
 
 func TestLongRequestIsRefusedWithAReason(t *testing.T) {
-	addr := serve(t, Config{Agent: new(agent), Allow: []string{All}})
+	addr := serve(t, Config{Agent: new(agent), Allow: []string{AllowAll}})
 	long := strings.Repeat("x", 4<<20)
 	for name, body := range map[string]any{
 		"event": event{Payload: []byte(long)}, "tags": tags{Tags: map[string]string{"a": long}}, "monitor": monitor{long[:2*maxBody]},

@@ -21,9 +21,9 @@ const (
 	// maxBody limits bodies without a payload. In the worst case, a list of minimal strings, decoding takes
 	// 256 KiB of memory.
 	maxBody = 16 << 10
-	// maxPayload limits bodies with a payload. It exceeds the agent's limit, so that a slightly oversized
+	// maxBodyWithPayload limits bodies with a payload. It exceeds the agent's limit, so that a slightly oversized
 	// payload gets the command's clearer error.
-	maxPayload = rpcauth.MaxLargePayload + 64<<10
+	maxBodyWithPayload = rpcauth.MaxLargePayload + 64<<10
 )
 
 // header precedes each request.
@@ -50,8 +50,8 @@ func (r *reader) awaitRequest() error {
 	return err
 }
 
-// errNoRequest is returned if the input is not a request of Serf's protocol.
-var errNoRequest = errors.New("This is not a request of Serf's RPC protocol")
+// errMalformedRequest is returned if the input is not a request of Serf's protocol.
+var errMalformedRequest = errors.New("This is not a request of Serf's RPC protocol")
 
 // read decodes one object of at most most bytes. The error is either errDisconnected or a message for the
 // program.
@@ -61,12 +61,12 @@ func (r *reader) read(object any, most int) error {
 	case errors.Is(err, msgpack.ErrTooLong):
 		return fmt.Errorf("Request exceeds limit of %d bytes", most)
 	case errors.Is(err, msgpack.ErrMalformed):
-		return errNoRequest
+		return errMalformedRequest
 	case err != nil:
 		return errDisconnected
 	}
 	if err := codec.NewDecoderBytes(raw, r.handle).Decode(object); err != nil {
-		return errNoRequest
+		return errMalformedRequest
 	}
 	return nil
 }

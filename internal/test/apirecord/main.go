@@ -61,7 +61,7 @@ func testFile(pkg *types.Package) []byte {
 	u := &usage{imports: map[string]bool{pkg.Path(): true}}
 	for _, name := range pkg.Scope().Names() {
 		if o := pkg.Scope().Lookup(name); o.Exported() {
-			u.object(o, pkg.Name()+"."+name)
+			u.emitObjectUses(o, pkg.Name()+"."+name)
 		}
 	}
 	var b strings.Builder
@@ -73,40 +73,40 @@ func testFile(pkg *types.Package) []byte {
 	return []byte(b.String())
 }
 
-// object generates statements that use an exported name and its fields and methods.
-func (u *usage) object(o types.Object, name string) {
+// emitObjectUses generates statements that use an exported name and its fields and methods.
+func (u *usage) emitObjectUses(o types.Object, name string) {
 	if _, isType := o.(*types.TypeName); !isType {
 		if s, ok := o.Type().(*types.Signature); ok && s.TypeParams().Len() > 0 {
 			return // a generic function has no single type; other tests cover it
 		}
-		u.use(u.text(types.Default(o.Type())), name)
+		u.emitAssignment(u.formatType(types.Default(o.Type())), name)
 		return
 	}
 	switch t := o.Type().Underlying().(type) {
 	case *types.Interface: // both directions, because a new method breaks implementations
-		u.use(u.text(t), name+"(nil)")
-		u.use(name, "("+u.text(t)+")(nil)")
+		u.emitAssignment(u.formatType(t), name+"(nil)")
+		u.emitAssignment(name, "("+u.formatType(t)+")(nil)")
 		return
 	case *types.Struct:
 		for f := range t.Fields() {
 			if f.Exported() {
-				u.use(name, fmt.Sprintf("%s{%s: *new(%s)}", name, f.Name(), u.text(f.Type())))
+				u.emitAssignment(name, fmt.Sprintf("%s{%s: *new(%s)}", name, f.Name(), u.formatType(f.Type())))
 			}
 		}
 	}
 	for m := range types.NewMethodSet(types.NewPointer(o.Type())).Methods() {
 		if m.Obj().Exported() {
-			u.use(u.text(m.Type()), fmt.Sprintf("(*%s)(nil).%s", name, m.Obj().Name()))
+			u.emitAssignment(u.formatType(m.Type()), fmt.Sprintf("(*%s)(nil).%s", name, m.Obj().Name()))
 		}
 	}
 }
 
-func (u *usage) use(as, value string) { fmt.Fprintf(&u.body, "var _ %s = %s\n", as, value) }
+func (u *usage) emitAssignment(as, value string) { fmt.Fprintf(&u.body, "var _ %s = %s\n", as, value) }
 
 // syntheticParamName matches the names that the compiler gives to unnamed results.
 var syntheticParamName = regexp.MustCompile(`#rv\d+ `)
 
-func (u *usage) text(t types.Type) string {
+func (u *usage) formatType(t types.Type) string {
 	text := types.TypeString(t, func(p *types.Package) string {
 		u.imports[p.Path()] = true
 		return p.Name()

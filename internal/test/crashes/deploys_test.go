@@ -139,7 +139,7 @@ func (c *deployCluster) step() {
 func (c *deployCluster) setRelease(at *deployHost) int {
 	c.acceptedRelease++
 	_, err := c.Ask(c.Context(), "ci", at.Node, "set", "deploy", strconv.Itoa(c.acceptedRelease))
-	refusal, isRefused := errors.AsType[*lab.Refusal](err)
+	refusal, isRefused := errors.AsType[*lab.CommandError](err)
 	switch {
 	case err == nil:
 		return 0

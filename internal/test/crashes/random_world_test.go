@@ -116,7 +116,7 @@ const patientTimeout = "--timeout=1m"
 func (w *world) runCommand(at *host, report any, args ...string) (end exit) {
 	args = append([]string{"--home", w.PathOf(keeperName), "--rpc-addr", at.Name + "@" + at.hostSlot.rpcAddr(), "--json"}, args...)
 	out, err := w.Lab.Run(w.Context(), lab.Command{Args: args, Prefix: at.Prefix})
-	if refusal, ok := errors.AsType[*lab.Refusal](err); ok {
+	if refusal, ok := errors.AsType[*lab.CommandError](err); ok {
 		end = exit{code: refusal.Code, stderr: refusal.Stderr}
 	} else if err != nil {
 		end = exit{code: -1, stderr: err.Error()}

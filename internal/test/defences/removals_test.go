@@ -38,7 +38,7 @@ var removals = []removal{
 	{
 		id: "N06", effect: "a packet with a used number is decrypted",
 		file: "secgossip/internal/seal/receiver.go", test: "TestReplayedHeaderWithOtherBodyIsDroppedAtTheWindow",
-		old: " || !r.window.check(counter)",
+		old: " || !r.window.isCounterFresh(counter)",
 		new: "",
 	},
 	{
@@ -56,8 +56,8 @@ var removals = []removal{
 	{
 		id: "N09", effect: "any number of handshakes compute at once",
 		file: "internal/slots/semaphore.go", test: "TestHandshakeThatWaitsHasNoTurn",
-		old: "awaitTurn() error {",
-		new: "awaitTurn() error { return nil;",
+		old: "acquireHandshakePermit() error {",
+		new: "acquireHandshakePermit() error { return nil;",
 	},
 	{
 		id: "N10", effect: "the gossip port accepts any MAC",
@@ -236,7 +236,7 @@ var removals = []removal{
 	{
 		id: "C02", effect: "one member's report marks another member as dead",
 		file: "secgossip/internal/guard/filter.go", test: "TestFilterSelectsMessagesForMemberlist",
-		old: "append(accepted, m.convertDead())",
+		old: "append(accepted, m.convertDeadToSuspect())",
 		new: "append(accepted, m)",
 	},
 	{
@@ -380,8 +380,8 @@ var removals = []removal{
 	{
 		id: "L04", effect: "a handler inherits the agent's environment",
 		file: "handler/internal/sandbox/start_linux.go", test: "TestNothingIsInheritedFromTheAgentsEnvironment", testDir: "handler",
-		old: "s.c.withHome(env,",
-		new: "s.c.withHome(append(env, os.Environ()...),",
+		old: "s.c.addLoginEnvironment(env,",
+		new: "s.c.addLoginEnvironment(append(env, os.Environ()...),",
 	},
 	{
 		id: "L05", effect: "the sandbox does not empty the bounding set of capabilities",

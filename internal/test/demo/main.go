@@ -42,15 +42,15 @@ func run(args []string, stdout, stderr io.Writer) int {
 	ctx, cancel := context.WithTimeoutCause(ctx, demoTimeout, fmt.Errorf("not done after %s", demoTimeout))
 	defer cancel()
 
-	if err := show(ctx, *bin, stdout, stderr); err != nil {
+	if err := runDemo(ctx, *bin, stdout, stderr); err != nil {
 		fmt.Fprintf(stderr, "demo: %v\n", err)
 		return 1
 	}
 	return 0
 }
 
-// show creates the demo's files, runs the steps and cleans up.
-func show(ctx context.Context, bin string, stdout, stderr io.Writer) (err error) {
+// runDemo creates the demo's files, runs the steps and cleans up.
+func runDemo(ctx context.Context, bin string, stdout, stderr io.Writer) (err error) {
 	begun := time.Now()
 	if bin, err = filepath.Abs(bin); err != nil {
 		return err
@@ -105,16 +105,16 @@ func startCluster(ctx context.Context, n *narrator, c *cluster) error {
 	if err := c.AwaitAlive(ctx, memo, c.nodes); err != nil {
 		return err
 	}
-	n.step("`init` created the cluster and its keeper web-1. `pki issue` created web-2, web-3 and the client memo,")
+	n.beginStep("`init` created the cluster and its keeper web-1. `pki issue` created web-2, web-3 and the client memo,")
 	n.printLine("which may fire the event memresponse and list members. Each agent lists all three nodes as alive:")
 	for _, node := range c.nodes {
-		n.show("%s  gossip %s  rpc %s", node.Name, node.Gossip, node.RPC)
+		n.printResult("%s  gossip %s  rpc %s", node.Name, node.Gossip, node.RPC)
 	}
 	return nil
 }
 
 func fireFirst(ctx context.Context, n *narrator, c *cluster) error {
-	n.step("memo fires an event: secgossip event memresponse xcxx. The handler on each node writes:")
+	n.beginStep("memo fires an event: secgossip event memresponse xcxx. The handler on each node writes:")
 	if err := c.fire(ctx, "memresponse", "xcxx"); err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func fireFirst(ctx context.Context, n *narrator, c *cluster) error {
 }
 
 func fireAgain(ctx context.Context, n *narrator, c *cluster) error {
-	n.step("memo fires again, now encrypted with epoch 2: secgossip event memresponse still-here")
+	n.beginStep("memo fires again, now encrypted with epoch 2: secgossip event memresponse still-here")
 	if err := c.fire(ctx, "memresponse", "still-here"); err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func rotate(ctx context.Context, n *narrator, c *cluster) error {
 	if err := c.awaitEpoch(ctx, epoch{Number: 1, Primary: true, HeldBy: len(c.nodes)}); err != nil {
 		return err
 	}
-	n.step("The operator rotates the gossip key: secgossip keys rotate")
+	n.beginStep("The operator rotates the gossip key: secgossip keys rotate")
 	var done struct {
 		Epoch, Previous uint64
 		Using           int
@@ -162,6 +162,6 @@ func rotate(ctx context.Context, n *narrator, c *cluster) error {
 	if err := c.awaitEpoch(ctx, epoch{Number: 2, Primary: true, HeldBy: len(c.nodes)}); err != nil {
 		return err
 	}
-	n.show("after %d ms all %d nodes use epoch 2 and none has epoch 1; keys list shows numbers, never keys", done.Took, done.Using)
+	n.printResult("after %d ms all %d nodes use epoch 2 and none has epoch 1; keys list shows numbers, never keys", done.Took, done.Using)
 	return nil
 }

@@ -18,8 +18,8 @@ type narrator struct {
 	steps  int
 }
 
-// step prints the first line of the next numbered section of the demo.
-func (n *narrator) step(format string, args ...any) {
+// beginStep prints the first line of the next numbered section of the demo.
+func (n *narrator) beginStep(format string, args ...any) {
 	n.steps++
 	n.line(fmt.Sprintf("%d. ", n.steps), format, args)
 }
@@ -33,8 +33,8 @@ func (n *narrator) printLine(format string, args ...any) {
 	n.line(indent, format, args)
 }
 
-// show prints an observed result.
-func (n *narrator) show(format string, args ...any) { n.line("     ", format, args) }
+// printResult prints an observed result.
+func (n *narrator) printResult(format string, args ...any) { n.line("     ", format, args) }
 
 func (n *narrator) line(indent, format string, args []any) {
 	if _, err := fmt.Fprintf(n.output, indent+format+"\n", args...); err != nil {
@@ -58,9 +58,9 @@ func (c *cluster) showOutputs(ctx context.Context, n *narrator) error {
 		if err != nil {
 			return err
 		}
-		n.show("%s", c.expectedLine(node, c.firedPayloads[len(c.firedPayloads)-1]))
+		n.printResult("%s", c.expectedLine(node, c.firedPayloads[len(c.firedPayloads)-1]))
 	}
-	if err := lab.Await(ctx, func(context.Context) error { return c.checkGranted() }); err != nil {
+	if err := lab.Await(ctx, func(context.Context) error { return c.checkGrantedFile() }); err != nil {
 		return err
 	}
 	lines, err := lab.ReadLines(c.writableDir)
@@ -92,9 +92,9 @@ func (c *cluster) checkOutput(node *lab.Node) error {
 	return nil
 }
 
-// checkGranted verifies the lines that handler.sh has written on the three nodes, in any order. Each run
+// checkGrantedFile verifies the lines that handler.sh has written on the three nodes, in any order. Each run
 // writes the payload and a line with a literal \n, because bash's echo does not expand it.
-func (c *cluster) checkGranted() error {
+func (c *cluster) checkGrantedFile() error {
 	got, err := lab.ReadLines(c.writableDir)
 	if err != nil {
 		return err

@@ -39,9 +39,9 @@ func (c *caller) tls(own *tls.Certificate) *tls.Config {
 	return c.trust.ClientTLS(func() (*tls.Certificate, error) { return own, nil }, "web-1", time.Now)
 }
 
-// shakeHands connects with a certificate and returns the error of the first read. In TLS 1.3 the client
+// handshakeAndRead connects with a certificate and returns the error of the first read. In TLS 1.3 the client
 // finishes the handshake before the server checks the certificate, so a rejection appears only in that read.
-func (c *caller) shakeHands(ctx context.Context, own *tls.Certificate) error {
+func (c *caller) handshakeAndRead(ctx context.Context, own *tls.Certificate) error {
 	ctx, cancel := context.WithTimeout(ctx, lab.Patience)
 	defer cancel()
 	dialer := &tls.Dialer{Config: c.tls(own)}
@@ -84,7 +84,7 @@ func (c *caller) listMembers(ctx context.Context, own *tls.Certificate, token st
 
 // callWithoutRights shows that calls without a certificate or without the right token are rejected.
 func callWithoutRights(ctx context.Context, n *narrator, c *cluster) error {
-	n.step("The RPC of web-1 refuses calls without valid credentials:")
+	n.beginStep("The RPC of web-1 refuses calls without valid credentials:")
 	call, err := c.newCaller(c.nodes[0])
 	if err != nil {
 		return err
@@ -99,11 +99,11 @@ func callWithoutRights(ctx context.Context, n *narrator, c *cluster) error {
 		return err
 	}
 
-	err = call.shakeHands(ctx, new(tls.Certificate))
+	err = call.handshakeAndRead(ctx, new(tls.Certificate))
 	if refused, ok := errors.AsType[*net.OpError](err); !ok || refused.Op != "remote error" {
 		return fmt.Errorf("no client certificate: got %v, want a refusal in the handshake", err)
 	}
-	n.show("no client certificate: the TLS handshake fails with %q", err)
+	n.printResult("no client certificate: the TLS handshake fails with %q", err)
 
 	// First make a valid call, to show that only the token causes the rejections below.
 	status, body, err := call.listMembers(ctx, &own, memoToken)
@@ -114,12 +114,12 @@ func callWithoutRights(ctx context.Context, n *narrator, c *cluster) error {
 	if err != nil || status != http.StatusUnauthorized {
 		return fmt.Errorf("no token: got %d %q, %v, want 401", status, without, err)
 	}
-	n.show("memo's certificate without its token: HTTP %d %s", status, strings.TrimSpace(without))
+	n.printResult("memo's certificate without its token: HTTP %d %s", status, strings.TrimSpace(without))
 	status, foreign, err := call.listMembers(ctx, &own, operatorToken)
 	if err != nil || status != http.StatusUnauthorized || foreign != without {
 		return fmt.Errorf("another's token: got %d %q, %v, want 401 %q", status, foreign, err, without)
 	}
-	n.show("memo's certificate with the operator's token: HTTP %d with the same message; with memo's own token: HTTP 200", status)
+	n.printResult("memo's certificate with the operator's token: HTTP %d with the same message; with memo's own token: HTTP 200", status)
 	return nil
 }
 
@@ -130,13 +130,13 @@ func readToken(home string) (string, error) {
 
 // fireUngranted shows that a grant for one event does not permit another event.
 func fireUngranted(ctx context.Context, n *narrator, c *cluster) error {
-	n.step("memo fires an event outside its grants: secgossip event deploy v1")
+	n.beginStep("memo fires an event outside its grants: secgossip event deploy v1")
 	before, err := c.handlerStats(ctx)
 	if err != nil {
 		return err
 	}
 	_, err = c.Ask(ctx, memo, c.nodes[0], "event", "deploy", "v1")
-	refused, ok := errors.AsType[*lab.Refusal](err)
+	refused, ok := errors.AsType[*lab.CommandError](err)
 	if !ok || refused.Code != 4 || !strings.Contains(refused.Stderr, `needs the grant "event:deploy"`) {
 		return fmt.Errorf("ungranted event: got %v, want exit code 4 and the grant that is missing", err)
 	}
@@ -148,8 +148,8 @@ func fireUngranted(ctx context.Context, n *narrator, c *cluster) error {
 		return fmt.Errorf("handler runs: got %v after a refused event, want %v as before it", after, before)
 	}
 	message, _, _ := strings.Cut(refused.Stderr, "\n")
-	n.show("%s", message)
-	n.show("exit code %d, and no handler ran on any node", refused.Code)
+	n.printResult("%s", message)
+	n.printResult("exit code %d, and no handler ran on any node", refused.Code)
 	return nil
 }
 

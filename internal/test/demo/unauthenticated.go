@@ -20,7 +20,7 @@ import (
 // sendUnauthenticatedTraffic sends one agent the kind of traffic that scanners and old tools send. The agent
 // must count all of it, but must not answer it or log single packets.
 func sendUnauthenticatedTraffic(ctx context.Context, n *narrator, c *cluster) error {
-	n.step("An outsider sends packets to the gossip port of web-2. The agent only counts them:")
+	n.beginStep("An outsider sends packets to the gossip port of web-2. The agent only counts them:")
 	target := c.nodes[1]
 	before, err := c.Counters(ctx, memo, target)
 	if err != nil {
@@ -47,15 +47,15 @@ func sendUnauthenticatedTraffic(ctx context.Context, n *narrator, c *cluster) er
 			return fmt.Errorf("packets from outside made web-2 log %q", line)
 		}
 	}
-	n.show("web-2 logged none of these packets")
+	n.printResult("web-2 logged none of these packets")
 	return nil
 }
 
-// The burst has randomDatagrams packets. They are sent in groups of atOnce, so that the agent's socket buffer
+// The burst has randomDatagrams packets. They are sent in groups of datagramsPerGroup, so that the agent's socket buffer
 // does not overflow.
 const (
-	randomDatagrams = 200
-	atOnce          = 25
+	randomDatagrams   = 200
+	datagramsPerGroup = 25
 )
 
 // plaintextPing is a memberlist ping, which an unencrypted memberlist would answer. It names no node, so
@@ -78,7 +78,7 @@ func (c *cluster) sendDatagrams(ctx context.Context, n *narrator, target *lab.No
 		} else {
 			wrongSize++
 		}
-		if _, err := conn.Write(datagram); err != nil || (wrongDoor+wrongSize)%atOnce != 0 {
+		if _, err := conn.Write(datagram); err != nil || (wrongDoor+wrongSize)%datagramsPerGroup != 0 {
 			return err
 		}
 		now, err = c.awaitCounters(ctx, target, before.withIncrease("drop_size", wrongSize).withIncrease("drop_door", wrongDoor))
@@ -106,7 +106,7 @@ func (c *cluster) sendDatagrams(ctx context.Context, n *narrator, target *lab.No
 	if got, err := conn.Read(make([]byte, 2048)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		return fmt.Errorf("got %d bytes and %v, want silence", got, err)
 	}
-	n.show("%d random datagrams and 2 plaintext pings over UDP: 0 bytes came back; drop_size +%d, drop_door +%d",
+	n.printResult("%d random datagrams and 2 plaintext pings over UDP: 0 bytes came back; drop_size +%d, drop_door +%d",
 		randomDatagrams, now["drop_size"]-before["drop_size"], now["drop_door"]-before["drop_door"])
 	return nil
 }
@@ -134,7 +134,7 @@ func (c *cluster) sendJunk(ctx context.Context, n *narrator, target *lab.Node, b
 	if err != nil {
 		return err
 	}
-	n.show("%d bytes of junk over TCP: closed without a byte; strangers_dropped +%d",
+	n.printResult("%d bytes of junk over TCP: closed without a byte; strangers_dropped +%d",
 		len(junk), now["strangers_dropped"]-before["strangers_dropped"])
 	return nil
 }

@@ -103,7 +103,7 @@ func TestMemberWithAFullDiskStaysAndFollows(t *testing.T) {
 	fill()
 	for _, step := range []string{"install", "use"} { // each step waits 20 s for b
 		_, err := f.Ask(t.Context(), operator, a.Node, "keys", step)
-		if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || refusal.Code != 5 || !strings.Contains(refusal.Stderr, "not reached: b") {
+		if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 5 || !strings.Contains(refusal.Stderr, "not reached: b") {
 			t.Errorf("keys %s, which b cannot follow, ended with %v, want exit code 5 and its name", step, err)
 		}
 	}
@@ -149,7 +149,7 @@ func TestKeeperWithAFullDiskRefusesToRotate(t *testing.T) {
 	f.awaitAlive()
 	fill()
 	_, err := f.Ask(t.Context(), operator, a.Node, "keys", "rotate")
-	refusal, ok := errors.AsType[*lab.Refusal](err)
+	refusal, ok := errors.AsType[*lab.CommandError](err)
 	if !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, "the keyring cannot be written") ||
 		!strings.Contains(refusal.Stderr, "no space left on device") {
 		t.Errorf("got %v, want exit code 1 and the reason", err)
@@ -177,14 +177,14 @@ func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 	f.awaitAlive()
 	fill()
 	_, err := f.Ask(t.Context(), operator, b.Node, "tags", "--set", "role=web")
-	if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, filepath.Join(f.PathOf("b"), "state", "tags")+".new: no space left on device") {
+	if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, filepath.Join(f.PathOf("b"), "state", "tags")+".new: no space left on device") {
 		t.Errorf("tags: got %v, want exit code 1 and the reason", err)
 	}
 	_, err = f.Ask(t.Context(), operator, a.Node, "ban", "c")
 	f.must(err)
 	f.await(lab.Patience, func(ctx context.Context) error {
 		out, err := f.Ask(ctx, operator, b.Node, "status")
-		refusal, ok := errors.AsType[*lab.Refusal](err)
+		refusal, ok := errors.AsType[*lab.CommandError](err)
 		folder := filepath.Join(f.PathOf("b"), "state")
 		if !ok || refusal.Code != 1 || !strings.Contains(out, "files cannot be written: ") || !strings.Contains(out, "revocations (no space left on device)") || !strings.Contains(out, folder) {
 			return fmt.Errorf("status: got %w and %s, want exit code 1, the file and %s", err, out, folder)
@@ -197,7 +197,7 @@ func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 	f.awaitLogLine(b, "level=ERROR", "state file cannot be written", "file=revocations", "no space left on device")
 	// b refuses events that it cannot store. Events that other members accept reach b later.
 	_, err = f.Ask(t.Context(), operator, b.Node, "event", "--coalesce=false", "story", "nobody hears this")
-	if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, "no space left on device") {
+	if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 1 || !strings.Contains(refusal.Stderr, "no space left on device") {
 		t.Errorf("event: got %v, want exit code 1 and the reason", err)
 	}
 	f.fire(a, "while the disk is full")

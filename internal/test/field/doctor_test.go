@@ -15,7 +15,7 @@ import (
 // examine runs `doctor` on a host and returns each finding as "CHECK: PROBLEM -> NEXT STEP".
 func (f *field) examine(ctx context.Context, h *host) (found []string, err error) {
 	out, err := f.Lab.Run(ctx, lab.Command{Args: []string{"--home", f.PathOf(h.name), "--json", "doctor"}, Prefix: h.Namespace.Prefix()})
-	if refusal, ok := errors.AsType[*lab.Refusal](err); ok && refusal.Code == 1 { // exit code 1 means that there are findings
+	if refusal, ok := errors.AsType[*lab.CommandError](err); ok && refusal.Code == 1 { // exit code 1 means that there are findings
 		err = nil
 	}
 	if err != nil {

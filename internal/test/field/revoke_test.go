@@ -80,7 +80,7 @@ func TestEvictionSurvivesAPowerCutOfAllHosts(t *testing.T) {
 	}
 	must(lab.Await(ctx, func(ctx context.Context) error {
 		_, err := ask("status")
-		if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || !strings.Contains(refusal.Stderr, "evicted by keeper "+keeper) {
+		if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || !strings.Contains(refusal.Stderr, "evicted by keeper "+keeper) {
 			return fmt.Errorf("the evicted node says of itself %w, want who evicted it", err)
 		}
 		return nil

@@ -46,12 +46,12 @@ func TestHostWithANewAddressIsFoundByItsName(t *testing.T) {
 	skipIfShort(t)
 	f := newField(t, "b")
 	a, b := f.add("a", "203.0.113.1/24"), f.behindRouter("b")[0]
-	f.must(b.WriteNames("203.0.113.1 hub"))
+	f.must(b.WriteHostsFile("203.0.113.1 hub"))
 	f.start(a, allAddresses)
 	f.start(b, allAddresses, "--retry-join", "hub", "--retry-interval", "1s")
 	f.awaitAlive()
 	f.ip(a, "addr add 192.0.2.1/24 dev eth0", "addr del 203.0.113.1/24 dev eth0")
-	f.must(b.WriteNames("192.0.2.1 hub"))
+	f.must(b.WriteHostsFile("192.0.2.1 hub"))
 	f.awaitSeenAt(netip.MustParseAddr("192.0.2.1"), a, b)
 	f.checkEventsArrive("found again")
 }

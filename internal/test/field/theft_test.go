@@ -45,7 +45,7 @@ func TestRootKeyRestoresControlAfterATheft(t *testing.T) {
 			f.must(own.Stop())
 			f.must(f.Start(t.Context(), own.Node))
 			said, err := f.EvictStolen(t.Context(), own.Node, keeper, since)
-			refusal, ok := errors.AsType[*lab.Refusal](err)
+			refusal, ok := errors.AsType[*lab.CommandError](err)
 			if !ok || refusal.Code != 5 {
 				t.Fatalf("got %q (%v), want exit code 5 for web-5", said, err)
 			}
@@ -100,7 +100,7 @@ func (f *field) attack(honest []*host, hasSecondKeeper bool) (attackers []*host)
 	f.must(err)
 	for _, h := range honest {
 		_, err := f.Ask(ctx, "mallory", thief.Node, "evict", "node", h.name)
-		if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || refusal.Code != 5 { // web-5 is off
+		if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 5 { // web-5 is off
 			f.must(err)
 		}
 		f.awaitLogged(lab.Patience, h, "this node was evicted by keeper "+keeper)

@@ -130,7 +130,7 @@ func tryDemo(ctx context.Context, user uint32) outcome {
 	begun := time.Now()
 	if err := cmd.Run(); err != nil {
 		fmt.Print(stderr.String())
-		return outcome{Text: "fails: " + cause(stderr.String())}
+		return outcome{Text: "fails: " + extractFailureLine(stderr.String())}
 	}
 	return outcome{true, fmt.Sprintf("works, %.0f s", time.Since(begun).Seconds())}
 }
@@ -177,7 +177,7 @@ func tryEscapes(ctx context.Context) outcome {
 		cmd := exec.CommandContext(ctx, program, "-test.run", tests, "-test.v", "-test.timeout", bootTimeout.String())
 		cmd.Dir = "/tmp"
 		text, err := cmd.CombinedOutput()
-		fmt.Print(all.count(string(text)))
+		fmt.Print(all.addTestOutput(string(text)))
 		if err != nil {
 			fmt.Println(program, err)
 			all.failCount = max(all.failCount, 1) // a panic prints no FAIL line for a test

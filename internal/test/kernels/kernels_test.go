@@ -60,10 +60,10 @@ func TestKernelIsGoodOnlyIfAllChecksPass(t *testing.T) {
 }
 
 func TestKernelsAreChosenByTheirRelease(t *testing.T) {
-	if all, err := choose(nil); err != nil || len(all) != len(releases) {
+	if all, err := selectReleases(nil); err != nil || len(all) != len(releases) {
 		t.Errorf("nothing chosen: got %v, %v, want all", all, err)
 	}
-	if got, err := choose([]string{"12"}); err != nil || len(got) != 1 || got[0].name != "bookworm" {
+	if got, err := selectReleases([]string{"12"}); err != nil || len(got) != 1 || got[0].name != "bookworm" {
 		t.Errorf("12: got %v, %v", got, err)
 	}
 	var stderr bytes.Buffer
@@ -86,7 +86,7 @@ func TestTestResultsAreCounted(t *testing.T) {
 		{"", "", "0 pass", false},
 	} {
 		var all testCounts
-		if rest := all.count(test.text); rest != test.rest {
+		if rest := all.addTestOutput(test.text); rest != test.rest {
 			t.Errorf("%q: shows %q, want %q", test.text, rest, test.rest)
 		}
 		if got := all.outcome(); got.Text != test.want || got.HasPassed != test.good {

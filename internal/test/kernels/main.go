@@ -53,7 +53,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	} else if err != nil {
 		return 2
 	}
-	chosen, err := choose(flags.Args())
+	chosen, err := selectReleases(flags.Args())
 	if err != nil {
 		fmt.Fprintf(stderr, "kernels: %v\n", err)
 		return 2
@@ -71,8 +71,8 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// choose returns the releases with the given numbers, or all releases if numbers is empty.
-func choose(numbers []string) ([]release, error) {
+// selectReleases returns the releases with the given numbers, or all releases if numbers is empty.
+func selectReleases(numbers []string) ([]release, error) {
 	if len(numbers) == 0 {
 		return releases, nil
 	}
@@ -89,7 +89,7 @@ func choose(numbers []string) ([]release, error) {
 
 // tryAll tests each kernel in turn and prints the table. It continues after a kernel has failed.
 func tryAll(ctx context.Context, chosen []release, mirror, tests string, stdout io.Writer) (err error) {
-	if err := findPrograms(); err != nil {
+	if err := checkRequiredPrograms(); err != nil {
 		return err
 	}
 	cache, err := os.UserCacheDir()
@@ -131,7 +131,7 @@ func tryAll(ctx context.Context, chosen []release, mirror, tests string, stdout 
 
 // tryKernel boots the kernel of one release and returns the report of the tests.
 func tryKernel(ctx context.Context, r release, mirror, tests, cache, dir string, console io.Writer) (seen report, err error) {
-	packages, err := fetch(ctx, r, mirror, cache)
+	packages, err := downloadPackages(ctx, r, mirror, cache)
 	if err != nil {
 		return seen, err
 	}
@@ -154,8 +154,8 @@ var requiredPrograms = []struct{ file, pkg string }{
 	{archiveKeys, "debian-archive-keyring"},
 }
 
-// findPrograms returns an error with an install command if any of requiredPrograms is missing.
-func findPrograms() error {
+// checkRequiredPrograms returns an error with an install command if any of requiredPrograms is missing.
+func checkRequiredPrograms() error {
 	var missing []string
 	for _, n := range requiredPrograms {
 		_, err := exec.LookPath(n.file)

@@ -58,8 +58,8 @@ Description: stands for others
 Provides: kmod, linux-base (= 99), initramfs-tools (= 99)
 `
 
-// fetch downloads the packages of a release to dir, unless they are already there.
-func fetch(ctx context.Context, r release, mirror, dir string) (p packages, err error) {
+// downloadPackages downloads the packages of a release to dir, unless they are already there.
+func downloadPackages(ctx context.Context, r release, mirror, dir string) (p packages, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, fetchTime, fmt.Errorf("not done after %s", fetchTime))
 	defer cancel()
 	config := filepath.Join(dir, "apt.conf")

@@ -25,13 +25,13 @@ type outcome struct {
 
 // isGood reports whether all checks passed that must pass on every kernel.
 func (r report) isGood() bool {
-	_, handlers := mechanism(r.Handlers)
-	_, network := mechanism(r.Network)
+	_, handlers := fileAccessMechanism(r.Handlers)
+	_, network := fileAccessMechanism(r.Network)
 	return r.Demo.HasPassed && r.UserDemo.HasPassed && r.Escapes.HasPassed && handlers && network
 }
 
-// mechanism returns the mechanism that restricts the file access of a process, and whether it is enforced.
-func mechanism(layers map[string]string) (text string, enforced bool) {
+// fileAccessMechanism returns the mechanism that restricts the file access of a process, and whether it is enforced.
+func fileAccessMechanism(layers map[string]string) (text string, enforced bool) {
 	text = layers["files"]
 	if detail, ok := strings.CutPrefix(text, "enforced: true ("); ok {
 		return strings.TrimSuffix(detail, ")"), true
@@ -49,20 +49,20 @@ const tableHead = `| Debian | Linux | Landlock | ` + "`make demo`" + ` as root |
 // row returns the table row for a release. If err is not nil, the row shows the error instead of the report.
 func (r report) row(of release, err error) string {
 	if err != nil {
-		return fmt.Sprintf("| %s | | | %s | | | | |\n", of.number, cause(err.Error()))
+		return fmt.Sprintf("| %s | | | %s | | | | |\n", of.number, extractFailureLine(err.Error()))
 	}
 	abi := "none"
 	if r.Landlock > 0 {
 		abi = fmt.Sprint("ABI ", r.Landlock)
 	}
-	handlers, _ := mechanism(r.Handlers)
-	network, _ := mechanism(r.Network)
+	handlers, _ := fileAccessMechanism(r.Handlers)
+	network, _ := fileAccessMechanism(r.Network)
 	return fmt.Sprintf("| %s | %s | %s | %s | %s | %s | %s | %s |\n",
 		of.number, r.Kernel, abi, r.Demo.Text, r.UserDemo.Text, r.Escapes.Text, handlers, network)
 }
 
-// cause returns the line of a program's output that most likely describes the failure.
-func cause(text string) string {
+// extractFailureLine returns the line of a program's output that most likely describes the failure.
+func extractFailureLine(text string) string {
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	for _, line := range lines {
 		if _, problem, found := strings.Cut(line, "error: "); found {
@@ -75,9 +75,9 @@ func cause(text string) string {
 // testCounts counts tests by result.
 type testCounts struct{ passCount, skipCount, failCount int }
 
-// count adds the results in the output of `go test -v`, and returns the output without the lines of passed
+// addTestOutput adds the results in the output of `go test -v`, and returns the output without the lines of passed
 // tests.
-func (t *testCounts) count(text string) (rest string) {
+func (t *testCounts) addTestOutput(text string) (rest string) {
 	for line := range strings.Lines(text) {
 		switch word := strings.TrimSpace(line); {
 		case strings.HasPrefix(word, "--- PASS"):

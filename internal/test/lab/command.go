@@ -19,18 +19,18 @@ type Command struct {
 	Prefix []string
 }
 
-// Refusal is the error of a command whose exit code is not 0.
-type Refusal struct {
+// CommandError is the error of a command whose exit code is not 0.
+type CommandError struct {
 	Args   []string
 	Code   int    // exit code; -1 if the command was killed
 	Stderr string // without surrounding white space
 }
 
-func (r *Refusal) Error() string {
+func (r *CommandError) Error() string {
 	return fmt.Sprintf("secgossip %s: exit code %d: %s", strings.Join(r.Args, " "), r.Code, r.Stderr)
 }
 
-// Run runs a command and returns its standard output. If the exit code is not 0, the error is a *[Refusal].
+// Run runs a command and returns its standard output. If the exit code is not 0, the error is a *[CommandError].
 func (l *Lab) Run(ctx context.Context, what Command) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
@@ -41,7 +41,7 @@ func (l *Lab) Run(ctx context.Context, what Command) (string, error) {
 	cmd.SysProcAttr = processGroupAttr()
 	err := cmd.Run()
 	if _, ended := errors.AsType[*exec.ExitError](err); ended {
-		return stdout.String(), &Refusal{what.Args, cmd.ProcessState.ExitCode(), strings.TrimSpace(stderr.String())}
+		return stdout.String(), &CommandError{what.Args, cmd.ProcessState.ExitCode(), strings.TrimSpace(stderr.String())}
 	}
 	return stdout.String(), err
 }

@@ -51,7 +51,7 @@ func program(t *testing.T, script string) *Lab {
 func TestRefusalContainsExitCodeAndStderr(t *testing.T) {
 	l := program(t, "echo never >&2; exit 4")
 	_, err := l.Run(t.Context(), Command{Args: []string{"members"}})
-	refused, ok := errors.AsType[*Refusal](err)
+	refused, ok := errors.AsType[*CommandError](err)
 	if !ok || refused.Code != 4 || refused.Stderr != "never" {
 		t.Errorf("got %v, want exit code 4 and what it said", err)
 	}

@@ -51,7 +51,7 @@ func TestAgentWithALowMemlockLimitNamesTheSetting(t *testing.T) {
 		prefix = slices.Concat([]string{"setpriv", "--reuid=" + nobody, "--clear-groups"}, prefix)
 	}
 	_, err := l.Run(t.Context(), Command{Prefix: prefix, Args: []string{"--home", l.PathOf(n.Name), "agent"}})
-	refused, ok := errors.AsType[*Refusal](err)
+	refused, ok := errors.AsType[*CommandError](err)
 	if !ok || refused.Code != 2 || !strings.Contains(refused.Stderr, "16 KiB are allowed and ") || !strings.Contains(refused.Stderr, " KiB needed") || !strings.Contains(refused.Stderr, "LimitMEMLOCK=") {
 		t.Errorf("got %v, want exit code 2 and what to set", err)
 	}

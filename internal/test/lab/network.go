@@ -56,7 +56,7 @@ func WhyNoNetworks(ctx context.Context) string {
 func NewNetwork(ctx context.Context) (*Network, error) {
 	// The process ID identifies the owner, and the random part makes the name unique within the process.
 	n := &Network{hub: &Namespace{Name: fmt.Sprintf("secgossip-%d-%s", os.Getpid(), strings.ToLower(rand.Text()[:8]))}}
-	if err := add(ctx, n.hub); err != nil {
+	if err := addNamespace(ctx, n.hub); err != nil {
 		return nil, err
 	}
 	if err := n.hub.ip(ctx, "link add bridge type bridge", "link set bridge up"); err != nil {
@@ -70,7 +70,7 @@ func NewNetwork(ctx context.Context) (*Network, error) {
 func (n *Network) Add(ctx context.Context, addrs ...netip.Prefix) (*Namespace, error) {
 	number := len(n.namespaces) + 1
 	space := &Namespace{Name: fmt.Sprintf("%s-%d", n.hub.Name, number), Addrs: addrs}
-	if err := add(ctx, space); err != nil {
+	if err := addNamespace(ctx, space); err != nil {
 		return nil, err
 	}
 	n.namespaces = append(n.namespaces, space) // append now, so that Remove cleans up after an error
@@ -112,7 +112,7 @@ func (n *Network) Remove() error {
 	return errors.Join(problems...)
 }
 
-func add(ctx context.Context, space *Namespace) error {
+func addNamespace(ctx context.Context, space *Namespace) error {
 	_, err := output(ctx, "", "ip", "netns", "add", space.Name)
 	return err
 }
@@ -125,9 +125,9 @@ func (s *Namespace) Run(ctx context.Context, argv ...string) (string, error) {
 	return output(ctx, "", append(s.Prefix(), argv...)...)
 }
 
-// WriteNames sets the lines of /etc/hosts for this namespace. The first call must precede the start of the
+// WriteHostsFile sets the lines of /etc/hosts for this namespace. The first call must precede the start of the
 // processes that need the names. Later calls update the names for running processes.
-func (s *Namespace) WriteNames(lines ...string) error {
+func (s *Namespace) WriteHostsFile(lines ...string) error {
 	if err := os.MkdirAll(s.etc(), 0o755); err != nil {
 		return err
 	}

@@ -54,22 +54,22 @@ type installedPackage struct {
 }
 
 var (
-	field    = regexp.MustCompile(`(?m)^([A-Z][\w-]*): (.*)$`)
-	needName = regexp.MustCompile(`(?:^|[,|])\s*([a-z0-9][a-z0-9.+-]*)`)
+	statusFieldPattern    = regexp.MustCompile(`(?m)^([A-Z][\w-]*): (.*)$`)
+	dependencyNamePattern = regexp.MustCompile(`(?:^|[,|])\s*([a-z0-9][a-z0-9.+-]*)`)
 )
 
 func parsePackages(status string) map[string]*installedPackage {
 	all := make(map[string]*installedPackage)
 	for text := range strings.SplitSeq(status, "\n\n") {
 		fields := make(map[string]string)
-		for _, one := range field.FindAllStringSubmatch(text, -1) {
+		for _, one := range statusFieldPattern.FindAllStringSubmatch(text, -1) {
 			fields[one[1]] = one[2]
 		}
 		if fields["Status"] != "install ok installed" {
 			continue
 		}
 		p := &installedPackage{text: text, isEssential: fields["Essential"] == "yes" || fields["Priority"] == "required"}
-		for _, need := range needName.FindAllStringSubmatch(fields["Pre-Depends"]+","+fields["Depends"], -1) {
+		for _, need := range dependencyNamePattern.FindAllStringSubmatch(fields["Pre-Depends"]+","+fields["Depends"], -1) {
 			p.dependencies = append(p.dependencies, need[1])
 		}
 		all[fields["Package"]] = p

@@ -223,8 +223,8 @@ func (m *Machine) CutPower() {
 	}
 }
 
-// Enter returns the wrapper command that runs a program in the machine as root.
-func (m *Machine) Enter() []string {
+// EnterCommand returns the wrapper command that runs a program in the machine as root.
+func (m *Machine) EnterCommand() []string {
 	return []string{"/usr/bin/nsenter", "--target", strconv.Itoa(m.systemd.Process.Pid), "--all", "--", "env", "-i", "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "HOME=/root"}
 }
 
@@ -232,13 +232,13 @@ func (m *Machine) Enter() []string {
 func (m *Machine) Run(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*lab.Patience)
 	defer cancel()
-	in := append(m.Enter(), args...)
+	in := append(m.EnterCommand(), args...)
 	out, err := exec.CommandContext(ctx, in[0], in[1:]...).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
 
-// Must is like Run, but fails the test if the command fails.
-func (m *Machine) Must(args ...string) string {
+// MustRun is like Run, but fails the test if the command fails.
+func (m *Machine) MustRun(args ...string) string {
 	m.T.Helper()
 	out, err := m.Run(args...)
 	if err != nil {

@@ -9,8 +9,8 @@ func TestThreeHostsDeployAfterTwelveCommands(t *testing.T) {
 	const page, most = "docs/getting-started.md", 12
 	h := newHosts(t, "web-1", "web-2", "web-3")
 	commands := len(h) // each host installs the package, which package packaging tests
-	h["web-3"].Must("sh", "-c", "mkdir /srv/site && cd /srv/site && echo 'release 1.2.3' > index.html && tar -czf v1.2.3.tar.gz index.html")
-	h["web-3"].Must("systemd-run", "--quiet", "--unit=site", "/usr/bin/python3", "-m", "http.server", "--directory", "/srv/site", "8080")
+	h["web-3"].MustRun("sh", "-c", "mkdir /srv/site && cd /srv/site && echo 'release 1.2.3' > index.html && tar -czf v1.2.3.tar.gz index.html")
+	h["web-3"].MustRun("systemd-run", "--quiet", "--unit=site", "/usr/bin/python3", "-m", "http.server", "--directory", "/srv/site", "8080")
 	site := "http://" + addresses["web-3"] + ":8080"
 	h["web-1"].Await("the server of releases", func() (string, bool) {
 		out, err := h["web-1"].Run("curl", "-fsS", site)
@@ -27,21 +27,21 @@ func TestThreeHostsDeployAfterTwelveCommands(t *testing.T) {
 		t.Errorf("%s needs %d commands, want at most %d", page, commands, most)
 	}
 	for name, m := range h {
-		if got := m.Must("cat", "/srv/app/index.html"); got != "release 1.2.3" {
+		if got := m.MustRun("cat", "/srv/app/index.html"); got != "release 1.2.3" {
 			t.Errorf("%s has %q, want release 1.2.3", name, got)
 		}
 	}
 
 	// The backup is newer than the handler, so a restored host deploys again.
 	loseDisk(h["web-1"])
-	h["web-1"].Must("rm", "/srv/app/index.html")
-	out := h["web-1"].Must("sh", "-c", "cd; secgossip restore web-1.backup --passphrase-file root.pass")
+	h["web-1"].MustRun("rm", "/srv/app/index.html")
+	out := h["web-1"].MustRun("sh", "-c", "cd; secgossip restore web-1.backup --passphrase-file root.pass")
 	for _, want := range []string{"handlers: handlers/deploy", "systemctl enable --now secgossip"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("restore printed %q, want %q in it", out, want)
 		}
 	}
-	h["web-1"].Must("systemctl", "enable", "--now", "secgossip")
+	h["web-1"].MustRun("systemctl", "enable", "--now", "secgossip")
 	h["web-1"].Await("the release on the restored host", func() (string, bool) {
 		got, err := h["web-1"].Run("cat", "/srv/app/index.html")
 		return got, err == nil

@@ -17,10 +17,10 @@ func newListHost(t *testing.T, address string) *machine.Machine {
 	t.Helper()
 	m := newHosts(t, "web-1")["web-1"]
 	if strings.Contains(address, ":") {
-		m.Must("ip", "address", "add", address+"/128", "dev", "lo")
+		m.MustRun("ip", "address", "add", address+"/128", "dev", "lo")
 	}
-	m.Must("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+address+" --passphrase-file -")
-	m.Must("sh", "-c", "echo 'tag: [role=web]' >> /etc/secgossip/config.yaml && systemctl reload secgossip")
+	m.MustRun("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+address+" --passphrase-file -")
+	m.MustRun("sh", "-c", "echo 'tag: [role=web]' >> /etc/secgossip/config.yaml && systemctl reload secgossip")
 	return m
 }
 
@@ -42,8 +42,8 @@ func TestListIsWrittenWhileItsProxyIsStopped(t *testing.T) {
 	m := newListHost(t, addresses["web-1"])
 	for name, file := range map[string]string{"haproxy": "/etc/haproxy/web.cfg", "nginx": "/etc/nginx/web.hosts"} {
 		m.Write("etc/systemd/system/"+name+".service", "[Service]\nExecStart=/usr/bin/sleep infinity\nExecReload=/usr/bin/true\n", 0o644)
-		m.Must("mkdir", "-p", "/etc/"+name)
-		m.Must("systemctl", "daemon-reload")
+		m.MustRun("mkdir", "-p", "/etc/"+name)
+		m.MustRun("systemctl", "daemon-reload")
 		out, err := m.Run("sh", "-c", readAction(t, name))
 		if err != nil {
 			t.Errorf("the action for %s, which is stopped: %v: %s", name, err, out)
@@ -61,11 +61,11 @@ func TestFirewallAcceptsMembersWithIPv6Addresses(t *testing.T) {
 	const address = "2001:db8::7"
 	m := newListHost(t, address)
 	m.Write("etc/nftables.conf", blockAfter(t, "`/etc/nftables.conf`"), 0o644)
-	m.Must("nft", "-f", "/etc/nftables.conf")
+	m.MustRun("nft", "-f", "/etc/nftables.conf")
 	if out, err := m.Run("sh", "-c", readAction(t, "firewall")); err != nil {
 		t.Errorf("the action: %v: %s", err, out)
 	}
-	if rules := m.Must("nft", "list", "ruleset"); !strings.Contains(rules, address) {
+	if rules := m.MustRun("nft", "list", "ruleset"); !strings.Contains(rules, address) {
 		t.Errorf("%s is not in\n%s", address, rules)
 	}
 }
@@ -76,17 +76,17 @@ func TestFirewallRulesSurviveAReboot(t *testing.T) {
 	}
 	m := newListHost(t, addresses["web-1"])
 	m.Write("etc/nftables.conf", blockAfter(t, "`/etc/nftables.conf`"), 0o644)
-	m.Must("nft", "-f", "/etc/nftables.conf")
+	m.MustRun("nft", "-f", "/etc/nftables.conf")
 	page, err := os.ReadFile("../../../docs/recipes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if enable := regexp.MustCompile("systemctl enable [^`\n]*nftables[^`\n]*").Find(page); enable != nil {
-		m.Must("sh", "-c", string(enable))
+		m.MustRun("sh", "-c", string(enable))
 	}
-	m.Must("nft", "flush", "ruleset") // the namespace keeps its rules across a simulated reboot
+	m.MustRun("nft", "flush", "ruleset") // the namespace keeps its rules across a simulated reboot
 	m.Reboot()
-	if rules := m.Must("nft", "list", "ruleset"); !strings.Contains(rules, "dport 5432") {
+	if rules := m.MustRun("nft", "list", "ruleset"); !strings.Contains(rules, "dport 5432") {
 		t.Errorf("port 5432 is open to everybody after a reboot: the rules are %q", rules)
 	}
 }

@@ -18,20 +18,20 @@ func TestRecipeSendsMailWhenAHostFails(t *testing.T) {
 	if err := os.CopyFS(m.Path("etc/postfix"), os.DirFS("/etc/postfix")); err != nil {
 		t.Fatal(err)
 	}
-	m.Must("sh", "-ec", `ln -s /usr/bin/bsd-mailx /usr/local/bin/mail
+	m.MustRun("sh", "-ec", `ln -s /usr/bin/bsd-mailx /usr/local/bin/mail
 mkdir -p /var/spool/postfix /var/mail
 printf 'compatibility_level = 3.6\nmyhostname = web-1.localhost\nalias_maps =\ndefault_transport = error\ninet_protocols = ipv4\n' >/etc/postfix/main.cf
 postconf -e 'master_service_disable = inet'
 postconf -F '*/*/chroot = n'
 systemd-run --unit=mail --service-type=forking postfix start`)
 
-	m.Must("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+addresses["web-1"]+" --passphrase-file -")
-	m.Must("sh", "-c", "secgossip invite web-2 >/mnt/invitation")
-	h["web-2"].Must("sh", "-c", "secgossip enroll --start --advertise "+addresses["web-2"]+" </mnt/invitation")
+	m.MustRun("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+addresses["web-1"]+" --passphrase-file -")
+	m.MustRun("sh", "-c", "secgossip invite web-2 >/mnt/invitation")
+	h["web-2"].MustRun("sh", "-c", "secgossip enroll --start --advertise "+addresses["web-2"]+" </mnt/invitation")
 	h.awaitMembers("web-1", "web-1", "web-2")
 	const path = "/etc/secgossip/config.d/mail.yaml"
 	m.Write(path[1:], blockAfter(t, "`"+path+"`"), 0o644)
-	m.Must("systemctl", "reload", "secgossip")
+	m.MustRun("systemctl", "reload", "secgossip")
 
 	h["web-2"].CutPower()
 	m.Await("the mail about web-2", func() (string, bool) {

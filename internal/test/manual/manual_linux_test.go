@@ -97,7 +97,7 @@ func newHosts(t *testing.T, names ...string) hosts {
 			m.Write("etc/systemd/system/"+unit, content, 0o644)
 		}
 		m.Boot()
-		m.Must("systemctl", "start", "ssh.socket")
+		m.MustRun("systemctl", "start", "ssh.socket")
 		all[name] = m
 	}
 	return all
@@ -204,8 +204,8 @@ func tryOnOneHost(t *testing.T, m *machine.Machine) {
 		switch {
 		case !strings.HasPrefix(terminal, "terminal-"):
 		case strings.Contains(s.script, " agent "): // an agent runs until it is stopped
-			m.Must("systemd-run", "--unit="+terminal, "--working-directory=/root", "--setenv=HOME=/root", "sh", "-c", s.script)
-			defer m.Must("sh", "-c", "cd; systemctl stop "+terminal+"; rm -rf one two")
+			m.MustRun("systemd-run", "--unit="+terminal, "--working-directory=/root", "--setenv=HOME=/root", "sh", "-c", s.script)
+			defer m.MustRun("sh", "-c", "cd; systemctl stop "+terminal+"; rm -rf one two")
 			m.Await("the agent of "+terminal, func() (string, bool) {
 				log, _ := m.Run("journalctl", "--no-pager", "--output=cat", "--unit="+terminal)
 				return log, strings.Contains(log, "secgossip agent running!")
@@ -229,19 +229,19 @@ func (h hosts) runQuickStart(t *testing.T) {
 			got, _ := h[name].Run("readlink", "/srv/app/current")
 			return got, got == "releases/v1.2.3"
 		})
-		h[name].Must("sh", "-c", "cd /srv/app/releases && mkdir v1.2.5 v1.2.6 v2 v4") // for other pages and tests
+		h[name].MustRun("sh", "-c", "cd /srv/app/releases && mkdir v1.2.5 v1.2.6 v2 v4") // for other pages and tests
 	}
 }
 
 // takeBackup copies the backup of web-1, which contains the root key, and its passphrase to a host.
 func (h hosts) takeBackup(to string) {
-	h[to].Must("sh", "-c", "cd /mnt/"+addresses["web-1"]+" && cp root/root.pass root/web-1.backup ~")
+	h[to].MustRun("sh", "-c", "cd /mnt/"+addresses["web-1"]+" && cp root/root.pass root/web-1.backup ~")
 }
 
 // loseDisk stops the agent of a host and deletes its files.
 func loseDisk(m *machine.Machine) {
 	m.T.Helper()
-	m.Must("sh", "-c", "systemctl disable --now secgossip && rm -r /etc/secgossip /var/lib/secgossip")
+	m.MustRun("sh", "-c", "systemctl disable --now secgossip && rm -r /etc/secgossip /var/lib/secgossip")
 }
 
 func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
@@ -259,13 +259,13 @@ func TestStolenHostsAndLaptopsAreLockedOut(t *testing.T) {
 		"A keeper": func() { h.takeBackup("web-2") },
 	})
 	h.awaitMembers("web-2", "web-2")
-	h["web-2"].Must("secgossip", "status")
+	h["web-2"].MustRun("secgossip", "status")
 }
 
 func TestAdministratorWhoLeavesLosesAllAccess(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
 	h.run(t, "README.md", nil)
-	h["web-1"].Must("sh", "-c", "cd; secgossip pki issue client alice --grant admin --out alice")
+	h["web-1"].MustRun("sh", "-c", "cd; secgossip pki issue client alice --grant admin --out alice")
 	h.takeBackup("web-2")
 	// The section "An administrator leaves" links to these procedures.
 	h.runSections(t, "docs/stolen.md", nil, "A laptop or a CI secret", "A keeper")
@@ -285,7 +285,7 @@ func TestProceduresOfTheManual(t *testing.T) {
 	// The example service records each time that it starts.
 	for _, name := range []string{"web-2", "web-3"} {
 		h[name].Write("etc/systemd/system/app.service", "[Service]\nExecStart=/bin/sh -c 'date >> /var/lib/app-starts; exec sleep infinity'\n", 0o644)
-		h[name].Must("systemctl", "daemon-reload")
+		h[name].MustRun("systemctl", "daemon-reload")
 	}
 	h.run(t, "docs/restart.md", nil)
 	for _, name := range []string{"web-2", "web-3"} {

@@ -105,5 +105,5 @@ func closePort(protocol string) string {
 
 func run(m *machine.Machine, script string) {
 	m.T.Helper()
-	m.Must("sh", "-c", "cd; "+strings.TrimSpace(script))
+	m.MustRun("sh", "-c", "cd; "+strings.TrimSpace(script))
 }

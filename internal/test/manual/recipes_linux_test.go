@@ -15,7 +15,7 @@ import (
 // The test enrolls hosts with the examples in packaging/, and then runs the recipes on that cluster.
 func TestProvisioningExamplesAndRecipesWork(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
-	h["web-1"].Must("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+addresses["web-1"]+" --passphrase-file -")
+	h["web-1"].MustRun("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+addresses["web-1"]+" --passphrase-file -")
 	t.Run("ansible", func(t *testing.T) { h.playAnsible(t) })
 	t.Run("cloud-init", func(t *testing.T) { h.bootCloud(t, "web-3") })
 	if t.Failed() {
@@ -23,10 +23,10 @@ func TestProvisioningExamplesAndRecipesWork(t *testing.T) {
 	}
 	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
 	for _, name := range []string{"web-2", "web-3"} {
-		h[name].Must("sh", "-c", "echo 'tag: [role=web]' >> /etc/secgossip/config.yaml && systemctl reload secgossip")
-		h[name].Must("mkdir", "/srv/site")
+		h[name].MustRun("sh", "-c", "echo 'tag: [role=web]' >> /etc/secgossip/config.yaml && systemctl reload secgossip")
+		h[name].MustRun("mkdir", "/srv/site")
 		h[name].Write("srv/site/index.html", name, 0o644)
-		h[name].Must("systemd-run", "--quiet", "--unit=site", "/usr/bin/python3", "-m", "http.server", "--directory", "/srv/site", "8080")
+		h[name].MustRun("systemd-run", "--quiet", "--unit=site", "/usr/bin/python3", "-m", "http.server", "--directory", "/srv/site", "8080")
 	}
 	h.followMembers(t)
 }
@@ -50,19 +50,19 @@ func (h hosts) runWorkflow(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := h["ci"]
-	sum := m.Must("sh", "-c", "mkdir -p /srv/job /srv/package/bin && cp /usr/local/bin/secgossip /srv/package/bin && tar -C /srv -czf /srv/package.tar.gz package && sha256sum < /srv/package.tar.gz")
+	sum := m.MustRun("sh", "-c", "mkdir -p /srv/job /srv/package/bin && cp /usr/local/bin/secgossip /srv/package/bin && tar -C /srv -czf /srv/package.tar.gz package && sha256sum < /srv/package.tar.gz")
 	values := strings.NewReplacer(
 		"${{ vars.SECGOSSIP_PACKAGE }}", "file:///srv/package.tar.gz", "${{ vars.SECGOSSIP_SHA256 }}", strings.Fields(sum)[0],
-		"${{ secrets.SECGOSSIP_CLIENT }}", m.Must("sh", "-c", "cd /mnt/"+addresses["web-1"]+" && cat root/ci.secret"), "${{ github.event.release.tag_name }}", "v1.2.6",
+		"${{ secrets.SECGOSSIP_CLIENT }}", m.MustRun("sh", "-c", "cd /mnt/"+addresses["web-1"]+" && cat root/ci.secret"), "${{ github.event.release.tag_name }}", "v1.2.6",
 	)
 	for _, step := range workflow.Jobs["deploy"].Steps {
 		command := []string{"env", "--chdir=/srv/job"}
 		for name, value := range step.Env {
 			command = append(command, name+"="+values.Replace(value))
 		}
-		t.Log(m.Must(append(command, "bash", "-e", "-c", step.Run)...))
+		t.Log(m.MustRun(append(command, "bash", "-e", "-c", step.Run)...))
 	}
-	if got := h["web-2"].Must("readlink", "/srv/app/current"); got != "releases/v1.2.6" {
+	if got := h["web-2"].MustRun("readlink", "/srv/app/current"); got != "releases/v1.2.6" {
 		t.Errorf("web-2 has %s", got)
 	}
 }
@@ -76,7 +76,7 @@ func (h hosts) playAnsible(t *testing.T) {
 	folder := t.TempDir()
 	ssh := "#!/bin/bash\n# ssh OPTION... HOST COMMAND\ncase ${*: -2:1} in\n"
 	for _, name := range []string{"web-1", "web-2"} {
-		ssh += fmt.Sprintf("%s) exec %s /bin/sh -c \"${*: -1}\" ;;\n", name, strings.Join(h[name].Enter(), " "))
+		ssh += fmt.Sprintf("%s) exec %s /bin/sh -c \"${*: -1}\" ;;\n", name, strings.Join(h[name].EnterCommand(), " "))
 	}
 	inventory := "[all:vars]\nansible_become=false\nansible_python_interpreter=/usr/bin/python3\n[all]\nweb-1\nweb-2 advertise=" + addresses["web-2"] + "\n"
 	for name, content := range map[string]string{"ssh": ssh + "esac\n", "hosts": inventory} {
@@ -109,7 +109,7 @@ func (h hosts) bootCloud(t *testing.T, name string) {
 			t.Errorf("%v: %s", err, out)
 		}
 	}
-	line := h["web-1"].Must("sh", "-c", "secgossip invite --hosts 2 --valid 1d 2>/dev/null")
+	line := h["web-1"].MustRun("sh", "-c", "secgossip invite --hosts 2 --valid 1d 2>/dev/null")
 	var data struct {
 		Files []struct{ Path, Permissions, Content string } `yaml:"write_files"`
 		Run   []string                                      `yaml:"runcmd"`
@@ -118,14 +118,14 @@ func (h hosts) bootCloud(t *testing.T, name string) {
 		t.Fatal(err)
 	}
 	m := h[name]
-	m.Must("hostname", name+".example.com")
+	m.MustRun("hostname", name+".example.com")
 	for _, f := range data.Files {
 		m.Write(strings.TrimPrefix(f.Path, "/"), f.Content, 0o644)
-		m.Must("chmod", f.Permissions, f.Path)
+		m.MustRun("chmod", f.Permissions, f.Path)
 	}
 	m.Write("srv/runcmd", "#!/bin/sh\n"+strings.Join(data.Run, "\n")+"\n", 0o700) // cloud-init also runs the commands as one script
-	t.Log(m.Must("/srv/runcmd"))
-	if list := h["web-1"].Must("secgossip", "invite", "--list"); !strings.Contains(list, " 2      1 ") {
+	t.Log(m.MustRun("/srv/runcmd"))
+	if list := h["web-1"].MustRun("secgossip", "invite", "--list"); !strings.Contains(list, " 2      1 ") {
 		t.Errorf("one host of two has come:\n%s", list)
 	}
 	if out, err := m.Run("ls", data.Files[0].Path); err == nil {
@@ -164,28 +164,28 @@ func (h hosts) followMembers(t *testing.T) {
 	copyBlock := func(path string) { m.Write(strings.TrimPrefix(path, "/"), blockAfter(t, "`"+path+"`"), 0o644) }
 	lists := map[string]string{"hosts": "/etc/hosts", "prometheus": "/etc/prometheus/members.yml"}
 	m.Write("etc/hosts.own", "127.0.0.1 localhost\n", 0o644)
-	m.Must("mkdir", "-p", "/etc/prometheus")
+	m.MustRun("mkdir", "-p", "/etc/prometheus")
 	const proxy = "defaults\n  mode http\n  timeout connect 5s\n  timeout client 5s\n  timeout server 5s\nfrontend all\n  bind :80\n"
 	if has("haproxy") {
 		lists["haproxy"] = "/etc/haproxy/web.cfg"
 		m.Write("etc/haproxy/haproxy.cfg", proxy, 0o644)
-		m.Must("systemctl", "start", "haproxy")
+		m.MustRun("systemctl", "start", "haproxy")
 	}
 	if has("nginx") {
 		lists["nginx"] = "/etc/nginx/web.hosts"
 		m.Write("etc/nginx/nginx.conf", "events {}\nhttp { access_log off; include /etc/nginx/conf.d/*.conf; }\n", 0o644)
-		m.Must("mkdir", "-p", "/var/log/nginx", "/var/lib/nginx")
-		m.Must("systemctl", "start", "nginx")
+		m.MustRun("mkdir", "-p", "/var/log/nginx", "/var/lib/nginx")
+		m.MustRun("systemctl", "start", "nginx")
 	}
 	if has("nft") {
 		lists["firewall"] = "/etc/nftables.members"
 		copyBlock("/etc/nftables.conf")
-		m.Must("nft", "-f", "/etc/nftables.conf")
+		m.MustRun("nft", "-f", "/etc/nftables.conf")
 	}
 	for name := range lists {
 		copyBlock("/etc/secgossip/config.d/" + name + ".yaml")
 	}
-	m.Must("systemctl", "restart", "secgossip")
+	m.MustRun("systemctl", "restart", "secgossip")
 
 	awaitLists := func(what string, want ...string) {
 		for name, file := range lists {
@@ -204,11 +204,11 @@ func (h hosts) followMembers(t *testing.T) {
 	if has("haproxy") {
 		m.Write("etc/haproxy/haproxy.cfg", proxy+"  default_backend web\n", 0o644)
 		copyBlock("/etc/default/haproxy")
-		m.Must("systemctl", "restart", "haproxy")
+		m.MustRun("systemctl", "restart", "haproxy")
 	}
 	if has("nginx") {
 		copyBlock("/etc/nginx/conf.d/web.conf")
-		m.Must("systemctl", "reload", "nginx")
+		m.MustRun("systemctl", "reload", "nginx")
 	}
 	// awaitSites waits until exactly the wanted hosts answer through the proxies.
 	awaitSites := func(want string) {
@@ -226,9 +226,9 @@ print(*sorted({u.urlopen("http://127.0.0.1:"+sys.argv[1], timeout=5).read().deco
 	awaitSites("web-2 web-3")
 
 	// Stop an agent as for a restart. Its service must stay in the lists, and no list may be rewritten.
-	written := func() string { return m.Must("stat", "-c", "%n %i %Y", lists["hosts"], lists["prometheus"]) }
+	written := func() string { return m.MustRun("stat", "-c", "%n %i %Y", lists["hosts"], lists["prometheus"]) }
 	before := written()
-	h["web-2"].Must("systemctl", "stop", "secgossip")
+	h["web-2"].MustRun("systemctl", "stop", "secgossip")
 	m.Await("the absence of web-2", func() (string, bool) {
 		out, _ := m.Run("secgossip", "members", "--name", "web-2")
 		runs, _ := m.Run("secgossip", "handlers", "runs")
@@ -240,16 +240,16 @@ print(*sorted({u.urlopen("http://127.0.0.1:"+sys.argv[1], timeout=5).read().deco
 	}
 
 	// An evicted host is removed from all lists.
-	m.Must("secgossip", "evict", "web-3")
+	m.MustRun("secgossip", "evict", "web-3")
 	awaitLists("after an eviction", "web-2")
 	awaitSites("web-2")
 	if has("nft") {
-		if set := m.Must("nft", "list", "set", "inet", "cluster", "members"); strings.Contains(set, addresses["web-3"]) || !strings.Contains(set, addresses["web-2"]) {
+		if set := m.MustRun("nft", "list", "set", "inet", "cluster", "members"); strings.Contains(set, addresses["web-3"]) || !strings.Contains(set, addresses["web-2"]) {
 			t.Errorf("the firewall lets in\n%s", set)
 		}
 	}
 	if has("promtool") {
 		m.Write("etc/prometheus/prometheus.yml", blockAfter(t, "`prometheus.yml`"), 0o644)
-		m.Must("promtool", "check", "config", "/etc/prometheus/prometheus.yml")
+		m.MustRun("promtool", "check", "config", "/etc/prometheus/prometheus.yml")
 	}
 }

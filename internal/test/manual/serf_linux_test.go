@@ -48,7 +48,7 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 		}
 		m.Write("srv/deploys", "", 0o666)
 		m.Write("srv/removed", "", 0o666)
-		m.Must("systemctl", "start", "serf")
+		m.MustRun("systemctl", "start", "serf")
 	}
 	h["web-1"].Await("the members of Serf", func() (string, bool) {
 		out, _ := h["web-1"].Run("serf", "members")
@@ -61,10 +61,10 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 	deploy := func(caller string) {
 		version := fmt.Sprintf("v%d", len(want)+1)
 		want = append(want, version)
-		h[caller].Must("serf", "event", "-coalesce=false", "deploy", version)
+		h[caller].MustRun("serf", "event", "-coalesce=false", "deploy", version)
 		for name, m := range h {
 			m.Await(version+" on "+name, func() (string, bool) {
-				got := m.Must("cat", "/srv/deploys")
+				got := m.MustRun("cat", "/srv/deploys")
 				return got, slices.Contains(strings.Fields(got), version)
 			})
 		}
@@ -74,7 +74,7 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 	for _, s := range stepsOf(t, page) {
 		for _, name := range s.hosts {
 			m := h[name]
-			if removed := m.Must("cat", "/srv/removed"); removed != "" && !restarted {
+			if removed := m.MustRun("cat", "/srv/removed"); removed != "" && !restarted {
 				t.Errorf("before %q, %s has removed %q", s.section, name, removed)
 			}
 			restarted = restarted || strings.Contains(s.script, "restart")
@@ -93,7 +93,7 @@ func TestClusterOfSerfMovesHostByHost(t *testing.T) {
 	}
 	h.awaitMembers("web-2", "web-1", "web-2")
 	for name, m := range h {
-		if got := strings.Fields(m.Must("cat", "/srv/deploys")); !slices.Equal(got, want) {
+		if got := strings.Fields(m.MustRun("cat", "/srv/deploys")); !slices.Equal(got, want) {
 			t.Errorf("on %s ran %q, want each of %d deploys once", name, got, len(want))
 		}
 	}

@@ -41,33 +41,33 @@ func TestSymptomsHaveTheCausesOfTheManual(t *testing.T) {
 	keeper, other := h["web-1"], h["web-2"]
 	shows(other, "not set up", "secgossip agent")
 
-	keeper.Must("sh", "-c", `set -e; cd; (umask 077; echo only a test > pass)
+	keeper.MustRun("sh", "-c", `set -e; cd; (umask 077; echo only a test > pass)
 secgossip init --cluster prod --node web-1 --advertise 203.0.113.7 --passphrase-file pass
 secgossip pki issue node web-2 --advertise 198.51.100.9 --out web-2
 scp -rp web-2 root@198.51.100.9:/etc/secgossip
 secgossip --home another init --cluster prod --node web-3 --passphrase-file pass
 scp -rp another root@198.51.100.9:another`)
 	shows(keeper, "agent unreachable", "secgossip members")
-	other.Must("sh", "-c", "echo 'retry-interval: 1s' >> /etc/secgossip/config.yaml; systemctl start secgossip")
+	other.MustRun("sh", "-c", "echo 'retry-interval: 1s' >> /etc/secgossip/config.yaml; systemctl start secgossip")
 	shows(other, "203.0.113.7:7946 refuses the connection: is the agent running there?", log, status)
 	shows(other, "commands need a client, and this home has a node alone", "secgossip event x")
 	shows(other, "another agent is running with", "secgossip agent")
 
-	keeper.Must("sh", "-c", closePort("tcp")+" && systemctl start secgossip")
+	keeper.MustRun("sh", "-c", closePort("tcp")+" && systemctl start secgossip")
 	shows(other, "no answer from 203.0.113.7:7946: is port 7946 open there, TCP and UDP?", log, status)
-	keeper.Must("nft", "flush", "ruleset")
+	keeper.MustRun("nft", "flush", "ruleset")
 	h.awaitMembers("web-1", "web-1", "web-2")
 
-	other.Must("sh", "-c", "cd; systemd-run --unit=another secgossip --home $PWD/another --rpc-addr 127.0.0.1:7474 agent --bind 0.0.0.0:7947 --retry-join 203.0.113.7")
+	other.MustRun("sh", "-c", "cd; systemd-run --unit=another secgossip --home $PWD/another --rpc-addr 127.0.0.1:7474 agent --bind 0.0.0.0:7947 --retry-join 203.0.113.7")
 	shows(other, "closed before the handshake: it is not a node of this cluster",
 		"journalctl --no-pager --output=cat --unit=another", "secgossip --home another --rpc-addr 127.0.0.1:7474 status")
-	other.Must("systemctl", "stop", "another")
-	other.Must("sh", "-c", `cd; systemd-run --unit=unlocked --property=SystemCallFilter=~@memlock --property=SystemCallErrorNumber=EPERM secgossip --home $PWD/another agent`)
+	other.MustRun("systemctl", "stop", "another")
+	other.MustRun("sh", "-c", `cd; systemd-run --unit=unlocked --property=SystemCallFilter=~@memlock --property=SystemCallErrorNumber=EPERM secgossip --home $PWD/another agent`)
 	shows(other, "the limit allows it, and this host or container does not", "journalctl --no-pager --output=cat --unit=unlocked")
 
 	keeper.Write("usr/local/lib/refused", refusedScript, 0o755)
 	keeper.Write("usr/local/bin/sudo", sudoScript, 0o755)
-	keeper.Must("sh", "-c", `mkdir -m 777 /usr/local/open; echo 'event-handler: [user=/usr/local/lib/refused]' >> /etc/secgossip/config.yaml
+	keeper.MustRun("sh", "-c", `mkdir -m 777 /usr/local/open; echo 'event-handler: [user=/usr/local/lib/refused]' >> /etc/secgossip/config.yaml
 systemctl reload secgossip && for event in denied read-only root bash curl; do secgossip event --coalesce=false $event || exit 1; done`)
 	for _, message := range []string{"Permission denied", "Read-only file system", "no new privileges", "socket: Operation not permitted", "user:curl  exit 7"} {
 		shows(keeper, message, "secgossip handlers runs")
@@ -76,9 +76,9 @@ systemctl reload secgossip && for event in denied read-only root bash curl; do s
 	shows(other, handler+" may not have done all of its work for user:denied at ", status)
 	shows(other, handler+" failed for user:read-only at ", status)
 
-	keeper.Must("secgossip", "evict", "web-2")
+	keeper.MustRun("secgossip", "evict", "web-2")
 	shows(other, "this node was evicted by keeper", log, status)
-	other.Must("systemctl", "stop", "secgossip")
+	other.MustRun("systemctl", "stop", "secgossip")
 	shows(other, "this node was evicted by keeper", "secgossip agent --check")
 	shows(keeper, "unauthenticated traffic rejected", log)
 }

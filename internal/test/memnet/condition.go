@@ -2,24 +2,24 @@ package memnet
 
 import "time"
 
-// Loss sets the probability, from 0 to 1, that a datagram is lost. It does not affect injected datagrams or
+// SetLossRate sets the probability, from 0 to 1, that a datagram is lost. It does not affect injected datagrams or
 // streams.
-func (n *Network) Loss(p float64) {
+func (n *Network) SetLossRate(p float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.loss = p
 }
 
-// Duplicate sets the probability, from 0 to 1, that a datagram arrives twice. Each copy gets its own delay.
-func (n *Network) Duplicate(p float64) {
+// SetDuplicateRate sets the probability, from 0 to 1, that a datagram arrives twice. Each copy gets its own delay.
+func (n *Network) SetDuplicateRate(p float64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.duplicate = p
 }
 
-// Delay gives each datagram and each write a random delay between min and max. If the two differ, datagrams
+// SetDelay gives each datagram and each write a random delay between min and max. If the two differ, datagrams
 // can be reordered. The bytes of a stream stay in order, and Dial takes two delays.
-func (n *Network) Delay(min, max time.Duration) {
+func (n *Network) SetDelay(min, max time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.minDelay, n.maxDelay = min, max

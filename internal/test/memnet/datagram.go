@@ -43,9 +43,9 @@ func (n *Network) Hold() {
 	n.isHolding = true
 }
 
-// Take removes and returns the datagrams that Hold has stored, in order of arrival. Hold stays active. Use
+// TakeHeld removes and returns the datagrams that Hold has stored, in order of arrival. Hold stays active. Use
 // Inject to deliver them in any order.
-func (n *Network) Take() []Datagram {
+func (n *Network) TakeHeld() []Datagram {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	taken := n.heldDatagrams
@@ -84,7 +84,7 @@ func (n *Network) transmit(d Datagram) {
 		copies = 2
 	}
 	for range copies {
-		n.sendLocked(n.arrivalLocked(), func() { n.arriveLocked(d) })
+		n.scheduleArrivalLocked(n.arrivalLocked(), func() { n.arriveLocked(d) })
 	}
 }
 

@@ -23,7 +23,7 @@ func TestLossLosesItsShare(t *testing.T) {
 	}{{0, 200, 200}, {1, 0, 0}, {0.25, 120, 180}} {
 		runInBubble(t, func(t *testing.T, n *Network) {
 			from, arrived := pair(t, n)
-			n.Loss(test.loss)
+			n.SetLossRate(test.loss)
 			got := 0
 			for range 200 {
 				mustSend(t, from, addrB, "x")
@@ -39,7 +39,7 @@ func TestLossLosesItsShare(t *testing.T) {
 func TestDuplicateArrivesTwice(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
-		n.Duplicate(1)
+		n.SetDuplicateRate(1)
 		mustSend(t, from, addrB, "x")
 		wantTexts(t, "duplicated", arrived.take(), "192.0.2.1: x", "192.0.2.1: x")
 	})
@@ -48,7 +48,7 @@ func TestDuplicateArrivesTwice(t *testing.T) {
 func TestEqualDelaysKeepTheOrder(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
-		n.Delay(time.Second, time.Second)
+		n.SetDelay(time.Second, time.Second)
 		var want []string
 		for i := range 100 {
 			mustSend(t, from, addrB, fmt.Sprint(i))
@@ -64,7 +64,7 @@ func TestEqualDelaysKeepTheOrder(t *testing.T) {
 func TestUnequalDelaysReorder(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
-		n.Delay(time.Second, 2*time.Second)
+		n.SetDelay(time.Second, 2*time.Second)
 		var want []string
 		for i := range 100 {
 			mustSend(t, from, addrB, fmt.Sprintf("%03d", i))
@@ -86,9 +86,9 @@ func TestUnequalDelaysReorder(t *testing.T) {
 func TestShorterDelayIsNotKeptBackByALongerOne(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
-		n.Delay(time.Hour, time.Hour)
+		n.SetDelay(time.Hour, time.Hour)
 		mustSend(t, from, addrB, "slow")
-		n.Delay(time.Second, time.Second)
+		n.SetDelay(time.Second, time.Second)
 		mustSend(t, from, addrB, "fast")
 		time.Sleep(time.Second)
 		wantTexts(t, "after a second", arrived.take(), "192.0.2.1: fast")
@@ -102,7 +102,7 @@ func TestTapSeesLostButNotInjectedDatagrams(t *testing.T) {
 		from, arrived := pair(t, n)
 		var seen []Datagram
 		n.Tap(func(d Datagram) { seen = append(seen, d) })
-		n.Loss(1)
+		n.SetLossRate(1)
 		n.Block(addrA, addrB)
 		time.Sleep(time.Minute)
 		mustSend(t, from, addrB, "lost")
@@ -135,8 +135,8 @@ func TestTapMayChangeItsCopyAndInject(t *testing.T) {
 func TestInjectPassesEveryRuleAndReportsArrival(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		_, arrived := pair(t, n)
-		n.Loss(1)
-		n.Delay(time.Hour, time.Hour)
+		n.SetLossRate(1)
+		n.SetDelay(time.Hour, time.Hour)
 		n.Partition([]netip.Addr{addrB})
 		n.Block(addrC, addrB)
 		n.Hold()
@@ -155,7 +155,7 @@ func TestInjectPassesEveryRuleAndReportsArrival(t *testing.T) {
 func TestHeldDatagramsArriveOnReleaseInOrder(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
-		n.Delay(time.Second, time.Second)
+		n.SetDelay(time.Second, time.Second)
 		mustSend(t, from, addrB, "sent before")
 		n.Hold()
 		mustSend(t, from, addrB, "sent after")
@@ -179,7 +179,7 @@ func TestTakenDatagramsArriveInAnyOrderOrNever(t *testing.T) {
 		for _, text := range []string{"one", "two", "three"} {
 			mustSend(t, from, addrB, text)
 		}
-		taken := n.Take()
+		taken := n.TakeHeld()
 		if len(taken) != 3 {
 			t.Fatalf("took %d datagrams, want 3", len(taken))
 		}

@@ -60,7 +60,7 @@ func TestAcceptWaitsForADial(t *testing.T) {
 
 func TestDialTakesOneRoundTrip(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
-		n.Delay(time.Second, time.Second)
+		n.SetDelay(time.Second, time.Second)
 		mustListen(t, n.Host(addrB))
 		start := time.Now()
 		if _, err := n.Host(addrA).Dial(t.Context(), endpointOf(addrB)); err != nil {

@@ -11,7 +11,7 @@ import (
 
 func TestKilledHostResetsItsPeers(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
-		n.Delay(time.Second, time.Second)
+		n.SetDelay(time.Second, time.Second)
 		mustWrite(t, b, "last words")
 		n.Host(addrB).Kill()
 		time.Sleep(time.Second)

@@ -163,7 +163,7 @@ func TestCloseLeavesNoTimer(t *testing.T) {
 		n := New()
 		a, b := n.Host(addrA), n.Host(addrB)
 		dialled, accepted := mustConnect(t, a, b)
-		n.Delay(time.Hour, 2*time.Hour)
+		n.SetDelay(time.Hour, 2*time.Hour)
 		for i := range 10 {
 			dialled.SetDeadline(time.Now().Add(time.Duration(i) * time.Minute))
 		}
@@ -186,9 +186,9 @@ func TestSameSeedMakesTheSameChoices(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := New(Seed(seed))
 			defer n.Close()
-			n.Loss(0.3)
-			n.Duplicate(0.3)
-			n.Delay(0, time.Second)
+			n.SetLossRate(0.3)
+			n.SetDuplicateRate(0.3)
+			n.SetDelay(0, time.Second)
 			from := mustListenPacket(t, n.Host(addrA))
 			box := mustCollect(mustListenPacket(t, n.Host(addrB)))
 			for i := range 50 {
@@ -211,7 +211,7 @@ func TestSameSeedMakesTheSameChoices(t *testing.T) {
 func TestThousandHostsTalkInVirtualTime(t *testing.T) {
 	const hosts, partners = 1000, 5
 	runInBubble(t, func(t *testing.T, n *Network) {
-		n.Delay(10*time.Millisecond, 90*time.Millisecond)
+		n.SetDelay(10*time.Millisecond, 90*time.Millisecond)
 		addr := func(i int) netip.Addr {
 			i %= hosts
 			return netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)})
@@ -243,7 +243,7 @@ func TestThousandHostsTalkInVirtualTime(t *testing.T) {
 
 func TestTrafficIncludesLostData(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
-		n.Loss(1)
+		n.SetLossRate(1)
 		mustSend(t, mustListenPacket(t, n.Host(addrA)), addrB, "datagram")
 		dialled, _ := mustConnect(t, n.Host(addrA), n.Host(addrB))
 		mustWrite(t, dialled, "stream")

@@ -20,9 +20,9 @@ type PacketConn = interface {
 }
 
 const (
-	// packetQueue is the maximum number of datagrams that wait in a socket. The default buffer of Linux, 208
+	// maxQueuedDatagrams is the maximum number of datagrams that wait in a socket. The default buffer of Linux, 208
 	// KiB, holds about as many gossip datagrams.
-	packetQueue = 256
+	maxQueuedDatagrams = 256
 	// maxDatagram is the largest UDP payload in IPv4: 65,535 bytes minus 28 bytes of headers.
 	maxDatagram = 65507
 )
@@ -52,7 +52,7 @@ func (h *Host) ListenPacket(addr netip.AddrPort) (PacketConn, error) {
 
 // enqueueLocked queues d. If the queue is full, it drops d like a kernel and returns false.
 func (c *packetConn) enqueueLocked(d Datagram) bool {
-	if len(c.queue) >= packetQueue {
+	if len(c.queue) >= maxQueuedDatagrams {
 		return false
 	}
 	c.queue = append(c.queue, d)

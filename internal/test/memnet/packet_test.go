@@ -71,12 +71,12 @@ func TestLongDatagramIsCutToTheBuffer(t *testing.T) {
 func TestFullQueueDropsTheNewest(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		a, b := mustListenPacket(t, n.Host(addrA)), mustListenPacket(t, n.Host(addrB))
-		for i := range packetQueue + 10 {
+		for i := range maxQueuedDatagrams + 10 {
 			mustSend(t, a, addrB, fmt.Sprint(i))
 		}
 		got := mustCollect(b).take()
-		if len(got) != packetQueue || got[0] != "192.0.2.1: 0" || got[packetQueue-1] != "192.0.2.1: 255" {
-			t.Errorf("got %d datagrams, first %q, last %q, want the first %d", len(got), got[0], got[len(got)-1], packetQueue)
+		if len(got) != maxQueuedDatagrams || got[0] != "192.0.2.1: 0" || got[maxQueuedDatagrams-1] != "192.0.2.1: 255" {
+			t.Errorf("got %d datagrams, first %q, last %q, want the first %d", len(got), got[0], got[len(got)-1], maxQueuedDatagrams)
 		}
 	})
 }

@@ -58,7 +58,7 @@ func (p *pipe) sendLocked(seg segment) {
 		if at := p.net.arrivalLocked(); at.After(p.lastArrival) {
 			p.lastArrival = at
 		}
-		p.net.sendLocked(p.lastArrival, func() { p.arriveLocked(seg) })
+		p.net.scheduleArrivalLocked(p.lastArrival, func() { p.arriveLocked(seg) })
 	}
 }
 
@@ -75,7 +75,7 @@ func (p *pipe) arriveLocked(seg segment) {
 		p.arrivedBytes += seg.bytes
 		p.hasEnded = p.hasEnded || seg.end
 		if seg.reset {
-			p.receiver.failLocked()
+			p.receiver.markResetLocked()
 		}
 		p.cond.Broadcast()
 	}

@@ -61,7 +61,7 @@ func (n *Network) CutStreams(a, b netip.Addr) {
 		if h := n.hosts[way.source]; h != nil {
 			for c := range h.conns {
 				if c.remoteAddr.Addr() == way.destination {
-					c.failLocked()
+					c.markResetLocked()
 				}
 			}
 		}

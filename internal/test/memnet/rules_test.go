@@ -97,7 +97,7 @@ func TestRulesDecideWhichPathsAreOpen(t *testing.T) {
 func TestDatagramOnItsWayIsDroppedByABlock(t *testing.T) {
 	runInBubble(t, func(t *testing.T, n *Network) {
 		from, arrived := pair(t, n)
-		n.Delay(time.Second, time.Second)
+		n.SetDelay(time.Second, time.Second)
 		mustSend(t, from, addrB, "sent before the block")
 		n.Block(addrA, addrB)
 		time.Sleep(2 * time.Second)

@@ -32,8 +32,8 @@ func (f *flights) Pop() any {
 	return last
 }
 
-// sendLocked schedules arrive for the time at. If that time has come, it calls arrive immediately.
-func (n *Network) sendLocked(at time.Time, arrive func()) {
+// scheduleArrivalLocked schedules arrive for the time at. If that time has come, it calls arrive immediately.
+func (n *Network) scheduleArrivalLocked(at time.Time, arrive func()) {
 	if !at.After(time.Now()) {
 		arrive()
 		return

@@ -110,11 +110,11 @@ func (c *conn) CloseWrite() error {
 	if c.isClosed {
 		return c.errorOf("close", net.ErrClosed)
 	}
-	c.endLocked()
+	c.closeWriteLocked()
 	return nil
 }
 
-func (c *conn) endLocked() {
+func (c *conn) closeWriteLocked() {
 	if !c.writeClosed && !c.isReset {
 		c.writeClosed = true
 		c.writePipe.sendLocked(segment{end: true})
@@ -133,7 +133,7 @@ func (c *conn) Close() error {
 	case c.readPipe.arrivedBytes > 0:
 		c.abortLocked()
 	default:
-		c.endLocked()
+		c.closeWriteLocked()
 		c.shutLocked()
 	}
 	return nil
@@ -147,8 +147,8 @@ func (c *conn) abortLocked() {
 	c.writePipe.sendLocked(segment{reset: true})
 }
 
-// failLocked marks this end as reset.
-func (c *conn) failLocked() {
+// markResetLocked marks this end as reset.
+func (c *conn) markResetLocked() {
 	c.isReset = true
 	c.writePipe.isCut = true
 	c.wakeLocked()

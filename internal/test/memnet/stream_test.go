@@ -78,7 +78,7 @@ func TestStreamHasTCPAddresses(t *testing.T) {
 // Both ends write pieces larger than the buffer, while the path is repeatedly blocked.
 func TestBytesArriveInOrderWhateverThePathDoes(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
-		n.Delay(0, 50*time.Millisecond)
+		n.SetDelay(0, 50*time.Millisecond)
 		sent := make([]byte, 10*streamBuffer+1)
 		rand.NewChaCha8([32]byte{}).Read(sent)
 		var work sync.WaitGroup
@@ -220,7 +220,7 @@ func TestHalfCloseEndsAWriteThatWaits(t *testing.T) {
 
 func TestCloseDeliversWrittenData(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
-		n.Delay(time.Second, time.Minute)
+		n.SetDelay(time.Second, time.Minute)
 		mustWrite(t, a, "last ")
 		mustWrite(t, a, "words")
 		if err := a.Close(); err != nil {
@@ -250,7 +250,7 @@ func TestClosedStreamRefusesEverything(t *testing.T) {
 
 func TestWriteToAClosedEndIsAnsweredByAReset(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
-		n.Delay(time.Second, time.Second)
+		n.SetDelay(time.Second, time.Second)
 		b.Close()
 		mustWrite(t, a, "nobody reads this")
 		time.Sleep(2 * time.Second)
@@ -292,7 +292,7 @@ func TestResetEndsBlockedCalls(t *testing.T) {
 
 func TestCutStreamsDropsDataInTransit(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
-		n.Delay(time.Second, time.Second)
+		n.SetDelay(time.Second, time.Second)
 		mustWrite(t, a, "on its way")
 		n.CutStreams(addrA, addrB)
 		time.Sleep(time.Minute)
@@ -345,7 +345,7 @@ func TestAPartitionThatJoinsTwoHostsResumesTheirStreams(t *testing.T) {
 
 func TestBytesOnTheirWayIntoABlockArriveLater(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
-		n.Delay(time.Second, time.Second)
+		n.SetDelay(time.Second, time.Second)
 		mustWrite(t, a, "on its way")
 		a.Close()
 		n.Block(addrA, addrB)
@@ -377,11 +377,11 @@ func TestBlockUDPLetsStreamsPass(t *testing.T) {
 	})
 }
 
-// Loss, Duplicate and Hold affect only datagrams.
+// Loss, SetDuplicateRate and Hold affect only datagrams.
 func TestStreamLosesNothing(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
-		n.Loss(1)
-		n.Duplicate(1)
+		n.SetLossRate(1)
+		n.SetDuplicateRate(1)
 		n.Hold()
 		mustWrite(t, a, "hello")
 		wantRead(t, "on a bad network", b, "hello")

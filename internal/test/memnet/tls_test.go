@@ -47,7 +47,7 @@ func mustTLS(t *testing.T) (server, client *tls.Config) {
 
 func TestTLSRunsOverAStream(t *testing.T) {
 	runWithStream(t, func(t *testing.T, n *Network, a, b net.Conn) {
-		n.Delay(5*time.Millisecond, 50*time.Millisecond)
+		n.SetDelay(5*time.Millisecond, 50*time.Millisecond)
 		serverConfig, clientConfig := mustTLS(t)
 		client, server := tls.Client(a, clientConfig), tls.Server(b, serverConfig)
 		echoed := make(chan error)

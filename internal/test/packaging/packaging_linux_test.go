@@ -79,7 +79,7 @@ func (f format) try(t *testing.T) {
 	m.Install(file, "root/"+filepath.Base(file))
 	run := func(command string) string {
 		t.Helper()
-		out := m.Must("sh", "-c", "cd && "+strings.ReplaceAll(command, "PACKAGE", filepath.Base(file)))
+		out := m.MustRun("sh", "-c", "cd && "+strings.ReplaceAll(command, "PACKAGE", filepath.Base(file)))
 		t.Logf("# %s\n%s", command, out)
 		return out
 	}
@@ -94,7 +94,7 @@ func (f format) try(t *testing.T) {
 		if !strings.Contains(said, byHand+" is used instead") {
 			t.Errorf("the installation does not name what is in its way:\n%s", said)
 		}
-		m.Must("rm", byHand)
+		m.MustRun("rm", byHand)
 	}
 	if _, err := m.Run("systemctl", "is-active", "secgossip"); err == nil {
 		t.Error("the installation has started the agent")
@@ -124,7 +124,7 @@ func (f format) try(t *testing.T) {
 	}
 
 	// An upgrade restarts the agent with the new program and the same identity.
-	process := func() string { return m.Must("systemctl", "show", "--value", "--property=MainPID", "secgossip") }
+	process := func() string { return m.MustRun("systemctl", "show", "--value", "--property=MainPID", "secgossip") }
 	before := process()
 	if said := run(f.upgrade); strings.Contains(said, "secgossip init") {
 		t.Errorf("an upgrade begins anew:\n%s", said)
@@ -140,7 +140,7 @@ func (f format) try(t *testing.T) {
 	if out, err := m.Run("pidof", "secgossip"); err == nil {
 		t.Errorf("process %s runs after the removal", out)
 	}
-	m.Must("test", "-e", "/etc/secgossip/node/signing.key.age")
+	m.MustRun("test", "-e", "/etc/secgossip/node/signing.key.age")
 	if said := run(f.install); !strings.Contains(said, "systemctl enable --now secgossip") || strings.Contains(said, "secgossip init") {
 		t.Errorf("another installation does not say how the agent starts again:\n%s", said)
 	}
@@ -150,7 +150,7 @@ func (f format) try(t *testing.T) {
 	if said := run(f.purge); !strings.Contains(said, "deleting what is in /etc/secgossip") || !strings.Contains(said, "kept /etc/secgossip/ca") {
 		t.Errorf("purging does not say what it deletes:\n%s", said)
 	}
-	if left := m.Must("sh", "-c", "ls -A /etc/secgossip; ls -d /var/lib/secgossip 2>&1 | grep -v 'No such'; true"); left != "ca" {
+	if left := m.MustRun("sh", "-c", "ls -A /etc/secgossip; ls -d /var/lib/secgossip 2>&1 | grep -v 'No such'; true"); left != "ca" {
 		t.Errorf("purging has left %q", left)
 	}
 }

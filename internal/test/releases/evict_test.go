@@ -28,7 +28,7 @@ func TestEvictionOfAKeeperNamesAgentsThatStillAcceptIt(t *testing.T) {
 	c.must(c.AwaitAlive(t.Context(), "web-1", c.nodes))
 
 	said, err := c.Ask(t.Context(), "web-1", keeper, "--json", "evict", "web-2", "--reason", "stolen")
-	refusal, ok := errors.AsType[*lab.Refusal](err)
+	refusal, ok := errors.AsType[*lab.CommandError](err)
 	if !ok || refusal.Code != 5 || !strings.Contains(refusal.Stderr, "accept what its issuing CA signs: web-3") {
 		t.Errorf("got %q (%v)", said, err)
 	}

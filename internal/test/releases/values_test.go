@@ -16,7 +16,7 @@ func TestAgentWithoutValuesIsNamedAndStillRunsEvents(t *testing.T) {
 		c.must(c.AwaitAlive(t.Context(), "web-1", c.nodes))
 
 		_, err := c.Ask(t.Context(), "web-1", own, "set", "release", "v1")
-		if refusal, ok := errors.AsType[*lab.Refusal](err); !ok || refusal.Code != 5 || !strings.Contains(refusal.Stderr, "ignores values: web-2") {
+		if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 5 || !strings.Contains(refusal.Stderr, "ignores values: web-2") {
 			t.Errorf("set: got %v, want exit code 5 and that web-2 ignores values", err)
 		}
 		if got, err := c.Ask(t.Context(), "web-1", own, "--timeout", "5s", "get", "release"); !strings.Contains(got, "older version") {

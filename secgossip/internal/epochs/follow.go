@@ -88,9 +88,9 @@ func (r *Rotator) notifyEpochChanges(held map[uint64]Event, before, primary uint
 }
 
 const (
-	// maxReports is the maximum number of keepers that receive this node's epoch state. A cluster usually has
+	// maxReportRecipients is the maximum number of keepers that receive this node's epoch state. A cluster usually has
 	// three keepers, and a keeper without a report asks for the state.
-	maxReports = 16
+	maxReportRecipients = 16
 
 	// Each change is reported reportRepeats times with reportPause in between, because packets get lost when
 	// many nodes report at once.
@@ -124,7 +124,7 @@ func (r *Rotator) SendReports() {
 func (r *Rotator) reportState() {
 	sent := 0
 	for _, p := range r.config.Members.Peers() {
-		if p.Credential.HasRole(pki.RoleKeeper) && sent < maxReports {
+		if p.Credential.HasRole(pki.RoleKeeper) && sent < maxReportRecipients {
 			sent++
 			_ = r.transport.ReportState(p)
 		}

@@ -28,7 +28,7 @@ func must[T any](v T, err error) func(t testing.TB) T {
 // now is the fixed time of all tests. issuedAt is when all test identities were issued.
 var (
 	now      = time.Date(2026, 11, 23, 15, 4, 5, 0, time.UTC)
-	issuedAt = now.Add(-3 * MaxFork)
+	issuedAt = now.Add(-3 * MaxPartitionDuration)
 )
 
 // cluster holds the certificate authorities of a test cluster: the root CA and the issuer of the first

@@ -14,20 +14,20 @@ import (
 )
 
 const (
-	// KeepEvery is the interval at which a keeper checks for due work.
-	KeepEvery = 5 * time.Second
+	// KeeperCheckInterval is the interval at which a keeper checks for due work.
+	KeeperCheckInterval = 5 * time.Second
 
 	// UnfinishedAfter is the age at which a rotation counts as abandoned, even if its keeper is alive. By then the
 	// deadlines for installing and for activating the new epoch have passed.
 	UnfinishedAfter = 2 * RotateDeadline
 
-	// finishEvery is the interval between attempts to finish a rotation that some members have not followed.
-	finishEvery = 30 * time.Second
+	// finishRetryInterval is the interval between attempts to finish a rotation that some members have not followed.
+	finishRetryInterval = 30 * time.Second
 )
 
-// Keep runs the periodic tasks of a keeper until the node closes or leaves. It does nothing on other nodes.
-func (r *Rotator) Keep() {
-	ticker := time.NewTicker(KeepEvery)
+// RunKeeperTasks runs the periodic tasks of a keeper until the node closes or leaves. It does nothing on other nodes.
+func (r *Rotator) RunKeeperTasks() {
+	ticker := time.NewTicker(KeeperCheckInterval)
 	defer ticker.Stop()
 	turns := newKeeperTurns()
 	var asked time.Time
@@ -36,7 +36,7 @@ func (r *Rotator) Keep() {
 		case <-r.ctx.Done():
 			return
 		case <-r.epochsToKeep:
-			if before, acts := r.keepersBefore(); acts && before == 0 && !r.config.IsLeaving() {
+			if before, acts := r.countPrecedingKeepers(); acts && before == 0 && !r.config.IsLeaving() {
 				r.announcePrimary(turns)
 			}
 			continue
@@ -45,13 +45,13 @@ func (r *Rotator) Keep() {
 		if r.config.IsLeaving() {
 			return
 		}
-		before, acts := r.keepersBefore()
+		before, acts := r.countPrecedingKeepers()
 		if !acts {
 			clear(turns.dueSince)
 			continue
 		}
 		if r.ledger.IsBehind() { // another keeper may have done the due work already
-			r.syncSome(r.ctx, 0, 1)
+			r.syncRandomMembers(r.ctx, 0, 1)
 		}
 		now := r.config.Clock.Cluster()
 		if _, unsaid := r.ledger.findUnannounced(now); turns.shouldAct(taskAnnounce, unsaid, before) {
@@ -61,11 +61,11 @@ func (r *Rotator) Keep() {
 			turns.noteAttempt(taskSignAgain, r.config.Logger, "cannot sign revocations again", r.signRevocationsAgain(now))
 		}
 		reason := r.rotationReason(now)
-		sum, _ := r.revocations.Sum()
+		sum, _ := r.revocations.Checksum()
 		switch {
 		case turns.shouldAct(taskRotate, reason != "" && !turns.hasRotatedFor(reason, sum, before), r.keepersToWaitFor(before, now)):
 			r.rotateAutomatically(turns, reason)
-		case time.Since(asked) >= finishEvery:
+		case time.Since(asked) >= finishRetryInterval:
 			asked = time.Now()
 			if older := r.leftoverEpochs(now); turns.shouldAct(taskFinish, len(older) > 0 && (before == 0 || !r.hasLaggingMember()), before) {
 				r.finishRotation(turns, older)
@@ -93,13 +93,13 @@ func (r *Rotator) rotationReason(now time.Time) string {
 	switch {
 	case r.isEpochOlder(now, r.config.RotateEvery), r.isFromFuture(now):
 		return "age"
-	case dueByVolume(r.SealedCount(primary.Number, age), age, r.config.VolumeMark):
+	case isDueByVolume(r.EncryptedPacketCount(primary.Number, age), age, r.config.VolumeMark):
 		return "volume"
 	case r.isEpochExposed(now):
 		return reasonRevocation
 	case r.isUnderFormerRoot(primary.Number):
 		return "new root"
-	case primary.Number > 0 && primary.Number <= r.ledger.HighestRevoked() && age >= UnfinishedAfter: // rate-limited: an attacker may hold the revoked key
+	case primary.Number > 0 && primary.Number <= r.ledger.HighestRevokedKeeperEpoch() && age >= UnfinishedAfter: // rate-limited: an attacker may hold the revoked key
 		return reasonRevocation
 	case begun && install.Reason != reasonByHand && (now.Sub(install.IssuedAt) >= UnfinishedAfter || r.isAbandoned(install)):
 		return "resumed" // the keeper that began the rotation has stopped
@@ -130,11 +130,11 @@ func (r *Rotator) isAbandoned(install *Statement) bool {
 }
 
 // isEpochExposed reports whether a revoked node may have the primary epoch and no rotation is about to
-// replace it. The keeper that signed the revocation gets KeepEvery to begin that rotation.
+// replace it. The keeper that signed the revocation gets KeeperCheckInterval to begin that rotation.
 func (r *Rotator) isEpochExposed(now time.Time) bool {
-	sum, since := r.revocations.Sum()
+	sum, since := r.revocations.Checksum()
 	held := now.Sub(since) // negative if the clock was ahead then
-	if r.ledger.InstallStatement(r.ledger.PrimaryEpoch()).RevocationsDigest == sum || held >= 0 && held < KeepEvery {
+	if r.ledger.InstallStatement(r.ledger.PrimaryEpoch()).RevocationsDigest == sum || held >= 0 && held < KeeperCheckInterval {
 		return false
 	}
 	begun, ok := r.ledger.findUnused(now)
@@ -158,7 +158,7 @@ func (r *Rotator) isFromFuture(now time.Time) bool {
 // rotateAutomatically runs a rotation that no operator has requested, and logs the result.
 func (r *Rotator) rotateAutomatically(turns *keeperTurns, reason string) {
 	begin := time.Now()
-	sum, _ := r.revocations.Sum()
+	sum, _ := r.revocations.Checksum()
 	rotation, err := r.rotateBecause(r.ctx, reason, nil)
 	if r.ctx.Err() != nil || errors.Is(err, ErrRotating) {
 		return

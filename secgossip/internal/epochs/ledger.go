@@ -43,8 +43,8 @@ type pendingEpoch struct {
 	hasUse     bool
 }
 
-// MaxPending is the maximum number of announced epochs that wait for their secret.
-const MaxPending = 4
+// MaxPendingEpochs is the maximum number of announced epochs that wait for their secret.
+const MaxPendingEpochs = 4
 
 // NewLedger returns the Ledger of a keyring. It shares the dependencies of revocations.
 func NewLedger(file *keyring.File, revocations *Revocations) *Ledger {
@@ -65,16 +65,16 @@ func (l *Ledger) updateLocked(change func(k *keyring.Keyring) error) error {
 	if refused != nil || errors.Is(err, keyring.ErrDestroyed) { // destroyed: the agent has closed the keyring
 		return cmp.Or(refused, err)
 	}
-	l.config.WriteFailures.Note(persist.KeyringFile, err)
+	l.config.WriteFailures.RecordResult(persist.KeyringFile, err)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrUnwritten, err)
 	}
 	return nil
 }
 
-// Retry writes the unchanged keyring to find out whether the disk works again. It does not repeat the failed
+// ProbeKeyringWrite writes the unchanged keyring to find out whether the disk works again. It does not repeat the failed
 // change, because members or the keeper send that change again.
-func (l *Ledger) Retry() {
+func (l *Ledger) ProbeKeyringWrite() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_ = l.updateLocked(func(*keyring.Keyring) error { return nil }) // updateLocked reports the error
@@ -162,7 +162,7 @@ func containsItem(items [][]byte, raw []byte) bool {
 func (l *Ledger) applyLocked(s *Statement, now time.Time) (bool, error) {
 	switch s.Action {
 	case wire.ActionInstall:
-		return l.announceLocked(s, now)
+		return l.addPendingEpochLocked(s, now)
 	case wire.ActionUse:
 		return l.useLocked(s)
 	case wire.ActionRemove:
@@ -171,23 +171,23 @@ func (l *Ledger) applyLocked(s *Statement, now time.Time) (bool, error) {
 	return false, fmt.Errorf("unknown action %d", s.Action)
 }
 
-// MaxFork is the longest partition after which two parts of a cluster, each with its own keepers, still
+// MaxPartitionDuration is the longest partition after which two parts of a cluster, each with its own keepers, still
 // accept each other's epochs.
-const MaxFork = 24 * time.Hour
+const MaxPartitionDuration = 24 * time.Hour
 
-// MaxAhead limits how far a new epoch number may exceed the highest stored number. It allows for two years
+// MaxEpochNumberJump limits how far a new epoch number may exceed the highest stored number. It allows for two years
 // with one epoch per minute. One statement of a faulty keeper can use up at most 2^-44 of all numbers.
-const MaxAhead = 1 << 20
+const MaxEpochNumberJump = 1 << 20
 
 // noteRevokedEpochLocked records the number of an epoch that a revoked keeper has announced. Nodes that
 // installed this epoch before the revocation need a higher number for the next epoch.
 func (l *Ledger) noteRevokedEpochLocked(s *Statement, now time.Time) {
-	if highest := l.State().HighestEpoch; highest > 0 && s.Number <= highest+MaxAhead && !l.isTooOldLocked(s, now) {
+	if highest := l.State().HighestEpoch; highest > 0 && s.Number <= highest+MaxEpochNumberJump && !l.isTooOldLocked(s, now) {
 		l.highestRevoked = max(l.highestRevoked, s.Number)
 	}
 }
 
-// isTooOldLocked reports whether a statement was issued more than MaxFork before the primary epoch. A
+// isTooOldLocked reports whether a statement was issued more than MaxPartitionDuration before the primary epoch. A
 // keeper's credential is verified at the time that the statement claims. Without this limit, an expired
 // keeper could sign backdated statements forever.
 //
@@ -198,18 +198,18 @@ func (l *Ledger) isTooOldLocked(s *Statement, now time.Time) bool {
 	if inUse.After(now) {
 		inUse = now
 	}
-	return s.IssuedAt.Before(inUse.Add(-MaxFork))
+	return s.IssuedAt.Before(inUse.Add(-MaxPartitionDuration))
 }
 
-// HighestRevoked returns the highest epoch number seen from a revoked keeper. The next epoch must have a
+// HighestRevokedKeeperEpoch returns the highest epoch number seen from a revoked keeper. The next epoch must have a
 // higher number, because some nodes may have installed that epoch.
-func (l *Ledger) HighestRevoked() uint64 {
+func (l *Ledger) HighestRevokedKeeperEpoch() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.highestRevoked
 }
 
-func (l *Ledger) announceLocked(s *Statement, now time.Time) (bool, error) {
+func (l *Ledger) addPendingEpochLocked(s *Statement, now time.Time) (bool, error) {
 	epoch, held := l.file.Keyring().Get(s.Number)
 	primary := l.file.Keyring().Primary()
 	switch {
@@ -220,13 +220,13 @@ func (l *Ledger) announceLocked(s *Statement, now time.Time) (bool, error) {
 	case s.Number < primary.Number || s.Number == primary.Number && !held:
 		return false, nil // older than the primary epoch, so not needed
 	}
-	if highest := l.State().HighestEpoch; highest > 0 && s.Number > highest+MaxAhead {
-		return false, fmt.Errorf("epoch is more than %d ahead of epoch %d", MaxAhead, highest)
+	if highest := l.State().HighestEpoch; highest > 0 && s.Number > highest+MaxEpochNumberJump {
+		return false, fmt.Errorf("epoch is more than %d ahead of epoch %d", MaxEpochNumberJump, highest)
 	}
 	if l.isTooOldLocked(s, now) {
 		return false, errors.New("epoch statement older than the epoch in use")
 	}
-	if _, room := roomFor(l.file.Keyring(), s.Number); !held && !room {
+	if _, room := findRoomForEpoch(l.file.Keyring(), s.Number); !held && !room {
 		return false, nil // the keyring is full of later epochs
 	}
 	if p := l.pendingEpochs[s.Number]; p != nil && (p.commitment == s.Commitment || !winsTieBreak(s.Raw, p.statements[0])) {
@@ -253,7 +253,7 @@ func winsTieBreak(install, stored []byte) bool {
 // makeRoomLocked makes room for another pending epoch and reports whether it succeeded. It drops the lowest
 // pending epoch, whose secret may no longer exist anywhere, unless number is lower still.
 func (l *Ledger) makeRoomLocked(number uint64) bool {
-	if len(l.pendingEpochs) < MaxPending {
+	if len(l.pendingEpochs) < MaxPendingEpochs {
 		return true
 	}
 	lowest := slices.Min(slices.Collect(maps.Keys(l.pendingEpochs)))
@@ -417,7 +417,7 @@ func (l *Ledger) installPending(number uint64, secret *keyring.Secret) (statemen
 		return nil
 	})
 	if errors.Is(err, keyring.ErrFull) {
-		delete(l.pendingEpochs, number) // the keyring is full of later epochs; see announceLocked
+		delete(l.pendingEpochs, number) // the keyring is full of later epochs; see addPendingEpochLocked
 	}
 	if err != nil {
 		return nil, err
@@ -428,12 +428,12 @@ func (l *Ledger) installPending(number uint64, secret *keyring.Secret) (statemen
 	return p.statements, nil
 }
 
-// roomFor reports whether the keyring can hold the epoch with the given number, and returns the epoch to
+// findRoomForEpoch reports whether the keyring can hold the epoch with the given number, and returns the epoch to
 // remove first, or 0. In a full keyring, that is the lowest epoch below number that is not the primary.
 //
 // A node that was offline may have a keyring full of epochs that were never used. If it needs a removed epoch
 // later, it fetches the epoch again.
-func roomFor(k *keyring.Keyring, number uint64) (goes uint64, room bool) {
+func findRoomForEpoch(k *keyring.Keyring, number uint64) (goes uint64, room bool) {
 	list := k.List()
 	if len(list) < keyring.MaxEpochs {
 		return 0, true
@@ -448,7 +448,7 @@ func roomFor(k *keyring.Keyring, number uint64) (goes uint64, room bool) {
 
 // addEpoch installs an epoch. If the keyring is full, it first removes a lower epoch.
 func addEpoch(k *keyring.Keyring, e keyring.Epoch) error {
-	if goes, _ := roomFor(k, e.Number); goes > 0 {
+	if goes, _ := findRoomForEpoch(k, e.Number); goes > 0 {
 		if err := k.Remove(goes); err != nil {
 			return err
 		}

@@ -140,10 +140,10 @@ func TestStatementsOutOfTheirLimitsAreRefused(t *testing.T) {
 		{"by a revoked keeper", c.epoch(revoked, 6, nil), false},
 		{"by a clock as far ahead as may be", c.epoch(a, 6, issued(pki.Tolerance)), true},
 		{"from the future", c.epoch(a, 6, issued(pki.Tolerance+time.Second)), false},
-		{"from a part that was alone as long as may be", c.epoch(a, 6, issued(-MaxFork)), true},
-		{"from long before the epoch in use", c.epoch(a, 6, issued(-MaxFork-time.Second)), false},
-		{"as far ahead as may be", c.epoch(a, 5+MaxAhead, nil), true},
-		{"too far ahead", c.epoch(a, 5+MaxAhead+1, nil), false},
+		{"from a part that was alone as long as may be", c.epoch(a, 6, issued(-MaxPartitionDuration)), true},
+		{"from long before the epoch in use", c.epoch(a, 6, issued(-MaxPartitionDuration-time.Second)), false},
+		{"as far ahead as may be", c.epoch(a, 5+MaxEpochNumberJump, nil), true},
+		{"too far ahead", c.epoch(a, 5+MaxEpochNumberJump+1, nil), false},
 		{"the highest number there is", c.epoch(a, 1<<64-1, nil), false},
 		{"below the epoch in use", c.epoch(a, 4, nil), false},
 		{"the epoch in use", five, false},
@@ -167,16 +167,16 @@ func TestStatementsOutOfTheirLimitsAreRefused(t *testing.T) {
 func TestEpochFromTheFutureCanBeReplaced(t *testing.T) {
 	c := newCluster(t, "demo")
 	a := c.keeper("a")
-	ahead := c.epoch(a, 2, func(s *wire.Statement) { s.IssuedAt = now.Add(2 * MaxFork) })
+	ahead := c.epoch(a, 2, func(s *wire.Statement) { s.IssuedAt = now.Add(2 * MaxPartitionDuration) })
 	file, _ := c.keyring(t.TempDir())
 	l := c.epochs(file)
-	l.config.Now = func() time.Time { return now.Add(2 * MaxFork) }
+	l.config.Now = func() time.Time { return now.Add(2 * MaxPartitionDuration) }
 	l.Learn(slices.Concat(ahead.install, ahead.use))
 	if err := l.installSecret(ahead); err != nil || l.State().PrimaryEpoch != 2 {
 		t.Fatalf("got %v and %q, want epoch 2 in use", err, l.describeKeyring())
 	}
 	l.config.Now = func() time.Time { return now }
-	old := c.epoch(a, 3, func(s *wire.Statement) { s.IssuedAt = now.Add(-MaxFork - time.Second) })
+	old := c.epoch(a, 3, func(s *wire.Statement) { s.IssuedAt = now.Add(-MaxPartitionDuration - time.Second) })
 	if wanted := l.Learn(old.install); len(wanted) > 0 {
 		t.Error("an epoch is asked for that is more than a day old")
 	}
@@ -230,10 +230,10 @@ func TestNextEpochIsAboveThoseOfARevokedKeeper(t *testing.T) {
 	l := c.epochs(file)
 	l.revocations.Learn(c.sign(a, parseRevocation("a evict k 0")))
 	l.Learn(c.epoch(k, 7, nil).install)
-	l.Learn(c.epoch(k, 8+MaxAhead, nil).install)
-	l.Learn(c.epoch(k, 9, func(s *wire.Statement) { s.IssuedAt = now.Add(-MaxFork - time.Second) }).install)
-	if len(l.pendingEpochs) != 0 || l.HighestRevoked() != 7 || l.NextNumber() != 8 {
-		t.Errorf("%d are asked for, and after %d comes %d; want none, and 8 after 7", len(l.pendingEpochs), l.HighestRevoked(), l.NextNumber())
+	l.Learn(c.epoch(k, 8+MaxEpochNumberJump, nil).install)
+	l.Learn(c.epoch(k, 9, func(s *wire.Statement) { s.IssuedAt = now.Add(-MaxPartitionDuration - time.Second) }).install)
+	if len(l.pendingEpochs) != 0 || l.HighestRevokedKeeperEpoch() != 7 || l.NextNumber() != 8 {
+		t.Errorf("%d are asked for, and after %d comes %d; want none, and 8 after 7", len(l.pendingEpochs), l.HighestRevokedKeeperEpoch(), l.NextNumber())
 	}
 }
 
@@ -318,12 +318,12 @@ func TestEpochsAreBounded(t *testing.T) {
 	file, _ := c.keyring(t.TempDir())
 	l := c.epochs(file)
 	var all []epoch
-	for number := range uint64(3 * MaxPending) {
+	for number := range uint64(3 * MaxPendingEpochs) {
 		all = append(all, c.epoch(a, 2+number, nil))
 		l.Learn(all[number].install)
 	}
-	if got := len(l.pendingEpochs); got != MaxPending {
-		t.Errorf("%d are asked for, want %d", got, MaxPending)
+	if got := len(l.pendingEpochs); got != MaxPendingEpochs {
+		t.Errorf("%d are asked for, want %d", got, MaxPendingEpochs)
 	}
 	for _, e := range all {
 		l.Learn(e.install)

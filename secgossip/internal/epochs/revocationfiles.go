@@ -15,8 +15,8 @@ import (
 // TrustListsFile is the file in the state folder that holds the body of a FrameTrustLists.
 const TrustListsFile = "trust-lists"
 
-// Retry writes the trust lists and revocations again after a failed write.
-func (r *Revocations) Retry() {
+// RetrySave writes the trust lists and revocations again after a failed write.
+func (r *Revocations) RetrySave() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_ = r.saveLocked(r.setInForce.Load())
@@ -25,7 +25,7 @@ func (r *Revocations) Retry() {
 // saveLocked writes set to the folder of Load. It reports the result to WriteFailures, and returns it.
 func (r *Revocations) saveLocked(set *revocationSet) error {
 	err := r.writeFiles(r.folder, set)
-	r.config.WriteFailures.Note(RevocationsFile, err)
+	r.config.WriteFailures.RecordResult(RevocationsFile, err)
 	return err
 }
 
@@ -42,7 +42,7 @@ func (r *Revocations) writeFiles(folder persist.Folder, set *revocationSet) erro
 			return err
 		}
 	}
-	body, err := wire.BatchAllRevocations.Append(nil, itemsOf(set.list))
+	body, err := wire.BatchAllRevocations.Append(nil, encodeRevocationPairs(set.list))
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (r *Revocations) Load(folder persist.Folder, now time.Time) error {
 	r.folder = folder
 	err := errors.Join(
 		folder.Load(TrustListsFile, wire.MaxTrustLists, r.readTrustLists),
-		folder.Load(RevocationsFile, MaxRevocationsFile, r.readLocked))
+		folder.Load(RevocationsFile, MaxRevocationsFile, r.parseRevocationsFileLocked))
 	next := r.dropOutlivedLocked(now)
 	next.effectiveAt = time.Time{}
 	r.setInForce.Store(next)
@@ -73,7 +73,7 @@ func ReadRevocations(folder persist.Folder, trust *pki.Trust, now time.Time) *Re
 		_ = r.readTrustLists(body)
 	}
 	if body, err := folder.Read(RevocationsFile, MaxRevocationsFile); err == nil {
-		_ = r.readLocked(body)
+		_ = r.parseRevocationsFileLocked(body)
 	}
 	r.setInForce.Store(r.dropOutlivedLocked(now))
 	return r
@@ -88,8 +88,8 @@ func (r *Revocations) readTrustLists(body []byte) error {
 	return err
 }
 
-// readLocked parses the content of RevocationsFile. If any entry is invalid, it stores nothing.
-func (r *Revocations) readLocked(body []byte) error {
+// parseRevocationsFileLocked parses the content of RevocationsFile. If any entry is invalid, it stores nothing.
+func (r *Revocations) parseRevocationsFileLocked(body []byte) error {
 	items, err := wire.BatchAllRevocations.Parse(body)
 	if err != nil || len(items)%2 != 0 {
 		return cmp.Or(err, errors.New("a revocation without its keeper's credential"))
@@ -103,11 +103,11 @@ func (r *Revocations) readLocked(body []byte) error {
 		if err := cmp.Or(parseErr, err); err != nil {
 			return err
 		}
-		one, err := readRevocation(r.config.Trust, signed, pair[1], keeper)
+		one, err := verifyRevocationSignature(r.config.Trust, signed, pair[1], keeper)
 		if err != nil {
 			return err
 		}
-		one.predecessor = held[one.Subject].formerChain(one)
+		one.predecessor = held[one.Subject].buildPredecessorChain(one)
 		held[one.Subject] = one
 	}
 	r.bySubject = held

@@ -70,9 +70,9 @@ const (
 	// RevocationsFile is the state file that holds the revocations, encoded as a wire.BatchAllRevocations.
 	RevocationsFile = "revocations"
 
-	// RootKeeper is the keeper name in revocations by the root key. OtherRootKeeper replaces it if the
+	// RootKeeper is the keeper name in revocations by the root key. FallbackRootKeeperName replaces it if the
 	// revoked node itself is named "root".
-	RootKeeper, OtherRootKeeper = "root", "the-root"
+	RootKeeper, FallbackRootKeeperName = "root", "the-root"
 
 	// MaxRevocationsFile is the maximum size of the content of RevocationsFile, in bytes.
 	MaxRevocationsFile = 2 * wire.MaxRevocations * (wire.LengthSize + wire.MaxRevocation)
@@ -81,13 +81,13 @@ const (
 	// certificate lifetime plus a margin for wrong clocks and old backups.
 	Retention = pki.RootLife + 30*24*time.Hour
 
-	// spareAfter is the time after an eviction from which keepers no longer renew an evicted certificate with
+	// evictionDroppableAfter is the time after an eviction from which keepers no longer renew an evicted certificate with
 	// the default lifetime.
-	spareAfter = pki.ClientLife + pki.ReturnTime
+	evictionDroppableAfter = pki.ClientLife + pki.ReturnTime
 
-	// maxNamedAge is the maximum age of the revocations that the install statement of an epoch lists. Every node that
+	// maxListedRevocationAge is the maximum age of the revocations that the install statement of an epoch lists. Every node that
 	// was online within the last month has the older revocations.
-	maxNamedAge = 30 * 24 * time.Hour
+	maxListedRevocationAge = 30 * 24 * time.Hour
 
 	// signAgainMargin is how long before the expiry of its signer's issuer another keeper signs a revocation
 	// again. New members do not accept expired issuers.
@@ -99,9 +99,9 @@ const (
 	// has ten days left.
 	MaxRevocationAhead = 10 * 24 * time.Hour
 
-	// maxFormer is the maximum number of earlier revocations in memory for one subject, each from a different
+	// maxPredecessors is the maximum number of earlier revocations in memory for one subject, each from a different
 	// keeper. It is one more than the number of keepers that are expected to be revoked at once.
-	maxFormer = 3
+	maxPredecessors = 3
 )
 
 // ErrRevocations is returned if the cluster cannot hold another revocation.
@@ -149,11 +149,11 @@ func VerifyRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential
 	if err != nil {
 		return nil, fmt.Errorf("keeper's credential: %w", err)
 	}
-	return readRevocation(trust, signed, credential, keeper)
+	return verifyRevocationSignature(trust, signed, credential, keeper)
 }
 
-// readRevocation is like VerifyRevocation, but takes a credential that is already verified.
-func readRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential []byte, keeper *pki.Credential) (*VerifiedRevocation, error) {
+// verifyRevocationSignature is like VerifyRevocation, but takes a credential that is already verified.
+func verifyRevocationSignature(trust *pki.Trust, signed wire.SignedRevocation, credential []byte, keeper *pki.Credential) (*VerifiedRevocation, error) {
 	if keeper.Kind != pki.KindNode || !keeper.HasRole(pki.RoleKeeper) || string(keeper.Name) != signed.Keeper {
 		return nil, errNotKeeper
 	}
@@ -213,7 +213,7 @@ func (f *revocationSet) addRevocation(r *VerifiedRevocation) {
 // activeSet returns the revocations that are in effect, applying them in the order in which they were issued. It
 // ignores a revocation if a trust list has invalidated it, its keeper was already revoked, or Retention has passed.
 // In the first two cases, the former revocation of the same subject applies instead. Above wire.MaxRevocations, it
-// drops the oldest revocations that are no longer needed (see isSpare).
+// drops the oldest revocations that are no longer needed (see isDroppable).
 //
 // Threat K17: revocations by the root key are applied first, so that a keeper cannot undo its eviction by
 // backdating.
@@ -259,7 +259,7 @@ func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now t
 		}
 		spare := -1
 		if len(f.list) > wire.MaxRevocations {
-			spare = slices.IndexFunc(f.list, func(one *VerifiedRevocation) bool { return r.isSpare(one, now) })
+			spare = slices.IndexFunc(f.list, func(one *VerifiedRevocation) bool { return r.isDroppable(one, now) })
 		}
 		if spare < 0 {
 			return f
@@ -268,13 +268,13 @@ func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now t
 	}
 }
 
-// isSpare reports whether a revocation may be dropped to make room for a later revocation. This applies to
-// revocations that are older than spareAfter, and to revocations of a node name without a key. It never applies to
+// isDroppable reports whether a revocation may be dropped to make room for a later revocation. This applies to
+// revocations that are older than evictionDroppableAfter, and to revocations of a node name without a key. It never applies to
 // a ban, a revocation by the root key, or an identity that a keeper could still renew.
-func (r *Revocations) isSpare(one *VerifiedRevocation, now time.Time) bool {
-	isOfRootKey := one.isByRoot && (one.Keeper == RootKeeper || one.Keeper == OtherRootKeeper)
+func (r *Revocations) isDroppable(one *VerifiedRevocation, now time.Time) bool {
+	isOfRootKey := one.isByRoot && (one.Keeper == RootKeeper || one.Keeper == FallbackRootKeeperName)
 	isUnused := one.Kind == wire.KindNode && one.Key == [32]byte{}
-	if one.Verb == wire.VerbBan || isOfRootKey || !isUnused && now.Sub(one.IssuedBefore) < spareAfter {
+	if one.Verb == wire.VerbBan || isOfRootKey || !isUnused && now.Sub(one.IssuedBefore) < evictionDroppableAfter {
 		return false
 	}
 	return r.config.HasRenewableIdentity == nil || !r.config.HasRenewableIdentity(pki.Kind(one.Kind), pki.Name(one.Name))
@@ -317,23 +317,23 @@ func (r *Revocations) Revoked(kind pki.Kind, name pki.Name, key ed25519.PublicKe
 }
 
 // Revocations returns the revocations in effect as pairs of encoded revocation and credential.
-func (r *Revocations) Revocations() [][]byte { return itemsOf(r.setInForce.Load().list) }
+func (r *Revocations) Revocations() [][]byte { return encodeRevocationPairs(r.setInForce.Load().list) }
 
 // NodeRevocations is like Revocations, but omits the revocations of clients.
 func (r *Revocations) NodeRevocations() [][]byte {
-	return itemsOf(slices.DeleteFunc(slices.Clone(r.List()), func(one *VerifiedRevocation) bool { return one.Kind != wire.KindNode }))
+	return encodeRevocationPairs(slices.DeleteFunc(slices.Clone(r.List()), func(one *VerifiedRevocation) bool { return one.Kind != wire.KindNode }))
 }
 
-// itemsOf encodes revocations as pairs of revocation and credential, for the network and the disk.
+// encodeRevocationPairs encodes revocations as pairs of revocation and credential, for the network and the disk.
 //
 // Threat K17: if a keeper's revocation has replaced a revocation by the root key, both are included, up to
 // wire.MaxRevocations in total. Otherwise the revoked keeper could send the receiver a backdated revocation
 // of the other keeper.
-func itemsOf(all []*VerifiedRevocation) [][]byte {
+func encodeRevocationPairs(all []*VerifiedRevocation) [][]byte {
 	var items [][]byte
 	room := wire.MaxRevocations - len(all)
 	for _, one := range all {
-		if root := one.replacedRoot(); root != nil && room > 0 {
+		if root := one.replacedRootRevocation(); root != nil && room > 0 {
 			items = append(items, root.raw, root.credential)
 			room--
 		}
@@ -342,9 +342,9 @@ func itemsOf(all []*VerifiedRevocation) [][]byte {
 	return items
 }
 
-// replacedRoot returns the revocation by the root key that r has replaced. It returns nil if there is none or
+// replacedRootRevocation returns the revocation by the root key that r has replaced. It returns nil if there is none or
 // r is itself by the root key.
-func (r *VerifiedRevocation) replacedRoot() *VerifiedRevocation {
+func (r *VerifiedRevocation) replacedRootRevocation() *VerifiedRevocation {
 	if r.isByRoot {
 		return nil
 	}
@@ -372,12 +372,12 @@ func (r *Revocations) RevocationsOf(node pki.Name, key ed25519.PublicKey) (issue
 			issuers = append(issuers, issuer)
 		}
 	}
-	return issuers, itemsOf(all)
+	return issuers, encodeRevocationPairs(all)
 }
 
-// Sum returns the checksum for wire.Statement.RevocationsDigest and the time at which the current set of revocations
+// Checksum returns the checksum for wire.Statement.RevocationsDigest and the time at which the current set of revocations
 // took effect.
-func (r *Revocations) Sum() (sum [wire.RevocationsDigestSize]byte, since time.Time) {
+func (r *Revocations) Checksum() (sum [wire.RevocationsDigestSize]byte, since time.Time) {
 	f := r.setInForce.Load()
 	return f.sum, f.effectiveAt
 }
@@ -400,7 +400,7 @@ func (r *Revocations) NamedRevocations(now time.Time) (sum [wire.RevocationsDige
 	}
 	for _, one := range slices.Backward(f.list) {
 		// A recent revocation by the root key may precede old revocations by keepers, so the loop visits all entries.
-		if len(named) < wire.MaxNamedRevocations && !one.IssuedAt.Before(now.Add(-maxNamedAge)) {
+		if len(named) < wire.MaxNamedRevocations && !one.IssuedAt.Before(now.Add(-maxListedRevocationAge)) {
 			named = append(named, wire.NamedRevocation{Subject: one.Hash(), IssuedAt: one.IssuedAt})
 		}
 	}
@@ -478,7 +478,7 @@ func (r *Revocations) acceptLocked(one *VerifiedRevocation, now time.Time) bool 
 	if held != nil && !one.isLaterThan(held) {
 		return false
 	}
-	one.predecessor = held.formerChain(one)
+	one.predecessor = held.buildPredecessorChain(one)
 	r.bySubject[one.Subject] = one
 	all := r.activeSet(r.bySubject, now).list
 	full := len(all) > wire.MaxRevocations
@@ -496,12 +496,12 @@ func (r *Revocations) acceptLocked(one *VerifiedRevocation, now time.Time) bool 
 	return true
 }
 
-// formerChain returns the chain of fallback revocations for later, which replaces r. The chain holds the
-// latest revocation of each other keeper, up to maxFormer.
-func (r *VerifiedRevocation) formerChain(later *VerifiedRevocation) *VerifiedRevocation {
+// buildPredecessorChain returns the chain of fallback revocations for later, which replaces r. The chain holds the
+// latest revocation of each other keeper, up to maxPredecessors.
+func (r *VerifiedRevocation) buildPredecessorChain(later *VerifiedRevocation) *VerifiedRevocation {
 	seen := []string{later.Keeper}
 	var kept []*VerifiedRevocation
-	for ; r != nil && len(kept) < maxFormer; r = r.predecessor {
+	for ; r != nil && len(kept) < maxPredecessors; r = r.predecessor {
 		if !slices.Contains(seen, r.Keeper) {
 			seen, kept = append(seen, r.Keeper), append(kept, r)
 		}
@@ -552,7 +552,7 @@ func (r *Revocations) saveOwn(all []*VerifiedRevocation, now time.Time) error {
 	defer r.mu.Unlock()
 	next := maps.Clone(r.bySubject)
 	for _, one := range all {
-		one.predecessor = next[one.Subject].formerChain(one)
+		one.predecessor = next[one.Subject].buildPredecessorChain(one)
 		next[one.Subject] = one
 	}
 	settled := r.activeSet(next, now)
@@ -570,7 +570,7 @@ func (r *Revocations) saveOwn(all []*VerifiedRevocation, now time.Time) error {
 // announceNews logs each new revocation, and then calls OnChange. For a large batch, such as a new member receives,
 // it logs only the count.
 func (r *Revocations) announceNews(news []*VerifiedRevocation) {
-	defer r.config.OnChange(itemsOf(news))
+	defer r.config.OnChange(encodeRevocationPairs(news))
 	const most = 8
 	if len(news) > most {
 		r.config.Logger.Info("revocations learned", slog.Int("count", len(news)))
@@ -587,10 +587,10 @@ func (r *Revocations) ByName(kind wire.Kind, name string) []*VerifiedRevocation 
 	return slices.DeleteFunc(slices.Clone(r.List()), func(one *VerifiedRevocation) bool { return one.Kind != kind || one.Name != name })
 }
 
-// ToSignAgain returns the revocations that new members would reject now or soon. Either their keeper is
+// ListNeedingNewSignature returns the revocations that new members would reject now or soon. Either their keeper is
 // revoked, or the keeper's issuer is unknown or expires within signAgainMargin and before until. The caller
-// passes the expiry of its own issuer as until. ToSignAgain does not verify signatures.
-func (r *Revocations) ToSignAgain(now, until time.Time) []*VerifiedRevocation {
+// passes the expiry of its own issuer as until. ListNeedingNewSignature does not verify signatures.
+func (r *Revocations) ListNeedingNewSignature(now, until time.Time) []*VerifiedRevocation {
 	f := r.setInForce.Load()
 	return slices.DeleteFunc(slices.Clone(f.list), func(one *VerifiedRevocation) bool {
 		ends := r.config.Trust.SignerEnd(one.signer)

@@ -152,7 +152,7 @@ func TestOldRevocationHidesNoRecentRevocationByTheRootKey(t *testing.T) {
 	keepers, r := c.keepers(), c.revocations()
 	r.Learn(c.sign(keepers["a"], parseRevocation("a evict x 1")))
 	r.Learn(c.sign(keepers["root"], parseRevocation("root evict k 5")))
-	if _, named := r.NamedRevocations(now.Add(maxNamedAge + 3*time.Millisecond)); len(named) != 1 {
+	if _, named := r.NamedRevocations(now.Add(maxListedRevocationAge + 3*time.Millisecond)); len(named) != 1 {
 		t.Errorf("got %d named revocations, want only the revocation by the root key", len(named))
 	}
 }
@@ -483,14 +483,14 @@ func TestUnwritableDiskBlocksOnlyOwnRevocations(t *testing.T) {
 	if err := r.AddOwn([]*VerifiedRevocation{own}, now); err == nil || len(r.List()) > 0 || !unwritten.Has(RevocationsFile) {
 		t.Errorf("of our own: got %v, and %q counts, or that is not noted", err, r.texts())
 	}
-	unwritten.Note(RevocationsFile, nil)
+	unwritten.RecordResult(RevocationsFile, nil)
 	if r.Learn(c.sign(a, parseRevocation("a evict x 1"))); len(r.List()) != 1 || !unwritten.Has(RevocationsFile) {
 		t.Errorf("of others: %q counts, want that it does and is noted", r.texts())
 	}
 	if err := os.Mkdir(folder.Path, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	r.Retry()
+	r.RetrySave()
 	again := c.revocations()
 	if err := again.Load(folder, now); err != nil || unwritten.Has(RevocationsFile) || again.Digest() != r.Digest() {
 		t.Errorf("with space again: got %v, and %q is kept", err, again.texts())

@@ -74,14 +74,14 @@ func (r *Rotator) Rotate(ctx context.Context, report func(Progress)) (Rotation, 
 
 // rotateBecause is like Rotate, but puts the given reason into the statements.
 func (r *Rotator) rotateBecause(ctx context.Context, reason string, report func(Progress)) (Rotation, error) {
-	return r.takeEpochStep(func() (Rotation, error) { return r.runAllSteps(ctx, reason, report) })
+	return r.runExclusiveRotation(func() (Rotation, error) { return r.runAllSteps(ctx, reason, report) })
 }
 
 // runAllSteps runs the install, use and remove steps of a rotation.
 func (r *Rotator) runAllSteps(ctx context.Context, reason string, report func(Progress)) (Rotation, error) {
 	old := r.ledger.parseEpoch(r.ledger.file.Keyring().Primary())
 	retire := removeStatement(old)
-	install, err := r.Begin(reason)
+	install, err := r.BeginRotation(reason)
 	if err != nil {
 		return Rotation{}, err
 	}
@@ -132,9 +132,9 @@ func (r *Rotator) missingMembers(reached map[pki.Name]bool) []string {
 	return names
 }
 
-// Begin creates an epoch and installs it on this node, or resumes an unused epoch of an earlier rotation. It
+// BeginRotation creates an epoch and installs it on this node, or resumes an unused epoch of an earlier rotation. It
 // returns the signed install statement.
-func (r *Rotator) Begin(reason string) (*Statement, error) {
+func (r *Rotator) BeginRotation(reason string) (*Statement, error) {
 	sum, named := r.revocations.NamedRevocations(r.config.Clock.Cluster())
 	if install, ok := r.findResumable(sum); ok {
 		return install, nil
@@ -164,7 +164,7 @@ func (r *Rotator) Begin(reason string) (*Statement, error) {
 // revoked node may have it.
 func (r *Rotator) findResumable(sum [wire.RevocationsDigestSize]byte) (*Statement, bool) {
 	install, ok := r.ledger.findUnused(r.config.Clock.Cluster())
-	return install, ok && install.RevocationsDigest == sum && install.Number > r.ledger.HighestRevoked()
+	return install, ok && install.RevocationsDigest == sum && install.Number > r.ledger.HighestRevokedKeeperEpoch()
 }
 
 // signStatement signs s with the given action, this node's name and the cluster time.
@@ -248,7 +248,7 @@ func (r *Rotator) Distribute(ctx context.Context, s *Statement, report func(Prog
 			for _, name := range r.syncAll(ctx, waiting, done) {
 				reach(name)
 			}
-			quiet.Reset(retryStep)
+			quiet.Reset(syncRetryDelay)
 		}
 	}
 }
@@ -288,8 +288,8 @@ const (
 	// Fetching a secret takes six round trips.
 	reportWithin = time.Second
 
-	// retryStep is the pause before the next sync with the members that are behind.
-	retryStep = 200 * time.Millisecond
+	// syncRetryDelay is the pause before the next sync with the members that are behind.
+	syncRetryDelay = 200 * time.Millisecond
 )
 
 // Rehearsal is the result of a dry run of a rotation.
@@ -302,7 +302,7 @@ type Rehearsal struct {
 
 // Rehearse checks which members a rotation would reach. It does not create an epoch.
 func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
-	if err := cmp.Or(r.needKeeper(), r.needEpoch()); err != nil {
+	if err := cmp.Or(r.requireKeeper(), r.requireEpoch()); err != nil {
 		return Rehearsal{}, err
 	}
 	all := Rehearsal{Reached: []string{string(r.config.Name)}}
@@ -321,7 +321,7 @@ func (r *Rotator) Rehearse(ctx context.Context) (Rehearsal, error) {
 	}
 	// Read the numbers last, because the syncs may have brought newer epochs.
 	all.Epoch, all.Previous, all.Missing = r.ledger.NextNumber(), r.ledger.PrimaryEpoch(), r.missingMembers(reached)
-	sum, _ := r.revocations.Sum()
+	sum, _ := r.revocations.Checksum()
 	if install, ok := r.findResumable(sum); ok {
 		all.Epoch = install.Number
 	}
@@ -367,9 +367,9 @@ func (r *Rotator) syncWith(ctx context.Context, p *guard.Peer) (transport.State,
 	return r.transport.Sync(ctx, memberlist.Address{Name: string(p.Name)})
 }
 
-// needKeeper returns nil on a running keeper. On other nodes it returns persist.ErrClosed, or ErrNotKeeper with
+// requireKeeper returns nil on a running keeper. On other nodes it returns persist.ErrClosed, or ErrNotKeeper with
 // the names of the live keepers.
-func (r *Rotator) needKeeper() error {
+func (r *Rotator) requireKeeper() error {
 	switch {
 	case r.ctx.Err() != nil:
 		return persist.ErrClosed
@@ -379,7 +379,7 @@ func (r *Rotator) needKeeper() error {
 	return fmt.Errorf("%w; keepers are: %s", ErrNotKeeper, cmp.Or(strings.Join(r.liveKeepers(), ", "), "not reachable"))
 }
 
-func (r *Rotator) needEpoch() error {
+func (r *Rotator) requireEpoch() error {
 	if r.ledger.State().PrimaryEpoch == 0 {
 		return ErrNoEpoch
 	}

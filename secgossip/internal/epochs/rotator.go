@@ -10,7 +10,7 @@
 // both with each member that it syncs with.
 //
 // Every node has a [Rotator], which passes received statements to the ledger and the resulting keys to the
-// transport. On a keeper, [Rotator.Keep] also starts the rotations that are due.
+// transport. On a keeper, [Rotator.RunKeeperTasks] also starts the rotations that are due.
 package epochs
 
 import (
@@ -39,7 +39,7 @@ type Rotator struct {
 	revocations *Revocations
 
 	epochsToReport chan struct{} // wakes SendReports when the epochs have changed
-	epochsToKeep   chan struct{} // wakes Keep when the epochs have changed
+	epochsToKeep   chan struct{} // wakes RunKeeperTasks when the epochs have changed
 	progress       chan struct{} // wakes Distribute when a member has reported its state
 
 	rotateMu sync.Mutex // held during a rotation, or a manual Install, Use or Remove
@@ -69,7 +69,7 @@ type Config struct {
 	Logger     *slog.Logger
 
 	RotateEvery time.Duration // age at which an epoch is replaced
-	VolumeMark  uint64        // cluster-wide packet count at which an epoch is replaced; default: volumeMark
+	VolumeMark  uint64        // cluster-wide packet count at which an epoch is replaced; default: rotationPacketThreshold
 
 	Clock           *members.Clock
 	Roster          *guard.Roster
@@ -81,10 +81,10 @@ type Config struct {
 	IsLeaving func() bool // reports whether this node is leaving the cluster
 }
 
-// New returns an idle Rotator. Call Connect, and then run SendReports and Keep. ctx must be canceled when the node
+// New returns an idle Rotator. Call SetTransport, and then run SendReports and RunKeeperTasks. ctx must be canceled when the node
 // closes.
 func New(ctx context.Context, ledger *Ledger, config Config) *Rotator {
-	config.VolumeMark = cmp.Or(config.VolumeMark, volumeMark)
+	config.VolumeMark = cmp.Or(config.VolumeMark, rotationPacketThreshold)
 	r := &Rotator{
 		config:         config,
 		ctx:            ctx,
@@ -96,13 +96,13 @@ func New(ctx context.Context, ledger *Ledger, config Config) *Rotator {
 	}
 	r.inUse.Store(new(epochInUse))
 	ledger.onChange = r.applyKeyring
-	config.EpochQueue.Store(2, r.storeStatements)
-	config.RevocationQueue.Store(2, func(_ *guard.Peer, items [][]byte) { r.revocations.Learn(items) })
+	config.EpochQueue.SetReceiveHandler(2, r.storeStatements)
+	config.RevocationQueue.SetReceiveHandler(2, func(_ *guard.Peer, items [][]byte) { r.revocations.Learn(items) })
 	return r
 }
 
-// Connect sets the transport and passes the stored epochs to it.
-func (r *Rotator) Connect(transport *transport.Transport) {
+// SetTransport sets the transport and passes the stored epochs to it.
+func (r *Rotator) SetTransport(transport *transport.Transport) {
 	r.transport = transport
 	r.applyKeyring(nil)
 }
@@ -110,8 +110,8 @@ func (r *Rotator) Connect(transport *transport.Transport) {
 // Rotations returns how often the primary epoch has changed.
 func (r *Rotator) Rotations() uint64 { return r.rotations.Load() }
 
-// BadStatements returns the number of dropped statement and revocation packets. A packet is dropped if it has
+// DroppedPacketCount returns the number of dropped statement and revocation packets. A packet is dropped if it has
 // an odd number of items or the queue is full.
-func (r *Rotator) BadStatements() uint64 {
+func (r *Rotator) DroppedPacketCount() uint64 {
 	return r.config.EpochQueue.DroppedPackets.Load() + r.config.RevocationQueue.DroppedPackets.Load()
 }

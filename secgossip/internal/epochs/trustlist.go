@@ -57,7 +57,7 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 		for _, name := range r.syncAll(ctx, waiting, nil) {
 			synced[name] = true
 		}
-		retry.Sleep(ctx, retryStep)
+		retry.Sleep(ctx, syncRetryDelay)
 	}
 }
 
@@ -65,4 +65,4 @@ func (r *Rotator) SpreadTrustList(ctx context.Context, names []string) (spread S
 const trustListSources = 8
 
 // FetchTrustLists syncs with some members, so that this node receives their trust lists.
-func (r *Rotator) FetchTrustLists(ctx context.Context) { r.syncSome(ctx, 0, trustListSources) }
+func (r *Rotator) FetchTrustLists(ctx context.Context) { r.syncRandomMembers(ctx, 0, trustListSources) }

@@ -79,10 +79,10 @@ func (t *keeperTurns) noteAttempt(what task, logger *slog.Logger, message string
 	}
 }
 
-// keepersBefore returns the number of keepers that act before this node. acts is false if this node is not a
+// countPrecedingKeepers returns the number of keepers that act before this node. acts is false if this node is not a
 // keeper or is unsure of the time. In that case, which is the common case, it does not scan the members.
-func (r *Rotator) keepersBefore() (before int, acts bool) {
-	if !r.IsKeeper() || !r.config.Clock.View().IsSure() {
+func (r *Rotator) countPrecedingKeepers() (before int, acts bool) {
+	if !r.IsKeeper() || !r.config.Clock.View().HasMajority() {
 		return 0, false
 	}
 	before = slices.Index(r.actingOrder(), string(r.config.Name))
@@ -110,7 +110,7 @@ func (r *Rotator) actingOrder() []string {
 	}
 	view := r.config.Clock.View()
 	for _, p := range r.config.Members.Peers() {
-		if p.Credential.HasRole(pki.RoleKeeper) && r.config.Clock.IsRight(view, p) {
+		if p.Credential.HasRole(pki.RoleKeeper) && r.config.Clock.IsPeerClockCorrect(view, p) {
 			add(p.Name, r.isLagging(p))
 		}
 	}

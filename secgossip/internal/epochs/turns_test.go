@@ -57,9 +57,9 @@ func TestLastingFailureOfAKeeperIsLoggedOnceAnHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		turns, logger := newKeeperTurns(), slog.New(slog.NewTextHandler(&log, nil))
-		for range 2 * time.Hour / KeepEvery {
+		for range 2 * time.Hour / KeeperCheckInterval {
 			turns.noteAttempt(taskRotate, logger, "rotation failed", errors.New("disk full"))
-			time.Sleep(KeepEvery)
+			time.Sleep(KeeperCheckInterval)
 		}
 		if got := strings.Count(log.String(), "rotation failed"); got != 2 {
 			t.Errorf("in two hours it is logged %d times, want twice", got)

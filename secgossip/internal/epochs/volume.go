@@ -9,19 +9,19 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// A rotation is also due when the whole cluster has encrypted volumeMark packets in the primary epoch.
+// A rotation is also due when the whole cluster has encrypted rotationPacketThreshold packets in the primary epoch.
 // Members report their counts at the end of every sync. A member can report a false count. The limits below
 // bound the effect, and the counts influence only the time of a rotation.
 
 const (
-	// volumeMark is the cluster-wide number of packets at which an epoch is replaced. It is a quarter of
+	// rotationPacketThreshold is the cluster-wide number of packets at which an epoch is replaced. It is a quarter of
 	// wire.StopAfter, the limit for one sender and one peer. Because the packets of all traffic keys are
 	// added up, no traffic key reaches its second generation.
-	volumeMark = wire.StopAfter / 4
+	rotationPacketThreshold = wire.StopAfter / 4
 
 	// maxSealRate is the maximum number of packets per second that is counted for one member. 2^18 full-size
 	// packets per second are 2.5 Gbit/s, which is more than the socket of an agent can send. A lying member
-	// alone needs volumeMark / maxSealRate = 68 minutes to trigger a rotation.
+	// alone needs rotationPacketThreshold / maxSealRate = 68 minutes to trigger a rotation.
 	maxSealRate = 1 << 18
 
 	// minVolumeAge is the minimum age of an epoch for a rotation by volume, so that many lying members cannot
@@ -29,53 +29,53 @@ const (
 	// * maxSealRate).
 	minVolumeAge = 10 * time.Minute
 
-	// maxAge caps the age in countSealed, so that the sum cannot overflow: 2^18 packets/s * 2^26 s * 2^12
+	// maxCountedEpochAge caps the age in sumPacketCounts, so that the sum cannot overflow: 2^18 packets/s * 2^26 s * 2^12
 	// members.
-	maxAge = 1 << 26 * time.Second
+	maxCountedEpochAge = 1 << 26 * time.Second
 
 	// The acting keeper syncs with members whose last sync is older than staleSyncAge, with syncsPerRound
-	// members every KeepEvery. That covers 1,920 members in staleSyncAge, and the maximum of 4,096 in about
+	// members every KeeperCheckInterval. That covers 1,920 members in staleSyncAge, and the maximum of 4,096 in about
 	// twice that time. Small clusters do not need this, because memberlist syncs each node with a peer twice
 	// a minute.
 	staleSyncAge  = 10 * time.Minute
 	syncsPerRound = syncWorkers
 )
 
-// SealedCount returns the known number of packets that the cluster has encrypted in an epoch. It adds this
+// EncryptedPacketCount returns the known number of packets that the cluster has encrypted in an epoch. It adds this
 // node's count and the last reported counts of the live members that use the epoch.
-func (r *Rotator) SealedCount(number uint64, age time.Duration) uint64 {
+func (r *Rotator) EncryptedPacketCount(number uint64, age time.Duration) uint64 {
 	var said []uint64
 	for _, p := range r.config.Members.Peers() {
 		if state := r.transport.PeerStatus(p).State; state.PrimaryEpoch == number {
 			said = append(said, state.SealedCount)
 		}
 	}
-	return countSealed(r.transport.SealedCount(number), said, age)
+	return sumPacketCounts(r.transport.SealedCount(number), said, age)
 }
 
-// countSealed returns the sum of the local count and the reported counts. It caps each reported count at
+// sumPacketCounts returns the sum of the local count and the reported counts. It caps each reported count at
 // maxSealRate times the age of the epoch.
-func countSealed(own uint64, said []uint64, age time.Duration) uint64 {
-	most := uint64(min(max(age, 0), maxAge)/time.Second) * maxSealRate
+func sumPacketCounts(own uint64, said []uint64, age time.Duration) uint64 {
+	most := uint64(min(max(age, 0), maxCountedEpochAge)/time.Second) * maxSealRate
 	for _, sealed := range said {
 		own += min(sealed, most)
 	}
 	return own
 }
 
-// dueByVolume reports whether an epoch is old enough and has encrypted enough packets for a rotation by
+// isDueByVolume reports whether an epoch is old enough and has encrypted enough packets for a rotation by
 // volume.
-func dueByVolume(sealed uint64, age time.Duration, mark uint64) bool {
+func isDueByVolume(sealed uint64, age time.Duration, mark uint64) bool {
 	return age >= minVolumeAge && sealed >= mark
 }
 
 // SyncStaleMembers syncs with a few live members whose last sync is at least the given duration ago.
 func (r *Rotator) SyncStaleMembers(ctx context.Context, long time.Duration) {
-	r.syncSome(ctx, long, syncsPerRound)
+	r.syncRandomMembers(ctx, long, syncsPerRound)
 }
 
-// syncSome syncs with at most count live members whose last sync is at least the given duration ago.
-func (r *Rotator) syncSome(ctx context.Context, long time.Duration, count int) {
+// syncRandomMembers syncs with at most count live members whose last sync is at least the given duration ago.
+func (r *Rotator) syncRandomMembers(ctx context.Context, long time.Duration, count int) {
 	var unheard []*guard.Peer
 	for _, p := range r.config.Members.Peers() {
 		if synced := r.transport.PeerStatus(p).StateTime; time.Since(synced) >= long {

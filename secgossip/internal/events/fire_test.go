@@ -19,11 +19,11 @@ import (
 func TestFullBacklogRefusesEvents(t *testing.T) {
 	l, _ := openTestLog(t, "", time.Now())
 	l.backlog.maxCount = 1
-	if err := l.add([]loggedEvent{testEntry(0, time.Now().Add(time.Hour))}, journalSucceeds); err != nil {
+	if err := l.appendEvents([]loggedEvent{testEntry(0, time.Now().Add(time.Hour))}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	b := &Bus{log: l}
-	if err := b.makeRoom(Event{}, nil); !errors.Is(err, ErrBusy) {
+	if err := b.reserveRoomForEvent(Event{}, nil); !errors.Is(err, ErrBusy) {
 		t.Errorf("got %v, want ErrBusy", err)
 	}
 }

@@ -11,9 +11,9 @@ const (
 	// indicates only a lost packet.
 	lateAge = 3 * time.Second
 
-	// Late events are delivered after lateQuiet without a new event, and at most lateDelay after the first.
-	lateQuiet = time.Second
-	lateDelay = 10 * time.Second
+	// Late events are delivered after lateEventsQuietPeriod without a new event, and at most maxLateEventsDelay after the first.
+	lateEventsQuietPeriod = time.Second
+	maxLateEventsDelay    = 10 * time.Second
 
 	// maxLateEvents is the maximum number of events that are sorted together.
 	maxLateEvents = 8192
@@ -36,7 +36,7 @@ func (b *Bus) isLate(event Event) bool {
 func (b *Bus) orderLateEvents(events []Event) []Event {
 	now, l := time.Now(), &b.lateEvents
 	// After a start, a new event can arrive before the first member has sent the missed events.
-	isStarting := b.needsCatchUp.Load() && now.Sub(b.openTime) < lateDelay
+	isStarting := b.needsCatchUp.Load() && now.Sub(b.openTime) < maxLateEventsDelay
 	hasLate := slices.ContainsFunc(events, func(e Event) bool { return e.isLate })
 	if len(l.events) == 0 {
 		if len(events) == 0 || !isStarting && !hasLate {
@@ -48,8 +48,8 @@ func (b *Bus) orderLateEvents(events []Event) []Event {
 	if hasLate {
 		l.lastArrival = now
 	}
-	isComplete := !isStarting && now.Sub(l.lastArrival) >= lateQuiet && !b.store.hasWaitingEvents()
-	if !isComplete && len(l.events) < maxLateEvents && now.Sub(l.firstArrival) < lateDelay {
+	isComplete := !isStarting && now.Sub(l.lastArrival) >= lateEventsQuietPeriod && !b.store.hasWaitingEvents()
+	if !isComplete && len(l.events) < maxLateEvents && now.Sub(l.firstArrival) < maxLateEventsDelay {
 		return nil
 	}
 	events, l.events = l.events, nil

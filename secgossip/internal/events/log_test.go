@@ -80,10 +80,10 @@ func TestEventLogHasAfterACrashWhatWasAddedAndNotAcknowledged(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
 	soon, late := now.Add(time.Minute), now.Add(time.Hour)
-	if err := l.add([]loggedEvent{testEntry(0, late), testEntry(1, late), testEntry(2, soon), testEntry(3, soon)}, journalSucceeds); err != nil {
+	if err := l.appendEvents([]loggedEvent{testEntry(0, late), testEntry(1, late), testEntry(2, soon), testEntry(3, soon)}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.add([]loggedEvent{testEntry(4, late), testEntry(6, late)}, journalSucceeds); err != nil {
+	if err := l.appendEvents([]loggedEvent{testEntry(4, late), testEntry(6, late)}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	l.backlog.acknowledge(testEntry(0, late).key)
@@ -109,7 +109,7 @@ func TestEventLogReadsUpToWhereItWasCut(t *testing.T) {
 	l, _ := openTestLog(t, folder, now)
 	var ends []int64
 	for i := range 5 {
-		if err := l.add([]loggedEvent{testEntry(i, now.Add(time.Hour))}, journalSucceeds); err != nil {
+		if err := l.appendEvents([]loggedEvent{testEntry(i, now.Add(time.Hour))}, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 		ends = append(ends, l.size)
@@ -156,7 +156,7 @@ func TestEventLogReadsUpToWhereItWasCut(t *testing.T) {
 func TestTemporarilyUnreadableEventLogIsKept(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
-	if err := l.add([]loggedEvent{testEntry(0, now.Add(time.Hour))}, journalSucceeds); err != nil {
+	if err := l.appendEvents([]loggedEvent{testEntry(0, now.Add(time.Hour))}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	restore := disktest.MakeUnreadable(t, l.files[0].path)
@@ -172,7 +172,7 @@ func TestTemporarilyUnreadableEventLogIsKept(t *testing.T) {
 func TestEventLogOfAnotherClusterIsRefused(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
-	if err := l.add([]loggedEvent{testEntry(0, now.Add(time.Hour))}, journalSucceeds); err != nil {
+	if err := l.appendEvents([]loggedEvent{testEntry(0, now.Add(time.Hour))}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	if l, _, err := openAndList(t, folder, pki.ClusterID{9}, now); l != nil || !errors.Is(err, pki.ErrForeign) {
@@ -186,7 +186,7 @@ func TestEventLogShrinksAroundEventsThatLiveLong(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	l, _ := openTestLog(t, folder, now)
 	old, withdrawn := testEntry(0, now.Add(time.Hour)), testEntry(1<<20, now.Add(time.Hour))
-	if err := l.add([]loggedEvent{old, withdrawn}, journalSucceeds); err != nil {
+	if err := l.appendEvents([]loggedEvent{old, withdrawn}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	l.writeLegacyWithdrawal(withdrawn)
@@ -200,7 +200,7 @@ func TestEventLogShrinksAroundEventsThatLiveLong(t *testing.T) {
 			group = append(group, e)
 			number++
 		}
-		if err := l.add(group, journalSucceeds); err != nil {
+		if err := l.appendEvents(group, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 		now = now.Add(10 * time.Second)
@@ -236,7 +236,7 @@ func TestBacklogReportsWhenItIsFull(t *testing.T) {
 		if l.backlog.isFull() != (i == 2) {
 			t.Errorf("with %d events it is full: %t", i, l.backlog.isFull())
 		}
-		if err := l.add([]loggedEvent{testEntry(2*i, time.Now().Add(time.Hour))}, journalSucceeds); err != nil {
+		if err := l.appendEvents([]loggedEvent{testEntry(2*i, time.Now().Add(time.Hour))}, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -262,12 +262,12 @@ func FuzzEventLogReadsWhatItWrites(f *testing.F) {
 func TestEventsAreInTheLogOnlyOnceTheyAreSynced(t *testing.T) {
 	now := time.Now()
 	l, _ := openTestLog(t, t.TempDir(), now)
-	if err := l.add([]loggedEvent{testEntry(0, now.Add(time.Hour))}, journalSucceeds); err != nil {
+	if err := l.appendEvents([]loggedEvent{testEntry(0, now.Add(time.Hour))}, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	l.file.Close()
 	l.file = must(os.OpenFile(os.DevNull, os.O_RDWR, 0))(t)
-	if err := l.add([]loggedEvent{testEntry(2, now.Add(time.Hour))}, journalSucceeds); err == nil {
+	if err := l.appendEvents([]loggedEvent{testEntry(2, now.Add(time.Hour))}, journalSucceeds); err == nil {
 		t.Error("an event counts as on disk that is not")
 	}
 }
@@ -276,7 +276,9 @@ func TestEventsAreInTheLogOnlyOnceTheyAreSynced(t *testing.T) {
 func TestEventThatTheDiskRefusedIsNotThereAfterACrash(t *testing.T) {
 	full := errors.New("full")
 	for what, refuse := range map[string]func(l *log, e loggedEvent) error{
-		"the journal": func(l *log, e loggedEvent) error { return l.add([]loggedEvent{e}, func() error { return full }) },
+		"the journal": func(l *log, e loggedEvent) error {
+			return l.appendEvents([]loggedEvent{e}, func() error { return full })
+		},
 		"the log": func(l *log, e loggedEvent) error {
 			return l.writeLocked(appendLogEntry(nil, logNeedsAck, e), e.expiresAt, func(*os.File) error { return full })
 		},
@@ -289,7 +291,7 @@ func TestEventThatTheDiskRefusedIsNotThereAfterACrash(t *testing.T) {
 				if err := refuse(l, e); !errors.Is(err, full) {
 					t.Errorf("%s: got %v, want %v", what, err, full)
 				}
-			} else if err := l.add([]loggedEvent{e}, journalSucceeds); err != nil {
+			} else if err := l.appendEvents([]loggedEvent{e}, journalSucceeds); err != nil {
 				t.Fatal(err)
 			}
 			l.backlog.acknowledge(testEntry(0, now).key) // written with the next event, and must survive its failure
@@ -306,7 +308,7 @@ func TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced(t *testing.T) {
 	folder, now := t.TempDir(), time.Now()
 	for i := range 2 {
 		l, _ := openTestLog(t, folder, now) // each run starts a new file
-		if err := l.add([]loggedEvent{testEntry(i, now.Add(time.Hour))}, journalSucceeds); err != nil {
+		if err := l.appendEvents([]loggedEvent{testEntry(i, now.Add(time.Hour))}, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 		if i == 0 {
@@ -315,7 +317,7 @@ func TestOldestLogFileIsRemovedOnlyAfterItsEventsAreSynced(t *testing.T) {
 		l.file.Close()
 		l.file = must(os.OpenFile(os.DevNull, os.O_RDWR, 0))(t)
 		oldest := l.files[0].path
-		l.moveOldestLocked(now)
+		l.compactOldestFileLocked(now)
 		if _, err := os.Stat(oldest); err != nil || len(l.files) != 2 {
 			t.Errorf("the oldest file is gone, and what it held is not on disk: %v", err)
 		}
@@ -329,7 +331,7 @@ func TestLogIsReplayedInOrderWhileItGrows(t *testing.T) {
 	add := func(i int) {
 		e := testEntry(i, time.Now().Add(time.Hour))
 		e.raw = append(e.raw, large...)
-		if err := l.add([]loggedEvent{e}, journalSucceeds); err != nil {
+		if err := l.appendEvents([]loggedEvent{e}, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -371,7 +373,7 @@ func TestExpiredEventsStayForAWhile(t *testing.T) {
 		for i := range batch {
 			batch[i] = loggedEvent{key: persist.Key{byte(i), byte(i >> 8)}, expiresAt: now.Add(time.Minute), raw: make([]byte, 1000)}
 		}
-		if err := l.add(batch, journalSucceeds); err != nil {
+		if err := l.appendEvents(batch, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -412,7 +414,7 @@ func TestExpiredEventsOfTheBacklogStayInTheLog(t *testing.T) {
 				acknowledged = append(acknowledged, e.key)
 			}
 		}
-		if err := l.add(group, journalSucceeds); err != nil {
+		if err := l.appendEvents(group, journalSucceeds); err != nil {
 			t.Fatal(err)
 		}
 	}

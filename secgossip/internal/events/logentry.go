@@ -28,7 +28,7 @@ import (
 const (
 	logMagic = "sgevlog1"
 
-	logAccepted     = 1 // event that is stored only for other members
+	logNoAckNeeded  = 1 // event that is stored only for other members
 	logNeedsAck     = 2 // event that the local observer must acknowledge
 	logAcknowledged = 3
 	logWithdrawn    = 4 // cancels an earlier event entry; only older versions write it
@@ -54,9 +54,9 @@ func (e *loggedEvent) loggedSize() int64 { return int64(logEntryHeaderSize + 25 
 // logChunk is the number of bytes that read takes from a file at a time. It must exceed the largest entry.
 const logChunk = 64 << 10
 
-// read calls take for each entry of a file, from the end of the obsolete part up to the first incomplete entry. take
+// readFileEntries calls take for each entry of a file, from the end of the obsolete part up to the first incomplete entry. take
 // must not keep the raw bytes of the event.
-func (l *log) read(f *logFile, take func(kind byte, e loggedEvent)) error {
+func (l *log) readFileEntries(f *logFile, take func(kind byte, e loggedEvent)) error {
 	file, err := os.Open(f.path)
 	if err != nil {
 		return fmt.Errorf("event log: %w", err)
@@ -127,7 +127,7 @@ func parseLogEntry(body []byte) (kind byte, e loggedEvent, ok bool) {
 	switch {
 	case kind == logAcknowledged, kind == logWithdrawn:
 		return kind, e, len(body) == 17
-	case kind != logAccepted && kind != logNeedsAck || len(body) < 25:
+	case kind != logNoAckNeeded && kind != logNeedsAck || len(body) < 25:
 		return kind, e, false
 	}
 	e.expiresAt, e.raw, e.needsAck = time.UnixMilli(int64(binary.BigEndian.Uint64(body[17:]))), body[25:], kind == logNeedsAck
@@ -138,7 +138,7 @@ func appendLogEntry(to []byte, kind byte, e loggedEvent) []byte {
 	start := len(to)
 	to = append(to, make([]byte, logEntryHeaderSize)...)
 	to = append(append(to, kind), e.key[:]...)
-	if kind == logAccepted || kind == logNeedsAck {
+	if kind == logNoAckNeeded || kind == logNeedsAck {
 		to = binary.BigEndian.AppendUint64(to, uint64(e.expiresAt.UnixMilli()))
 		to = append(to, e.raw...)
 	}

@@ -16,7 +16,7 @@ import (
 // addToLog logs events, and acknowledges them if isHandled is true.
 func addToLog(t *testing.T, l *log, isHandled bool, events ...loggedEvent) {
 	t.Helper()
-	if err := l.add(events, journalSucceeds); err != nil {
+	if err := l.appendEvents(events, journalSucceeds); err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range events {

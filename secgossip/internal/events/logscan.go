@@ -39,11 +39,11 @@ func (s *logScan) addEntry(kind byte, e loggedEvent) {
 	if kind == logWithdrawn {
 		s.withdraw(e.key)
 	}
-	if kind == logAccepted || kind == logNeedsAck {
+	if kind == logNoAckNeeded || kind == logNeedsAck {
 		delete(s.log.withdrawnEvents, e.key)
 		if s.now.Before(e.expiresAt) {
 			s.validEntries = append(s.validEntries, persist.Entry{Key: e.key, ExpiresAt: e.expiresAt})
-			s.log.countLiveLocked(e)
+			s.log.addUnexpiredBytesLocked(e)
 		}
 	}
 	earlier, isWaiting := s.unacknowledgedEvents[e.key]

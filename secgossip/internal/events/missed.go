@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// KeepMissed is how long missed events stay in the list. It covers a weekend.
-	KeepMissed = 3 * 24 * time.Hour
+	// MissedEventRetention is how long missed events stay in the list. It covers a weekend.
+	MissedEventRetention = 3 * 24 * time.Hour
 
 	// maxMissed is the maximum number of entries in the list of missed events. If the list is full, the
 	// oldest entry is dropped.
@@ -28,11 +28,11 @@ const (
 // may be a test or a rollback, and this host would still differ from the other hosts.
 func isSupersededBy(one persist.MissedEvent, by Event) bool {
 	return one.Name == by.Name && one.LTime < by.LTime &&
-		(len(by.Nodes) == 0 || one.Payload == nil || bytes.Equal(one.Payload, digestPayload(by)))
+		(len(by.Nodes) == 0 || one.Payload == nil || bytes.Equal(one.Payload, hashPayload(by)))
 }
 
-// digestPayload returns the SHA-256 of the payload of an event, also if the payload travels separately.
-func digestPayload(e Event) []byte {
+// hashPayload returns the SHA-256 of the payload of an event, also if the payload travels separately.
+func hashPayload(e Event) []byte {
 	if e.Size == 0 {
 		e.Digest = sha256.Sum256(e.Payload)
 	}
@@ -87,11 +87,11 @@ func (m *missedList) removeMissed(over func(persist.MissedEvent) bool) bool {
 }
 
 // MissedEvents returns the events that this node should have delivered but did not, oldest entry first. An entry is
-// removed after KeepMissed, or when a newer event of the same name is delivered. If that event targets named hosts,
+// removed after MissedEventRetention, or when a newer event of the same name is delivered. If that event targets named hosts,
 // it must also have the same payload.
 func (b *Bus) MissedEvents() []persist.MissedEvent {
 	now := b.config.Now()
-	b.missedEvents.removeMissed(func(one persist.MissedEvent) bool { return now.Sub(one.NotedAt) >= KeepMissed })
+	b.missedEvents.removeMissed(func(one persist.MissedEvent) bool { return now.Sub(one.NotedAt) >= MissedEventRetention })
 	b.missedEvents.mu.Lock()
 	defer b.missedEvents.mu.Unlock()
 	return slices.Clone(b.missedEvents.list)
@@ -104,7 +104,7 @@ func (b *Bus) recordMissed(event Event) {
 		if b.config.OnMissed != nil && !b.config.OnMissed(one) {
 			continue
 		}
-		b.missedEvents.addMissed(persist.MissedEvent{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, IssuedAt: one.Issued, NotedAt: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: digestPayload(one)})
+		b.missedEvents.addMissed(persist.MissedEvent{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, IssuedAt: one.Issued, NotedAt: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: hashPayload(one)})
 		b.SaveSoon()
 		b.logger.Debug("event missed", slog.String("event", one.Name), slog.String("principal", one.Principal))
 	}

@@ -18,17 +18,17 @@ func TestMissedEventsAreListedByNameForThreeDays(t *testing.T) {
 	}
 	note("deploy", "a", 1)
 	note("", "a", 5)
-	now = now.Add(KeepMissed / 2)
+	now = now.Add(MissedEventRetention / 2)
 	note("deploy", "b", 1)
 	note("", "b", 7)
 	if got := fmt.Sprintln(len(b.MissedEvents()), b.MissedEvents()[1].Count, b.MissedEvents()[1].Principal); got != "3 2 b\n" {
 		t.Errorf("got %s entries, deploys and their client, want 3 2 b", got)
 	}
-	now = now.Add(KeepMissed / 2)
+	now = now.Add(MissedEventRetention / 2)
 	if got := b.MissedEvents(); len(got) != 2 || got[0].Count != 2 || got[1].Count != 7 {
 		t.Errorf("after three days: got %+v, want what was noted later", got)
 	}
-	now = now.Add(KeepMissed / 2)
+	now = now.Add(MissedEventRetention / 2)
 	if got := b.MissedEvents(); len(got) > 0 || b.missedEvents.hasEntries.Load() {
 		t.Errorf("in the end: got %+v", got)
 	}

@@ -66,7 +66,7 @@ func (o *origins) forgetLocked(hint [8]byte) {
 // baselineFor returns which earlier events of an origin this node need not wait for or report as missed. m is the
 // first event that this node has received from the origin. Events from before the first run of this node do not
 // count as missed.
-func (o *origins) baselineFor(m wire.OriginSequence) (known baseline) {
+func (o *origins) baselineFor(m wire.OriginSequence) (known originBaseline) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	ran, ok := o.earlierRuns[m.Node]
@@ -85,9 +85,9 @@ func (o *origins) baselineFor(m wire.OriginSequence) (known baseline) {
 	return known
 }
 
-// recordComplete records that this node need not wait for the events that a member's summary covers. The
+// skipCoveredEvents records that this node need not wait for the events that a member's summary covers. The
 // caller has found that the member has no event to send.
-func (o *origins) recordComplete(theirs wire.Summary) {
+func (o *origins) skipCoveredEvents(theirs wire.Summary) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, e := range theirs.Entries {

@@ -55,13 +55,13 @@ type storedPayload struct {
 const (
 	// maxPayloads and maxPayloadBytes limit the payloads that are stored for members. They allow 64 payloads
 	// of maximum size, or three small payloads per second with the default event lifetime. Payloads that are
-	// older than PayloadAge and wait for the observer count in the backlog instead.
+	// older than MinPayloadEvictionAge and wait for the observer count in the backlog instead.
 	maxPayloads     = 1024
 	maxPayloadBytes = 64 * wire.MaxLargePayload
 
-	// PayloadAge is the minimum age at which a payload may be evicted for a newer one. All live members have
+	// MinPayloadEvictionAge is the minimum age at which a payload may be evicted for a newer one. All live members have
 	// pulled it by then. If all payloads are younger, clients get ErrBusy and no payload is lost.
-	PayloadAge = time.Minute
+	MinPayloadEvictionAge = time.Minute
 
 	// payloadWait is how long put waits for another write to finish.
 	payloadWait = acceptTimeout
@@ -244,7 +244,7 @@ func (p *payloads) exceedsClientShare(own payloadUsage, size int) bool {
 
 // isEvictable reports whether a payload has expired or is old enough to be replaced by a newer one.
 func (h *storedPayload) isEvictable(now time.Time) bool {
-	return !now.Before(h.expiresAt) || now.Sub(h.storedAt) >= PayloadAge
+	return !now.Before(h.expiresAt) || now.Sub(h.storedAt) >= MinPayloadEvictionAge
 }
 
 // makeRoomLocked removes expired payloads, and then evicts the oldest payloads until a new one fits. If the
@@ -318,12 +318,12 @@ func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, ex
 		p.lastFailedSize = len(content)
 		return fmt.Errorf("storing a payload: %w", err)
 	}
-	p.replaceSame(next)
+	p.addOrReplace(next)
 	return nil
 }
 
-// replaceSame adds a payload to the index, and removes an existing copy that would expire sooner.
-func (p *payloads) replaceSame(next *storedPayload) {
+// addOrReplace adds a payload to the index, and removes an existing copy that would expire sooner.
+func (p *payloads) addOrReplace(next *storedPayload) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if before := p.byDigest[next.digest]; before != nil {
@@ -403,13 +403,15 @@ func (p *payloads) expire(now time.Time) {
 func (b *Bus) StorePayload(client, digest [32]byte, content []byte, expires time.Time) error {
 	err := b.payloads.put(client, digest, content, expires, b.config.Now())
 	if !errors.Is(err, ErrBusy) {
-		b.config.WriteFailures.Note(PayloadFiles, err)
+		b.config.WriteFailures.RecordResult(PayloadFiles, err)
 	}
 	return err
 }
 
 // ProbePayloads tests whether payloads can be written, and reports the result to Config.WriteFailures.
-func (b *Bus) ProbePayloads() { b.config.WriteFailures.Note(PayloadFiles, b.payloads.probeDisk()) }
+func (b *Bus) ProbePayloads() {
+	b.config.WriteFailures.RecordResult(PayloadFiles, b.payloads.probeDisk())
+}
 
 // storeClientPayload checks a client's payload against the digest and size in its event, and stores it.
 func (b *Bus) storeClientPayload(event Event, payload []byte) error {

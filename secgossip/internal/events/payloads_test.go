@@ -50,7 +50,7 @@ func TestOldPayloadsMakeRoomAfterARestart(t *testing.T) {
 	p.maxCount = 4
 	var digests []payloadDigest
 	for i := range 4 {
-		age := time.Duration(4-i) * PayloadAge
+		age := time.Duration(4-i) * MinPayloadEvictionAge
 		digests = append(digests, p.mustPut(t, testPayload(i, 1000), now.Add(2*time.Hour-age), now.Add(-age)))
 		path := p.payloadPath(p.byDigest[digests[i]])
 		if err := os.Chtimes(path, now.Add(-age), now.Add(-age)); err != nil {
@@ -81,12 +81,12 @@ func TestPayloadsAreBounded(t *testing.T) {
 			digests = append(digests, p.mustPut(t, testPayload(i, 1000), now.Add(time.Hour), now.Add(time.Duration(i)*time.Millisecond)))
 		}
 		one := testPayload(1000, 1000)
-		late := now.Add(PayloadAge - time.Millisecond)
+		late := now.Add(MinPayloadEvictionAge - time.Millisecond)
 		if err := p.put(clientOf(one), sha256.Sum256(one), one, late.Add(time.Hour), late); !errors.Is(err, ErrBusy) || p.hasRoom(clientOf(one), 1000, late) {
 			t.Errorf("one more: got %v, and room is %t; want ErrBusy", err, p.hasRoom(clientOf(one), 1000, late))
 		}
 		p.mustPut(t, testPayload(3, 1000), now.Add(2*time.Hour), late) // only extends the expiry of a stored payload
-		later := now.Add(PayloadAge)
+		later := now.Add(MinPayloadEvictionAge)
 		if !p.hasRoom(clientOf(one), 1000, later) {
 			t.Error("after a minute there is no room for another")
 		}
@@ -156,7 +156,7 @@ func TestClientThatFillsThePayloadsLeavesRoomForOthers(t *testing.T) {
 		if _, err := put(other); !errors.Is(err, errPayloadsFull) {
 			t.Errorf("%s: one more of the other: got %v, want %v", claim, err, errPayloadsFull)
 		}
-		now = now.Add(PayloadAge)
+		now = now.Add(MinPayloadEvictionAge)
 		if _, err := put(flood); err != nil || !p.has(spare, 1000) || p.has(oldest, 1000) {
 			t.Errorf("%s: a minute later one more: %v; the other's oldest is there: %t, and its own: %t", claim, err, p.has(spare, 1000), p.has(oldest, 1000))
 		}
@@ -170,7 +170,7 @@ func TestClientThatFillsThePayloadsLeavesRoomForOthers(t *testing.T) {
 		if _, err := put(flood); !errors.Is(err, errPayloadsFull) {
 			t.Errorf("%s: after a restart: got %v, want %v", claim, err, errPayloadsFull)
 		}
-		now = now.Add(PayloadAge)
+		now = now.Add(MinPayloadEvictionAge)
 		for i := range 16 {
 			if _, err := put(flood); (err == nil) != (i < 12) {
 				t.Errorf("%s: a minute after a restart payload %d: %v", claim, i, err)
@@ -198,7 +198,7 @@ func TestPayloadStaysWhileAnEventNeedsIt(t *testing.T) {
 			needed = append(needed, p.mustPut(t, testPayload(i, 1000), now.Add(time.Hour), now))
 			b.add(loggedEvent{key: [16]byte{byte(i)}, size: 1000, digest: needed[i], count: 1})
 		}
-		now = now.Add(PayloadAge)
+		now = now.Add(MinPayloadEvictionAge)
 	}
 	there := func() (count int) {
 		for _, digest := range needed {
@@ -219,7 +219,7 @@ func TestPayloadStaysWhileAnEventNeedsIt(t *testing.T) {
 		b.add(loggedEvent{key: [16]byte{byte(i)}})
 	}
 	p = open()
-	now = now.Add(PayloadAge)
+	now = now.Add(MinPayloadEvictionAge)
 	for i, digest := range needed {
 		b.add(loggedEvent{key: [16]byte{byte(i)}, size: 1000, digest: digest, count: 1})
 	}
@@ -249,7 +249,7 @@ func TestPayloadStaysReadableWhileItsFileIsReplaced(t *testing.T) {
 				done <- err
 				return
 			}
-			p.replaceSame(next)
+			p.addOrReplace(next)
 		}
 		done <- nil
 	}()

@@ -155,7 +155,7 @@ func (b *Bus) startDuePulls() {
 		p.activeCount++
 		p.activeByMember[string(from.Name)]++
 		p.activeByClient[w.event.ClientKey]++
-		b.tasks.Go(func() { b.pull(w, from) }) // safe, because pullLoop itself is in the wait group
+		b.tasks.Go(func() { b.downloadPayload(w, from) }) // safe, because pullLoop itself is in the wait group
 	}
 }
 
@@ -193,9 +193,9 @@ func (b *Bus) pickPullSource(w *pull, now time.Time) (from *guard.Peer, soon boo
 	return from, false
 }
 
-// pull downloads and stores one payload, and then passes its event to eventLoop. After an error it schedules
+// downloadPayload downloads and stores one payload, and then passes its event to eventLoop. After an error it schedules
 // a retry.
-func (b *Bus) pull(w *pull, from *guard.Peer) {
+func (b *Bus) downloadPayload(w *pull, from *guard.Peer) {
 	p := b.pulls
 	content, err := b.transport.Pull(b.ctx, from, w.event.Digest, w.event.Size)
 	if err == nil {

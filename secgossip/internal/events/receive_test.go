@@ -149,7 +149,7 @@ func TestOneClientCannotUseAllFollowSlots(t *testing.T) {
 			t.Errorf("the first one: %v", err)
 		}
 		for range many.most {
-			if !b.followCalls.addFollow(persist.Key{1}, &follow{client: [32]byte(many.client)}) {
+			if !b.followCalls.addFollow(persist.Key{1}, &followCall{client: [32]byte(many.client)}) {
 				t.Fatal("there is no room for one")
 			}
 		}

@@ -82,7 +82,7 @@ func (b *Bus) repairLoop() {
 			b.payloads.expire(over)
 			if now := time.Now(); now.Sub(tidied) >= shrinkInterval {
 				tidied = now
-				b.verifiedEvents.Age()
+				b.verifiedEvents.RotateGenerations()
 				b.store.shrink()
 			}
 			for _, peer := range b.config.Members.RandomPeers(1) {
@@ -104,7 +104,7 @@ func (b *Bus) repairLoop() {
 
 // askForMissingEvents asks a member for events that were lost in gossip.
 func (b *Bus) askForMissingEvents() {
-	origin, since := b.store.originWithMissing()
+	origin, since := b.store.findOriginWithGap()
 	if since.IsZero() && b.config.Relay.IsLossy() {
 		for _, peer := range b.config.Members.RandomPeers(1) {
 			b.sendSummaries(peer, wire.PacketSummary)

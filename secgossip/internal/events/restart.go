@@ -36,7 +36,7 @@ func (b *Bus) loadEvents() error {
 	if err != nil {
 		b.logger.Warn("event log damaged: events that cannot be read are not delivered", slog.Any("error", err))
 	}
-	b.log.onWrite = func(err error) { b.config.WriteFailures.Note(LogFiles, err) }
+	b.log.onWrite = func(err error) { b.config.WriteFailures.RecordResult(LogFiles, err) }
 	b.payloads.isNeeded = b.log.backlog.needsPayload
 	b.undeliveredEvents = content.unacknowledgedEvents
 	b.journal.Remember(content.validEntries) // the node may have crashed between the writes of log and journal

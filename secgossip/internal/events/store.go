@@ -30,7 +30,7 @@ type store struct {
 	keys            map[persist.Key]struct{} // keys of the stored events
 	byAge           list.List                // *storedEvent values, oldest first
 	bytes           int                      // total size of the stored events
-	shares          map[[8]byte]*share       // stored events by origin node
+	shares          map[[8]byte]*nodeShare   // stored events by origin node
 	lastUncached    map[wire.Origin]uint32   // highest sequence number of the valid events that are only in the log
 	displacedEvents []Event                  // waiting events of dropped runs, which are ready for delivery
 	hasSavedSummary bool                     // restoreSummary has loaded the summary of the previous run
@@ -39,15 +39,15 @@ type store struct {
 	activity        chan struct{}            // signals the first event after a quiet period
 }
 
-// share is the set of stored events that originated at one node.
-type share struct {
+// nodeShare is the set of stored events that originated at one node.
+type nodeShare struct {
 	byAge list.List // *storedEvent values, oldest first
 	bytes int
 }
 
 // weight returns how much of the store the events of one node use, in bytes. It scales the event count to bytes,
 // and returns the larger measure.
-func (s *share) weight() int { return max(s.bytes, s.byAge.Len()*(maxStoredBytes/maxStoredEvents)) }
+func (s *nodeShare) weight() int { return max(s.bytes, s.byAge.Len()*(maxStoredBytes/maxStoredEvents)) }
 
 // originEvents holds the ordering state and the stored events of one origin.
 type originEvents struct {
@@ -67,8 +67,8 @@ type originEvents struct {
 	isIdle          bool                 // no event is stored, and none arrived for OriginLifetime
 }
 
-// baseline describes the events that an origin fired before the first event that this node receives from it.
-type baseline struct {
+// originBaseline describes the events that an origin fired before the first event that this node receives from it.
+type originBaseline struct {
 	missedFrom    uint32 // events below this number predate the node's first run and are not missed
 	oldBelow      uint32 // events below this number predate this run; most have expired
 	completeBelow uint32 // a member had no event to send below this number, so do not wait
@@ -132,7 +132,7 @@ const (
 )
 
 func newStore(c *counts) *store {
-	return &store{counts: c, maxCount: maxStoredEvents, origins: make(map[wire.Origin]*originEvents), keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*share), lastUncached: make(map[wire.Origin]uint32), activity: make(chan struct{}, 1)}
+	return &store{counts: c, maxCount: maxStoredEvents, origins: make(map[wire.Origin]*originEvents), keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*nodeShare), lastUncached: make(map[wire.Origin]uint32), activity: make(chan struct{}, 1)}
 }
 
 // isQuiet reports whether no event has arrived for quietAfter.
@@ -153,7 +153,7 @@ func (s *store) touchLocked(o *originEvents, now time.Time) {
 
 // originLocked returns the state of an origin, and creates it if necessary. If the node already has maxRuns
 // runs, it drops the least recently active run.
-func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time) *originEvents {
+func (s *store) originLocked(origin wire.Origin, before originBaseline, now time.Time) *originEvents {
 	if o := s.origins[origin]; o != nil {
 		return o
 	}
@@ -169,7 +169,7 @@ func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time)
 		starts++
 	}
 	if starts >= maxRuns {
-		s.dropLocked(oldest)
+		s.dropOriginLocked(oldest)
 	}
 	o := &originEvents{nextSequence: 1, missedFrom: before.missedFrom, waitFrom: 1, bySequence: make(map[uint32]*storedEvent), unsavedExpiries: make(map[uint32]time.Time), lastActive: now}
 	s.origins[origin] = o
@@ -179,7 +179,7 @@ func (s *store) originLocked(origin wire.Origin, before baseline, now time.Time)
 // addEvent stores an event whose origin signature was verified. It returns the events that are now ready for
 // delivery, in order. If wanted is false, addEvent records the sequence number, but does not deliver or store the
 // event. fresh is false if the event is already stored under any origin signature.
-func (s *store) addEvent(m wire.OriginEvent, raw []byte, event Event, wanted bool, before baseline, now time.Time) (ready []Event, fresh bool) {
+func (s *store) addEvent(m wire.OriginEvent, raw []byte, event Event, wanted bool, before originBaseline, now time.Time) (ready []Event, fresh bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.originLocked(m.Origin, before, now)
@@ -247,7 +247,7 @@ func (s *store) markSaved(m wire.OriginSequence) {
 func (s *store) addOwn(m wire.OriginSequence, key persist.Key, raw []byte, expires, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o := s.originLocked(m.Origin, baseline{}, now)
+	o := s.originLocked(m.Origin, originBaseline{}, now)
 	s.touchLocked(o, now)
 	o.nextSequence = m.Sequence + 1
 	o.stopWaitingLocked(o.nextSequence)
@@ -297,7 +297,7 @@ func (s *store) restoreSummary(t wire.Summary, at time.Time) {
 // restoreOriginLocked returns the state of an origin that is known from an earlier run. It marks the origin
 // as active at the given time, and stops waiting for events below sequence.
 func (s *store) restoreOriginLocked(origin wire.Origin, sequence uint32, heard time.Time) *originEvents {
-	o := s.originLocked(origin, baseline{}, heard)
+	o := s.originLocked(origin, originBaseline{}, heard)
 	o.lastActive = laterOf(o.lastActive, heard)
 	o.stopWaitingLocked(sequence)
 	return o
@@ -427,13 +427,13 @@ func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key
 	s.bytes += len(h.raw)
 	own := s.shares[m.Origin.Node]
 	if own == nil {
-		own = new(share)
+		own = new(nodeShare)
 		s.shares[m.Origin.Node] = own
 	}
 	h.shareElement = own.byAge.PushBack(h)
 	own.bytes += len(h.raw)
 	for s.byAge.Len() > s.maxCount || s.bytes > maxStoredBytes {
-		s.releaseLocked(s.shareToEvictLocked(own).byAge.Front().Value.(*storedEvent))
+		s.removeEventLocked(s.shareToEvictLocked(own).byAge.Front().Value.(*storedEvent))
 	}
 }
 
@@ -442,7 +442,7 @@ func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key
 // it chooses the node that uses the most space.
 //
 // Threat C10: a flooding member displaces only its own events.
-func (s *store) shareToEvictLocked(own *share) *share {
+func (s *store) shareToEvictLocked(own *nodeShare) *nodeShare {
 	if own.weight() > maxStoredBytes/len(s.shares) {
 		return own
 	}
@@ -454,7 +454,7 @@ func (s *store) shareToEvictLocked(own *share) *share {
 	return own
 }
 
-func (s *store) releaseLocked(h *storedEvent) {
+func (s *store) removeEventLocked(h *storedEvent) {
 	s.byAge.Remove(h.ageElement)
 	s.bytes -= len(h.raw)
 	own := s.shares[h.origin.Node]
@@ -468,12 +468,12 @@ func (s *store) releaseLocked(h *storedEvent) {
 	}
 }
 
-// dropLocked forgets an origin, which is one run of a node. Its waiting events become ready, because the store no
+// dropOriginLocked forgets an origin, which is one run of a node. Its waiting events become ready, because the store no
 // longer tracks their gaps.
-func (s *store) dropLocked(origin wire.Origin) {
+func (s *store) dropOriginLocked(origin wire.Origin) {
 	o := s.origins[origin]
 	for _, h := range o.bySequence {
-		s.releaseLocked(h)
+		s.removeEventLocked(h)
 	}
 	for _, w := range o.waitingEvents {
 		if !w.event.needsPayload { // otherwise completePayload returns the event
@@ -497,9 +497,9 @@ func (s *store) needsTick() bool {
 	return s.hasPendingWork
 }
 
-// tick skips the gaps that are older than MissingAfter. It returns the events that have waited long enough,
+// processTimeouts skips the gaps that are older than MissingAfter. It returns the events that have waited long enough,
 // and the lost events.
-func (s *store) tick(now time.Time) (ready []Event, lost []lostEvents) {
+func (s *store) processTimeouts(now time.Time) (ready []Event, lost []lostEvents) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hasPendingWork = false
@@ -529,7 +529,7 @@ func (s *store) expire(runs func(wire.Origin) bool, now time.Time) {
 		h := e.Value.(*storedEvent)
 		e = e.Next()
 		if !now.Before(h.expiresAt) {
-			s.releaseLocked(h)
+			s.removeEventLocked(h)
 		}
 	}
 	for origin, o := range s.origins {
@@ -559,9 +559,9 @@ func (s *store) shrink() {
 	}
 }
 
-// originWithMissing returns an origin that has a gap, and the time at which the gap was noticed. The time is
+// findOriginWithGap returns an origin that has a gap, and the time at which the gap was noticed. The time is
 // zero if no origin has a gap.
-func (s *store) originWithMissing() (wire.Origin, time.Time) {
+func (s *store) findOriginWithGap() (wire.Origin, time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for origin, o := range s.origins { // in random order
@@ -704,7 +704,7 @@ func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now time.Time) (items [][]byte, lacking bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lacking = slices.ContainsFunc(t.Entries, s.lacksLocked)
+	lacking = slices.ContainsFunc(t.Entries, s.lacksListedEventLocked)
 	theirs := make(map[wire.Origin]wire.SummaryEntry, len(t.Entries))
 	for _, e := range t.Entries {
 		theirs[e.Origin] = e
@@ -738,10 +738,10 @@ func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now 
 func (s *store) lacksEvents(t wire.Summary) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(t.Entries, s.lacksLocked)
+	return slices.ContainsFunc(t.Entries, s.lacksListedEventLocked)
 }
 
-func (s *store) lacksLocked(e wire.SummaryEntry) bool {
+func (s *store) lacksListedEventLocked(e wire.SummaryEntry) bool {
 	o := s.origins[e.Origin]
 	if o == nil {
 		return e.NextSequence > 1 || e.Bitmap != 0

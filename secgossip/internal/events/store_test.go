@@ -22,7 +22,7 @@ func put(s *store, node byte, start, sequence uint32, now time.Time) []string {
 	event.ClientKey[0] = node
 	binary.BigEndian.PutUint32(event.ID[:], start)
 	binary.BigEndian.PutUint32(event.ID[4:], sequence)
-	ready, _ := s.addEvent(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, baseline{missedFrom: 1}, now)
+	ready, _ := s.addEvent(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, originBaseline{missedFrom: 1}, now)
 	return eventNames(ready)
 }
 
@@ -50,10 +50,10 @@ func TestEventsWaitForThoseBeforeThemAndNoLongerThanOrderWait(t *testing.T) {
 			t.Errorf("event %d: got %q, want %q", step.sequence, got, step.want)
 		}
 	}
-	if ready, _ := s.tick(now.Add(OrderWait - 1)); len(ready) > 0 {
+	if ready, _ := s.processTimeouts(now.Add(OrderWait - 1)); len(ready) > 0 {
 		t.Errorf("before its time %q is delivered", eventNames(ready))
 	}
-	if ready, _ := s.tick(now.Add(OrderWait)); !slices.Equal(eventNames(ready), []string{"1/1/6"}) {
+	if ready, _ := s.processTimeouts(now.Add(OrderWait)); !slices.Equal(eventNames(ready), []string{"1/1/6"}) {
 		t.Errorf("got %q, want the one that waited", eventNames(ready))
 	}
 	if got := put(s, 1, 1, 5, now.Add(OrderWait)); !slices.Equal(got, []string{"1/1/5"}) {
@@ -81,7 +81,7 @@ func TestStoreNeedsTicksWhileAnEventIsMissingOrWaiting(t *testing.T) {
 		if at := now.Add(step.after); step.sequence > 0 {
 			put(s, 1, 1, step.sequence, at)
 		} else {
-			s.tick(at)
+			s.processTimeouts(at)
 		}
 		if s.needsTick() != step.want {
 			t.Errorf("%+v: waits is %t", step, s.needsTick())
@@ -96,7 +96,7 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 		m := wire.OriginEvent{OriginSequence: wire.OriginSequence{Origin: wire.Origin{Node: [8]byte{1}, RunID: 1}, Sequence: sequence}, Event: fmt.Append(nil, sequence)}
 		event := Event{Name: string(m.Event), Expires: at.Add(time.Minute)}
 		binary.BigEndian.PutUint32(event.ID[:], sequence)
-		ready, _ := s.addEvent(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, baseline{missedFrom: sequence, oldBelow: sequence}, at)
+		ready, _ := s.addEvent(m, append(make([]byte, wire.OriginSignatureSize), m.Event...), event, true, originBaseline{missedFrom: sequence, oldBelow: sequence}, at)
 		return eventNames(ready)
 	}
 	// Event 9 arrives first, so all earlier events predate this run.
@@ -110,7 +110,7 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 		t.Errorf("when the first has waited: got %q, want that earlier ones may still come", got)
 	}
 	now = now.Add(OrderWait / 2)
-	if ready, _ := s.tick(now.Add(OrderWait)); !slices.Equal(eventNames(ready), []string{"8", "9", "10"}) {
+	if ready, _ := s.processTimeouts(now.Add(OrderWait)); !slices.Equal(eventNames(ready), []string{"8", "9", "10"}) {
 		t.Errorf("when they have waited: got %q, want 8, 9 and 10", eventNames(ready))
 	}
 	if got := add(11, now.Add(OrderWait)); !slices.Equal(got, []string{"11"}) {
@@ -126,7 +126,7 @@ func TestEventsFromBeforeThisRunAreAwaitedOnce(t *testing.T) {
 	if got := add(7, now.Add(OrderWait)); !slices.Equal(got, []string{"7"}) {
 		t.Errorf("late: got %q", got)
 	}
-	if _, lost := s.tick(now.Add(MissingAfter)); len(lost) > 0 {
+	if _, lost := s.processTimeouts(now.Add(MissingAfter)); len(lost) > 0 {
 		t.Errorf("missing: got %v, want nothing", lost)
 	}
 }
@@ -173,7 +173,7 @@ func TestStoreIsSmallAgainAfterAFlood(t *testing.T) {
 		put(s, 1, 1, i+2, now) // event 1 is missing
 	}
 	s.expire(noOriginRuns, now.Add(time.Hour))
-	s.tick(now.Add(time.Hour))
+	s.processTimeouts(now.Add(time.Hour))
 	s.shrink()
 	if more := heapBytes() - before; more > 64<<10 {
 		t.Errorf("%d KiB are kept of %d events that have expired", more>>10, flood)
@@ -215,7 +215,7 @@ func TestOnlyObtainableEventsAreAwaited(t *testing.T) {
 	for complete, want := range map[uint32]int{0: 0, 4: 0, 5: 1} {
 		s := newStore(new(counts))
 		m := wire.OriginEvent{OriginSequence: wire.OriginSequence{Origin: wire.Origin{Node: [8]byte{1}, RunID: 1}, Sequence: 5}}
-		ready, _ := s.addEvent(m, make([]byte, wire.OriginSignatureSize), Event{Expires: now.Add(time.Minute)}, true, baseline{missedFrom: 5, oldBelow: 5, completeBelow: complete}, now)
+		ready, _ := s.addEvent(m, make([]byte, wire.OriginSignatureSize), Event{Expires: now.Add(time.Minute)}, true, originBaseline{missedFrom: 5, oldBelow: 5, completeBelow: complete}, now)
 		if len(ready) != want {
 			t.Errorf("complete below %d: %d of the fifth are delivered, want %d", complete, len(ready), want)
 		}

@@ -60,7 +60,7 @@ func (b *Bus) requestSync(m syncRequest) {
 // half of eventLoop's time.
 func (b *Bus) Take(from *guard.Peer, mine, theirs wire.Summary, items [][]byte) {
 	if len(items) == 0 {
-		b.origins.recordComplete(theirs)
+		b.origins.skipCoveredEvents(theirs)
 		if b.needsCatchUp.Load() || b.store.lacksEvents(theirs) {
 			b.requestSync(syncRequest{peer: from})
 		}
@@ -95,7 +95,7 @@ type retryState struct {
 
 func (v *retryState) mayAskAgain(now time.Time) bool { return v == nil || now.Sub(v.retryAt) >= v.wait }
 
-func (v *retryState) planAgain(now time.Time, brought bool) *retryState {
+func (v *retryState) scheduleNextRequest(now time.Time, brought bool) *retryState {
 	if v == nil || brought {
 		return &retryState{now, historyRetry}
 	}
@@ -134,7 +134,7 @@ func (b *Bus) syncLoop() {
 			if len(asked) >= wire.MaxRecords {
 				clear(asked)
 			}
-			asked[m.peer.Name] = asked[m.peer.Name].planAgain(now, m.hadNewEvents)
+			asked[m.peer.Name] = asked[m.peer.Name].scheduleNextRequest(now, m.hadNewEvents)
 			err = b.readHistory(m.peer, b.historyCutoff(), fullHintRange[0], fullHintRange[1])
 		default:
 			continue

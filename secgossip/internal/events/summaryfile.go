@@ -77,7 +77,7 @@ func (b *Bus) saveLoop() {
 		if !retry.Sleep(b.ctx, saveInterval) {
 			return
 		}
-		b.config.WriteFailures.Note(SummaryFile, b.saveSummary())
+		b.config.WriteFailures.RecordResult(SummaryFile, b.saveSummary())
 	}
 }
 

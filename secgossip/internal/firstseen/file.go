@@ -14,8 +14,8 @@ const (
 	// File is the name of the file in the state folder.
 	File = "first-seen"
 
-	// maxFile is the maximum length of the file, with the longest names and credentials.
-	maxFile = MaxIdentities*(pki.MaxCredential+256) + MaxRevocations*384
+	// maxFileSize is the maximum length of the file, with the longest names and credentials.
+	maxFileSize = MaxIdentities*(pki.MaxCredential+256) + MaxRevocations*384
 
 	// pageSize is the number of records in one CBOR array of the file. The decoder accepts at most 4,096
 	// elements per array.
@@ -71,7 +71,7 @@ func (s *Store) Save() {
 	s.saveMu.Lock()
 	defer s.saveMu.Unlock()
 	s.mu.Lock()
-	s.correctLocked()
+	s.applyClockCorrectionLocked()
 	if !s.isChanged && !s.files.WriteFailures.Has(File) {
 		s.mu.Unlock()
 		return
@@ -91,8 +91,8 @@ func (s *Store) Save() {
 // Load reads the records of earlier runs. It returns the errors of persist.Folder.Load. Without a file, or with a
 // damaged file, the store begins to record now.
 func (s *Store) Load() error {
-	return s.files.Load(File, maxFile, func(body []byte) error {
-		records, err := parse(body, s.now())
+	return s.files.Load(File, maxFileSize, func(body []byte) error {
+		records, err := parseRecords(body, s.now())
 		if err != nil {
 			return err
 		}
@@ -113,16 +113,16 @@ func (s *Store) Load() error {
 // Read returns the records in a state folder without modifying the folder. Errors are those of
 // persist.Folder.Read.
 func Read(state persist.Folder, now time.Time) (Records, error) {
-	body, err := state.Read(File, maxFile)
+	body, err := state.Read(File, maxFileSize)
 	if err != nil {
 		return Records{}, err
 	}
-	return parse(body, now)
+	return parseRecords(body, now)
 }
 
-// parse decodes the file that Save has written. It caps all times at now, because the host's clock may have
+// parseRecords decodes the file that Save has written. It caps all times at now, because the host's clock may have
 // been ahead.
-func parse(body []byte, now time.Time) (Records, error) {
+func parseRecords(body []byte, now time.Time) (Records, error) {
 	var c fileContent
 	if err := cose.Unmarshal(body, &c); err != nil {
 		return Records{}, err

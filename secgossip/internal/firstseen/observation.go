@@ -19,7 +19,7 @@ type observation struct {
 // FirstSeenAt returns when this host made the record.
 func (s observation) FirstSeenAt() time.Time { return time.UnixMilli(s.Milli) }
 
-func (s *Store) seenNow() observation {
+func (s *Store) newObservation() observation {
 	return observation{Milli: s.now().UnixMilli(), Mark: s.trust.ListMark(), isNew: true}
 }
 
@@ -52,10 +52,10 @@ func (s *Store) ApplyTrustLists() {
 	}
 }
 
-// correctLocked applies a correction of the host's clock to the records of this run. A host may start with a clock
+// applyClockCorrectionLocked applies a correction of the host's clock to the records of this run. A host may start with a clock
 // that is weeks behind, and a time server corrects it later. Without the correction, new identities would seem to
 // be weeks old.
-func (s *Store) correctLocked() {
+func (s *Store) applyClockCorrectionLocked() {
 	passed := time.Since(s.openedAt) + suspend.Total() - s.suspendedAtOpen
 	shown := s.now().Round(0).Add(-passed)
 	moved := shown.Sub(s.wallAtOpen)

@@ -112,7 +112,7 @@ func New(files *persist.Files, trust Trust, now func() time.Time) *Store {
 		files: files, now: now, trust: trust, openedAt: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now().Round(0),
 		identities: make(map[identityKey]*Identity), revocations: make(map[revocationKey]*Revocation), isChanged: true,
 	}
-	s.firstObservation = s.seenNow()
+	s.firstObservation = s.newObservation()
 	return s
 }
 
@@ -125,15 +125,15 @@ func (s *Store) AddNode(credential *pki.Credential, record wire.Record) {
 	if len(record.Endpoints) > 0 {
 		one.Address = record.Endpoints[0]
 	}
-	s.add(one)
+	s.addIdentity(one)
 }
 
 // AddClient records a client whose token was verified.
 func (s *Store) AddClient(client pki.VerifiedClient) {
-	s.add(Identity{Kind: pki.KindClient, Name: client.Name, Key: [32]byte(client.Key), Signer: client.Signer, End: client.End})
+	s.addIdentity(Identity{Kind: pki.KindClient, Name: client.Name, Key: [32]byte(client.Key), Signer: client.Signer, End: client.End})
 }
 
-func (s *Store) add(one Identity) {
+func (s *Store) addIdentity(one Identity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := identityKey{one.Kind, one.Name, one.Key}
@@ -147,9 +147,9 @@ func (s *Store) add(one Identity) {
 		return
 	}
 	if len(s.identities) >= MaxIdentities {
-		s.forgetEndedLocked()
+		s.forgetExpiredLocked()
 	}
-	one.observation = s.seenNow()
+	one.observation = s.newObservation()
 	s.identities[key] = &one
 	if len(s.identities) > MaxIdentities {
 		dropNewest(s.identities, func(one *Identity) (cose.KeyID, time.Time) { return one.Signer, one.FirstSeenAt() })
@@ -157,8 +157,8 @@ func (s *Store) add(one Identity) {
 	s.isChanged = s.isChanged || s.identities[key] != nil
 }
 
-// forgetEndedLocked removes identities that no keeper renews any more.
-func (s *Store) forgetEndedLocked() {
+// forgetExpiredLocked removes identities that no keeper renews any more.
+func (s *Store) forgetExpiredLocked() {
 	for key, one := range s.identities {
 		if s.now().After(one.End.Add(forgetAfter)) {
 			delete(s.identities, key)
@@ -219,7 +219,7 @@ func (s *Store) addRevocation(r wire.Revocation, keeper *pki.Credential) {
 	defer s.mu.Unlock()
 	one := &Revocation{
 		Verb: r.Verb, Kind: pki.Kind(r.Kind), Name: pki.Name(r.Name), Key: r.Key, IssuedBefore: r.IssuedBefore.UnixMilli(), IssuedAt: r.IssuedAt.UnixMilli(),
-		Keeper: keeper.Name, KeeperKey: [32]byte(keeper.SigningKey), Signer: keeper.Signer(), observation: s.seenNow(),
+		Keeper: keeper.Name, KeeperKey: [32]byte(keeper.SigningKey), Signer: keeper.Signer(), observation: s.newObservation(),
 	}
 	key := revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.IssuedAt}
 	if s.revocations[key] != nil {

@@ -77,9 +77,9 @@ const (
 	SentDirectly                 // the author also contacts each member, so one round is enough
 )
 
-// Queue adds a queue. Each round sends the queues in the order in which they were added.
-func (s *Spreader) Queue(kind wire.PacketType, fallback Fallback) *Queue {
-	q := &Queue{spreader: s, kind: kind, fallback: fallback, inbox: slots.NewQueue[pki.Name, receivedPacket](maxReceived)}
+// AddQueue adds a queue. Each round sends the queues in the order in which they were added.
+func (s *Spreader) AddQueue(kind wire.PacketType, fallback Fallback) *Queue {
+	q := &Queue{spreader: s, kind: kind, fallback: fallback, inbox: slots.NewFairQueue[pki.Name, receivedPacket](maxQueuedPackets)}
 	s.queues = append(s.queues, q)
 	return q
 }
@@ -142,7 +142,7 @@ func (s *Spreader) sendRound() (sent bool) {
 	}
 	for _, peer := range peers {
 		for _, q := range s.queues {
-			if !peer.Record.Version().CanRead(q.kind) {
+			if !peer.Record.Version().CanReadPacketType(q.kind) {
 				continue
 			}
 			for range packetsPerRound {

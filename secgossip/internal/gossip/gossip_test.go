@@ -34,8 +34,8 @@ func (n *network) start(ctx context.Context) (events, queries *Queue) {
 
 func (n *network) spreader() (s *Spreader, events, queries *Queue) {
 	s = New(Config{Interval: time.Second, Fanout: 3, Retransmit: 4})
-	queries = s.Queue(wire.PacketQueries, NoFallback)
-	events = s.Queue(wire.PacketEvents, NoFallback)
+	queries = s.AddQueue(wire.PacketQueries, NoFallback)
+	events = s.AddQueue(wire.PacketEvents, NoFallback)
 	return s, events, queries
 }
 
@@ -228,7 +228,7 @@ func TestDirectlySentItemsAreGossipedInOneRound(t *testing.T) {
 		defer cancel()
 		n := &network{members: 99}
 		s, _, queries := n.spreader()
-		epochs := s.Queue(wire.PacketEpochs, SentDirectly)
+		epochs := s.AddQueue(wire.PacketEpochs, SentDirectly)
 		go s.Run(ctx, n, n)
 		epochs.Spread([]byte("statement"), []byte("credential"))
 		queries.Spread([]byte("query"))

@@ -68,7 +68,7 @@ const (
 // encoded batch.
 func (q *Queue) Spread(items ...[]byte) []byte { return q.SpreadUntil(time.Time{}, items...) }
 
-// SpreadEach calls Spread for each statement in items. The itemCount argument of Store sets the number of items per
+// SpreadEach calls Spread for each statement in items. The itemCount argument of SetReceiveHandler sets the number of items per
 // statement.
 func (q *Queue) SpreadEach(items [][]byte) {
 	for statement := range slices.Chunk(items, q.itemCount) {

@@ -9,9 +9,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// maxReceived is the maximum number of packets of one type that wait for signature verification and, rarely, a
+// maxQueuedPackets is the maximum number of packets of one type that wait for signature verification and, rarely, a
 // disk write. Other members or the next sync repeat the statements of a dropped packet.
-const maxReceived = 64
+const maxQueuedPackets = 64
 
 // receivedPacket holds the items of one packet and their sender.
 type receivedPacket struct {
@@ -19,16 +19,16 @@ type receivedPacket struct {
 	items  [][]byte
 }
 
-// Store sets the handler for received statements. The handler must verify and store them, and spread the new
-// statements. Each statement consists of itemCount items. Call Store before Spreader.Run.
+// SetReceiveHandler sets the handler for received statements. The handler must verify and store them, and spread the new
+// statements. Each statement consists of itemCount items. Call SetReceiveHandler before Spreader.Run.
 //
 // Each queue calls its function in a goroutine of its own, so that a slow call delays no other packet type.
-func (q *Queue) Store(itemCount int, store func(from *guard.Peer, items [][]byte)) {
+func (q *Queue) SetReceiveHandler(itemCount int, store func(from *guard.Peer, items [][]byte)) {
 	q.itemCount, q.store = itemCount, store
 }
 
 // Receive queues a copy of the items of a packet for verification. It does not block. The packet type must have a queue
-// on which Store was called.
+// on which SetReceiveHandler was called.
 //
 // Threat C10: one member cannot fill the queue.
 func (s *Spreader) Receive(from *guard.Peer, kind wire.PacketType, items [][]byte) {

@@ -8,8 +8,8 @@ import (
 )
 
 func TestPacketWithAnIncompleteStatementIsDropped(t *testing.T) {
-	q := New(Config{}).Queue(wire.PacketEpochs, SentDirectly)
-	q.Store(2, func(*guard.Peer, [][]byte) {})
+	q := New(Config{}).AddQueue(wire.PacketEpochs, SentDirectly)
+	q.SetReceiveHandler(2, func(*guard.Peer, [][]byte) {})
 	for count := 1; count <= 3; count++ {
 		q.spreader.Receive(&guard.Peer{Name: "b"}, wire.PacketEpochs, make([][]byte, count))
 	}
@@ -20,8 +20,8 @@ func TestPacketWithAnIncompleteStatementIsDropped(t *testing.T) {
 
 // The caller may reuse the buffer of a packet while the items wait for verification.
 func TestStatementsOutliveTheirPacket(t *testing.T) {
-	q := New(Config{}).Queue(wire.PacketRemovals, NoFallback)
-	q.Store(1, func(*guard.Peer, [][]byte) {})
+	q := New(Config{}).AddQueue(wire.PacketRemovals, NoFallback)
+	q.SetReceiveHandler(1, func(*guard.Peer, [][]byte) {})
 	item := []byte("removal")
 	q.spreader.Receive(&guard.Peer{Name: "b"}, wire.PacketRemovals, [][]byte{item})
 	clear(item)

@@ -37,17 +37,17 @@ const (
 	// fanout is the maximum number of children of a node in one tree. Three hops reach 4,096 members.
 	fanout = 16
 
-	// trees is the usual number of trees per event. At 1 % packet loss, two trees miss a member once in 5,000
+	// defaultTreeCount is the usual number of trees per event. At 1 % packet loss, two trees miss a member once in 5,000
 	// times.
-	trees = 2
+	defaultTreeCount = 2
 
 	// lossyTrees is the number of trees per event for lossyTime after a loss. At 30 % packet loss, they miss
 	// one member in a thousand.
 	lossyTrees = 8
 	lossyTime  = time.Minute
 
-	// relayPackets is the maximum total number of packets in one round. It allows 16,000 packets per second.
-	relayPackets = 32
+	// maxRelayPacketsPerRound is the maximum total number of packets in one round. It allows 16,000 packets per second.
+	maxRelayPacketsPerRound = 32
 )
 
 // NewRelay returns a Relay for the node with the name self.
@@ -71,14 +71,14 @@ func (r *Relay) Add(event Event) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	count := trees
+	count := defaultTreeCount
 	switch {
 	case r.maxQueueLenLocked() > burstThreshold: // in a burst, the next event reveals a loss at once
 		count = 1
 	case time.Now().Before(r.lossyUntil):
 		count = lossyTrees
 	}
-	for _, to := range r.nextInTrees(event, count) {
+	for _, to := range r.findTreeChildren(event, count) {
 		line := append(r.queues[to], batch)
 		r.queues[to] = line[max(0, len(line)-MaxQueued):]
 	}
@@ -116,9 +116,9 @@ func (r *Relay) maxQueueLenLocked() (most int) {
 	return most
 }
 
-// nextInTrees returns this node's children in the given number of trees of an event. It omits the member that
+// findTreeChildren returns this node's children in the given number of trees of an event. It omits the member that
 // sent the event.
-func (r *Relay) nextInTrees(event Event, trees int) (to []*guard.Peer) {
+func (r *Relay) findTreeChildren(event Event, trees int) (to []*guard.Peer) {
 	peers := r.members.Peers()
 	find := func(name pki.Name) (int, bool) {
 		return slices.BinarySearchFunc(peers, name, func(p *guard.Peer, name pki.Name) int { return cmp.Compare(p.Name, name) })
@@ -184,12 +184,12 @@ type packet struct {
 	payload  []byte
 }
 
-// sendRound sends up to relayPackets packets, and reports whether events remain in the queues.
+// sendRound sends up to maxRelayPacketsPerRound packets, and reports whether events remain in the queues.
 func (r *Relay) sendRound(transport Transport) (left bool) {
 	var out []packet
 	r.mu.Lock()
 	for to, line := range r.queues { // in random order
-		for count := 0; len(line) > 0 && count < packetsPerRound && len(out) < relayPackets; count++ {
+		for count := 0; len(line) > 0 && count < packetsPerRound && len(out) < maxRelayPacketsPerRound; count++ {
 			var payload []byte // concatenated batches form a valid batch
 			for len(line) > 0 && len(payload)+len(line[0]) <= wire.MaxPayload {
 				payload, line = append(payload, line[0]...), line[1:]

@@ -38,7 +38,7 @@ func (c peerList) propagate(event Event, trees int, silent ...pki.Name) (copies,
 		if slices.Contains(silent, next[0]) {
 			continue
 		}
-		for _, to := range c.relayOf(next[0]).nextInTrees(event, trees) {
+		for _, to := range c.relayOf(next[0]).findTreeChildren(event, trees) {
 			copies[to.Name]++
 			if _, known := steps[to.Name]; !known {
 				steps[to.Name] = steps[next[0]] + 1
@@ -54,7 +54,7 @@ func TestEventReachesEveryMemberByEachTree(t *testing.T) {
 		c := newPeerList(size)
 		for number := range uint32(5) {
 			event := Event{Number: 1<<32 - 1 - number, Origin: c[int(number)*7%size].Name}
-			for count := 1; count <= trees; count++ {
+			for count := 1; count <= defaultTreeCount; count++ {
 				copies, steps := c.propagate(event, count)
 				all, longest := 0, 0
 				for _, p := range c {
@@ -76,7 +76,7 @@ func TestNoMemberCanKeepAnEventFromOthers(t *testing.T) {
 	for _, size := range []int{3, 10, 30, 100} {
 		c := newPeerList(size)
 		for _, silent := range c[1:] {
-			if _, steps := c.propagate(Event{Number: 7, Origin: c[0].Name}, trees, silent.Name); len(steps) != size {
+			if _, steps := c.propagate(Event{Number: 7, Origin: c[0].Name}, defaultTreeCount, silent.Name); len(steps) != size {
 				t.Errorf("%d members, and %s passes nothing on: %d have the event", size, silent.Name, len(steps))
 			}
 		}
@@ -90,7 +90,7 @@ func TestEventOfAMemberThatHasLeftIsPassedOn(t *testing.T) {
 	left := slices.Delete(slices.Clone(c), 12, 13)
 	copies := make(map[pki.Name]int)
 	for _, p := range left {
-		for _, to := range left.relayOf(p.Name).nextInTrees(event, trees) {
+		for _, to := range left.relayOf(p.Name).findTreeChildren(event, defaultTreeCount) {
 			copies[to.Name]++
 		}
 	}

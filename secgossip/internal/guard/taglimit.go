@@ -7,10 +7,10 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// The tags of one member may change once per changeInterval in the local memberlist.
+// The tags of one member may change once per tagChangeInterval in the local memberlist.
 const (
-	changeInterval = time.Second
-	maxChanges     = 30 // burst size, because a script may change several tags in a row
+	tagChangeInterval = time.Second
+	tagChangeBurst    = 30 // burst size, because a script may change several tags in a row
 )
 
 // allowTagsLocked reports whether memberlist may receive an alive message with these tags. It counts the change

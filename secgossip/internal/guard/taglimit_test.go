@@ -24,7 +24,7 @@ func TestTagChangesAreLimited(t *testing.T) {
 		return len(accepted) > 0
 	}
 	incarnation := uint32(0)
-	for step, want := range []int{maxChanges, 10, 10} {
+	for step, want := range []int{tagChangeBurst, 10, 10} {
 		count := 0
 		for range 100 {
 			incarnation++
@@ -38,7 +38,7 @@ func TestTagChangesAreLimited(t *testing.T) {
 		if !hears("d", "x", incarnation) {
 			t.Errorf("step %d: another member is not heard", step)
 		}
-		now = now.Add(10 * changeInterval)
+		now = now.Add(10 * tagChangeInterval)
 	}
 	if now = now.Add(time.Minute); !hears("a", "last", incarnation+1) || !hears("a", "last", incarnation+2) {
 		t.Error("the tags that it has in the end are not heard")
@@ -48,7 +48,7 @@ func TestTagChangesAreLimited(t *testing.T) {
 // An alive message with unchanged tags can refute a suspicion, so the limit for changes must not drop it.
 func TestRefutationPassesDespiteTagLimit(t *testing.T) {
 	f, node := newTestFilter("b", newSigningRoster(1, "a", "b")), new(nodeClaims)
-	for i := range maxChanges {
+	for i := range tagChangeBurst {
 		if !f.allowTagsLocked(node, "a", []byte{byte(i)}, testNow) {
 			t.Fatalf("change %d is not heard", i)
 		}
@@ -56,7 +56,7 @@ func TestRefutationPassesDespiteTagLimit(t *testing.T) {
 	if f.allowTagsLocked(node, "a", []byte("another"), testNow) {
 		t.Error("one change too many is heard")
 	}
-	if !f.allowTagsLocked(node, "a", []byte{maxChanges - 1}, testNow) {
+	if !f.allowTagsLocked(node, "a", []byte{tagChangeBurst - 1}, testNow) {
 		t.Error("the tags that it has are not heard again")
 	}
 }
@@ -66,15 +66,15 @@ func TestForwardedTagChangesAreLimited(t *testing.T) {
 	roster := newSigningRoster(1, "a", "b", "d")
 	a, b, d := newTestFilter("a", roster), newTestFilter("b", roster), newTestFilter("d", roster)
 	heard := 0
-	for i := range uint32(2 * maxChanges) {
+	for i := range uint32(2 * tagChangeBurst) {
 		packet := encodeMessage(msgAlive, modify(aliveMessage, func(m *aliveBody) { m.Incarnation, m.Meta = i+1, []byte{byte(i)} }))
 		forwardPacket(t, d, a, packet)
 		if forwardPacket(t, a, b, packet) == fmt.Sprintf("d is alive as of %d", i+1) {
 			heard++
 		}
 	}
-	if heard != maxChanges {
-		t.Errorf("%d changes were heard at once, want %d", heard, maxChanges)
+	if heard != tagChangeBurst {
+		t.Errorf("%d changes were heard at once, want %d", heard, tagChangeBurst)
 	}
 }
 
@@ -82,12 +82,12 @@ func TestForwardedTagChangesAreLimited(t *testing.T) {
 func TestTagChangesAfterRestartsAreLimited(t *testing.T) {
 	roster := newSigningRoster(1, "a", "b", "d")
 	b, heard := newTestFilter("b", roster), 0
-	for i := range 2 * maxChanges {
+	for i := range 2 * tagChangeBurst {
 		roster.restartNode("d", byte(i+1))
 		messages, _ := b.FilterMessages(roster.Get("d"), false, []Message{{Kind: Alive, Node: "d", Incarnation: 1, tags: []byte{byte(i)}}}, testNow)
 		heard += len(messages)
 	}
-	if heard != maxChanges {
-		t.Errorf("%d changes were heard at once, want %d", heard, maxChanges)
+	if heard != tagChangeBurst {
+		t.Errorf("%d changes were heard at once, want %d", heard, tagChangeBurst)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
 
-// ownExpires is the problem key for the upcoming expiry of this node's certificate.
-const ownExpires = "own certificate"
+// ownExpiryProblemKey is the problem key for the upcoming expiry of this node's certificate.
+const ownExpiryProblemKey = "own certificate"
 
 // OwnCredential returns this node's current credential.
 func (m *Monitor) OwnCredential() *pki.Credential {
@@ -83,7 +83,7 @@ func (m *Monitor) expiringCertificates() []problem {
 	var all []problem
 	if own := m.OwnCredential(); isRenewalOverdue(own, now) && validityError(own, now) == nil {
 		all = append(all, problem{
-			key: ownExpires, severity: problems.Warning,
+			key: ownExpiryProblemKey, severity: problems.Warning,
 			summary: fmt.Sprintf("the certificate of this node ends at %s: then no member accepts it", minuteText(own.NotAfter)),
 			cause:   "this node has reached no keeper since the renewal became due",
 			hint:    "make sure that this node reaches a keeper, which renews the certificate. Or, before it expires, " + reenrollHint(own),
@@ -91,12 +91,12 @@ func (m *Monitor) expiringCertificates() []problem {
 	}
 	var others []string
 	for _, c := range m.overdueOthers(now) {
-		others = append(others, fmt.Sprintf("that of %s %s", c.Name, endsAt(c.NotAfter, now)))
+		others = append(others, fmt.Sprintf("that of %s %s", c.Name, formatExpiry(c.NotAfter, now)))
 	}
 	if len(others) > 0 {
 		all = append(all, problem{
 			key: "others' certificates", severity: problems.Warning,
-			summary: "certificates end: " + joinFirst(others),
+			summary: "certificates end: " + joinTruncated(others),
 			cause:   "these hosts are off, or reach no keeper",
 			hint:    "a keeper renews them when these hosts reach it: see their logs. A host that is off for more than 30 days after the expiry must be enrolled again",
 		})
@@ -123,18 +123,18 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 		case one.Class == "root":
 			all = append(all, problem{
 				key: "root", severity: problems.Warning,
-				summary: fmt.Sprintf("the root of the cluster %s, and all its certificates with it", endsAt(one.NotAfter, now)),
+				summary: fmt.Sprintf("the root of the cluster %s, and all its certificates with it", formatExpiry(one.NotAfter, now)),
 				cause:   "a root lasts for ten years",
 				hint:    "on the host with the root key, replace it: `root: secgossip pki rotate`",
 			})
 		default:
-			issuers = append(issuers, fmt.Sprintf("that of %s %s", one.Name, endsAt(one.NotAfter, now)))
+			issuers = append(issuers, fmt.Sprintf("that of %s %s", one.Name, formatExpiry(one.NotAfter, now)))
 		}
 	}
 	if len(issuers) > 0 {
 		all = append(all, problem{
 			key: "issuers", severity: problems.Warning,
-			summary: "issuing CAs of keepers end: " + joinFirst(issuers),
+			summary: "issuing CAs of keepers end: " + joinTruncated(issuers),
 			cause:   "only the root key can renew them",
 			hint:    "on each of them, run `other: secgossip pki renew --root-file FILE` with a backup that has the root, and restart the agent",
 		})
@@ -142,15 +142,15 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 	return all
 }
 
-func endsAt(end, now time.Time) string {
+func formatExpiry(end, now time.Time) string {
 	if end.Before(now) {
 		return "ended at " + minuteText(end)
 	}
 	return "ends at " + minuteText(end)
 }
 
-// joinFirst joins the first eight entries of a list and appends the number of omitted entries.
-func joinFirst(all []string) string {
+// joinTruncated joins the first eight entries of a list and appends the number of omitted entries.
+func joinTruncated(all []string) string {
 	const most = 8
 	if more := len(all) - most; more > 0 {
 		all = append(all[:most:most], fmt.Sprintf("and %d more", more))

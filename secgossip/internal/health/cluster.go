@@ -36,7 +36,7 @@ func (m *Monitor) hostProblems() (all []problem) {
 			cause:   "the clock is not synchronized",
 			hint:    "set the clock of that host: `timedatectl set-ntp true`",
 		})
-	case !view.IsSure():
+	case !view.HasMajority():
 		all = append(all, problem{
 			key: "clocks", replacedKey: "clock", kind: problems.Clock, isDerived: true, isLogged: m.hasLasted("clocks"),
 			summary: "clocks differ, and most of them do not agree with this agent's",
@@ -80,7 +80,7 @@ func (m *Monitor) hasLasted(key string) bool {
 // pki.Tolerance. These problems are only for the log, because each member shares the problem of its own clock. They
 // are not logged while the local clock is unconfirmed.
 func (m *Monitor) memberClockProblems() (all []problem) {
-	isSure := m.config.Clock.View().IsSure()
+	isSure := m.config.Clock.View().HasMajority()
 	for _, p := range m.config.Roster.ValidPeers() {
 		if ahead, isKnown := m.config.Clock.OffsetOf(p); isKnown && ahead.Abs() > pki.Tolerance {
 			key := "clock of " + string(p.Name)
@@ -105,7 +105,7 @@ func (m *Monitor) clusterProblems() (all []problem) {
 			hint:    "add members to retry-join in its config.yaml, and read its log",
 		})
 	}
-	all = append(all, m.missingKeeper()...)
+	all = append(all, m.missingKeeperProblems()...)
 	if age := m.config.Clock.Cluster().Sub(m.config.EpochCreated()); epoch > 0 && age > 2*m.config.RotateEvery {
 		all = append(all, problem{
 			key: "old epoch", kind: problems.Keys, isDerived: true,
@@ -122,15 +122,15 @@ func (m *Monitor) clusterProblems() (all []problem) {
 			hint:    "check these hosts; `secgossip evict NAME` revokes one. This agent's log shows the data that each has sent",
 		})
 	}
-	return append(all, m.unansweredMembers(epoch)...)
+	return append(all, m.memberProblems(epoch)...)
 }
 
 // settleTime is how long a member may be unreachable or lack the gossip key before that is a problem. It
 // counts from the startup of either node or from a key rotation. Members usually need one second.
 const settleTime = 10 * time.Second
 
-// missingKeeper returns a problem if no keeper can act and no keeper is restarting.
-func (m *Monitor) missingKeeper() []problem {
+// missingKeeperProblems returns a problem if no keeper can act and no keeper is restarting.
+func (m *Monitor) missingKeeperProblems() []problem {
 	if m.config.ActingKeeper() != "" || slices.ContainsFunc(m.config.Members.All(), isRestartingKeeper) {
 		return nil
 	}
@@ -164,9 +164,9 @@ func isSettling(member members.Member) bool {
 	return (member.Status.IsLive() || member.State == members.StateUnseen) && time.Since(member.Since) < settleTime
 }
 
-// unansweredMembers returns problems for members that have failed, are unreachable, are flapping or use
+// memberProblems returns problems for members that have failed, are unreachable, are flapping or use
 // another epoch.
-func (m *Monitor) unansweredMembers(epoch uint64) (all []problem) {
+func (m *Monitor) memberProblems(epoch uint64) (all []problem) {
 	var silent, behind, flapping []string
 	isNewEpoch := time.Since(m.config.EpochUsedSince()) < settleTime
 	for _, member := range m.config.Members.All() {

@@ -32,7 +32,9 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 		{name: "an old epoch", change: func(n *node, _ *Monitor) { n.epochCreatedAt = time.Now().Add(-2*time.Hour - time.Second) }, says: "epoch 1 should have been replaced"},
 		{name: "a wrong clock", change: func(n *node, _ *Monitor) { n.clocks = members.ClockView{Offset: time.Hour, Clocks: 3, Agree: 1} }, says: "1h0m0s ahead", shared: true},
 		{name: "clocks that differ", change: func(n *node, _ *Monitor) { n.clocks = members.ClockView{Clocks: 3, Agree: 1} }, says: "clocks differ"},
-		{name: "a full disk", change: func(_ *node, m *Monitor) { m.config.Files.WriteFailures.Note("journal", errors.New("no space")) }, says: "journal (no space)", shared: true},
+		{name: "a full disk", change: func(_ *node, m *Monitor) {
+			m.config.Files.WriteFailures.RecordResult("journal", errors.New("no space"))
+		}, says: "journal (no space)", shared: true},
 		{name: "quarantine", change: func(n *node, _ *Monitor) { n.quarantine = map[string]string{"d": "1m", "b": "2m"} }, says: "invalid data: b, d"},
 		{name: "a failed member", change: func(n *node, _ *Monitor) {
 			n.members = changed(func(b *members.Member) { b.Status, b.Path = members.StatusFailed, "" })
@@ -68,7 +70,7 @@ func TestInfoOmitsProblemsThatOldClientsDerive(t *testing.T) {
 		if all := m.List(); len(all) != 3 || all[2].Severity != problems.Advice {
 			t.Errorf("the list is %+v", all)
 		}
-		next, _ := m.Info()
+		next, _ := m.LegacyProblemInfo()
 		if len(next) != 1 || next["b: its disk is full"] != "on b: free space" {
 			t.Errorf("info has %q", next)
 		}

@@ -73,9 +73,9 @@ func (m *Monitor) spreadCopyEvidence(earlier, later *guard.Peer) {
 	}
 }
 
-// minReturns is a threshold for detecting a cloned node whose records are dated in the future. The records must
+// minRunSwitchbacks is a threshold for detecting a cloned node whose records are dated in the future. The records must
 // switch back to the previous run this many times. For other nodes, one switch back is enough.
-const minReturns = 3
+const minRunSwitchbacks = 3
 
 // noteRun records that a node's record has switched to another run. It reports whether this is new evidence
 // of a copy that was not being reported.
@@ -93,7 +93,7 @@ func (c *copyDetector) noteRun(before, now *guard.Peer, ahead bool) bool {
 	}
 	s.returns++
 	s.lastReturn = time.Now()
-	return (!ahead || s.returns >= minReturns) && s.noteEvidence(before, now)
+	return (!ahead || s.returns >= minRunSwitchbacks) && s.noteEvidence(before, now)
 }
 
 // noteCopy records that two runs of a node are active at once. It reports whether the copy is newly detected.

@@ -159,7 +159,7 @@ type problem struct {
 	key     string // stable identifier; the summary may change while the problem lasts
 	summary string
 	cause   string // likely cause
-	hint    string // next step for the operator, in the format of shell.ReadStep
+	hint    string // next step for the operator, in the format of shell.ParseLabeledHint
 	kind    problems.Kind
 
 	severity     problems.Severity // default: problems.Critical
@@ -186,10 +186,10 @@ func (m *Monitor) List() []problems.Problem {
 	return problems.Merge(string(m.config.Name), own, m.config.Exchange.RemoteProblems())
 }
 
-// Info returns the next step and the cause of each problem, keyed by its text, for clients that do not call
+// LegacyProblemInfo returns the next step and the cause of each problem, keyed by its text, for clients that do not call
 // List. It omits advice and derived problems, because early clients derive these problems themselves and warn
 // about every entry.
-func (m *Monitor) Info() (next, causes map[string]string) {
+func (m *Monitor) LegacyProblemInfo() (next, causes map[string]string) {
 	var all []problems.Problem
 	for _, p := range m.findProblems() {
 		if !p.isDerived {
@@ -206,7 +206,7 @@ func (m *Monitor) Info() (next, causes map[string]string) {
 }
 
 func (m *Monitor) describeProblem(p problem) problems.Problem {
-	next, commands := shell.ReadStep(p.hint)
+	next, commands := shell.ParseLabeledHint(p.hint)
 	return problems.Problem{
 		What: p.summary, Cause: p.cause, Next: next, Commands: commands, Severity: cmp.Or(p.severity, problems.Critical), Kind: cmp.Or(p.kind, problems.Other),
 		Since: m.problemTimes.sinceWhen(p.key), Unanswered: p.isUnanswered,
@@ -235,14 +235,14 @@ func (m *Monitor) findProblems() []problem {
 	var all []problem
 	out := m.ShutOut()
 	if out != nil {
-		all = append(all, problem{key: "shut out", summary: out.Error(), cause: out.causeText(), hint: out.Step(), replacedKey: ownExpires, kind: problems.Members})
+		all = append(all, problem{key: "shut out", summary: out.Error(), cause: out.causeText(), hint: out.Step(), replacedKey: ownExpiryProblemKey, kind: problems.Members})
 	}
 	all = append(all, problemsOfKind(problems.Security, m.copies.copyProblems(m.config.Roster))...)
 	all = append(all, m.impostorProblems()...)
 	all = append(all, problemsOfKind(problems.Certificates, m.expiringCertificates())...)
 	all = append(all, problemsOfKind(problems.Security, m.revokedIssuerProblems())...)
 	all = append(all, problemsOfKind(problems.Security, m.trustListProblems())...)
-	all = append(all, problemsOfKind(problems.Events, m.missedEvents())...)
+	all = append(all, problemsOfKind(problems.Events, m.missedEventProblems())...)
 	all = append(all, m.hostProblems()...)
 	all = append(all, m.clusterProblems()...)
 	// Skip the network checks if missing traffic has another cause. Members send nothing to a rejected node.
@@ -342,7 +342,7 @@ func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
 			if p.isDerived || cmp.Or(p.severity, problems.Critical) != problems.Critical {
 				level = slog.LevelWarn
 			}
-			next, _ := shell.ReadStep(p.hint)
+			next, _ := shell.ParseLabeledHint(p.hint)
 			logger.Log(context.Background(), level, p.summary, slog.String("next", next))
 		}
 	}

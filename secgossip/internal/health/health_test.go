@@ -148,7 +148,7 @@ func TestBanOlderThanTheIdentityCountsOnlyAfterARefusal(t *testing.T) {
 		n.revocations = []*epochs.VerifiedRevocation{{Revocation: wire.Revocation{
 			Verb: wire.VerbBan, Keeper: "k\x1b", IssuedAt: time.Now().Add(-time.Hour), IssuedBefore: time.Now().Add(24 * 365 * time.Hour), Reason: "stolen\x1b",
 		}}}
-		if err := m.findRevoked(false); err != nil {
+		if err := m.findOwnRevocationError(false); err != nil {
 			t.Errorf("before anybody refused it: %v", err)
 		}
 		n.acceptance.Refusals = 1
@@ -264,7 +264,7 @@ func TestFutureRecordsIndicateACopyOnlyIfRepeated(t *testing.T) {
 // The node requests three callbacks, and no stream arrives.
 func TestPortIsReportedClosedIfNoMemberCallsBack(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
-		for range 2 * minCalls {
+		for range 2 * minUnansweredCallbacks {
 			m.expectProblem(t, "until all were asked", "")
 			n.acceptance.LastDatagram = time.Now()
 			m.port.testPort(n.Peers(), n)
@@ -272,8 +272,8 @@ func TestPortIsReportedClosedIfNoMemberCallsBack(t *testing.T) {
 		}
 		time.Sleep(callTimeout)
 		m.expectProblem(t, "then", "no member can open a TCP connection")
-		if n.calls != minCalls {
-			t.Errorf("it asked %d times, want %d", n.calls, minCalls)
+		if n.calls != minUnansweredCallbacks {
+			t.Errorf("it asked %d times, want %d", n.calls, minUnansweredCallbacks)
 		}
 		n.endpoint = "192.168.7.2:7946"
 		for at, want := range map[string]string{"192.168.7.3:7946": "no member can open a TCP connection", "203.0.113.2:7946": ""} {

@@ -7,8 +7,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
 
-// missedEvents returns problems for the events that this host missed while it was down or partitioned.
-func (m *Monitor) missedEvents() (all []problem) {
+// missedEventProblems returns problems for the events that this host missed while it was down or partitioned.
+func (m *Monitor) missedEventProblems() (all []problem) {
 	var expired, lost []string
 	var expiredCount, lostCount uint64
 	for _, one := range m.config.MissedEvents() {
@@ -25,7 +25,7 @@ func (m *Monitor) missedEvents() (all []problem) {
 	if len(expired) > 0 {
 		all = append(all, problem{
 			key: "expired events", severity: problems.Warning, isShared: true,
-			summary: fmt.Sprintf("%s expired while this host was down or cut off: %s", missedEventsText(expiredCount), latestFirst(expired)),
+			summary: fmt.Sprintf("%s expired while this host was down or cut off: %s", missedEventsText(expiredCount), joinLatestFirst(expired)),
 			cause:   "an event expires after 5 minutes unless the client sets another lifetime",
 			hint:    "fire them again if they still matter. This warning ends then, or after 3 days. `event --ttl` gives hosts more time",
 		})
@@ -33,7 +33,7 @@ func (m *Monitor) missedEvents() (all []problem) {
 	if len(lost) > 0 {
 		all = append(all, problem{
 			key: "lost events", severity: problems.Warning, isShared: true,
-			summary: fmt.Sprintf("%s missing that no member has any more, accepted by other hosts: %s", missedEventsText(lostCount), latestFirst(lost)),
+			summary: fmt.Sprintf("%s missing that no member has any more, accepted by other hosts: %s", missedEventsText(lostCount), joinLatestFirst(lost)),
 			cause:   "this host was cut off for longer than members keep events, or the host that accepted them was lost",
 			hint:    "if this host should have run these events, fire them again. This warning ends after 3 days",
 		})
@@ -48,9 +48,9 @@ func missedEventsText(count uint64) string {
 	return fmt.Sprintf("%d events", count)
 }
 
-// latestFirst joins the last five entries of a list in reverse order and appends the number of omitted
+// joinLatestFirst joins the last five entries of a list in reverse order and appends the number of omitted
 // entries.
-func latestFirst(all []string) string {
+func joinLatestFirst(all []string) string {
 	const most = 5
 	var some []string
 	for i := len(all) - 1; i >= 0 && len(some) < most; i-- {

@@ -14,8 +14,8 @@ import (
 // An attacker with a keeper's issuing key can add a host through these members, even after the keeper's
 // eviction.
 
-// StillAccepted returns the revoked keepers whose issuing keys some members still accept, and these members.
-func (m *Monitor) StillAccepted() (keepers, by []string) {
+// FindAcceptedRevokedKeepers returns the revoked keepers whose issuing keys some members still accept, and these members.
+func (m *Monitor) FindAcceptedRevokedKeepers() (keepers, by []string) {
 	for _, one := range m.config.Trust.Authorities() {
 		name := string(one.Name)
 		if one.Class == "issuer" && !slices.Contains(keepers, name) && m.config.Trust.CheckRevoked(pki.KindNode, one.Name, nil, one.NotBefore) != nil {
@@ -25,14 +25,14 @@ func (m *Monitor) StillAccepted() (keepers, by []string) {
 	if len(keepers) == 0 {
 		return nil, nil
 	}
-	if by = m.olderThan(wire.IssuerRevocation); len(by) == 0 {
+	if by = m.membersWithoutFeature(wire.IssuerRevocation); len(by) == 0 {
 		return nil, nil
 	}
 	return keepers, by
 }
 
-// olderThan returns the names of the members that do not understand a feature.
-func (m *Monitor) olderThan(feature wire.Feature) (names []string) {
+// membersWithoutFeature returns the names of the members that do not understand a feature.
+func (m *Monitor) membersWithoutFeature(feature wire.Feature) (names []string) {
 	for _, member := range m.config.Members.All() {
 		p := m.config.Roster.Get(pki.Name(member.Name))
 		if p != nil && member.State != members.StateGone && member.Status != members.StatusEvicted && !p.Record.Version().HasFeature(feature) {
@@ -42,9 +42,9 @@ func (m *Monitor) olderThan(feature wire.Feature) (names []string) {
 	return names
 }
 
-// revokedIssuerProblems returns the result of StillAccepted as a problem.
+// revokedIssuerProblems returns the result of FindAcceptedRevokedKeepers as a problem.
 func (m *Monitor) revokedIssuerProblems() []problem {
-	keepers, by := m.StillAccepted()
+	keepers, by := m.FindAcceptedRevokedKeepers()
 	if len(by) == 0 {
 		return nil
 	}

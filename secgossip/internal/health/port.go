@@ -27,8 +27,8 @@ type portCheck struct {
 const (
 	// maxStreamSilence is the time without an incoming stream after which the node requests callbacks.
 	maxStreamSilence = 10 * time.Minute
-	// minCalls is the number of unanswered callback requests after which the port counts as closed.
-	minCalls = 3
+	// minUnansweredCallbacks is the number of unanswered callback requests after which the port counts as closed.
+	minUnansweredCallbacks = 3
 	// callTimeout is how long the node waits for a callback. The member's dial takes at most 5 s.
 	callTimeout = 10 * time.Second
 )
@@ -48,7 +48,7 @@ func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 	case p.peersSince.IsZero():
 	case stream.After(p.lastCall) && now.Sub(stream) < maxStreamSilence:
 		p.calls = 0
-	case now.Sub(p.peersSince) < checkInterval, p.calls >= minCalls && now.Sub(p.lastCall) < time.Minute:
+	case now.Sub(p.peersSince) < checkInterval, p.calls >= minUnansweredCallbacks && now.Sub(p.lastCall) < time.Minute:
 	default:
 		if transport.RequestCallback(peers[rand.IntN(len(peers))]) {
 			p.calls++
@@ -57,10 +57,10 @@ func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 	}
 }
 
-// isBehindRouter reports whether this host advertises a private address while some member has a public
+// isBehindNAT reports whether this host advertises a private address while some member has a public
 // address. Such a host is behind NAT, so it receives no streams, and receives packets only in reply to its
 // own packets.
-func (m *Monitor) isBehindRouter() bool {
+func (m *Monitor) isBehindNAT() bool {
 	return m.config.LocalNode.Endpoint().Addr().IsPrivate() && slices.ContainsFunc(m.config.Members.Peers(), func(p *guard.Peer) bool {
 		at := m.config.Transport.PeerStatus(p).Endpoint.Addr()
 		return at.IsGlobalUnicast() && !at.IsPrivate()
@@ -79,7 +79,7 @@ func (m *Monitor) networkProblems() []problem {
 	transport, at := m.config.Transport, m.config.LocalNode.Endpoint()
 	standing := transport.Acceptance()
 	open := fmt.Sprintf("open port %d, TCP and UDP, in the firewall of this host; behind port mapping, forward both and set the public address with --advertise", transport.Port())
-	if calls >= minCalls && time.Since(called) >= callTimeout && standing.LastStream.Before(called) && !m.isBehindRouter() {
+	if calls >= minUnansweredCallbacks && time.Since(called) >= callTimeout && standing.LastStream.Before(called) && !m.isBehindNAT() {
 		all = append(all, problem{key: "tcp", summary: fmt.Sprintf("no member can open a TCP connection to this host at %s", at), cause: "a firewall, or port mapping that does not lead here", hint: open, severity: problems.Warning, isShared: true})
 	}
 	// Only members with the same epoch can exchange packets with this node.
@@ -108,7 +108,7 @@ func (m *Monitor) networkProblems() []problem {
 			cause:   "a firewall drops UDP, or a link on the path drops packets of 1,244 bytes",
 			hint:    fmt.Sprintf("let UDP through the firewalls between this host and the others, from and to port %d", transport.Port()),
 		}
-		if own := m.config.Roster.Get(m.config.Name); own != nil && !shareFamily(own, m.config.Members.Peers()) {
+		if own := m.config.Roster.Get(m.config.Name); own != nil && !hasCommonAddressFamily(own, m.config.Members.Peers()) {
 			p.cause = "this host and the others have no address family in common, IPv4 or IPv6"
 			p.hint = fmt.Sprintf("make the hosts that have IPv4 and IPv6 listen on both: `bind: \"[::]:%d\"` in their settings", transport.Port())
 		}
@@ -117,8 +117,8 @@ func (m *Monitor) networkProblems() []problem {
 	return all
 }
 
-// shareFamily reports whether own has an address family, IPv4 or IPv6, in common with any of the other nodes.
-func shareFamily(own *guard.Peer, others []*guard.Peer) bool {
+// hasCommonAddressFamily reports whether own has an address family, IPv4 or IPv6, in common with any of the other nodes.
+func hasCommonAddressFamily(own *guard.Peer, others []*guard.Peer) bool {
 	families := make(map[bool]bool)
 	for _, at := range own.Record.Endpoints {
 		families[at.Addr().Is4()] = true

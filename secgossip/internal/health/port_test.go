@@ -26,7 +26,7 @@ func TestHostsWithoutACommonFamilyAreRecognised(t *testing.T) {
 		{at(four), []*guard.Peer{at(six), at(six, four)}, true},
 		{at(six, four), []*guard.Peer{at(four)}, true},
 	} {
-		if got := shareFamily(row.own, row.others); got != row.want {
+		if got := hasCommonAddressFamily(row.own, row.others); got != row.want {
 			t.Errorf("%v and %d others: got %t", row.own.Record.Endpoints, len(row.others), got)
 		}
 	}

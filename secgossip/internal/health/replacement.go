@@ -41,9 +41,9 @@ func (r *replacement) currentHolder(letIn time.Time) *guard.Peer {
 	return r.holder
 }
 
-// Load reads the replacement record that an earlier run has stored. It verifies the record again, because
+// LoadReplacement reads the replacement record that an earlier run has stored. It verifies the record again, because
 // this host may have the new identity by now, or the other certificate may have expired.
-func (m *Monitor) Load() error {
+func (m *Monitor) LoadReplacement() error {
 	return m.config.Files.Load(ReplacedFile, wire.MaxRecord, func(raw []byte) error {
 		_, _ = m.config.Roster.Admit(raw, m.config.Now()) // calls NoteReplacement if the record still applies
 		return nil

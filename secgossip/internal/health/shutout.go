@@ -28,11 +28,11 @@ func (s *ShutOut) Unwrap() error { return s.cause }
 
 // Hint returns the next step for the operator, as plain text.
 func (s *ShutOut) Hint() string {
-	text, _ := shell.ReadStep(s.hint)
+	text, _ := shell.ParseLabeledHint(s.hint)
 	return text
 }
 
-// Step is like Hint, but keeps the prefixes that mark on which host each command runs. See shell.ReadStep.
+// Step is like Hint, but keeps the prefixes that mark on which host each command runs. See shell.ParseLabeledHint.
 func (s *ShutOut) Step() string { return s.hint }
 
 // causeText returns the cause as text for the operator.
@@ -64,7 +64,7 @@ var (
 // the connections without a reason, the error reports only that.
 func (m *Monitor) ShutOut() *ShutOut {
 	standing := m.config.Transport.Acceptance()
-	if s := m.findRevoked(standing.IsDismissed || isRefusedByAll(standing)); s != nil {
+	if s := m.findOwnRevocationError(standing.IsDismissed || isRefusedByAll(standing)); s != nil {
 		return s
 	}
 	if s := UnlistedError(m.config.Trust, m.OwnCredential()); s != nil {
@@ -87,7 +87,7 @@ func (m *Monitor) ShutOut() *ShutOut {
 	return nil
 }
 
-func (m *Monitor) findRevoked(refused bool) *ShutOut {
+func (m *Monitor) findOwnRevocationError(refused bool) *ShutOut {
 	own := m.OwnCredential()
 	return RevocationError(m.config.Revocations.ListForNode(own.Name, own.SigningKey), own, refused)
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// repeatWithin is how long after a trust list a keeper reminds the operator of its invitations and evictions
+// trustListReminderPeriod is how long after a trust list a keeper reminds the operator of its invitations and evictions
 // that the list has cancelled.
-const repeatWithin = 7 * 24 * time.Hour
+const trustListReminderPeriod = 7 * 24 * time.Hour
 
 // UnlistedError returns an error if a trust list has invalidated the credential own, and nil otherwise.
 func UnlistedError(trust Trust, own *pki.Credential) *ShutOut {
@@ -36,7 +36,7 @@ func (m *Monitor) trustListProblems() (all []problem) {
 	if marked.IsZero() {
 		return nil
 	}
-	if older := strings.Join(m.olderThan(wire.TrustLists), ", "); older != "" {
+	if older := strings.Join(m.membersWithoutFeature(wire.TrustLists), ", "); older != "" {
 		all = append(all, problem{
 			key:     "trust lists",
 			summary: "too old for trust lists, and may still accept the attacker: " + older,
@@ -44,7 +44,7 @@ func (m *Monitor) trustListProblems() (all []problem) {
 			hint:    "upgrade secgossip on " + older,
 		})
 	}
-	if m.config.Now().Sub(marked) > repeatWithin || !m.OwnCredential().HasRole(pki.RoleKeeper) {
+	if m.config.Now().Sub(marked) > trustListReminderPeriod || !m.OwnCredential().HasRole(pki.RoleKeeper) {
 		return all
 	}
 	records := m.config.FirstSeen()

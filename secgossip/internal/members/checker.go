@@ -32,7 +32,7 @@ type Checker struct {
 func NewChecker(members *List, filter *guard.Filter, probeInterval time.Duration) *Checker {
 	return &Checker{
 		config: &members.config, members: members, filter: filter, probeInterval: probeInterval,
-		refutation: refutation{answerRate: slots.NewRateLimit[pki.Name](1, answerInterval)}, wake: make(chan struct{}, 1),
+		refutation: refutation{answerRate: slots.NewRateLimit[pki.Name](1, suspicionAnswerInterval)}, wake: make(chan struct{}, 1),
 	}
 }
 
@@ -44,8 +44,8 @@ func (c *Checker) TrackSentPacket(to *guard.Peer, packet []byte) (evidence [][]b
 		return nil, nil // send the packet anyway; the receiver checks it
 	}
 	evidence = c.filter.TrackMessages(to, messages, time.Now())
-	c.refutation.recordOwnState(c.config.Name, messages)
-	c.recordStates(messages, true)
+	c.refutation.storeOwnAliveMessage(c.config.Name, messages)
+	c.updateSuspicions(messages, true)
 	return evidence, c.filter.NewVouchRequests(to, messages, rand.Read)
 }
 
@@ -70,7 +70,7 @@ func (c *Checker) ReceiveGossip(from *guard.Peer, _ wire.PacketType, payload []b
 	}
 	if len(messages) > 0 && c.members.transport.Deliver(from, messages) {
 		c.answerSuspicions(from, messages)
-		c.recordStates(messages, false)
+		c.updateSuspicions(messages, false)
 	}
 	return nil
 }

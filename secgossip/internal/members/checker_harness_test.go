@@ -102,7 +102,7 @@ func (c *cluster) startNode(t *testing.T, name pki.Name, number byte) (record []
 	roster := guard.NewRoster(c.root.Trust(), nil)
 	list := New(Config{
 		Name: name, Roster: roster, LocalNode: n, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
-		Removals: gossip.New(gossip.Config{}).Queue(wire.PacketRemovals, gossip.NoFallback),
+		Removals: gossip.New(gossip.Config{}).AddQueue(wire.PacketRemovals, gossip.NoFallback),
 	})
 	list.Connect(n)
 	n.Checker = NewChecker(list, guard.NewFilter(guard.FilterConfig{

@@ -22,17 +22,17 @@ type refutation struct {
 }
 
 const (
-	// answerInterval is the minimum time between two answers to one member. Members repeat a suspicion once a
+	// suspicionAnswerInterval is the minimum time between two answers to one member. Members repeat a suspicion once a
 	// second.
-	answerInterval = time.Second / 2
+	suspicionAnswerInterval = time.Second / 2
 
 	// refuteTimeout is how long memberlist may take to send a refutation. It normally needs one gossip
 	// interval.
 	refuteTimeout = 3 * reminderInterval / 2
 )
 
-// recordOwnState stores the newest alive message about this node from the messages that memberlist sends.
-func (r *refutation) recordOwnState(self pki.Name, messages []guard.Message) {
+// storeOwnAliveMessage stores the newest alive message about this node from the messages that memberlist sends.
+func (r *refutation) storeOwnAliveMessage(self pki.Name, messages []guard.Message) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range messages {

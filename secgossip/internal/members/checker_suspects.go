@@ -45,17 +45,17 @@ const (
 	// again.
 	suspicionLifetime = time.Minute
 
-	// notifyCount is the number of members that immediately receive a new suspicion or refutation.
-	notifyCount = 3
+	// suspicionFanout is the number of members that immediately receive a new suspicion or refutation.
+	suspicionFanout = 3
 )
 
-// recordStates updates the suspicions from outgoing (own) and incoming messages, and spreads each change.
+// updateSuspicions updates the suspicions from outgoing (own) and incoming messages, and spreads each change.
 // Both directions are needed. memberlist may ignore an incoming message, and under load its queue may drop an
 // outgoing message.
-func (c *Checker) recordStates(messages []guard.Message, own bool) {
+func (c *Checker) updateSuspicions(messages []guard.Message, own bool) {
 	for _, m := range messages {
 		name, isLocal := pki.Name(m.Node), m.Sender == string(c.config.Name)
-		if name == c.config.Name || !c.suspects.recordState(name, m, isLocal) {
+		if name == c.config.Name || !c.suspects.updateSuspicion(name, m, isLocal) {
 			continue
 		}
 		// If a hundred agents share a busy host, false suspicions are frequent. Spreading them immediately
@@ -68,7 +68,7 @@ func (c *Checker) recordStates(messages []guard.Message, own bool) {
 			c.sendReminder(name)
 			pace.WakeLoop(c.wake)
 			m = m.Clone()
-			c.members.transport.RunInBackground(func(ctx context.Context) { c.checkCrashed(ctx, m) })
+			c.members.transport.RunInBackground(func(ctx context.Context) { c.declareDeadIfCrashed(ctx, m) })
 		}
 	}
 	if !own {
@@ -77,9 +77,9 @@ func (c *Checker) recordStates(messages []guard.Message, own bool) {
 	c.members.states.recordClaims(messages)
 }
 
-// recordState stores or removes a suspicion. It reports whether m is a new suspicion, or refutes a stored
+// updateSuspicion stores or removes a suspicion. It reports whether m is a new suspicion, or refutes a stored
 // suspicion. isLocal is true if the local memberlist is the accuser.
-func (s *suspects) recordState(name pki.Name, m guard.Message, isLocal bool) bool {
+func (s *suspects) updateSuspicion(name pki.Name, m guard.Message, isLocal bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.byName[name]
@@ -167,18 +167,18 @@ func (c *Checker) sendReminder(name pki.Name) {
 // askToRefute asks a member for a signed alive message, after another member has reported it alive without
 // proof.
 func (c *Checker) askToRefute(p *guard.Peer) {
-	if c.suspects.recordState(p.Name, guard.NewAliveRequest(p.Name, c.config.Name), false) {
+	if c.suspects.updateSuspicion(p.Name, guard.NewAliveRequest(p.Name, c.config.Name), false) {
 		c.sendReminder(p.Name)
 		pace.WakeLoop(c.wake)
 	}
 }
 
 // notifySomeMembers sends m to a few random members without waiting for memberlist's gossip. A suspicion and
-// its refutation must spread before other members run checkCrashed.
+// its refutation must spread before other members run declareDeadIfCrashed.
 func (c *Checker) notifySomeMembers(m guard.Message) {
 	all, count := c.config.Roster.ValidPeers(), 0
 	for _, i := range rand.Perm(len(all)) {
-		if p := all[i]; p.Name != c.config.Name && string(p.Name) != m.Node && count < notifyCount {
+		if p := all[i]; p.Name != c.config.Name && string(p.Name) != m.Node && count < suspicionFanout {
 			c.sendMessage(p, m)
 			count++
 		}
@@ -197,9 +197,9 @@ func (c *Checker) sendMessage(to *guard.Peer, m guard.Message) {
 // Threat C02: an attacker on the network path can forge a refusal. So a refusal counts only for a suspect
 // that has had time to refute the suspicion through any other member.
 
-// checkCrashed makes memberlist declare a suspect dead if its host refuses connections twice and the
+// declareDeadIfCrashed makes memberlist declare a suspect dead if its host refuses connections twice and the
 // suspicion is still open.
-func (c *Checker) checkCrashed(ctx context.Context, suspicion guard.Message) {
+func (c *Checker) declareDeadIfCrashed(ctx context.Context, suspicion guard.Message) {
 	self, suspect := c.config.Roster.Get(c.config.Name), c.config.Roster.Get(pki.Name(suspicion.Node))
 	if self == nil || suspect == nil {
 		return

@@ -76,7 +76,7 @@ func TestStarvedNodeSpreadsOnlyItsOwnSuspicions(t *testing.T) {
 			b := c.nodes["b"]
 			b.isStarved.Store(row.starved)
 			before := b.untrackedCount.Load()
-			b.recordStates(must(guard.CheckPacket(newSuspicion("d", row.from, 1), row.from))(t), row.from == "b")
+			b.updateSuspicions(must(guard.CheckPacket(newSuspicion("d", row.from, 1), row.from))(t), row.from == "b")
 			if passedOn := b.untrackedCount.Load() > before; passedOn != row.want {
 				t.Errorf("starved %t, a suspicion of %s: passed on %t, want %t", row.starved, row.from, passedOn, row.want)
 			}

@@ -27,8 +27,8 @@ func NewClock(members *List) *Clock { return &Clock{members} }
 // reject its statements as too new or too old.
 var ErrWrongClock = errors.New("the clock of this host is wrong")
 
-// maxReadingAge is how long a clock sample stays valid. A clock drifts by less than a second per hour.
-const maxReadingAge = time.Hour
+// maxClockSampleAge is how long a clock sample stays valid. A clock drifts by less than a second per hour.
+const maxClockSampleAge = time.Hour
 
 // ClockView is the result of comparing this host's clock with the members' clocks.
 type ClockView struct {
@@ -42,8 +42,8 @@ type ClockView struct {
 	Agree    int // number of clocks within pki.Tolerance of this host's, including its own
 }
 
-// viewOfClocks computes a ClockView from the offsets of the other members' clocks.
-func viewOfClocks(ahead []time.Duration) ClockView {
+// newClockView computes a ClockView from the offsets of the other members' clocks.
+func newClockView(ahead []time.Duration) ClockView {
 	all := append(slices.Clone(ahead), 0)
 	slices.Sort(all)
 	view := ClockView{Offset: all[len(all)/2], Clocks: len(all)}
@@ -64,25 +64,25 @@ func viewOfClocks(ahead []time.Duration) ClockView {
 // IsOff reports whether this host's clock is further than pki.Tolerance from the median.
 func (v ClockView) IsOff() bool { return v.Offset.Abs() > pki.Tolerance }
 
-// IsSure reports whether more than half of all clocks agree with this host's clock.
-func (v ClockView) IsSure() bool { return 2*v.Agree > v.Clocks }
+// HasMajority reports whether more than half of all clocks agree with this host's clock.
+func (v ClockView) HasMajority() bool { return 2*v.Agree > v.Clocks }
 
 // Verdict returns whether this host's clock is correct, as "yes", "no" or "unknown".
 func (v ClockView) Verdict() string {
 	switch {
 	case v.IsOff():
 		return "no"
-	case v.IsSure():
+	case v.HasMajority():
 		return "yes"
 	}
 	return "unknown"
 }
 
 // OffsetOf returns how far a member's clock is ahead of this host's, and whether the sample is younger than
-// maxReadingAge.
+// maxClockSampleAge.
 func (c *Clock) OffsetOf(p *guard.Peer) (ahead time.Duration, read bool) {
 	ahead, at := c.members.transport.ClockOffset(p)
-	return ahead, !at.IsZero() && time.Since(at) < maxReadingAge
+	return ahead, !at.IsZero() && time.Since(at) < maxClockSampleAge
 }
 
 // View compares the clocks now. It does not cache the result, because this host's clock can be set at any
@@ -94,7 +94,7 @@ func (c *Clock) View() ClockView {
 			ahead = append(ahead, d)
 		}
 	}
-	return viewOfClocks(ahead)
+	return newClockView(ahead)
 }
 
 // Cluster returns the cluster time. This is the time of this host's clock or, if that clock is wrong, the
@@ -123,9 +123,9 @@ func aheadOrBehind(offset time.Duration) string {
 	return "ahead of"
 }
 
-// IsRight reports whether a member's clock is close to the cluster time. It also returns true if either time is
+// IsPeerClockCorrect reports whether a member's clock is close to the cluster time. It also returns true if either time is
 // unknown. A keeper with a wrong clock starts no key rotation.
-func (c *Clock) IsRight(view ClockView, p *guard.Peer) bool {
+func (c *Clock) IsPeerClockCorrect(view ClockView, p *guard.Peer) bool {
 	ahead, read := c.OffsetOf(p)
-	return !read || !view.IsSure() && !view.IsOff() || (ahead-view.Offset).Abs() <= pki.Tolerance
+	return !read || !view.HasMajority() && !view.IsOff() || (ahead-view.Offset).Abs() <= pki.Tolerance
 }

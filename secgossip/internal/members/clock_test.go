@@ -27,9 +27,9 @@ func TestOnlyAMajorityMarksTheLocalClockWrong(t *testing.T) {
 		{[]time.Duration{1 << 62, -1 << 62, 0, 0}, 0, false, true},
 		{[]time.Duration{pki.Tolerance, pki.Tolerance}, pki.Tolerance, false, true},
 	} {
-		got := viewOfClocks(test.ahead)
-		if got.Offset != test.offset || got.IsOff() != test.off || got.IsSure() != test.sure {
-			t.Errorf("clocks %v ahead: offset %v, off %t, sure %t; want %v, %t, %t", test.ahead, got.Offset, got.IsOff(), got.IsSure(),
+		got := newClockView(test.ahead)
+		if got.Offset != test.offset || got.IsOff() != test.off || got.HasMajority() != test.sure {
+			t.Errorf("clocks %v ahead: offset %v, off %t, sure %t; want %v, %t, %t", test.ahead, got.Offset, got.IsOff(), got.HasMajority(),
 				test.offset, test.off, test.sure)
 		}
 	}

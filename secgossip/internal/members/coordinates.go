@@ -123,7 +123,7 @@ func planarDistance(a, b *Coordinate) float64 {
 	return math.Sqrt(sum)
 }
 
-func (c *coordinates) claimOf(name string) *Coordinate {
+func (c *coordinates) reportedCoordinate(name string) *Coordinate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.claims[name]
@@ -147,7 +147,7 @@ func (l *List) Coordinate(name string) (*Coordinate, error) {
 	if name == string(l.config.Name) {
 		return l.coordinates.ownCoordinate(), nil
 	}
-	if c := l.coordinates.claimOf(name); c != nil {
+	if c := l.coordinates.reportedCoordinate(name); c != nil {
 		return c, nil
 	}
 	if l.Status(pki.Name(name)) == "" {

@@ -170,8 +170,8 @@ func TestInvalidCoordinatesAreRejected(t *testing.T) {
 		}
 		c.learnCoordinate("x", text, time.Millisecond)
 	}
-	if got := c.invalidCount.Load(); got != uint64(len(bad)) || c.claimOf("x") != nil {
-		t.Errorf("%d of %d counted, claim %v", got, len(bad), c.claimOf("x"))
+	if got := c.invalidCount.Load(); got != uint64(len(bad)) || c.reportedCoordinate("x") != nil {
+		t.Errorf("%d of %d counted, claim %v", got, len(bad), c.reportedCoordinate("x"))
 	}
 }
 

@@ -31,7 +31,7 @@ func (l *List) NotifyLeave(m *memberlist.Node) {
 	switch p := l.config.Roster.Get(pki.Name(m.Name)); {
 	case p == nil: // forgotten to make room for a new node
 	case l.states.copyState(m.Name).isEvicted:
-		l.states.set(m.Name, StatusFailed) // ReportEvictions has notified the observer
+		l.states.storeStatus(m.Name, StatusFailed) // ReportEvictions has notified the observer
 	case p.Record.IsLeaving:
 		l.recordStatus("member-leave", StatusLeft, m)
 	default:
@@ -40,7 +40,7 @@ func (l *List) NotifyLeave(m *memberlist.Node) {
 }
 
 func (l *List) recordStatus(kind string, status Status, m *memberlist.Node) {
-	flapped, evicted := l.states.set(m.Name, status)
+	flapped, evicted := l.states.storeStatus(m.Name, status)
 	l.recordTags(m)
 	if flapped {
 		l.flaps.Add(1)
@@ -75,7 +75,7 @@ func (l *List) NotifyPingComplete(m *memberlist.Node, rtt time.Duration, payload
 // memberlist status back.
 func (l *List) UpdateRecord(now *guard.Peer) {
 	l.states.changes.Add(1)
-	if now.Name == l.config.Name || l.config.Roster.IsRevoked(now) || !l.states.restoreMember(string(now.Name)) {
+	if now.Name == l.config.Name || l.config.Roster.IsRevoked(now) || !l.states.clearEviction(string(now.Name)) {
 		return
 	}
 	l.quarantine.releaseMember(now.Name)

@@ -49,8 +49,8 @@ func (d *Detector) Start(ctx context.Context, members *List, isShutOut func() bo
 	return err
 }
 
-// Reach runs a memberlist push/pull with the node at address.
-func (d *Detector) Reach(address string) error {
+// PushPull runs a memberlist push/pull with the node at address.
+func (d *Detector) PushPull(address string) error {
 	_, err := d.list.Join([]string{address})
 	return err
 }
@@ -77,7 +77,7 @@ func (d *Detector) Leave() error {
 
 // Close stops memberlist. The context passed to Start must already be canceled.
 func (d *Detector) Close() error {
-	d.leaveGuard.barrier()
+	d.leaveGuard.waitUntilShutdownSafe()
 	if d.list == nil {
 		return nil
 	}

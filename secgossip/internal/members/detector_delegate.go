@@ -34,8 +34,8 @@ func (d *Detector) LocalState(bool) []byte { return nil }
 // MergeRemoteState implements memberlist.Delegate.
 func (d *Detector) MergeRemoteState([]byte, bool) {}
 
-// errMember is returned to memberlist for a rejected alive message.
-var errMember = errors.New("not acceptable")
+// errAliveRejected is returned to memberlist for a rejected alive message.
+var errAliveRejected = errors.New("not acceptable")
 
 // NotifyAlive implements memberlist.AliveDelegate. It is a second line of defense after package guard. It
 // accepts a node only if the node has a record, uses its own address, has matching protocol versions and has
@@ -46,13 +46,13 @@ func (d *Detector) NotifyAlive(m *memberlist.Node) error {
 	}
 	// memberlist must always accept the local node, even if it is revoked.
 	if p := d.config.Roster.Get(pki.Name(m.Name)); p != nil && p.Name != d.config.Name && d.config.Roster.IsRevoked(p) {
-		return fmt.Errorf("%w: %w", errMember, pki.ErrRevoked)
+		return fmt.Errorf("%w: %w", errAliveRejected, pki.ErrRevoked)
 	}
 	if !bytes.Equal([]byte{m.PMin, m.PMax, m.PCur, m.DMin, m.DMax, m.DCur}, d.settings.BuildVsnArray()) {
-		return fmt.Errorf("%w: versions", errMember)
+		return fmt.Errorf("%w: versions", errAliveRejected)
 	}
 	if _, _, err := decodeMetadata(m.Meta); err != nil {
-		return fmt.Errorf("%w: %w", errMember, err)
+		return fmt.Errorf("%w: %w", errAliveRejected, err)
 	}
 	return nil
 }

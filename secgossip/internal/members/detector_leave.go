@@ -38,8 +38,8 @@ func (f *leaveGuard) noteLeaveStarted() {
 	}
 }
 
-// barrier waits until memberlist may be shut down. The context of leaveMemberlist must already be canceled.
-func (f *leaveGuard) barrier() {
+// waitUntilShutdownSafe waits until memberlist may be shut down. The context of leaveMemberlist must already be canceled.
+func (f *leaveGuard) waitUntilShutdownSafe() {
 	f.leaveMu.Lock()
 	defer f.leaveMu.Unlock()
 }

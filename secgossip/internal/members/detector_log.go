@@ -38,14 +38,14 @@ func newLogWriter(d *Detector) *logWriter {
 // duplicateWarnings holds substrings of memberlist warnings that are logged at debug level only. Other
 // components log these conditions once and in more detail: blocked UDP, and nodes that are no longer members.
 var duplicateWarnings = []string{
-	"over TCP but UDP probes failed", transport.ErrNotMember.Error(), errMember.Error() + ": " + pki.ErrRevoked.Error(),
+	"over TCP but UDP probes failed", transport.ErrNotMember.Error(), errAliveRejected.Error() + ": " + pki.ErrRevoked.Error(),
 }
 
 // virtualAddress matches the virtual address of a member in memberlist's log lines.
 var virtualAddress = pattern.New(`\[?(fd[0-9a-f:]+?)\]?:7946`)
 
-// nameNodes replaces the virtual addresses of nodes with their names.
-func (d *Detector) nameNodes(text string) string {
+// replaceAddressesWithNames replaces the virtual addresses of nodes with their names.
+func (d *Detector) replaceAddressesWithNames(text string) string {
 	return virtualAddress().ReplaceAllStringFunc(text, func(found string) string {
 		at, err := netip.ParseAddr(virtualAddress().FindStringSubmatch(found)[1])
 		p := d.config.Roster.GetByAddr(at)
@@ -57,7 +57,7 @@ func (d *Detector) nameNodes(text string) string {
 }
 
 func (l *logWriter) Write(line []byte) (int, error) {
-	text := l.nameNodes(strings.TrimSpace(string(line)))
+	text := l.replaceAddressesWithNames(strings.TrimSpace(string(line)))
 	level := slog.LevelDebug
 	// Send errors are expected after the node has closed and while the cluster rejects it.
 	if l.ctx.Err() == nil && (strings.HasPrefix(text, "[WARN]") || strings.HasPrefix(text, "[ERR]")) &&

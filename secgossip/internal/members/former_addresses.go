@@ -17,12 +17,12 @@ import (
 // now.
 
 const (
-	// formerPause is the maximum pause between two attempts to find a member at former addresses.
-	formerPause = time.Minute
+	// maxFormerAddressPause is the maximum pause between two attempts to find a member at former addresses.
+	maxFormerAddressPause = time.Minute
 
-	// formerAtOnce is the maximum number of former addresses per attempt, because each address may take
+	// formerAddressesPerAttempt is the maximum number of former addresses per attempt, because each address may take
 	// seconds.
-	formerAtOnce = 4
+	formerAddressesPerAttempt = 4
 )
 
 // isUnverified reports whether a record was rejected only because of an unknown signer or the validity period
@@ -31,10 +31,10 @@ func isUnverified(err error) bool {
 	return errors.Is(err, pki.ErrUnknownSigner) || errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid)
 }
 
-// admitFormer accepts the record of a node whose certificate has expired while the node was away. The node can still
+// admitExpiredRecord accepts the record of a node whose certificate has expired while the node was away. The node can still
 // renew its certificate and return, so it counts as a member that is down. If the certificate expired at least
-// pki.ReturnTime ago, admitFormer returns the error expired.
-func (f *Finder) admitFormer(raw []byte, r wire.SignedRecord, expired error) error {
+// pki.ReturnTime ago, admitExpiredRecord returns the error expired.
+func (f *Finder) admitExpiredRecord(raw []byte, r wire.SignedRecord, expired error) error {
 	credential, err := pki.InspectCredential(r.Credential) // Admit verifies the credential
 	if err != nil || f.config.Now().Sub(credential.NotAfter) >= pki.ReturnTime {
 		return expired
@@ -43,9 +43,9 @@ func (f *Finder) admitFormer(raw []byte, r wire.SignedRecord, expired error) err
 	return err
 }
 
-// readmitLocked passes the unverified records to the roster again, which may accept them now, for example
+// retryUnverifiedRecordsLocked passes the unverified records to the roster again, which may accept them now, for example
 // after a clock correction. The accepted nodes become expected members.
-func (f *Finder) readmitLocked() {
+func (f *Finder) retryUnverifiedRecordsLocked() {
 	f.unverifiedRecords = slices.DeleteFunc(f.unverifiedRecords, func(raw []byte) bool {
 		p, err := f.config.Roster.Admit(raw, f.config.Now())
 		if err == nil {
@@ -55,10 +55,10 @@ func (f *Finder) readmitLocked() {
 	})
 }
 
-func (f *Finder) readmit() {
+func (f *Finder) retryUnverifiedRecords() {
 	f.saveMu.Lock()
 	defer f.saveMu.Unlock()
-	f.readmitLocked()
+	f.retryUnverifiedRecordsLocked()
 }
 
 func (f *Finder) hasUnverified() bool {
@@ -67,9 +67,9 @@ func (f *Finder) hasUnverified() bool {
 	return len(f.unverifiedRecords) > 0
 }
 
-// sampleFormerAddresses returns up to formerAtOnce random former addresses.
+// sampleFormerAddresses returns up to formerAddressesPerAttempt random former addresses.
 func (f *Finder) sampleFormerAddresses() []netip.AddrPort {
 	all := slices.Clone(f.formerAddresses)
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-	return all[:min(len(all), formerAtOnce)]
+	return all[:min(len(all), formerAddressesPerAttempt)]
 }

@@ -118,7 +118,7 @@ func (a *joinAttempt) joinEndpoint(ctx context.Context, at netip.AddrPort) error
 	defer close(own.doneCh)
 	a.dials <- struct{}{}
 	defer func() { <-a.dials }()
-	own.err = a.detector.joinBy(ctx, at)
+	own.err = a.detector.joinThroughEndpoint(ctx, at)
 	return own.err
 }
 
@@ -141,15 +141,15 @@ func (d *Detector) sortUnknownFirst(endpoints []netip.AddrPort) []netip.AddrPort
 	return endpoints
 }
 
-func (d *Detector) joinBy(ctx context.Context, at netip.AddrPort) error {
+func (d *Detector) joinThroughEndpoint(ctx context.Context, at netip.AddrPort) error {
 	end := d.members.transport.RegisterSeed(ctx, at)
-	err := d.Reach(withoutZone(at).String())
+	err := d.PushPull(withoutZone(at).String())
 	met := end()
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("%s: %w", at, ctx.Err()) // the dial reports every end of ctx as a cancellation
 	}
 	if err != nil {
-		return fmt.Errorf("%w%.0w", joinError(at, err), errors.Join(err, met))
+		return fmt.Errorf("%w%.0w", shortenJoinError(at, err), errors.Join(err, met))
 	}
 	return nil
 }
@@ -187,9 +187,9 @@ func withoutZone(at netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(at.Addr().WithZone(""), at.Port())
 }
 
-// joinError shortens memberlist's error for one join address. It unwraps the list of errors and removes
+// shortenJoinError shortens memberlist's error for one join address. It unwraps the list of errors and removes
 // repetitions of the address.
-func joinError(at netip.AddrPort, err error) error {
+func shortenJoinError(at netip.AddrPort, err error) error {
 	var many *multierror.Error
 	if errors.As(err, &many) && len(many.Errors) == 1 {
 		err = many.Errors[0]

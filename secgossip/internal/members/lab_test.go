@@ -57,7 +57,7 @@ func inLab(t *testing.T, story func(t *testing.T, l lab)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := &fakeNode{
-			gossip:  gossip.New(gossip.Config{}).Queue(wire.PacketRemovals, gossip.NoFallback),
+			gossip:  gossip.New(gossip.Config{}).AddQueue(wire.PacketRemovals, gossip.NoFallback),
 			records: make(map[pki.Name]*guard.Peer), revokedNames: make(map[pki.Name]bool), validRemovals: make(map[string]Removal),
 		}
 		l := lab{world: w, List: New(Config{

@@ -51,7 +51,7 @@ func TestLeaveMessagesOfOneMemberAreForwardedOnceAMinute(t *testing.T) {
 // Threat C10: one member cannot fill the queue of unverified removals.
 func TestRemovalsOfOneMemberLeaveRoomForOthers(t *testing.T) {
 	spreader := gossip.New(gossip.Config{}) // not running, so the queue fills
-	l := New(Config{Removals: spreader.Queue(wire.PacketRemovals, gossip.NoFallback)})
+	l := New(Config{Removals: spreader.AddQueue(wire.PacketRemovals, gossip.NoFallback)})
 	for range 100 {
 		spreader.Receive(&guard.Peer{Name: "b"}, wire.PacketRemovals, [][]byte{{1}})
 	}

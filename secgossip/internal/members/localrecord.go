@@ -40,7 +40,7 @@ type LocalRecord struct {
 	publishMu sync.Mutex // held while a record is signed and admitted
 
 	mu            sync.Mutex
-	boot          [wire.BootSize]byte // boot nonce for the next record; new in each run and after Resume
+	boot          [wire.BootSize]byte // boot nonce for the next record; new in each run and after RequestNewBootNonce
 	credential    []byte              // credential for the next record
 	endpoints     []netip.AddrPort    // endpoints for the next record
 	sequenceFloor uint64              // the next record must have a higher sequence
@@ -68,7 +68,7 @@ type LocalRecordConfig struct {
 	// Admit adds a record to the roster.
 	Admit func(record []byte, now time.Time) (*guard.Peer, error)
 
-	// BootChanged is called when a record with a new boot nonce has come into force. It may be nil if Resume
+	// BootChanged is called when a record with a new boot nonce has come into force. It may be nil if RequestNewBootNonce
 	// is never called.
 	BootChanged func(boot [wire.BootSize]byte)
 
@@ -115,7 +115,7 @@ func (r *LocalRecord) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-r.resumeSignal:
-			r.changeBoot()
+			r.redrawBootNonce()
 			r.logError(r.publishAndAnnounce()) // after a failure, the next tick tries again
 		case <-r.overtakeSignal:
 			r.logError(r.publishAbove(0)) // after a failure, the next tick tries again
@@ -176,12 +176,12 @@ func (r *LocalRecord) Overtake(above uint64) {
 	pace.WakeLoop(r.overtakeSignal)
 }
 
-// Resume requests a record with a new boot nonce, because this host may have resumed from a snapshot.
-func (r *LocalRecord) Resume() { pace.WakeLoop(r.resumeSignal) }
+// RequestNewBootNonce requests a record with a new boot nonce, because this host may have resumed from a snapshot.
+func (r *LocalRecord) RequestNewBootNonce() { pace.WakeLoop(r.resumeSignal) }
 
-// changeBoot draws bytes 4 to 7 of the boot nonce again. The first four bytes stay, because they identify this run in
+// redrawBootNonce draws bytes 4 to 7 of the boot nonce again. The first four bytes stay, because they identify this run in
 // events and claims. The time is mixed in, because a snapshot also restores the random generator of the kernel.
-func (r *LocalRecord) changeBoot() {
+func (r *LocalRecord) redrawBootNonce() {
 	var random [4]byte
 	rand.Read(random[:])
 	r.mu.Lock()

@@ -61,7 +61,7 @@ func (l *List) peer(name string) *guard.Peer {
 
 // LivePeer returns a member and its tags, or nil if the member is not alive.
 func (l *List) LivePeer(name pki.Name) (*guard.Peer, map[string]string) {
-	status, tags := l.states.get(string(name))
+	status, tags := l.states.statusAndTags(string(name))
 	if status != StatusAlive {
 		return nil, nil
 	}

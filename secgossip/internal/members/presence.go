@@ -115,9 +115,9 @@ func (l *List) signedAt(r wire.Record, started time.Time) time.Time {
 	return started
 }
 
-// reportOverdue reports member-failed once for a member that has been away or unseen for too long. memberlist
+// reportLongAbsence reports member-failed once for a member that has been away or unseen for too long. memberlist
 // does not report such members as failed.
-func (l *List) reportOverdue(p *guard.Peer) {
+func (l *List) reportLongAbsence(p *guard.Peer) {
 	status, state, _ := l.presence(p)
 	if status == StatusFailed && (state == StateAway || state == StateUnseen) && l.states.markFailureReported(string(p.Name)) {
 		l.queueMemberEvent("member-failed", StatusFailed, string(p.Name))

@@ -57,23 +57,23 @@ const (
 	// hold up the attempts on reachable nodes.
 	rejoinStagger = 250 * time.Millisecond
 
-	// FreshFor is how long after startup a node also syncs with random live members. Two nodes cannot
+	// StartupSyncPeriod is how long after startup a node also syncs with random live members. Two nodes cannot
 	// exchange packets until each has the other's new record. After a power cut, nodes that start at the same
 	// time may otherwise miss the gossip about each other.
-	FreshFor = 10 * time.Second
+	StartupSyncPeriod = 10 * time.Second
 
-	// starvedRounds is the number of intervals between two attempts if this node is short of CPU time.
+	// starvedRejoinIntervals is the number of intervals between two attempts if this node is short of CPU time.
 	// Otherwise the attempts of a hundred agents that start on one host would use all CPU time forever.
 	// Gossip delivers most updates anyway.
-	starvedRounds = 10
+	starvedRejoinIntervals = 10
 
-	// maxTries is the maximum number of concurrent join attempts.
-	maxTries = 8
+	// maxConcurrentRejoins is the maximum number of concurrent join attempts.
+	maxConcurrentRejoins = 8
 )
 
 // NewFinder returns a Finder without saved members. Call LoadIssuers and Load to restore them.
 func NewFinder(members *List, trust Trust, reach func(address string) error) *Finder {
-	return &Finder{config: &members.config, members: members, trust: trust, reach: reach, attemptSlots: make(chan struct{}, maxTries)}
+	return &Finder{config: &members.config, members: members, trust: trust, reach: reach, attemptSlots: make(chan struct{}, maxConcurrentRejoins)}
 }
 
 // Run rejoins the cluster of an earlier run and then periodically tries absent nodes, until ctx ends. It
@@ -82,7 +82,7 @@ func (f *Finder) Run(ctx context.Context) {
 	defer f.tasks.Wait()
 	begin := time.Now()
 	f.rejoinKnownNodes(ctx)
-	former := retry.NewTimer(RejoinInterval, formerPause)
+	former := retry.NewTimer(RejoinInterval, maxFormerAddressPause)
 	if f.hasUnverified() {
 		former.RecordFailure()
 	}
@@ -97,23 +97,23 @@ func (f *Finder) Run(ctx context.Context) {
 			former.RecordSuccess()
 			// After pki.ReturnTime, the other nodes can no longer renew their expired certificates, so stop trying.
 			if f.isAlone() && time.Since(begin) < pki.ReturnTime {
-				f.readmit()
-				f.tryIfFree(func() bool { return f.reachAny(f.sampleFormerAddresses()) })
+				f.retryUnverifiedRecords()
+				f.startAttemptIfFree(func() bool { return f.reachAny(f.sampleFormerAddresses()) })
 				former.RecordFailure()
 			}
 		case <-reconnect.C:
-			if omitted++; omitted < starvedRounds && !f.isAlone() && f.members.transport.IsStarved(time.Now()) {
+			if omitted++; omitted < starvedRejoinIntervals && !f.isAlone() && f.members.transport.IsStarved(time.Now()) {
 				continue
 			}
 			omitted = 0
 			to := f.nextAbsent()
-			if to == nil && time.Since(begin) < FreshFor {
+			if to == nil && time.Since(begin) < StartupSyncPeriod {
 				for _, p := range f.members.RandomPeers(1) {
 					to = p
 				}
 			}
 			if to != nil {
-				f.tryIfFree(func() bool { return f.tryToReach(to) })
+				f.startAttemptIfFree(func() bool { return f.tryToReach(to) })
 			}
 		}
 	}
@@ -130,7 +130,7 @@ func (f *Finder) rejoinKnownNodes(ctx context.Context) {
 		}
 		select {
 		case f.attemptSlots <- struct{}{}:
-			f.startTry(func() bool { return f.tryToReach(p) }, reached)
+			f.startJoinAttempt(func() bool { return f.tryToReach(p) }, reached)
 		case <-reached:
 			return
 		case <-ctx.Done():
@@ -146,18 +146,18 @@ func (f *Finder) rejoinKnownNodes(ctx context.Context) {
 	}
 }
 
-// tryIfFree calls reach in a goroutine, unless maxTries attempts are already running.
-func (f *Finder) tryIfFree(reach func() bool) {
+// startAttemptIfFree calls reach in a goroutine, unless maxConcurrentRejoins attempts are already running.
+func (f *Finder) startAttemptIfFree(reach func() bool) {
 	select {
 	case f.attemptSlots <- struct{}{}:
-		f.startTry(reach, nil)
+		f.startJoinAttempt(reach, nil)
 	default:
 	}
 }
 
-// startTry calls reach in a goroutine and signals a success on reached. The caller must have put a token into
+// startJoinAttempt calls reach in a goroutine and signals a success on reached. The caller must have put a token into
 // attemptSlots.
-func (f *Finder) startTry(reach func() bool, reached chan<- struct{}) {
+func (f *Finder) startJoinAttempt(reach func() bool, reached chan<- struct{}) {
 	f.tasks.Go(func() {
 		defer func() { <-f.attemptSlots }()
 		if !f.config.LocalNode.IsLeaving() && reach() && reached != nil {
@@ -242,7 +242,7 @@ func (f *Finder) tryToReach(p *guard.Peer) bool {
 // reachAny tries to join through each address, and reports whether it found a member that was absent.
 func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 	for _, endpoint := range addresses {
-		if f.isKnownAt(endpoint) {
+		if f.isLiveEndpoint(endpoint) {
 			continue
 		}
 		if before := f.members.Count(); f.reach(endpoint.String()) == nil && f.members.Count() > before {
@@ -253,8 +253,8 @@ func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 	return false
 }
 
-// isKnownAt reports whether endpoint belongs to this node or a live member.
-func (f *Finder) isKnownAt(endpoint netip.AddrPort) bool {
+// isLiveEndpoint reports whether endpoint belongs to this node or a live member.
+func (f *Finder) isLiveEndpoint(endpoint netip.AddrPort) bool {
 	return slices.Contains(f.config.LocalNode.Endpoints(), endpoint) || slices.ContainsFunc(f.members.Peers(), func(p *guard.Peer) bool {
 		return f.members.transport.PeerStatus(p).Endpoint == endpoint
 	})

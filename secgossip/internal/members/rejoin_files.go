@@ -66,7 +66,7 @@ func (f *Finder) Load() error {
 				f.formerAddresses = append(f.formerAddresses, r.Endpoints...)
 			}
 			if errors.Is(err, pki.ErrExpired) {
-				err = f.admitFormer(raw, r, err)
+				err = f.admitExpiredRecord(raw, r, err)
 			}
 			if isUnverified(err) {
 				f.unverifiedRecords = append(f.unverifiedRecords, raw)
@@ -103,7 +103,7 @@ func (f *Finder) Save() {
 		}
 	}
 	if !f.isAlone() {
-		f.readmitLocked()
+		f.retryUnverifiedRecordsLocked()
 		f.unverifiedRecords = nil // live members have sent the current records by now
 	}
 	for _, raw := range f.unverifiedRecords[:min(len(f.unverifiedRecords), wire.MaxRecords-len(records))] {
@@ -117,9 +117,9 @@ func (f *Finder) Save() {
 	_ = files.Save(RecordsFile, body, err)
 }
 
-// Forget removes the saved members, so that a node that has left does not rejoin automatically. The node must
+// RemoveSavedMembers removes the saved members, so that a node that has left does not rejoin automatically. The node must
 // already be leaving, so that no later Save writes the files again.
-func (f *Finder) Forget() error {
+func (f *Finder) RemoveSavedMembers() error {
 	f.saveMu.Lock()
 	defer f.saveMu.Unlock()
 	return errors.Join(f.config.Files.Remove(RecordsFile), f.config.Files.Remove(TagsFile))

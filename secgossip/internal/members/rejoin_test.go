@@ -54,7 +54,7 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *finderNode) {
 	files := persist.NewFiles(persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)})
 	c.list = New(Config{
 		Name: "a", Logger: files.Folder.Logger, Now: time.Now, Files: files, Roster: c, LocalNode: c,
-		Removals: gossip.New(gossip.Config{}).Queue(wire.PacketRemovals, gossip.NoFallback),
+		Removals: gossip.New(gossip.Config{}).AddQueue(wire.PacketRemovals, gossip.NoFallback),
 	})
 	c.list.Connect(c)
 	c.list.ExpectKnownNodes()
@@ -62,7 +62,9 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *finderNode) {
 	return NewFinder(c.list, c, c.reach), c
 }
 
-func (c *finderNode) setStatus(name pki.Name, status Status) { c.list.states.set(string(name), status) }
+func (c *finderNode) setStatus(name pki.Name, status Status) {
+	c.list.states.storeStatus(string(name), status)
+}
 
 // A node may miss the gossip that a member is back. If it receives packets from that member, it tries the
 // member at once.
@@ -165,7 +167,7 @@ func TestNodeCanBeJoinedWhileItTriesManyAbsentNodes(t *testing.T) {
 	for _, silence := range []time.Duration{0, 10 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			var others []pki.Name
-			for i := range 10 * maxTries {
+			for i := range 10 * maxConcurrentRejoins {
 				others = append(others, pki.Name(fmt.Sprintf("off-%d", i)))
 			}
 			f, c := newTestFinder(t.TempDir(), others...)
@@ -214,7 +216,7 @@ func TestNodeThatLeftKeepsNoRecords(t *testing.T) {
 	c.mu.Lock()
 	c.isLeaving = true
 	c.mu.Unlock()
-	if err := f.Forget(); err != nil {
+	if err := f.RemoveSavedMembers(); err != nil {
 		t.Error(err)
 	}
 	saving.Wait()

@@ -14,7 +14,7 @@ import (
 func TestNoSuspicionOutlastsItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newStates(func(int) time.Duration { return 24 * time.Second })
-		m.set("d", StatusAlive)
+		m.storeStatus("d", StatusAlive)
 		m.recordClaims([]guard.Message{{Kind: guard.Alive, Node: "d", Incarnation: 1}, {Kind: guard.Suspect, Node: "d", Incarnation: 1}})
 		time.Sleep(23 * time.Second)
 		m.recordClaims([]guard.Message{{Kind: guard.Suspect, Node: "d", Incarnation: 1}}) // repeated with every probe
@@ -36,7 +36,7 @@ func TestListingASuspectTakesTheSameTimeInALargeCluster(t *testing.T) {
 		names, claims := make([]string, members), make([]guard.Message, members)
 		for i := range names {
 			names[i] = fmt.Sprintf("node-%d", i)
-			s.set(names[i], StatusAlive)
+			s.storeStatus(names[i], StatusAlive)
 			claims[i] = guard.Message{Kind: guard.Suspect, Node: names[i], Incarnation: 1}
 		}
 		s.recordClaims(claims)

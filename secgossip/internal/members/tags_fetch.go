@@ -61,7 +61,7 @@ func (s *states) setTags(name string, theirs map[string]string, whole tagsRefere
 
 // lastTags returns the last known tags of a member, or nil. The caller must not modify them.
 func (l *List) lastTags(name pki.Name) map[string]string {
-	_, last := l.states.get(string(name))
+	_, last := l.states.statusAndTags(string(name))
 	return last
 }
 
@@ -113,7 +113,7 @@ func (l *List) FetchTags(ctx context.Context) {
 			again.RecordSuccess()
 		case <-again.C:
 		}
-		if l.fetchAll(ctx) {
+		if l.fetchIncompleteTags(ctx) {
 			again.RecordSuccess()
 		} else {
 			again.RecordFailure()
@@ -121,8 +121,8 @@ func (l *List) FetchTags(ctx context.Context) {
 	}
 }
 
-// fetchAll tries to download all incomplete tags, and reports whether all downloads succeeded.
-func (l *List) fetchAll(ctx context.Context) bool {
+// fetchIncompleteTags tries to download all incomplete tags, and reports whether all downloads succeeded.
+func (l *List) fetchIncompleteTags(ctx context.Context) bool {
 	var fetching sync.WaitGroup
 	var missed atomic.Bool
 	slots := make(chan struct{}, maxTagFetches)
@@ -147,7 +147,7 @@ func (l *List) fetchTags(ctx context.Context, name string, whole tagsReference) 
 		sources = append([]*guard.Peer{p}, sources...)
 	}
 	for _, from := range sources[:min(2, len(sources))] {
-		all, err := l.fetchFrom(ctx, from, whole)
+		all, err := l.pullTagsFrom(ctx, from, whole)
 		if err != nil {
 			continue // the source is busy or does not have these tags
 		}
@@ -159,7 +159,7 @@ func (l *List) fetchTags(ctx context.Context, name string, whole tagsReference) 
 	return false
 }
 
-func (l *List) fetchFrom(ctx context.Context, from *guard.Peer, whole tagsReference) (map[string]string, error) {
+func (l *List) pullTagsFrom(ctx context.Context, from *guard.Peer, whole tagsReference) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	raw, err := l.transport.Pull(ctx, from, whole.Digest, whole.Size)
@@ -172,7 +172,7 @@ func (l *List) fetchFrom(ctx context.Context, from *guard.Peer, whole tagsRefere
 // Tags returns the encoded tags with this digest, for a member that downloads them. It returns nil if no
 // known member has these tags.
 func (l *List) Tags(digest [sha256.Size]byte) []byte {
-	if own := EncodeTags(l.config.Tags()); referenceTo(own).Digest == digest {
+	if own := EncodeTags(l.config.Tags()); newTagsReference(own).Digest == digest {
 		return own
 	}
 	l.states.mu.Lock()

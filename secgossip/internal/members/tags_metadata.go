@@ -20,8 +20,8 @@ const (
 	overflowTag = "..."
 
 	// Limits of version 1.0 on the number of tags and the length of a value in metadata.
-	metadataTags  = 32
-	metadataValue = 255
+	maxMetadataTags        = 32
+	maxMetadataValueLength = 255
 )
 
 // tagsReference identifies the full set of a node's tags when its metadata holds only a part. The zero value
@@ -31,8 +31,8 @@ type tagsReference struct {
 	Digest [sha256.Size]byte
 }
 
-// referenceTo returns the tagsReference for encoded tags.
-func referenceTo(raw []byte) tagsReference { return tagsReference{len(raw), sha256.Sum256(raw)} }
+// newTagsReference returns the tagsReference for encoded tags.
+func newTagsReference(raw []byte) tagsReference { return tagsReference{len(raw), sha256.Sum256(raw)} }
 
 // String returns the value of overflowTag: the size and the digest in hex.
 func (w tagsReference) String() string { return fmt.Sprintf("%d %x", w.Size, w.Digest) }
@@ -57,7 +57,7 @@ func encodeMetadata(tags map[string]string) []byte {
 	if fitsMetadata(tags) {
 		return all
 	}
-	some := map[string]string{overflowTag: referenceTo(all).String()}
+	some := map[string]string{overflowTag: newTagsReference(all).String()}
 	names := slices.SortedFunc(maps.Keys(tags), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(a)+len(tags[a]), len(b)+len(tags[b])), cmp.Compare(a, b))
 	})
@@ -76,11 +76,11 @@ func encodeMetadata(tags map[string]string) []byte {
 
 func fitsMetadata(tags map[string]string) bool {
 	for _, value := range tags {
-		if len(value) > metadataValue {
+		if len(value) > maxMetadataValueLength {
 			return false
 		}
 	}
-	return len(tags) <= metadataTags && len(EncodeTags(tags)) <= memberlist.MetaMaxSize
+	return len(tags) <= maxMetadataTags && len(EncodeTags(tags)) <= memberlist.MetaMaxSize
 }
 
 // decodeMetadata decodes and validates memberlist metadata. If the metadata is incomplete, it also returns the

@@ -25,7 +25,7 @@ func TestMetadataHasWhatFits(t *testing.T) {
 		"few":           {map[string]string{"role": "web", overflowTag: "x"}, 0},
 		"one long":      {map[string]string{"role": "web", "zone": "a", "notes": long}, 2},
 		"a long alone":  {map[string]string{"notes": long}, 0},
-		"many":          {many, metadataTags - 1},
+		"many":          {many, maxMetadataTags - 1},
 		"much in all":   {map[string]string{"a": long[:200], "b": long[:201], "c": long[:202]}, 2},
 		"one like ours": {map[string]string{overflowTag: "x", "role": "web", "notes": long}, 1},
 	} {
@@ -43,11 +43,11 @@ func TestMetadataHasWhatFits(t *testing.T) {
 			}
 			continue
 		}
-		if whole != referenceTo(EncodeTags(test.tags)) || len(told) != test.some {
+		if whole != newTagsReference(EncodeTags(test.tags)) || len(told) != test.some {
 			t.Errorf("%s: %d are told, want %d, and %v", name, len(told), test.some, whole)
 		}
 		for name, value := range told {
-			if test.tags[name] != value || len(value) > metadataValue {
+			if test.tags[name] != value || len(value) > maxMetadataValueLength {
 				t.Errorf("told %s=%q", name, value)
 			}
 		}

@@ -16,7 +16,7 @@ func TestFeatureForAllWaitsForTheLastMember(t *testing.T) {
 	if least.Protocol() != "1.0" || least.HasFeature(second) || !slices.Equal(who, []string{"b", "e"}) {
 		t.Errorf("the least version is %s, of %q; want 1.0, of b and e", least.Protocol(), who)
 	}
-	if got := all.HeldBack([]wire.Feature{second}); got["not available because of b, d, e (older version): x"] != "upgrade secgossip on b, d, e" {
+	if got := all.DescribeUnavailableFeatures([]wire.Feature{second}); got["not available because of b, d, e (older version): x"] != "upgrade secgossip on b, d, e" {
 		t.Errorf("got %q", got)
 	}
 }

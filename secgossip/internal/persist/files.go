@@ -53,7 +53,7 @@ func (f *Files) Save(name string, content []byte, err error) error {
 	if err != nil {
 		f.digests.Store(name, nil)
 	}
-	f.WriteFailures.Note(name, err)
+	f.WriteFailures.RecordResult(name, err)
 	return err
 }
 
@@ -63,7 +63,7 @@ func (f *Files) Remove(name string) error {
 	if err == nil {
 		f.digests.Delete(name)
 	}
-	f.WriteFailures.Note(name, err)
+	f.WriteFailures.RecordResult(name, err)
 	return err
 }
 

@@ -39,7 +39,7 @@ type Journal struct {
 	mu              sync.Mutex
 	acceptedEvents  map[Key]int64 // expiry of each accepted event, in Unix milliseconds
 	expiredEvents   map[Key]int64 // events that seemed expired at startup; kept for an hour in case the clock was ahead
-	unindexedEvents []storedEntry // further expired events, which expiredLocked moves to expiredEvents
+	unindexedEvents []storedEntry // further expired events, which indexExpiredLocked moves to expiredEvents
 	clock           steadyClock   // decides when events expire, despite jumps of the host's clock
 	lastScan        time.Time     // when expired events were last dropped from acceptedEvents
 	file            *os.File      // nil if the journal is in memory only
@@ -72,9 +72,9 @@ var sinceKey Key
 // the journal do not matter.
 const maxEventLife = time.Hour + pki.Tolerance
 
-// maxAhead is how far the host's clock may be ahead at startup without allowing a replay after the clock is
+// maxStartupClockLead is how far the host's clock may be ahead at startup without allowing a replay after the clock is
 // corrected. It covers a clock that was set to another time zone.
-const maxAhead = 24 * time.Hour
+const maxStartupClockLead = 24 * time.Hour
 
 // JournalFile is the name of the journal of events in the state folder.
 const JournalFile = "events.journal"
@@ -82,14 +82,14 @@ const JournalFile = "events.journal"
 // neverExpires is the expiry of the owner entry. No event has this expiry.
 var neverExpires = time.UnixMilli(math.MaxInt64)
 
-// maxJournal is the maximum number of events in the journal. It allows 1,700 events per second with a
+// maxJournalEvents is the maximum number of events in the journal. It allows 1,700 events per second with a
 // lifetime of 5 minutes, or 145 with the maximum of an hour. Events that share a signature count once. A full
 // journal needs 26 MiB of memory and 14 MiB on disk.
-const maxJournal = 524_288
+const maxJournalEvents = 524_288
 
-// minCompact is the smallest file size that triggers a rewrite, in bytes. Above it, the file may grow to
+// minCompactSize is the smallest file size that triggers a rewrite, in bytes. Above it, the file may grow to
 // twice its size after the last rewrite, which is at most 28 MiB.
-const minCompact = 1 << 20
+const minCompactSize = 1 << 20
 
 // scanInterval is the minimum time between two scans of a full journal for expired events, because a scan
 // visits all entries.
@@ -102,9 +102,9 @@ var errJournalFull = fmt.Errorf("%w: event journal is full", ErrBusy)
 // empty, the journal is in memory only. If the file belongs to another cluster, OpenJournal returns
 // pki.ErrForeign and leaves the file unchanged.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
-	j := &Journal{path: path, cluster: cluster, acceptedEvents: make(map[Key]int64), clock: newSteady(now), onWrite: func(error) {}}
+	j := &Journal{path: path, cluster: cluster, acceptedEvents: make(map[Key]int64), clock: newSteadyClock(now), onWrite: func(error) {}}
 	if path == "" {
-		j.beginLocked(now)
+		j.markIncompleteLocked(now)
 		return j, nil
 	}
 	damaged, isReusable, err := j.loadEntries(now)
@@ -133,8 +133,8 @@ func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, e
 	return j, nil
 }
 
-// beginLocked records that the events accepted before this run are unknown.
-func (j *Journal) beginLocked(now time.Time) { j.completeSince, j.isNew = now, true }
+// markIncompleteLocked records that the events accepted before this run are unknown.
+func (j *Journal) markIncompleteLocked(now time.Time) { j.completeSince, j.isNew = now, true }
 
 // DamageError returns the damage that OpenJournal found in the file, or nil. Damage does not allow replays,
 // because StartTime then returns the startup time.
@@ -153,13 +153,13 @@ func (j *Journal) OnWrite(noted func(error)) {
 func (j *Journal) StartTime(now time.Time) time.Time {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.followClockLocked(now)
+	j.updateCompleteSinceLocked(now)
 	return j.completeSince
 }
 
-// followClockLocked recomputes completeSince after a change of the host's clock. That time is never later than the
+// updateCompleteSinceLocked recomputes completeSince after a change of the host's clock. That time is never later than the
 // startup time, because the journal has all events of this run.
-func (j *Journal) followClockLocked(now time.Time) {
+func (j *Journal) updateCompleteSinceLocked(now time.Time) {
 	j.completeSince = j.loadedSince
 	if start := now.Add(-j.clock.elapsedTime()); j.isNew || j.loadedSince.After(start) {
 		j.completeSince = start
@@ -184,11 +184,11 @@ type Entry struct {
 func (j *Journal) CheckFresh(entries []Entry, now time.Time) ([]bool, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	fresh, _, err := j.freshLocked(entries, now)
+	fresh, _, err := j.findNewEntriesLocked(entries, now)
 	return fresh, err
 }
 
-func (j *Journal) freshLocked(entries []Entry, now time.Time) (fresh []bool, batch map[Key]int64, err error) {
+func (j *Journal) findNewEntriesLocked(entries []Entry, now time.Time) (fresh []bool, batch map[Key]int64, err error) {
 	fresh, batch = make([]bool, len(entries)), make(map[Key]int64, len(entries))
 	for i, e := range entries {
 		_, twice := batch[e.Key]
@@ -196,18 +196,18 @@ func (j *Journal) freshLocked(entries []Entry, now time.Time) (fresh []bool, bat
 			fresh[i], batch[e.Key] = true, e.ExpiresAt.UnixMilli()
 		}
 	}
-	if len(batch) > 0 && len(j.acceptedEvents)+len(batch) > maxJournal {
-		j.forgetLocked(now)
-		if len(j.acceptedEvents)+len(batch) > maxJournal {
+	if len(batch) > 0 && len(j.acceptedEvents)+len(batch) > maxJournalEvents {
+		j.dropExpiredLocked(now)
+		if len(j.acceptedEvents)+len(batch) > maxJournalEvents {
 			return nil, nil, errJournalFull
 		}
 	}
 	return fresh, batch, nil
 }
 
-// AcceptLogged is like Accept for a batch, but does not sync the file. The events must be on disk in another
+// AcceptWithoutSync is like Accept for a batch, but does not sync the file. The events must be on disk in another
 // file, from which the caller restores them at startup. It records all new events or none.
-func (j *Journal) AcceptLogged(entries []Entry, now time.Time) ([]bool, error) {
+func (j *Journal) AcceptWithoutSync(entries []Entry, now time.Time) ([]bool, error) {
 	return j.acceptEntries(entries, now, func(*os.File) error { return nil })
 }
 
@@ -224,7 +224,7 @@ func (j *Journal) Remember(entries []Entry) {
 func (j *Journal) acceptEntries(entries []Entry, now time.Time, sync func(*os.File) error) ([]bool, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	fresh, batch, err := j.freshLocked(entries, now)
+	fresh, batch, err := j.findNewEntriesLocked(entries, now)
 	if err != nil || len(batch) == 0 {
 		return fresh, err
 	}
@@ -236,7 +236,7 @@ func (j *Journal) acceptEntries(entries []Entry, now time.Time, sync func(*os.Fi
 	}
 	if j.file != nil {
 		if j.size >= j.compactAt {
-			j.forgetLocked(now)
+			j.dropExpiredLocked(now)
 		}
 		err := j.compactLocked()
 		if err == nil {
@@ -260,13 +260,13 @@ func (j *Journal) Has(key Key) bool {
 
 func (j *Journal) hasLocked(key Key) bool {
 	_, known := j.acceptedEvents[key]
-	_, expired := j.expiredLocked()[key]
+	_, expired := j.indexExpiredLocked()[key]
 	return known || expired
 }
 
-// expiredLocked returns the events that seemed expired at startup. It fills the map at the first use, because that
+// indexExpiredLocked returns the events that seemed expired at startup. It fills the map at the first use, because that
 // takes longer than reading the file.
-func (j *Journal) expiredLocked() map[Key]int64 {
+func (j *Journal) indexExpiredLocked() map[Key]int64 {
 	if len(j.unindexedEvents) > 0 && j.expiredEvents == nil {
 		j.expiredEvents = make(map[Key]int64, len(j.unindexedEvents))
 	}
@@ -274,7 +274,7 @@ func (j *Journal) expiredLocked() map[Key]int64 {
 		j.expiredEvents[e.key] = e.expiresAt
 	}
 	j.unindexedEvents = nil
-	trim(j.expiredEvents, maxJournal)
+	dropEarliestExpiring(j.expiredEvents, maxJournalEvents)
 	return j.expiredEvents
 }
 
@@ -285,14 +285,14 @@ func (j *Journal) Len() int {
 	return len(j.acceptedEvents)
 }
 
-// forgetLocked drops expired events from memory, at most once per scanInterval. The file shrinks at its next
+// dropExpiredLocked drops expired events from memory, at most once per scanInterval. The file shrinks at its next
 // rewrite.
-func (j *Journal) forgetLocked(now time.Time) {
+func (j *Journal) dropExpiredLocked(now time.Time) {
 	if since := now.Sub(j.lastScan); since >= 0 && since < scanInterval {
 		return
 	}
 	j.lastScan = now
-	over := j.clock.time(now).UnixMilli()
+	over := j.clock.removeForwardJumps(now).UnixMilli()
 	maps.DeleteFunc(j.acceptedEvents, func(_ Key, expires int64) bool { return over > expires })
 }
 
@@ -301,7 +301,7 @@ func (j *Journal) forgetLocked(now time.Time) {
 func (j *Journal) SteadyTime(now time.Time) time.Time {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.clock.time(now)
+	return j.clock.removeForwardJumps(now)
 }
 
 // expireEvery is the minimum time between two scans by Expire.
@@ -312,14 +312,14 @@ const expireEvery = time.Minute
 func (j *Journal) Expire(now time.Time) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.followClockLocked(now)
+	j.updateCompleteSinceLocked(now)
 	if j.clock.elapsedTime() >= maxEventLife {
 		j.expiredEvents, j.unindexedEvents = nil, nil
 	}
 	if since := now.Sub(j.lastScan); len(j.acceptedEvents) == 0 || since >= 0 && since < expireEvery {
 		return
 	}
-	j.forgetLocked(now)
+	j.dropExpiredLocked(now)
 	j.acceptedEvents = maps.Collect(maps.All(j.acceptedEvents))
 }
 

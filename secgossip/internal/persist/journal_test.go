@@ -54,7 +54,7 @@ func TestEventIsAcceptedOnceAcrossRestarts(t *testing.T) {
 func TestJournalForgetsExpiredEvents(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.journal")
 	accept(t, openTestJournal(t, path, journalNow), 1, true)
-	later := openTestJournal(t, path, journalNow.Add(maxAhead+2*time.Hour))
+	later := openTestJournal(t, path, journalNow.Add(maxStartupClockLead+2*time.Hour))
 	if later.Has(Key{1}) {
 		t.Error("an event is remembered a day after it expired")
 	}
@@ -326,7 +326,7 @@ func TestEventIsRefusedWhenTheJournalCannotBeWritten(t *testing.T) {
 func TestJournalIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := openTestJournal(t, "", journalNow)
-		for i := range maxJournal {
+		for i := range maxJournalEvents {
 			j.acceptedEvents[Key{byte(i), byte(i >> 8), byte(i >> 16), 1}] = journalNow.Add(time.Hour).UnixMilli()
 		}
 		if ok, err := j.Accept(Key{2}, journalNow.Add(time.Hour), journalNow); ok || !errors.Is(err, errJournalFull) {
@@ -362,7 +362,7 @@ func FuzzJournalEntry(f *testing.F) {
 func TestLiveEntryAfterManyExpiredEntriesIsLoaded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.journal")
 	var content []byte
-	for i := range maxJournal + 10 {
+	for i := range maxJournalEvents + 10 {
 		content = appendEntry(content, Key{byte(i), byte(i >> 8), byte(i >> 16), 1}, journalNow.Add(-time.Second))
 	}
 	content = appendEntry(content, Key{7}, journalNow.Add(time.Hour))
@@ -379,14 +379,14 @@ func TestLiveEntryAfterManyExpiredEntriesIsLoaded(t *testing.T) {
 func TestOversizedJournalIsLoadedUpToTheLimit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), JournalFile)
 	content := appendEntry(nil, Key(journalCluster[:16]), neverExpires)
-	for i := range maxJournal + 10 {
+	for i := range maxJournalEvents + 10 {
 		content = appendEntry(content, Key{byte(i), byte(i >> 8), byte(i >> 16), 1}, journalNow.Add(time.Hour))
 	}
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got := openTestJournal(t, path, journalNow).Len(); got != maxJournal {
-		t.Errorf("%d events are remembered, want %d", got, maxJournal)
+	if got := openTestJournal(t, path, journalNow).Len(); got != maxJournalEvents {
+		t.Errorf("%d events are remembered, want %d", got, maxJournalEvents)
 	}
 }
 
@@ -395,7 +395,7 @@ func TestTooLargeAJournalKeepsWhatExpiresLast(t *testing.T) {
 	for i := range byte(5) {
 		j.acceptedEvents[Key{i}] = journalNow.Add(time.Duration(i*3%5) * time.Minute).UnixMilli()
 	}
-	trim(j.acceptedEvents, 2)
+	dropEarliestExpiring(j.acceptedEvents, 2)
 	for i := range byte(5) {
 		if _, kept := j.acceptedEvents[Key{i}]; kept != (i*3%5 >= 3) {
 			t.Errorf("event that expires in %d minutes: kept %t", i*3%5, kept)
@@ -406,7 +406,7 @@ func TestTooLargeAJournalKeepsWhatExpiresLast(t *testing.T) {
 func TestJournalFileShrinksWhileRunning(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.journal")
 	content := appendEntry(nil, Key(journalCluster[:16]), neverExpires)
-	for i := range minCompact/EntrySize + 1 {
+	for i := range minCompactSize/EntrySize + 1 {
 		content = appendEntry(content, Key{byte(i), byte(i >> 8), byte(i >> 16), 1}, journalNow.Add(time.Minute))
 	}
 	if err := os.WriteFile(path, content, 0o600); err != nil {
@@ -454,7 +454,7 @@ func TestFullJournalIsSearchedOnceASecond(t *testing.T) {
 	now := journalNow
 	search := func() bool {
 		j.acceptedEvents[Key{1}] = now.Add(-time.Hour).UnixMilli()
-		j.forgetLocked(now)
+		j.dropExpiredLocked(now)
 		return len(j.acceptedEvents) == 0
 	}
 	for _, step := range []struct {
@@ -503,7 +503,7 @@ func TestEventsInABatchAreAcceptedOnceEach(t *testing.T) {
 	j := openTestJournal(t, path, journalNow)
 	accept(t, j, 1, true)
 	end := journalNow.Add(time.Hour)
-	fresh, err := j.AcceptLogged([]Entry{{Key{1}, end}, {Key{2}, end}, {Key{2}, end}, {Key{3}, end}}, journalNow)
+	fresh, err := j.AcceptWithoutSync([]Entry{{Key{1}, end}, {Key{2}, end}, {Key{2}, end}, {Key{3}, end}}, journalNow)
 	if want := []bool{false, true, false, true}; err != nil || !slices.Equal(fresh, want) {
 		t.Errorf("got %v, %v, want %v", fresh, err, want)
 	}
@@ -536,7 +536,7 @@ func TestZerosOfAPowerCutAreNoDamage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), JournalFile)
 	j := openTestJournal(t, path, journalNow)
 	accept(t, j, 1, true)
-	if _, err := j.AcceptLogged([]Entry{{Key{2}, journalNow.Add(time.Hour)}, {Key{3}, journalNow.Add(time.Hour)}}, journalNow); err != nil {
+	if _, err := j.AcceptWithoutSync([]Entry{{Key{2}, journalNow.Add(time.Hour)}, {Key{3}, journalNow.Add(time.Hour)}}, journalNow); err != nil {
 		t.Fatal(err)
 	}
 	size := j.size
@@ -595,7 +595,7 @@ func TestEventIsNotAcceptedAgainAfterTheClockWasAhead(t *testing.T) {
 				time.Sleep(time.Minute)
 				ahead := time.Now().Add(24 * time.Hour)
 				if full {
-					j.forgetLocked(ahead)
+					j.dropExpiredLocked(ahead)
 				} else {
 					j.Expire(ahead)
 				}
@@ -646,7 +646,7 @@ func TestStartRewritesOnlyAJournalThatIsMostlyObsolete(t *testing.T) {
 		for i := range byte(10 + obsolete) {
 			expires := journalNow.Add(time.Minute)
 			if i >= 10 {
-				expires = journalNow.Add(-2 * maxAhead)
+				expires = journalNow.Add(-2 * maxStartupClockLead)
 			}
 			content = appendEntry(content, Key{1, i}, expires)
 		}

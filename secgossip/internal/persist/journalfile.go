@@ -25,7 +25,7 @@ import (
 func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err error) {
 	file, err := os.Open(j.path)
 	if errors.Is(err, os.ErrNotExist) {
-		j.beginLocked(now)
+		j.markIncompleteLocked(now)
 		return 0, false, nil
 	}
 	if err != nil {
@@ -35,16 +35,16 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 	in := bufio.NewReaderSize(io.NewSectionReader(file, 0, math.MaxInt64), 64<<10)
 	j.reserveMemory(in, now)
 	in.Reset(file)
-	owned, isSinceCurrent, oldest := false, true, now.Add(-maxAhead)
+	owned, isSinceCurrent, oldest := false, true, now.Add(-maxStartupClockLead)
 	for total := 0; ; total++ {
 		entry, err := readEntry(in)
 		if err == io.EOF {
 			if !owned {
-				j.beginLocked(now)
+				j.markIncompleteLocked(now)
 				damaged++
 			}
-			trim(j.acceptedEvents, maxJournal)
-			isMostlyLive := total-2 <= 2*(len(j.acceptedEvents)+len(j.unindexedEvents)) && total <= maxJournal // two entries are no events
+			dropEarliestExpiring(j.acceptedEvents, maxJournalEvents)
+			isMostlyLive := total-2 <= 2*(len(j.acceptedEvents)+len(j.unindexedEvents)) && total <= maxJournalEvents // two entries are no events
 			return damaged, damaged == 0 && len(entry) == 0 && isSinceCurrent && isMostlyLive, nil
 		}
 		if err != nil {
@@ -54,11 +54,11 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 		switch {
 		case !ok && [EntrySize]byte(entry) == [EntrySize]byte{}:
 			// After a power cut, some file systems leave zeros in place of the unsynced entries of
-			// AcceptLogged.
+			// AcceptWithoutSync.
 		case !ok:
 			// The event of a damaged entry is unknown, so all events from before this run must be rejected.
 			// See StartTime.
-			j.beginLocked(now)
+			j.markIncompleteLocked(now)
 			damaged++
 		case expires.Equal(neverExpires):
 			if key != j.ownerKey() {
@@ -79,9 +79,9 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 		case expires.After(oldest):
 			j.unindexedEvents = append(j.unindexedEvents, storedEntry{key, expires.UnixMilli()})
 		}
-		if total > 0 && total%maxJournal == 0 { // limits memory
-			trim(j.acceptedEvents, maxJournal)
-			j.expiredLocked()
+		if total > 0 && total%maxJournalEvents == 0 { // limits memory
+			dropEarliestExpiring(j.acceptedEvents, maxJournalEvents)
+			j.indexExpiredLocked()
 		}
 	}
 }
@@ -89,8 +89,8 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 // reserveMemory makes room for the entries of a file. Growing the map would take longer than reading the file twice.
 func (j *Journal) reserveMemory(in *bufio.Reader, now time.Time) {
 	var valid, expired int
-	nowMilli, oldest := now.UnixMilli(), now.Add(-maxAhead).UnixMilli()
-	for range maxJournal {
+	nowMilli, oldest := now.UnixMilli(), now.Add(-maxStartupClockLead).UnixMilli()
+	for range maxJournalEvents {
 		entry, err := readEntry(in)
 		if err != nil {
 			break // loadEntries reports errors
@@ -112,9 +112,9 @@ func readEntry(in *bufio.Reader) ([]byte, error) {
 	return entry, err
 }
 
-// trim removes the entries that expire first, until the map is within the given limit. These entries can be replayed
+// dropEarliestExpiring removes the entries that expire first, until the map is within the given limit. These entries can be replayed
 // for the shortest time.
-func trim(all map[Key]int64, most int) {
+func dropEarliestExpiring(all map[Key]int64, most int) {
 	if len(all) <= most {
 		return
 	}
@@ -130,12 +130,12 @@ func trim(all map[Key]int64, most int) {
 // It returns an error if the rename might be lost in a power cut, because appended entries would be lost with
 // it. The journal then accepts no event until a rewrite succeeds.
 func (j *Journal) rewriteLocked() error {
-	content := make([]byte, 0, (len(j.acceptedEvents)+len(j.expiredLocked())+3)*EntrySize)
+	content := make([]byte, 0, (len(j.acceptedEvents)+len(j.indexExpiredLocked())+3)*EntrySize)
 	content = appendEntry(content, j.ownerKey(), neverExpires)
 	if !j.completeSince.IsZero() {
 		content = appendEntry(content, sinceKey, j.completeSince)
 	}
-	for _, all := range []map[Key]int64{j.expiredLocked(), j.acceptedEvents} {
+	for _, all := range []map[Key]int64{j.indexExpiredLocked(), j.acceptedEvents} {
 		for key, expires := range all {
 			content = appendEntry(content, key, time.UnixMilli(expires))
 		}
@@ -145,7 +145,7 @@ func (j *Journal) rewriteLocked() error {
 		if j.compactAt == 0 {
 			return err
 		}
-		j.compactAt = j.size + minCompact
+		j.compactAt = j.size + minCompactSize
 		return nil
 	}
 	if j.file != nil {
@@ -156,7 +156,7 @@ func (j *Journal) rewriteLocked() error {
 		j.compactAt = 0
 		return err
 	}
-	j.compactAt = max(minCompact, 2*j.size)
+	j.compactAt = max(minCompactSize, 2*j.size)
 	return nil
 }
 
@@ -183,7 +183,7 @@ func (j *Journal) reopenJournal() bool {
 		return false
 	}
 	j.file, j.size = file, info.Size()/EntrySize*EntrySize
-	j.compactAt = j.size + minCompact
+	j.compactAt = j.size + minCompactSize
 	return true
 }
 

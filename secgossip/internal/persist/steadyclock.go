@@ -21,7 +21,7 @@ type steadyClock struct {
 	periodStart      time.Time
 }
 
-func newSteady(now time.Time) steadyClock {
+func newSteadyClock(now time.Time) steadyClock {
 	return steadyClock{openedAt: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now.Round(0), periodStart: time.Now()} // Round(0) strips the monotonic reading
 }
 
@@ -30,8 +30,8 @@ func (s *steadyClock) elapsedTime() time.Duration {
 	return time.Since(s.openedAt) + suspend.Total() - s.suspendedAtOpen
 }
 
-// time returns now, the time of the host's clock, minus its recent forward jumps.
-func (s *steadyClock) time(now time.Time) time.Time {
+// removeForwardJumps returns now, the time of the host's clock, minus its recent forward jumps.
+func (s *steadyClock) removeForwardJumps(now time.Time) time.Time {
 	ahead := now.Round(0).Sub(s.wallAtOpen) - s.elapsedTime()
 	if time.Since(s.periodStart) >= maxEventLife {
 		s.previousMinAhead, s.minAhead, s.periodStart = s.minAhead, ahead, time.Now()

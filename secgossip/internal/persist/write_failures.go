@@ -37,9 +37,9 @@ func NewWriteFailures(logger *slog.Logger) *WriteFailures {
 // KeyringFile is the name under which write errors of the keyring are recorded.
 const KeyringFile = "keyring"
 
-// Note records the result of writing a file. A nil error clears an earlier failure. Note logs a failure at most
+// RecordResult records the result of writing a file. A nil error clears an earlier failure. RecordResult logs a failure at most
 // once an hour, and logs when the file can be written again.
-func (u *WriteFailures) Note(file string, err error) {
+func (u *WriteFailures) RecordResult(file string, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	failure, recovery := "state file cannot be written: its old version stays, and the agent retries", "state file can be written again"
@@ -91,7 +91,7 @@ func (u *WriteFailures) Remedy() string {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, file := range slices.Sorted(maps.Keys(u.files)) {
-		return disk.Remedy(u.files[file].err)
+		return disk.SuggestWriteFix(u.files[file].err)
 	}
 	return ""
 }

@@ -102,7 +102,7 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	e.localReport.keys, e.localReport.reportedAt = names, now
 	e.localReport.number++
 	r := wire.HealthReport{Name: string(e.config.Name), Boot: e.config.Boot(), Number: e.localReport.number}
-	for _, p := range byUrgency(own) { // the last problems may not fit the packet
+	for _, p := range sortByUrgency(own) { // the last problems may not fit the packet
 		r.Problems = append(r.Problems, wire.HealthProblem{
 			Description: strings.ToValidUTF8(p.What, "?"), NextStep: strings.ToValidUTF8(p.Next, "?"),
 			Severity: p.Severity.number(), Kind: p.Kind.number(), Seconds: uint32(now.Sub(p.Since) / time.Second),
@@ -150,16 +150,16 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 	if r.Number <= before.number || r.Verify(p.Credential.SigningKey, e.config.Cluster) != nil {
 		return false
 	}
-	if len(r.Problems) > 0 && len(before.list) == 0 && e.countLocked() >= maxHosts {
+	if len(r.Problems) > 0 && len(before.list) == 0 && e.pruneAndCountLocked() >= maxHosts {
 		return false
 	}
 	now := time.Now()
-	e.remoteReports[name] = &report{boot: r.Boot, number: r.Number, receivedAt: now, list: listOf(r.HealthReport, now)}
+	e.remoteReports[name] = &report{boot: r.Boot, number: r.Number, receivedAt: now, list: problemsOfReport(r.HealthReport, now)}
 	return e.forwardRate.Allow(name, now)
 }
 
-// listOf returns the problems in a report of another host.
-func listOf(r wire.HealthReport, now time.Time) (list []Problem) {
+// problemsOfReport returns the problems in a report of another host.
+func problemsOfReport(r wire.HealthReport, now time.Time) (list []Problem) {
 	nodes := []string{r.Name}
 	for _, p := range r.Problems {
 		list = append(list, Problem{
@@ -173,9 +173,9 @@ func listOf(r wire.HealthReport, now time.Time) (list []Problem) {
 	return list
 }
 
-// countLocked returns the number of other hosts that have problems. It clears outdated reports, but keeps
+// pruneAndCountLocked returns the number of other hosts that have problems. It clears outdated reports, but keeps
 // their numbers to detect replays. It also drops the hosts that are no longer in the roster.
-func (e *Exchange) countLocked() (count int) {
+func (e *Exchange) pruneAndCountLocked() (count int) {
 	now := time.Now()
 	maps.DeleteFunc(e.remoteReports, func(name pki.Name, r *report) bool {
 		p := e.config.Roster.Get(name)
@@ -197,7 +197,7 @@ func (e *Exchange) countLocked() (count int) {
 func (e *Exchange) RemoteProblems() (all []Problem) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.countLocked()
+	e.pruneAndCountLocked()
 	for _, name := range slices.Sorted(maps.Keys(e.remoteReports)) {
 		all = append(all, e.remoteReports[name].list...)
 	}

@@ -21,7 +21,7 @@ type Problem struct {
 	What     string
 	Cause    string            // likely cause; empty if unknown on this host
 	Next     string            // next step for the operator
-	Commands map[string]string // host for each secgossip subcommand in Next; see shell.ReadStep
+	Commands map[string]string // host for each secgossip subcommand in Next; see shell.ParseLabeledHint
 	Severity Severity
 	Kind     Kind
 	Since    time.Time
@@ -119,19 +119,19 @@ func Merge(self string, own, others []Problem) []Problem {
 			all[i].Commands = remoteCommands(all[i].Next)
 		}
 	}
-	return byUrgency(all)
+	return sortByUrgency(all)
 }
 
 // remoteCommands returns the secgossip subcommands in a hint for the operator, each marked to run on another host.
 func remoteCommands(next string) map[string]string {
-	_, commands := shell.ReadStep(next)
+	_, commands := shell.ParseLabeledHint(next)
 	for command := range commands {
-		commands[command] = shell.Other
+		commands[command] = shell.HostLabelOther
 	}
 	return commands
 }
 
-// byUrgency returns a sorted copy of all, with the most urgent problems first.
-func byUrgency(all []Problem) []Problem {
+// sortByUrgency returns a sorted copy of all, with the most urgent problems first.
+func sortByUrgency(all []Problem) []Problem {
 	return slices.SortedStableFunc(slices.Values(all), func(a, b Problem) int { return cmp.Compare(a.Severity.number(), b.Severity.number()) })
 }

@@ -126,7 +126,7 @@ func New(ctx context.Context, running *sync.WaitGroup, config Config) *Exchange 
 	return &Exchange{
 		config:          config,
 		logger:          config.Logger,
-		inbox:           slots.NewQueue[pki.Name, packet](incomingQueueSize),
+		inbox:           slots.NewFairQueue[pki.Name, packet](incomingQueueSize),
 		wake:            make(chan struct{}, 1),
 		acceptedQueries: make(map[ID]*acceptedQuery),
 		clients:         slots.NewQuota[[32]byte](maxAccepted, maxAcceptedPerClient),

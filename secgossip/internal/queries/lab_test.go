@@ -86,7 +86,7 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 	n.Exchange = New(ctx, &l.goroutines, Config{
 		Name: name, SigningKey: key, Logger: slog.New(slog.DiscardHandler), Now: time.Now, Verify: l.verify,
 		Observe: func(q Query) { l.goroutines.Go(func() { n.observe(q) }) },
-		Clocks:  persist.NewClocks(persist.Folder{}, time.Now), Gossip: spreader.Queue(wire.PacketQueries, gossip.NoFallback),
+		Clocks:  persist.NewClocks(persist.Folder{}, time.Now), Gossip: spreader.AddQueue(wire.PacketQueries, gossip.NoFallback),
 		Roster: l, Members: n,
 	})
 	l.mu.Lock()

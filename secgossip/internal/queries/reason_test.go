@@ -13,7 +13,7 @@ func TestNodesThatDoNotAnswerAreNamedWithTheReason(t *testing.T) {
 	delay := func(n *node, busy bool, answer string) func(Query) {
 		return func(q Query) {
 			time.Sleep(q.Timeout / 2)
-			if err := n.Delay(q.ID, busy); err != nil {
+			if err := n.SendDelayReply(q.ID, busy); err != nil {
 				t.Errorf("%s: %v", n.peer.Name, err)
 			}
 			if answer != "" {
@@ -39,7 +39,7 @@ func TestNodesThatDoNotAnswerAreNamedWithTheReason(t *testing.T) {
 			want: []string{"b answers yes", "d answers yes"},
 		},
 		"failed, and nothing to say": {
-			b:    func(b, _ *node) func(Query) { return func(q Query) { _ = b.Fail(q.ID, "exit code 3") } },
+			b:    func(b, _ *node) func(Query) { return func(q Query) { _ = b.SendFailureReply(q.ID, "exit code 3") } },
 			d:    func(_, d *node) func(Query) { return func(q Query) { _ = d.NoAnswer(q.ID) } },
 			want: []string{"b did not answer: failed exit code 3", "d has no answer"},
 		},
@@ -50,7 +50,7 @@ func TestNodesThatDoNotAnswerAreNamedWithTheReason(t *testing.T) {
 		},
 		"to an origin of before": {
 			old:  true,
-			b:    func(b, _ *node) func(Query) { return func(q Query) { _ = b.Fail(q.ID, "exit code 3") } },
+			b:    func(b, _ *node) func(Query) { return func(q Query) { _ = b.SendFailureReply(q.ID, "exit code 3") } },
 			d:    func(_, d *node) func(Query) { return delay(d, true, "") },
 			want: []string{"b has no answer", "d did not answer: ack"}, deadline: true,
 		},

@@ -162,7 +162,7 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 		return &refusal{"query is older than the journal of this node, so it may be a replay; ask again", persist.ErrStale}
 	}
 	h := &acceptedQuery{query: query, isForThisNode: query.For(string(x.config.Name), x.config.Members.OwnTags())}
-	if (h.isForThisNode || query.Relay > 0) && !x.remember(h) {
+	if (h.isForThisNode || query.Relay > 0) && !x.trackQuery(h) {
 		return &refusal{"too many queries at once; try again", persist.ErrBusy}
 	}
 	fresh, err := x.journal.Accept(query.ID, query.Expires, x.config.Now())
@@ -178,14 +178,14 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	x.verifiedDigests.Add(raw) // gossip will send it back to this node
 	x.config.Gossip.SpreadUntil(query.Deadline, raw)
 	if h.isForThisNode {
-		x.respond(h)
+		x.acknowledgeAndDeliver(h)
 	}
 	return nil
 }
 
-// remember tracks a query until its deadline. It returns false if the total limit or the client's share is
+// trackQuery tracks a query until its deadline. It returns false if the total limit or the client's share is
 // reached.
-func (x *Exchange) remember(h *acceptedQuery) bool {
+func (x *Exchange) trackQuery(h *acceptedQuery) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.acceptedQueries[h.query.ID] != nil {

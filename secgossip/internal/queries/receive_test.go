@@ -42,7 +42,7 @@ func TestQueriesCountWhenTheClockIsSetBack(t *testing.T) {
 func TestQueriesOfOneClientLeaveRoomForOthers(t *testing.T) {
 	x := New(t.Context(), new(sync.WaitGroup), Config{})
 	remember := func(client byte, number int) bool {
-		return x.remember(&acceptedQuery{query: Query{ID: ID{client, byte(number), byte(number >> 8)}, ClientKey: [32]byte{client}}})
+		return x.trackQuery(&acceptedQuery{query: Query{ID: ID{client, byte(number), byte(number >> 8)}, ClientKey: [32]byte{client}}})
 	}
 	for i := range maxAccepted {
 		if got, want := remember(1, i), i < maxAcceptedPerClient; got != want {

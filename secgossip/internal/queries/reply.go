@@ -23,9 +23,9 @@ const (
 	resendAfter    = 500 * time.Millisecond
 	resendAfterMax = 4 * time.Second
 
-	// maxRelayed is the number of sends of a reply that also use relays. The limit matters because a client
+	// maxRelayedSends is the number of sends of a reply that also use relays. The limit matters because a client
 	// can request 255 relays, and a dead origin never confirms.
-	maxRelayed = 2
+	maxRelayedSends = 2
 
 	// maxStreams is the maximum number of long replies that are sent at the same time.
 	maxStreams = 4
@@ -43,8 +43,8 @@ type outgoingReply struct {
 	offeredDigest [sha256.Size]byte // digest of raw if the origin was asked to fetch the reply; otherwise zero
 }
 
-// respond acknowledges a query if requested, and passes it to the observer unless it is a ping.
-func (x *Exchange) respond(h *acceptedQuery) {
+// acknowledgeAndDeliver acknowledges a query if requested, and passes it to the observer unless it is a ping.
+func (x *Exchange) acknowledgeAndDeliver(h *acceptedQuery) {
 	if h.query.Ack {
 		x.sendOwnReply(h, reply.Ack, nil)
 	}
@@ -59,22 +59,22 @@ func (x *Exchange) Answer(id ID, payload []byte) error {
 	if len(payload) > reply.MaxPayload {
 		return &refusal{fmt.Sprintf("answer is too large: %d bytes, at most %d", len(payload), reply.MaxPayload), persist.ErrTooLarge}
 	}
-	return x.concludeQuery(id, reply.Answer, payload)
+	return x.sendFinalReply(id, reply.Answer, payload)
 }
 
 // NoAnswer replies that this node has no answer to a query, so that the origin stops waiting. The error is
 // ErrNoQuery.
-func (x *Exchange) NoAnswer(id ID) error { return x.concludeQuery(id, reply.Nothing, nil) }
+func (x *Exchange) NoAnswer(id ID) error { return x.sendFinalReply(id, reply.Nothing, nil) }
 
-// Fail replies that this node has no answer to a query because a handler failed. how describes the failure.
+// SendFailureReply replies that this node has no answer to a query because a handler failed. how describes the failure.
 // The error is ErrNoQuery.
-func (x *Exchange) Fail(id ID, how string) error {
-	return x.concludeQuery(id, reply.Failed, []byte(strings.ToValidUTF8(how[:min(len(how), reply.MaxReason)], "")))
+func (x *Exchange) SendFailureReply(id ID, how string) error {
+	return x.sendFinalReply(id, reply.Failed, []byte(strings.ToValidUTF8(how[:min(len(how), reply.MaxReason)], "")))
 }
 
-// Delay replies that the handler of a query is still running or, if busy is true, is busy with earlier
+// SendDelayReply replies that the handler of a query is still running or, if busy is true, is busy with earlier
 // events. The node may still answer later. The error is ErrNoQuery.
-func (x *Exchange) Delay(id ID, busy bool) error {
+func (x *Exchange) SendDelayReply(id ID, busy bool) error {
 	x.mu.Lock()
 	h := x.acceptedQueries[id]
 	open := h.isOpenLocked(time.Now())
@@ -97,8 +97,8 @@ func understandsReasons(p *guard.Peer) bool {
 	return p != nil && p.Record.Version().HasFeature(wire.ReplyReasons)
 }
 
-// Open returns a query that this node may still answer. The error is ErrNoQuery.
-func (x *Exchange) Open(id ID) (Query, error) {
+// FindOpenQuery returns a query that this node may still answer. The error is ErrNoQuery.
+func (x *Exchange) FindOpenQuery(id ID) (Query, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	h := x.acceptedQueries[id]
@@ -113,7 +113,7 @@ func (h *acceptedQuery) isOpenLocked(now time.Time) bool {
 	return h != nil && h.isForThisNode && !h.isAnswered && !h.query.Ping && !now.After(h.query.Deadline)
 }
 
-func (x *Exchange) concludeQuery(id ID, kind reply.Kind, payload []byte) error {
+func (x *Exchange) sendFinalReply(id ID, kind reply.Kind, payload []byte) error {
 	x.mu.Lock()
 	h := x.acceptedQueries[id]
 	if !h.isOpenLocked(time.Now()) {
@@ -189,7 +189,7 @@ func (x *Exchange) takeDueReplies(h *acceptedQuery, now time.Time) []dueReply {
 		out.nextSend = now.Add(out.wait)
 		out.wait = min(out.wait+out.wait/4, resendAfterMax)
 		relays := h.query.Relay
-		if out.sendCount++; out.sendCount > maxRelayed {
+		if out.sendCount++; out.sendCount > maxRelayedSends {
 			relays = 0
 		}
 		due = append(due, dueReply{out, relays})

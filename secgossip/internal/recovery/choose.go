@@ -15,13 +15,13 @@ import (
 func (p *planner) chooseByTime() error {
 	members := make(map[pki.Name]*node)
 	for _, n := range p.nodes {
-		counts := p.trust.CheckListed(n.credential) == nil || n.EndedBy != pki.ListMark{} && p.isCurrent(n.EndedBy)
+		counts := p.trust.CheckListed(n.credential) == nil || n.EndedBy != pki.ListMark{} && p.isRecordRelevant(n.EndedBy)
 		wasKnown := !n.FirstSeenAt().After(p.Since) && n.End.Add(pki.ReturnTime).After(p.Since) && n.Name != p.Name
-		if counts && !p.trust.HasEnded(n.credential.SigningKey) && (wasKnown || p.isInvitedSince(n)) {
+		if counts && !p.trust.HasEnded(n.credential.SigningKey) && (wasKnown || p.isInvitedAfterList(n)) {
 			members[n.Name] = n // a later node replaces an earlier node with the same name
 		}
 	}
-	p.addOwn(members)
+	p.addLocalNode(members)
 	p.findEvictions(members)
 	for _, n := range members {
 		n.wasMember, n.isStaying = true, n.eviction == nil
@@ -43,9 +43,9 @@ func (p *planner) chooseByName() error {
 		}
 		named[n.Name] = n
 	}
-	p.addOwn(named)
+	p.addLocalNode(named)
 	for _, n := range p.nodes {
-		if named[n.Name] == n || named[n.Name] == nil && p.isInvitedSince(n) {
+		if named[n.Name] == n || named[n.Name] == nil && p.isInvitedAfterList(n) {
 			members[n.Name] = n
 		}
 	}
@@ -70,7 +70,7 @@ func (p *planner) findNamed(text string) (*node, error) {
 		if string(n.Name) != name || !strings.HasPrefix(key, prefix) || p.trust.HasEnded(n.credential.SigningKey) {
 			continue
 		}
-		if p.isOwn(n) {
+		if p.isLocalNode(n) {
 			return n, nil
 		}
 		found = append(found, n)
@@ -85,10 +85,10 @@ func (p *planner) findNamed(text string) (*node, error) {
 	return nil, fmt.Errorf("%w: %d nodes are called %s; name one of %s", ErrTheft, len(found), name, strings.Join(choices[:min(len(choices), 5)], ", "))
 }
 
-// addOwn adds the node of this host. Its identity comes from the home, so an attacker who has stolen a keeper cannot
+// addLocalNode adds the node of this host. Its identity comes from the home, so an attacker who has stolen a keeper cannot
 // have chosen it.
-func (p *planner) addOwn(members map[pki.Name]*node) {
-	i := slices.IndexFunc(p.nodes, p.isOwn)
+func (p *planner) addLocalNode(members map[pki.Name]*node) {
+	i := slices.IndexFunc(p.nodes, p.isLocalNode)
 	if i < 0 {
 		own := &node{Identity: firstseen.Identity{Kind: pki.KindNode, Name: p.LocalCredential.Name, Key: [32]byte(p.LocalCredential.SigningKey), End: p.LocalCredential.NotAfter}}
 		own.Milli = p.now.UnixMilli()
@@ -107,7 +107,7 @@ func (p *planner) findEvictions(members map[pki.Name]*node) {
 		isByMember := keeper != nil && keeper.Key == one.KeeperKey
 		isByRoot := one.Keeper != p.Name && p.trust.IsRootKey(one.Signer)
 		isOld := !one.FirstSeenAt().After(p.Since)
-		if !p.isCurrent(one.EndedBy) || !isOld && (!isByMember && !isByRoot || p.records.IsRepetition(i)) {
+		if !p.isRecordRelevant(one.EndedBy) || !isOld && (!isByMember && !isByRoot || p.records.IsRepetition(i)) {
 			continue
 		}
 		p.evictions = slices.DeleteFunc(p.evictions, func(former firstseen.Revocation) bool {

@@ -9,15 +9,15 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// describe puts the nodes that stay on the trust list, and collects the identities and bans that the list
+// fillPlan puts the nodes that stay on the trust list, and collects the identities and bans that the list
 // invalidates.
-func (p *planner) describe() {
+func (p *planner) fillPlan() {
 	for _, n := range p.nodes {
 		one := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.FirstSeenAt(), IsKeeper: n.isKeeper()}
 		if n.isStaying {
 			p.Plan.Stay = append(p.Plan.Stay, one)
 			p.List.Nodes = append(p.List.Nodes, pki.NodeEntry(n.Name, n.credential.SigningKey))
-		} else if one.Why = p.endReason(n); one.Why != "" {
+		} else if one.Why = p.exclusionReason(n); one.Why != "" {
 			one.Why += p.describeIssuer(n)
 			p.Ended = append(p.Ended, one)
 		}
@@ -25,7 +25,7 @@ func (p *planner) describe() {
 	for _, one := range p.records.Identities {
 		stays := one.EndedBy == pki.ListMark{} && !p.EndsClients
 		isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool { return r.RevokesIdentity(&one, one.FirstSeenAt()) })
-		if one.Kind == pki.KindClient && p.isCurrent(one.EndedBy) && one.End.After(p.now) && !stays && !isEvicted {
+		if one.Kind == pki.KindClient && p.isRecordRelevant(one.EndedBy) && one.End.After(p.now) && !stays && !isEvicted {
 			p.Ended = append(p.Ended, Identity{Kind: one.Kind, Name: one.Name, Key: one.Key, Since: one.FirstSeenAt()})
 		}
 	}
@@ -40,12 +40,12 @@ func (p *planner) describe() {
 	slices.SortStableFunc(p.Ended, func(a, b Identity) int { return b.Since.Compare(a.Since) })
 }
 
-// endReason returns why a node does not stay. It returns "" for the stolen node and for nodes that were gone
+// exclusionReason returns why a node does not stay. It returns "" for the stolen node and for nodes that were gone
 // before the theft.
-func (p *planner) endReason(n *node) string {
+func (p *planner) exclusionReason(n *node) string {
 	isStolen := slices.Contains(p.List.Ended, pki.KeyEntry(n.credential.SigningKey))
 	switch isNew := n.FirstSeenAt().After(p.Since); {
-	case isStolen, !p.isCurrent(n.EndedBy):
+	case isStolen, !p.isRecordRelevant(n.EndedBy):
 		return ""
 	case p.Since.IsZero() && n.eviction == nil && n.End.Add(pki.ReturnTime).After(p.now):
 		return "not named"
@@ -65,7 +65,7 @@ func (p *planner) endReason(n *node) string {
 // other nodes.
 func (p *planner) describeIssuer(n *node) string {
 	issuers := p.issuers()
-	i := slices.IndexFunc(issuers, n.isSignedByOwn)
+	i := slices.IndexFunc(issuers, n.isSignedByOwnIssuer)
 	staying := p.stayingNode(n.Name)
 	switch {
 	case i < 0, n.Name == p.Name, !n.isKeeper(), staying != nil && staying.isKeeper():

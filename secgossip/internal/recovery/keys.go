@@ -12,9 +12,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// endStolen adds the key of the stolen node to the ended keys and evicts the node. It also determines whether
+// invalidateStolenNode adds the key of the stolen node to the ended keys and evicts the node. It also determines whether
 // the plan corrects an earlier list.
-func (p *planner) endStolen() error {
+func (p *planner) invalidateStolenNode() error {
 	stolen := p.findStolen()
 	issuers := slices.DeleteFunc(p.issuers(), func(one pki.Description) bool { return one.Name != p.Name })
 	if stolen == nil && len(issuers) == 0 {
@@ -55,9 +55,9 @@ func (p *planner) issuers() []pki.Description {
 	return slices.DeleteFunc(p.trust.Authorities(), func(one pki.Description) bool { return one.Class != "issuer" })
 }
 
-// endIssuers invalidates the issuing keys of all keepers that the plan excludes from the cluster. The new list
+// invalidateExcludedIssuers invalidates the issuing keys of all keepers that the plan excludes from the cluster. The new list
 // cancels the evictions of these keepers, so their keys would otherwise become valid again.
-func (p *planner) endIssuers() {
+func (p *planner) invalidateExcludedIssuers() {
 	issuers := p.issuers()
 	for _, one := range issuers {
 		switch {
@@ -80,8 +80,8 @@ func (p *planner) endIssuers() {
 	}
 }
 
-// isSignedByOwn reports whether issuer is the node's own issuing key and has signed the node's credential.
-func (n *node) isSignedByOwn(issuer pki.Description) bool {
+// isSignedByOwnIssuer reports whether issuer is the node's own issuing key and has signed the node's credential.
+func (n *node) isSignedByOwnIssuer(issuer pki.Description) bool {
 	return issuer.Name == n.Name && cose.KeyIDOf(issuer.Key) == n.credential.Signer()
 }
 
@@ -95,7 +95,7 @@ func (p *planner) keepsIssuer(issuer pki.Description, all []pki.Description) boo
 		return false
 	}
 	if n := p.stayingNode(issuer.Name); n != nil && n.isKeeper() {
-		if n.isSignedByOwn(issuer) || !slices.ContainsFunc(all, n.isSignedByOwn) {
+		if n.isSignedByOwnIssuer(issuer) || !slices.ContainsFunc(all, n.isSignedByOwnIssuer) {
 			return true
 		}
 	}

@@ -102,28 +102,28 @@ func NewPlan(theft Theft, trust *pki.Trust, records firstseen.Records, now time.
 	if theft.Since.IsZero() {
 		choose = p.chooseByName
 	}
-	for _, step := range []func() error{p.endStolen, choose} {
+	for _, step := range []func() error{p.invalidateStolenNode, choose} {
 		if err := step(); err != nil {
 			return nil, err
 		}
 	}
-	p.endIssuers()
-	p.describe()
+	p.invalidateExcludedIssuers()
+	p.fillPlan()
 	return &p.Plan, nil
 }
 
-// isCurrent reports whether a record is relevant for this plan. Records that the trust list of an earlier theft has
+// isRecordRelevant reports whether a record is relevant for this plan. Records that the trust list of an earlier theft has
 // invalidated are not relevant.
-func (p *planner) isCurrent(endedBy pki.ListMark) bool {
+func (p *planner) isRecordRelevant(endedBy pki.ListMark) bool {
 	return endedBy == pki.ListMark{} || p.IsCorrection && endedBy == p.trust.ListMark()
 }
 
-// isInvitedSince reports whether a node was invited after the earlier trust list that this plan corrects.
-func (p *planner) isInvitedSince(n *node) bool {
+// isInvitedAfterList reports whether a node was invited after the earlier trust list that this plan corrects.
+func (p *planner) isInvitedAfterList(n *node) bool {
 	return p.IsCorrection && p.trust.IsMarked(n.credential) && p.trust.CheckListed(n.credential) == nil
 }
 
-func (p *planner) isOwn(n *node) bool {
+func (p *planner) isLocalNode(n *node) bool {
 	return n.Name == p.LocalCredential.Name && p.LocalCredential.SigningKey.Equal(n.credential.SigningKey)
 }
 

@@ -14,9 +14,9 @@ import (
 // A node that was offline fetches the missed events from a member's log over a separate stream. After the
 // sync it sends a request, and the member sends every event that the node lacks. Protocol 7.12.
 const (
-	// maxHistories is the maximum number of history requests that are served at once. Each request holds a
+	// maxConcurrentHistories is the maximum number of history requests that are served at once. Each request holds a
 	// log file of 4 MiB in memory.
-	maxHistories = 4
+	maxConcurrentHistories = 4
 
 	// historyTimeout limits a whole history transfer, and frameTimeout limits each frame. At 1,000 events per second
 	// and with the default event lifetime, verifying a full history takes two minutes.

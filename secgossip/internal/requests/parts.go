@@ -26,8 +26,8 @@ const (
 	firstPartTimeout = time.Second
 	nextPartTimeout  = 100 * time.Millisecond
 
-	// partsTries is the number of consecutive unanswered requests after which a pull fails.
-	partsTries = 5
+	// maxUnansweredPartsRequests is the number of consecutive unanswered requests after which a pull fails.
+	maxUnansweredPartsRequests = 5
 )
 
 // errNoParts is returned if a member does not answer or does not have the payload.
@@ -44,9 +44,9 @@ type partsKey struct {
 	digestPrefix [8]byte
 }
 
-// openParts registers a pull and returns the channel that receives its parts until endParts is called. It
+// registerPull registers a pull and returns the channel that receives its parts until unregisterPull is called. It
 // returns false if the same pull is already running.
-func (p *partsPulls) openParts(key partsKey) (parts chan wire.Part, ok bool) {
+func (p *partsPulls) registerPull(key partsKey) (parts chan wire.Part, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.byKey == nil {
@@ -63,7 +63,7 @@ func (p *partsPulls) openParts(key partsKey) (parts chan wire.Part, ok bool) {
 // wire.PartsRequest.Bitmap.
 const partsAtOnce = 16
 
-func (p *partsPulls) endParts(key partsKey) {
+func (p *partsPulls) unregisterPull(key partsKey) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.byKey, key)
@@ -87,11 +87,11 @@ func (d *Service) handlePart(from *guard.Peer, _ wire.PacketType, payload []byte
 // pullParts fetches a payload in packets, over any path that reaches the member.
 func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
 	key := partsKey{from.Name, [8]byte(digest[:])}
-	coming, ok := d.parts.openParts(key)
+	coming, ok := d.parts.registerPull(key)
 	if !ok {
 		return nil, errNoParts
 	}
-	defer d.parts.endParts(key)
+	defer d.parts.unregisterPull(key)
 	got := newPartialPayload(size)
 	within := firstPartTimeout
 	for tries := 0; ; {
@@ -110,7 +110,7 @@ func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]by
 			continue
 		}
 		within = firstPartTimeout
-		if tries++; tries == partsTries {
+		if tries++; tries == maxUnansweredPartsRequests {
 			return nil, errNoParts
 		}
 	}
@@ -153,16 +153,16 @@ func (p *partialPayload) receiveParts(ctx context.Context, coming <-chan wire.Pa
 		if len(part.Content) == 0 {
 			return took, came, errNoParts
 		}
-		if p.add(*part) && !came {
+		if p.storePart(*part) && !came {
 			took, came = time.Since(asked), true
 		}
 	}
 	return took, came, nil
 }
 
-// add stores a part if it is new and has the expected number and length. It reports whether it stored the
+// storePart stores a part if it is new and has the expected number and length. It reports whether it stored the
 // part.
-func (p *partialPayload) add(part wire.Part) bool {
+func (p *partialPayload) storePart(part wire.Part) bool {
 	number, at := int(part.Number), int(part.Number)*wire.PartSize
 	if number >= len(p.hasPart) || p.hasPart[number] || len(part.Content) != min(wire.PartSize, len(p.content)-at) {
 		return false

@@ -15,12 +15,12 @@ import (
 // An event payload that does not fit a packet is pulled over a separate stream. After the sync, the dialer
 // sends the digest, and the listener sends the payload or a refusal.
 //
-// A node sends at most maxPayloads payloads at once, because each needs up to 1 MiB of memory.
+// A node sends at most maxConcurrentPayloads payloads at once, because each needs up to 1 MiB of memory.
 // payloadsPerMember limits the share of one member, and includes a spare slot for a transfer that is just
 // ending. A refused member retries later or asks another member.
 const (
-	maxPayloads       = 8
-	payloadsPerMember = 2
+	maxConcurrentPayloads = 8
+	payloadsPerMember     = 2
 
 	// payloadTimeout limits a pull from the dial to the last byte, and so limits how long a slow member holds
 	// a slot. 1 MiB needs at least 280 kbit/s.

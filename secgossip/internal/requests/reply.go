@@ -14,11 +14,11 @@ import (
 // A query reply that does not fit a packet is sent over a separate stream. After the sync, the dialer sends
 // one reply, and the listener acknowledges or refuses it.
 //
-// A node reads at most maxReplies replies at once, because each needs up to 1 MiB of memory. repliesPerMember
+// A node reads at most maxConcurrentReplies replies at once, because each needs up to 1 MiB of memory. repliesPerMember
 // is small, because a member answers only a few queries at a time. A refused member retries.
 const (
-	maxReplies       = 16
-	repliesPerMember = 4
+	maxConcurrentReplies = 16
+	repliesPerMember     = 4
 )
 
 // ErrNotTaken is returned if the querying node did not accept a reply, for example because it is busy.

@@ -76,9 +76,9 @@ const frameTimeout = 15 * time.Second
 func New(config Config) *Service {
 	d := &Service{
 		config:    config,
-		replies:   slots.NewQuota[pki.Name](maxReplies, repliesPerMember),
-		payloads:  slots.NewQuota[pki.Name](maxPayloads, payloadsPerMember),
-		histories: slots.NewQuota[pki.Name](maxHistories, 1),
+		replies:   slots.NewQuota[pki.Name](maxConcurrentReplies, repliesPerMember),
+		payloads:  slots.NewQuota[pki.Name](maxConcurrentPayloads, payloadsPerMember),
+		histories: slots.NewQuota[pki.Name](maxConcurrentHistories, 1),
 	}
 	t := config.Transport
 	t.HandleStreams(d.servePayload, wire.PurposePayload)

@@ -106,8 +106,8 @@ type chain struct {
 	keyCount uint64           // number of keys derived so far
 }
 
-// generations is the number of traffic keys for one direction in one epoch.
-const generations = wire.StopAfter / wire.RekeyAfter
+// keyGenerationCount is the number of traffic keys for one direction in one epoch.
+const keyGenerationCount = wire.StopAfter / wire.RekeyAfter
 
 // generationOf returns the generation of the key that seals a counter.
 func generationOf(counter uint64) uint64 { return counter / wire.RekeyAfter }

@@ -18,7 +18,7 @@ type Receiver struct {
 	mu     sync.Mutex
 	window window
 	chain  chain
-	keys   [generations]cipher.AEAD // indexed by generation; nil: not derived yet, or discarded
+	keys   [keyGenerationCount]cipher.AEAD // indexed by generation; nil: not derived yet, or discarded
 }
 
 // NewReceiver returns the receiver for datagrams from peer to self. shared, secret, cluster and epoch must be
@@ -60,7 +60,7 @@ func (r *Receiver) markLocked(counter uint64) {
 func (r *Receiver) open(scratch *scratch, datagram []byte, counter uint64) ([]byte, Drop) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if counter >= wire.StopAfter || !r.window.check(counter) {
+	if counter >= wire.StopAfter || !r.window.isCounterFresh(counter) {
 		return nil, DropReplay
 	}
 	header, sealed := datagram[:wire.HeaderSize], datagram[wire.HeaderSize:]

@@ -20,8 +20,8 @@ type window struct {
 	bits        []uint64 // grows to windowWords on demand, because most peers send few datagrams
 }
 
-// check reports whether counter is new and not older than the window.
-func (w *window) check(counter uint64) bool {
+// isCounterFresh reports whether counter is new and not older than the window.
+func (w *window) isCounterFresh(counter uint64) bool {
 	if counter >= w.nextCounter {
 		return true
 	}

@@ -43,11 +43,11 @@ func TestWindowIsLikeASetOfTheNewestCounters(t *testing.T) {
 			if i > 0 {
 				counter = uint64(max(0, int64(want.newestCounter)+step.Draw(t, "step")))
 			}
-			if g, w := got.check(counter), want.check(counter); g != w {
+			if g, w := got.isCounterFresh(counter), want.check(counter); g != w {
 				t.Fatalf("counter %d with %d the newest: got %t, want %t", counter, want.newestCounter, g, w)
 			}
 			// Skip some marks, as for forged datagrams. A check alone must change nothing.
-			if got.check(counter) && rapid.IntRange(0, 3).Draw(t, "mark") > 0 {
+			if got.isCounterFresh(counter) && rapid.IntRange(0, 3).Draw(t, "mark") > 0 {
 				got.mark(counter)
 				want.mark(counter)
 			}
@@ -58,11 +58,11 @@ func TestWindowIsLikeASetOfTheNewestCounters(t *testing.T) {
 func TestNewWindowAcceptsTheFirstCounterOnce(t *testing.T) {
 	for _, counter := range []uint64{0, 1, 63, 64, 65, wire.ReplayWindow, wire.StopAfter - 1} {
 		var w window
-		if !w.check(counter) {
+		if !w.isCounterFresh(counter) {
 			t.Errorf("counter %d: refused at first", counter)
 		}
 		w.mark(counter)
-		if w.check(counter) {
+		if w.isCounterFresh(counter) {
 			t.Errorf("counter %d: accepted again", counter)
 		}
 	}
@@ -74,15 +74,15 @@ func TestWindowHoldsItsWholeLength(t *testing.T) {
 		var w window
 		w.mark(newest)
 		for behind := uint64(1); behind < wire.ReplayWindow; behind++ {
-			if !w.check(newest - behind) {
+			if !w.isCounterFresh(newest - behind) {
 				t.Fatalf("newest %d: %d behind it: refused at first", newest, behind)
 			}
 			w.mark(newest - behind)
-			if w.check(newest - behind) {
+			if w.isCounterFresh(newest - behind) {
 				t.Fatalf("newest %d: %d behind it: accepted again", newest, behind)
 			}
 		}
-		if newest >= wire.ReplayWindow && w.check(newest-wire.ReplayWindow) {
+		if newest >= wire.ReplayWindow && w.isCounterFresh(newest-wire.ReplayWindow) {
 			t.Errorf("newest %d: %d behind it: accepted", newest, wire.ReplayWindow)
 		}
 	}

@@ -24,7 +24,7 @@ type claimsSync struct {
 	split                   int
 }
 
-func (t *Transport) syncClaims(conn net.Conn, theirs wire.Hello) *claimsSync {
+func (t *Transport) newClaimsSync(conn net.Conn, theirs wire.Hello) *claimsSync {
 	s := &claimsSync{Transport: t, conn: conn, split: len(wire.Claims{}.Digest)}
 	understand := func(f wire.Feature) bool {
 		return helloVersion(theirs).HasFeature(f) && versionOf(t.config.Party.Boot).HasFeature(f)

@@ -19,10 +19,10 @@ func (t *Transport) uptime() time.Duration {
 	return t.now().Sub(t.startTime) + t.config.SuspendedTime()
 }
 
-// readClock stores the time that the peer has reported in a round trip of duration took. It assumes that the
+// storeClockReading stores the time that the peer has reported in a round trip of duration took. It assumes that the
 // peer read its clock in the middle of the round trip. A delayed answer shifts the result by half of the
 // delay, so round trips longer than streamTimeout are ignored.
-func (p *session) readClock(theirs time.Time, took, now time.Duration) {
+func (p *session) storeClockReading(theirs time.Time, took, now time.Duration) {
 	if took <= streamTimeout {
 		p.clock.Store(&clockReading{peerTime: theirs, readAt: now - took/2})
 	}

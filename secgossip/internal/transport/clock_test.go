@@ -30,7 +30,7 @@ func TestSyncExchangesSealedCountsAndClocks(t *testing.T) {
 // The response to a challenge contains the peer's time, so no stream is needed.
 func TestPathCheckMeasuresTheClockOffset(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
-		c.net.Delay(time.Second/4, time.Second/4)
+		c.net.SetDelay(time.Second/4, time.Second/4)
 		a, b := c.pair()
 		const wrong = -time.Hour
 		b.clockOffset.Store(int64(wrong))
@@ -87,11 +87,11 @@ func TestHostThatSleptReadsClocksAgain(t *testing.T) {
 // An attacker who delays an answer shifts the reading, so slow answers are ignored.
 func TestClockIsNotReadFromALateAnswer(t *testing.T) {
 	var p session
-	p.readClock(time.Now(), streamTimeout+time.Millisecond, time.Minute)
+	p.storeClockReading(time.Now(), streamTimeout+time.Millisecond, time.Minute)
 	if p.clock.Load() != nil {
 		t.Error("read from an answer that took longer than a sync may take")
 	}
-	p.readClock(time.Now(), streamTimeout, time.Minute)
+	p.storeClockReading(time.Now(), streamTimeout, time.Minute)
 	if p.clock.Load() == nil {
 		t.Error("not read")
 	}

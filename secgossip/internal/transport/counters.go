@@ -13,13 +13,13 @@ type counter uint8
 const (
 	packetsSent counter = iota
 	packetsReceived
-	checksReceived    // path challenges and responses
-	packetsUnsent     // no key or no endpoint for the peer
-	packetsOverflow   // dropped because memberlist's queue was full
-	packetsByFallback // sent over the TCP fallback
-	packetsDropped    // dropped by the TCP fallback
-	packetsForwarded  // forwarded for other members
-	dropForged        // decrypted, then rejected by wire or guard
+	pathChecksReceived // path challenges and responses
+	packetsUnsent      // no key or no endpoint for the peer
+	packetsOverflow    // dropped because memberlist's queue was full
+	packetsByFallback  // sent over the TCP fallback
+	packetsDropped     // dropped by the TCP fallback
+	packetsForwarded   // forwarded for other members
+	dropForged         // decrypted, then rejected by wire or guard
 	streamsOpened
 	streamsAccepted
 	streamsRefused         // authenticated, then refused

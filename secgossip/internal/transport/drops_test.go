@@ -156,7 +156,7 @@ func TestEveryFlippedBitOfADatagramIsDropped(t *testing.T) {
 		a, b := c.pair()
 		c.net.Hold()
 		a.gossip(b, ackOf(1))
-		original := c.net.Take()[0].Data
+		original := c.net.TakeHeld()[0].Data
 		before := b.Counters()
 		for bit := range len(original) * 8 {
 			damaged := bytes.Clone(original)
@@ -267,7 +267,7 @@ func TestDroppedDatagramCostsNoMemory(t *testing.T) {
 		a, b := c.pair()
 		c.net.Hold()
 		a.gossip(b, ackOf(1))
-		original := c.net.Take()[0].Data
+		original := c.net.TakeHeld()[0].Data
 		b.inject(original, a.addr)
 		forged := bytes.Clone(original)
 		forged[len(forged)-1] ^= 1

@@ -65,9 +65,9 @@ func (r RenewalClient) RequestCertificate(ctx context.Context, at netip.AddrPort
 	return answer, nil
 }
 
-// serveExpired serves the renewal request of a node that has authenticated with an expired certificate. The
+// serveExpiredNode serves the renewal request of a node that has authenticated with an expired certificate. The
 // connection keeps its slot for unauthenticated peers.
-func (t *Transport) serveExpired(conn *tls.Conn, peer pki.Identity) {
+func (t *Transport) serveExpiredNode(conn *tls.Conn, peer pki.Identity) {
 	err := conn.SetDeadline(t.now().Add(enrollTimeout))
 	if err == nil {
 		err = serveRenewal(conn, t.config.RenewExpired)

@@ -85,8 +85,8 @@ func (c *fallback) nextPacket() (packet wire.FallbackPacket, stream *fallbackCon
 	return packet, c.streamLocked(), true
 }
 
-// replaceStream removes a failed connection and returns another open connection, or nil.
-func (c *fallback) replaceStream(failed *fallbackConn) *fallbackConn {
+// dropFailedStream removes a failed connection and returns another open connection, or nil.
+func (c *fallback) dropFailedStream(failed *fallbackConn) *fallbackConn {
 	c.detach(failed)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -244,7 +244,7 @@ func (t *Transport) drainFallbackQueue(p *session) {
 // writeFallbackPacket writes one packet to an open connection. If all open connections fail, it dials a new
 // connection.
 func (t *Transport) writeFallbackPacket(p *session, stream *fallbackConn, packet wire.FallbackPacket) error {
-	for ; stream != nil; stream = p.fallback.replaceStream(stream) {
+	for ; stream != nil; stream = p.fallback.dropFailedStream(stream) {
 		if stream.writePacket(packet, t.now()) == nil {
 			return nil
 		}

@@ -135,7 +135,7 @@ func (t *Transport) pickForwarders(p *session) (all []*session) {
 // packet.
 func (t *Transport) sendDirectly(p *session, kind wire.PacketType, payload []byte) {
 	switch {
-	case !t.usePath(p):
+	case !t.markPathUsed(p):
 		_ = t.sendDatagram(p, kind, payload) // treated like packet loss
 	case p.fallback.isOpen():
 		t.sendByFallback(p, kind, payload)

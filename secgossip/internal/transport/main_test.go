@@ -32,7 +32,7 @@ type memberClient struct {
 func newChecker(t *transport.Transport, config transport.Config, filter *guard.Filter, quarantinedNames []pki.Name) transport.Checker {
 	list := members.New(members.Config{
 		Name: config.Name, Roster: config.Roster, Logger: slog.New(slog.DiscardHandler), Now: config.Clock,
-		Removals: gossip.New(gossip.Config{}).Queue(wire.PacketRemovals, gossip.NoFallback),
+		Removals: gossip.New(gossip.Config{}).AddQueue(wire.PacketRemovals, gossip.NoFallback),
 	})
 	list.Connect(memberClient{Transport: t})
 	for _, name := range quarantinedNames {

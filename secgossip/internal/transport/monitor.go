@@ -49,7 +49,7 @@ func (t *Transport) monitorPeers() {
 				ahead = clock
 			}
 			// The ticker may fire slightly early.
-			if t.checkPaths(now.Sub(turn) >= checkPause-challengeInterval/2) {
+			if t.checkPaths(now.Sub(turn) >= routineCheckGap-challengeInterval/2) {
 				turn = now
 			}
 		case <-credentials.C:
@@ -75,7 +75,7 @@ const minClockJump = 5 * time.Second
 // wallClockDrift returns how far the wall clock has moved ahead of the monotonic clock since the transport
 // was created. The monotonic clock stops while the host is suspended.
 func (t *Transport) wallClockDrift() time.Duration {
-	return suspend.ClockMoved(t.startTime, t.config.Clock())
+	return suspend.WallClockShift(t.startTime, t.config.Clock())
 }
 
 // recheckAllPaths requests a check of every path, because a suspended host may resume in another network.
@@ -189,7 +189,7 @@ func (t *Transport) handleResponse(from *guard.Peer, payload []byte) error {
 		return nil // the response is late or matches no challenge
 	}
 	p.endpoint.Store(&sent.endpoint)
-	p.readClock(response.Time, t.now().Sub(sent.sentAt), t.uptime())
+	p.storeClockReading(response.Time, t.now().Sub(sent.sentAt), t.uptime())
 	if reopened {
 		t.logger.Info("udp to a member works again", slog.String("node", string(from.Name)))
 	}

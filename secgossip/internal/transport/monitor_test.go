@@ -26,13 +26,13 @@ func TestPathsThatWorkAreCheckedInTurn(t *testing.T) {
 		}
 		use(pathCheckInterval)
 		begin, before := time.Now(), a.Counters()["checks_received"]
-		cycle := time.Duration(len(peers)) * checkPause
+		cycle := time.Duration(len(peers)) * routineCheckGap
 		use(2 * cycle)
 		if n := a.Counters()["checks_received"] - before; n < 2*uint64(len(peers))-2 || n > 2*uint64(len(peers)) {
-			t.Errorf("%d answers in %v, want one every %v", n, 2*cycle, checkPause)
+			t.Errorf("%d answers in %v, want one every %v", n, 2*cycle, routineCheckGap)
 		}
 		for _, p := range peers {
-			if read := a.PeerStatus(a.peerOf(p)).ClockReadAt; read.Before(begin.Add(cycle - checkPause)) {
+			if read := a.PeerStatus(a.peerOf(p)).ClockReadAt; read.Before(begin.Add(cycle - routineCheckGap)) {
 				t.Errorf("the path to %s was last checked %v ago", p.name, time.Since(read))
 			}
 		}

@@ -18,11 +18,11 @@ const (
 	challengeInterval = time.Second
 	pathTries         = 6
 
-	// pathCheckInterval is the minimum time between two checks of one working path. checkPause is the minimum
+	// pathCheckInterval is the minimum time between two checks of one working path. routineCheckGap is the minimum
 	// time between checks of any two working paths, so that the cost does not grow with the cluster. Between
 	// checks, a lost probe of memberlist triggers a check; see recheckPath.
 	pathCheckInterval = 30 * time.Second
-	checkPause        = 2 * time.Second
+	routineCheckGap   = 2 * time.Second
 
 	// blockedRetryInterval is the time between two challenges on a blocked path.
 	blockedRetryInterval = 5 * time.Second

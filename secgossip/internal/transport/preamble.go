@@ -51,7 +51,7 @@ func (t *Transport) preambleTargets(local net.Addr) []wire.Target {
 // generation after twice wire.PreambleTolerance, so each entry stays for as long as its timestamp is valid.
 type preambleCache struct {
 	mu        sync.Mutex
-	entries   slots.Memory[wire.Preamble, struct{}]
+	entries   slots.GenerationalCache[wire.Preamble, struct{}]
 	rotatedAt time.Time
 }
 
@@ -60,7 +60,7 @@ type preambleCache struct {
 const maxCachedPreambles = 65_536
 
 func newPreambleCache() *preambleCache {
-	return &preambleCache{entries: slots.Memory[wire.Preamble, struct{}]{Limit: maxCachedPreambles}}
+	return &preambleCache{entries: slots.GenerationalCache[wire.Preamble, struct{}]{Limit: maxCachedPreambles}}
 }
 
 // addIfNew stores a preamble and reports whether it was new. If the cache is full, addIfNew returns false,
@@ -70,7 +70,7 @@ func (m *preambleCache) addIfNew(preamble wire.Preamble, now time.Time) bool {
 	defer m.mu.Unlock()
 	// A preamble is valid for the tolerance before and after its timestamp.
 	if age := now.Sub(m.rotatedAt); age >= 2*wire.PreambleTolerance {
-		m.entries.Age()
+		m.entries.RotateGenerations()
 		m.rotatedAt = now
 	}
 	if m.entries.Has(preamble) || m.entries.IsFull() {

@@ -65,7 +65,7 @@ func (t *Transport) recordReceived(p *session, kind wire.PacketType) {
 	p.lastPacket.Store(int64(t.now().Sub(t.startTime)))
 	switch kind {
 	case wire.PacketPathChallenge, wire.PacketPathResponse:
-		t.counters.add(checksReceived)
+		t.counters.add(pathChecksReceived)
 	default:
 		t.counters.add(packetsReceived)
 	}

@@ -52,7 +52,7 @@ func (t *Transport) sendRefusalProof(conn *tls.Conn, peer pki.Identity, hello wi
 	default:
 		return
 	}
-	code, compares := wire.RefusedRevoked, bothCompareTrustLists(t.hello(hello.Purpose), hello)
+	code, compares := wire.RefusedRevoked, bothCompareTrustLists(t.newHello(hello.Purpose), hello)
 	if compares {
 		code = wire.RefusedUnlisted
 	}
@@ -67,16 +67,16 @@ func (t *Transport) sendRefusalProof(conn *tls.Conn, peer pki.Identity, hello wi
 		err = t.offerTrustLists(conn)
 	}
 	if err == nil {
-		err = awaitRead(conn)
+		err = waitForPeerClose(conn)
 	}
 	if err != nil {
 		t.logger.Debug("cannot send the proof of a refusal", slog.String("node", string(peer.Name)), slog.Any("error", err))
 	}
 }
 
-// awaitRead waits until the peer closes the stream. If this node closed the stream first, the peer could lose
+// waitForPeerClose waits until the peer closes the stream. If this node closed the stream first, the peer could lose
 // unread data.
-func awaitRead(conn *tls.Conn) error {
+func waitForPeerClose(conn *tls.Conn) error {
 	_ = conn.CloseWrite()
 	_, err := io.Copy(io.Discard, io.LimitReader(conn, 2*wire.MaxHello))
 	return err
@@ -87,7 +87,7 @@ func awaitRead(conn *tls.Conn) error {
 func (t *Transport) refuseBusy(conn *tls.Conn, peer pki.Identity) {
 	err := wire.WriteRefusal(conn, wire.RefusedBusy)
 	if err == nil {
-		err = awaitRead(conn)
+		err = waitForPeerClose(conn)
 	}
 	if err != nil {
 		t.logger.Debug("cannot notify a member that it has too many streams", slog.String("node", string(peer.Name)), slog.Any("error", err))

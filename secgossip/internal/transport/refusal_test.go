@@ -199,7 +199,7 @@ func TestMemberThatIsBusyOrStopsHasNotRefusedThisNode(t *testing.T) {
 			a, b := c.pair()
 			end := test.begin(a, b)
 			defer end()
-			c.net.Delay(50*time.Millisecond, 50*time.Millisecond)
+			c.net.SetDelay(50*time.Millisecond, 50*time.Millisecond)
 			if _, err := a.Sync(t.Context(), b.address()); err == nil || !strings.Contains(err.Error(), test.want) {
 				t.Errorf("%s: got %v, want %q", name, err, test.want)
 			}

@@ -78,7 +78,7 @@ func TestRepairThatDoesNotParseEndsTheStream(t *testing.T) {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			b, x := c.node("b").start(), c.node("x").start()
 			conn := x.handshakeWith(b)
-			x.sendHello(conn, x.hello(wire.PurposeRepair))
+			x.sendHello(conn, x.newHello(wire.PurposeRepair))
 			if _, _, err := x.readHello(conn, pki.Identity{Name: "b", Key: b.publicKey()}); err != nil {
 				t.Fatal(err)
 			}

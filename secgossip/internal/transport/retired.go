@@ -24,8 +24,8 @@ func (s *sessions) forgetSession(name pki.Name) {
 	s.dropRetiredLocked()
 }
 
-// resumeLocked reactivates the retired session of a node that has returned.
-func (s *sessions) resumeLocked(name pki.Name) {
+// reactivateSessionLocked reactivates the retired session of a node that has returned.
+func (s *sessions) reactivateSessionLocked(name pki.Name) {
 	p := s.retiredSessions[name]
 	if p == nil {
 		return

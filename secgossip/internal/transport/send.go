@@ -25,20 +25,20 @@ var ErrNotMember = errors.New("the destination is no longer a member")
 func (t *Transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time, error) {
 	peer, err := t.peerAt(addr)
 	if err != nil {
-		return time.Time{}, writeError(err)
+		return time.Time{}, wrapWriteError(err)
 	}
 	evidence, requests := t.checker.TrackSentPacket(peer, b)
 	payload, ahead, err := packGossip(b, evidence)
 	if err != nil {
-		return time.Time{}, err // not a writeError, so memberlist does not suspect the member
+		return time.Time{}, err // not a wrapWriteError, so memberlist does not suspect the member
 	}
 	for _, records := range ahead {
 		if err := t.Send(peer, wire.PacketRecords, records); err != nil {
-			return time.Time{}, writeError(err)
+			return time.Time{}, wrapWriteError(err)
 		}
 	}
 	if err := t.Send(peer, wire.PacketGossip, payload); err != nil {
-		return time.Time{}, writeError(err)
+		return time.Time{}, wrapWriteError(err)
 	}
 	for _, v := range requests {
 		_ = t.Send(peer, wire.PacketVouch, v.Append(nil)) // treated like packet loss
@@ -61,9 +61,9 @@ func (t *Transport) SendUntracked(to *guard.Peer, packet []byte, evidence [][]by
 	}
 }
 
-// writeError wraps err in the form that memberlist treats as a failure of the peer. With any other error
+// wrapWriteError wraps err in the form that memberlist treats as a failure of the peer. With any other error
 // type, memberlist would never suspect the member.
-func writeError(err error) error {
+func wrapWriteError(err error) error {
 	return &net.OpError{Op: "write", Net: "udp", Err: err}
 }
 
@@ -138,7 +138,7 @@ func (t *Transport) sendPayload(peer *guard.Peer, kind wire.PacketType, payload 
 	if p.isCutOff.Load() {
 		return ErrNotMember
 	}
-	if t.usePath(p) {
+	if t.markPathUsed(p) {
 		t.sendByFallback(p, kind, payload)
 		return nil
 	}
@@ -159,14 +159,14 @@ func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byt
 		return nil
 	}
 	if err := t.sealAndWrite(p, sender, to, kind, payload); err != nil {
-		return t.sendElsewhere(p, sender, to, kind, payload, err)
+		return t.sendToOtherEndpoints(p, sender, to, kind, payload, err)
 	}
 	return nil
 }
 
-// sendElsewhere tries the other endpoints of a peer after the write to first has failed. For example, this
+// sendToOtherEndpoints tries the other endpoints of a peer after the write to first has failed. For example, this
 // host may have no route for that address family. If all writes fail, it returns err.
-func (t *Transport) sendElsewhere(p *session, sender *seal.Sender, first netip.AddrPort, kind wire.PacketType, payload []byte, err error) error {
+func (t *Transport) sendToOtherEndpoints(p *session, sender *seal.Sender, first netip.AddrPort, kind wire.PacketType, payload []byte, err error) error {
 	for _, at := range t.sessions.udpEndpoints(p) {
 		if at != first && t.sealAndWrite(p, sender, at, kind, payload) == nil {
 			p.moveEndpoint(at)

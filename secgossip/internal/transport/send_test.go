@@ -298,12 +298,12 @@ func TestOutdatedRecordsAreNotCountedAsForged(t *testing.T) {
 func TestPacketsBeyondTheQueueAreDropped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		for range packetQueue + 10 {
+		for range packetQueueSize + 10 {
 			a.gossip(b, ackOf(1))
 		}
-		b.wantCounts("a queue that nobody reads", nil, map[string]uint64{"packets_received": packetQueue + 10, "packets_overflow": 10})
-		if got := len(b.takeDelivered()); got != packetQueue {
-			t.Errorf("%d packets were kept, want %d", got, packetQueue)
+		b.wantCounts("a queue that nobody reads", nil, map[string]uint64{"packets_received": packetQueueSize + 10, "packets_overflow": 10})
+		if got := len(b.takeDelivered()); got != packetQueueSize {
+			t.Errorf("%d packets were kept, want %d", got, packetQueueSize)
 		}
 	})
 }

@@ -113,9 +113,9 @@ func (p *session) wipeKeys() {
 	clear(p.sharedSecret)
 }
 
-// isCopy reports whether the session's keys belong to another run than the peer's current record. That
+// hasOtherRunKeys reports whether the session's keys belong to another run than the peer's current record. That
 // happens after a copy of the peer's host has run; see runSet.
-func (p *session) isCopy() bool { return p.party.Boot != p.peer.Load().Record.Boot }
+func (p *session) hasOtherRunKeys() bool { return p.party.Boot != p.peer.Load().Record.Boot }
 
 // endpointsOf returns the possible endpoints of a peer in order of preference: the preferred endpoint, the
 // source of its datagrams, then the endpoints in its record.
@@ -123,7 +123,7 @@ func (s *sessions) endpointsOf(p *session) []netip.AddrPort {
 	record := p.peer.Load().Record
 	all := make([]netip.AddrPort, 0, 2+len(record.Endpoints))
 	for _, at := range []*netip.AddrPort{p.endpoint.Load(), p.source.Load()} {
-		if at != nil && !p.isCopy() && !slices.Contains(all, *at) {
+		if at != nil && !p.hasOtherRunKeys() && !slices.Contains(all, *at) {
 			all = append(all, *at)
 		}
 	}
@@ -143,7 +143,7 @@ func (s *sessions) udpEndpoints(p *session) []netip.AddrPort {
 // udpEndpoint returns the destination for datagrams to a peer, the first of udpEndpoints. It returns false if
 // there is none.
 func (s *sessions) udpEndpoint(p *session) (netip.AddrPort, bool) {
-	if seen := p.endpoint.Load(); seen != nil && !p.isCopy() && s.canSendTo(*seen) {
+	if seen := p.endpoint.Load(); seen != nil && !p.hasOtherRunKeys() && s.canSendTo(*seen) {
 		return *seen, true // fast path without allocation
 	}
 	if all := s.udpEndpoints(p); len(all) > 0 {

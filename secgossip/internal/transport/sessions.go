@@ -79,7 +79,7 @@ func (s *sessions) setPeer(peer *guard.Peer) {
 
 func (s *sessions) setPeerLocked(peer *guard.Peer) {
 	party := seal.Party{Key: peer.Key(), Boot: peer.Record.Boot}
-	s.resumeLocked(peer.Name)
+	s.reactivateSessionLocked(peer.Name)
 	old := s.get(peer.Name)
 	if old != nil && old.party == party { // the same run keeps its keys
 		old.updateRecord(peer)
@@ -92,7 +92,7 @@ func (s *sessions) setPeerLocked(peer *guard.Peer) {
 	}
 	if err != nil {
 		clear(shared)
-		s.warnLocked(peer.Name, err)
+		s.warnKeyFailureLocked(peer.Name, err)
 		if old != nil {
 			old.updateRecord(peer) // streams use the new record; datagrams wait for setEpochs
 		}
@@ -154,7 +154,7 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 	for _, p := range s.allSessions() {
 		// A copy of the peer has run. Its epochs may be removed now, so try again to derive keys for the
 		// current record.
-		if removed && p.isCopy() {
+		if removed && p.hasOtherRunKeys() {
 			s.setPeerLocked(p.peer.Load())
 		}
 	}
@@ -168,7 +168,7 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 func (s *sessions) deriveKeysLocked(p *session, number uint64) {
 	sender, err := seal.NewSender(p.sharedSecret, s.epochs[number], s.config.Trust.Cluster(), number, s.config.Party, p.party)
 	if err != nil {
-		s.warnLocked(p.peer.Load().Name, err)
+		s.warnKeyFailureLocked(p.peer.Load().Name, err)
 		return
 	}
 	if s.addReceiverLocked(p, number) {
@@ -187,7 +187,7 @@ func (s *sessions) addReceiverLocked(p *session, number uint64) bool {
 		err = s.inbox.AddPeer(receiver, p)
 	}
 	if err != nil {
-		s.warnLocked(p.peer.Load().Name, err)
+		s.warnKeyFailureLocked(p.peer.Load().Name, err)
 	}
 	return err == nil
 }
@@ -199,10 +199,10 @@ func (s *sessions) recordState(peer *guard.Peer, state State) {
 	}
 }
 
-// readClock stores a reading of a member's clock that was taken between the uptimes sent and now.
-func (s *sessions) readClock(peer *guard.Peer, theirs time.Time, sent, now time.Duration) {
+// storeClockReading stores a reading of a member's clock that was taken between the uptimes sent and now.
+func (s *sessions) storeClockReading(peer *guard.Peer, theirs time.Time, sent, now time.Duration) {
 	if p := s.get(peer.Name); p != nil {
-		p.readClock(theirs, now-sent, now)
+		p.storeClockReading(theirs, now-sent, now)
 	}
 }
 
@@ -252,7 +252,7 @@ func (s *sessions) cutOffOrReadmitLocked(p *session) {
 // malicious member could otherwise flood the log.
 const keyWarningInterval = time.Hour
 
-func (s *sessions) warnLocked(name pki.Name, err error) {
+func (s *sessions) warnKeyFailureLocked(name pki.Name, err error) {
 	if s.warningRate.Allow(name, time.Now()) {
 		s.config.Logger.Warn("cannot derive traffic keys for peer", slog.String("node", string(name)), slog.Any("error", err))
 	}

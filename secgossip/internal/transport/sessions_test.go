@@ -23,7 +23,7 @@ func TestPeerThatMovesIsFollowedAfterItsFirstPacket(t *testing.T) {
 		// The next packet of a comes from another address.
 		c.net.Hold()
 		a.gossip(b, ackOf(1))
-		packet := c.net.Take()[0].Data
+		packet := c.net.TakeHeld()[0].Data
 		c.net.Release()
 		moved := netip.MustParseAddrPort("198.51.100.7:1234")
 		b.inject(packet, moved)
@@ -52,7 +52,7 @@ func TestIPv4InIPv6IsIPv4(t *testing.T) {
 		a, b := c.pair()
 		c.net.Hold()
 		a.gossip(b, ackOf(1))
-		packet := c.net.Take()[0].Data
+		packet := c.net.TakeHeld()[0].Data
 		mapped := netip.AddrPortFrom(netip.AddrFrom16(a.addr.Addr().As16()), 999)
 		if !mapped.Addr().Is4In6() {
 			t.Fatalf("%s is no mapped address", mapped)

@@ -142,7 +142,7 @@ func TestNewNodeConnectsDuringAConnectionFlood(t *testing.T) {
 			for i := range maxUnauthenticated {
 				conns.connect(t, c, 1, test.from(i), b, test.payload(c))
 			}
-			c.net.Delay(20*time.Millisecond, 20*time.Millisecond)
+			c.net.SetDelay(20*time.Millisecond, 20*time.Millisecond)
 			// The attackers open another connection every 100 ms, which is faster than their connections time
 			// out.
 			stop := make(chan struct{})

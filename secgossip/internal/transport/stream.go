@@ -21,9 +21,9 @@ type stream struct {
 	once                  sync.Once
 }
 
-// memberStream wraps a connection for memberlist after the sync. It sets a new deadline, which applies until
+// newMemberlistStream wraps a connection for memberlist after the sync. It sets a new deadline, which applies until
 // memberlist sets its own.
-func (t *Transport) memberStream(conn *tls.Conn, member *guard.Peer) (*stream, error) {
+func (t *Transport) newMemberlistStream(conn *tls.Conn, member *guard.Peer) (*stream, error) {
 	if err := conn.SetDeadline(t.now().Add(streamTimeout)); err != nil {
 		return nil, err
 	}

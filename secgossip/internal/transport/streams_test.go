@@ -71,12 +71,12 @@ func TestMemberThatStallsIsCutOff(t *testing.T) {
 		"half a frame":             func(_ *node, conn *tls.Conn) { conn.Write([]byte{byte(wire.FrameHello), 0, 0}) },
 		"a frame that never comes": func(_ *node, conn *tls.Conn) { conn.Write([]byte{byte(wire.FrameHello), 0, 0, 3, 0}) },
 		"a hello": func(x *node, conn *tls.Conn) {
-			hello := x.hello(wire.PurposeGossip)
+			hello := x.newHello(wire.PurposeGossip)
 			hello.Roster = [32]byte{1}
 			x.sendHello(conn, hello)
 		},
 		"the start of a roster": func(x *node, conn *tls.Conn) {
-			hello := x.hello(wire.PurposeGossip)
+			hello := x.newHello(wire.PurposeGossip)
 			hello.Roster = [32]byte{1}
 			x.sendHello(conn, hello)
 			wire.WriteFrame(conn, wire.FrameTrustDigest, make([]byte, wire.TrustDigestSize))
@@ -149,7 +149,7 @@ func TestOneMemberGetsItsShareOfStreams(t *testing.T) {
 func TestStreamHasItsDeadlineFromTheHandover(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		c.net.Delay(200*time.Millisecond, 200*time.Millisecond) // a sync takes more than a second
+		c.net.SetDelay(200*time.Millisecond, 200*time.Millisecond) // a sync takes more than a second
 		here, there := connect(t, a, b)
 		start := time.Now()
 		if _, err := there.Read(make([]byte, 1)); !isTimeout(err) || time.Since(start) < streamTimeout-500*time.Millisecond {

@@ -121,7 +121,7 @@ func TestSecretIsMaskedInsideTLS(t *testing.T) {
 		secret := bytes.Repeat([]byte{2}, 32)
 		b.ledger.secrets[2] = secret
 		conn := x.handshakeWith(b)
-		x.sendHello(conn, x.hello(wire.PurposeEpoch))
+		x.sendHello(conn, x.newHello(wire.PurposeEpoch))
 		x.readHello(conn, pki.Identity{Name: "b", Key: b.publicKey()})
 		x.compareTrustLists(conn)
 		x.sendMembership(conn)
@@ -253,7 +253,7 @@ func TestMemberThatNeverStopsAskingIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		b, x := c.node("b").start(), c.node("x").start()
 		conn := x.handshakeWith(b)
-		x.sendHello(conn, x.hello(wire.PurposeEpoch))
+		x.sendHello(conn, x.newHello(wire.PurposeEpoch))
 		x.readHello(conn, pki.Identity{Name: "b", Key: b.publicKey()})
 		x.compareTrustLists(conn)
 		x.sendMembership(conn)
@@ -326,7 +326,7 @@ func TestNodeRevokedDuringItsHandshakeIsRefused(t *testing.T) {
 		a.config.Trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == "b" })
 		one, other := net.Pipe()
 		defer one.Close()
-		go func() { _ = b.sendHello(other, b.hello(wire.PurposeEpoch)) }()
+		go func() { _ = b.sendHello(other, b.newHello(wire.PurposeEpoch)) }()
 		if _, _, err := a.readHello(one, pki.Identity{Name: b.name, Key: b.publicKey()}); !errors.Is(err, pki.ErrRevoked) {
 			t.Errorf("got %v, want ErrRevoked", err)
 		}

@@ -14,8 +14,8 @@ type usedPaths struct {
 	sessions []*session
 }
 
-// usePath records that a packet is being sent to a peer, and reports whether UDP to the peer is blocked.
-func (t *Transport) usePath(p *session) (blocked bool) {
+// markPathUsed records that a packet is being sent to a peer, and reports whether UDP to the peer is blocked.
+func (t *Transport) markPathUsed(p *session) (blocked bool) {
 	blocked = p.path.useForPacket(t.now())
 	if !p.isTracked.Load() && !p.isTracked.Swap(true) {
 		t.usedPaths.mu.Lock()

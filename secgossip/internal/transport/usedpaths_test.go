@@ -17,15 +17,15 @@ func TestPathsAreTrackedWhileTheyAreUsed(t *testing.T) {
 		}
 		want("before any packet", 0)
 		for range 3 {
-			node.usePath(p)
+			node.markPathUsed(p)
 		}
 		want("after three packets to one peer", 1)
 		time.Sleep(pathIdleTimeout)
-		node.usePath(other)
+		node.markPathUsed(other)
 		want("a minute later, after one to another", 2)
 		time.Sleep(time.Second)
 		want("and a second later", 1)
-		node.usePath(p)
+		node.markPathUsed(p)
 		want("when the first is used again", 2)
 	})
 }

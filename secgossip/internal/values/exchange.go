@@ -100,7 +100,7 @@ func (x *Exchange) IsLagging() bool {
 
 // Recheck applies new revocations and trust lists to the stored values.
 func (x *Exchange) Recheck() {
-	x.config.Store.removeEnded()
+	x.config.Store.removeInvalidated()
 	if !x.config.Store.isEmpty() {
 		x.announceSoon() // a keeper may have to sign values again
 	}
@@ -112,7 +112,7 @@ func (x *Exchange) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { x.syncCandidates(ctx) })
-	running.Go(func() { x.compareAtStart(ctx) })
+	running.Go(func() { x.syncAtStartup(ctx) })
 	for rounds := 0; ; rounds = max(0, rounds-1) {
 		pause := announceInterval
 		if rounds > 0 {
@@ -136,17 +136,17 @@ func (x *Exchange) Run(ctx context.Context) {
 	}
 }
 
-// compareAtStart waits until this host has compared its values with the live keepers and some other hosts. It gives
+// syncAtStartup waits until this host has compared its values with the live keepers and some other hosts. It gives
 // up after StartWait. A host without values only sends its digest, so that a cluster without values opens no stream.
-func (x *Exchange) compareAtStart(ctx context.Context) {
-	defer x.markCurrent()
+func (x *Exchange) syncAtStartup(ctx context.Context) {
+	defer x.markStartupSyncDone()
 	isAnnounced := false
 	for deadline := time.Now().Add(StartWait); time.Now().Before(deadline) && !x.IsCurrent(); {
 		hasValues, hasPeers := !x.config.Store.isEmpty(), len(x.config.Members.Peers()) > 0
 		pause := spreadPause
 		switch {
 		case hasValues && hasPeers:
-			if x.compare(ctx) {
+			if x.syncWithKeepersAndSample(ctx) {
 				return
 			}
 			pause = syncPause
@@ -162,14 +162,14 @@ func (x *Exchange) compareAtStart(ctx context.Context) {
 	}
 }
 
-func (x *Exchange) markCurrent() {
+func (x *Exchange) markStartupSyncDone() {
 	if x.ctx.Err() == nil && !x.isCurrent.Swap(true) {
 		x.config.OnChange(nil)
 	}
 }
 
-// compare syncs with the live keepers and with random members at the same time. It reports whether all answered.
-func (x *Exchange) compare(ctx context.Context) bool {
+// syncWithKeepersAndSample syncs with the live keepers and with random members at the same time. It reports whether all answered.
+func (x *Exchange) syncWithKeepersAndSample(ctx context.Context) bool {
 	members := x.liveKeepers()
 	for _, member := range x.pickMembers(fanout) {
 		if !slices.ContainsFunc(members, func(keeper *guard.Peer) bool { return keeper.Name == member.Name }) {
@@ -249,7 +249,7 @@ func (x *Exchange) syncWith(ctx context.Context, member *guard.Peer) error {
 		}
 		items, err := readValues(conn)
 		if err == nil {
-			x.applyChanges(x.config.Store.merge(items, x.config.Now())...)
+			x.publishChanges(x.config.Store.merge(items, x.config.Now())...)
 		}
 		return err
 	})
@@ -268,12 +268,12 @@ func (x *Exchange) serveStream(conn net.Conn, _ *guard.Peer) error {
 	if err != nil {
 		return err
 	}
-	x.applyChanges(x.config.Store.merge(items, x.config.Now())...)
+	x.publishChanges(x.config.Store.merge(items, x.config.Now())...)
 	return writeValues(conn, x.config.Store.List()...)
 }
 
-// applyChanges forwards newly stored values to the node and to other members.
-func (x *Exchange) applyChanges(changes ...change) {
+// publishChanges forwards newly stored values to the node and to other members.
+func (x *Exchange) publishChanges(changes ...change) {
 	if len(changes) == 0 {
 		return
 	}
@@ -291,7 +291,7 @@ func (x *Exchange) applyChanges(changes ...change) {
 func (x *Exchange) announceSoon() { pace.WakeLoop(x.changeCh) }
 
 func writeValues(conn net.Conn, values ...*Value) error {
-	body, err := wire.BatchValues.Append(nil, Items(values...))
+	body, err := wire.BatchValues.Append(nil, EncodeItems(values...))
 	if err != nil {
 		return err
 	}

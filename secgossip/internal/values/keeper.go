@@ -103,7 +103,7 @@ func (x *Exchange) askKeeper(ctx context.Context, keeper *guard.Peer, request []
 		result.FormerValue, _ = Verify(x.config.Trust, items[0], items[1], x.config.Now()) // it is only shown to the client
 	}
 	result.IsAccepted = result.CurrentValue.ID == req.ID
-	x.applyChanges(x.config.Store.merge(present, x.config.Now())...)
+	x.publishChanges(x.config.Store.merge(present, x.config.Now())...)
 	return result, true, nil
 }
 
@@ -139,7 +139,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	if err := x.config.AwaitTrustList(ctx, req.Token); err != nil {
 		return Result{}, fmt.Errorf("%w: %w", err, ErrNotSet)
 	}
-	x.compare(ctx)
+	x.syncWithKeepersAndSample(ctx)
 	now, stored := x.config.Now(), x.config.Store.Get(req.Name)
 	if stored != nil && stored.ID == req.ID {
 		return Result{CurrentValue: stored, IsAccepted: true}, nil
@@ -166,9 +166,9 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	if !isStored {
 		return Result{CurrentValue: former, IsAccepted: former.ID == req.ID}, nil
 	}
-	x.applyChanges(change{v, former})
-	x.markCurrent()
-	x.compare(ctx)
+	x.publishChanges(change{v, former})
+	x.markStartupSyncDone()
+	x.syncWithKeepersAndSample(ctx)
 	return Result{CurrentValue: v, FormerValue: former, IsAccepted: true}, nil
 }
 
@@ -211,7 +211,7 @@ func (x *Exchange) renewSignatures() {
 			_, isStored, err = x.config.Store.addOwnValue(renewed)
 		}
 		if isStored {
-			x.applyChanges(change{renewed, v})
+			x.publishChanges(change{renewed, v})
 		} else if err != nil {
 			x.config.Logger.Debug("cannot sign a value again", slog.String("value", v.Name), slog.Any("error", err))
 		}

@@ -19,11 +19,11 @@ import (
 // File is the name of the state file that holds the values, as a wire.BatchValues.
 const File = "values"
 
-// MaxSet is the maximum number of names that have a text. Keepers refuse a further name.
-const MaxSet = 64
+// MaxNamesWithText is the maximum number of names that have a text. Keepers refuse a further name.
+const MaxNamesWithText = 64
 
-// ErrFull is returned if a client sets a new name while MaxSet names have a value.
-var ErrFull = fmt.Errorf("%d names have a value, which is the limit: remove a value with `secgossip unset NAME`", MaxSet)
+// ErrFull is returned if a client sets a new name while MaxNamesWithText names have a value.
+var ErrFull = fmt.Errorf("%d names have a value, which is the limit: remove a value with `secgossip unset NAME`", MaxNamesWithText)
 
 // Store holds the latest value of each name. Hosts that have received the same values store the same values,
 // regardless of the order of arrival. It is safe for concurrent use.
@@ -117,7 +117,7 @@ func (s *Store) addOwnValue(v *Value) (former *Value, isStored bool, err error) 
 	}
 	next := maps.Clone(s.byName)
 	isNewName := v.IsSet() && (former == nil || !former.IsSet())
-	if isNewName && countSet(s.byName) >= MaxSet || !putValue(next, v) {
+	if isNewName && countSet(s.byName) >= MaxNamesWithText || !putValue(next, v) {
 		return former, false, ErrFull
 	}
 	if err := s.writeLocked(next); err != nil {
@@ -150,13 +150,13 @@ func putValue(byName map[string]*Value, v *Value) bool {
 	return oldest != v
 }
 
-// removeEnded removes the values that a trust list has invalidated. An attacker who has stolen a keeper may have set
+// removeInvalidated removes the values that a trust list has invalidated. An attacker who has stolen a keeper may have set
 // them.
-func (s *Store) removeEnded() {
+func (s *Store) removeInvalidated() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := len(s.byName)
-	maps.DeleteFunc(s.byName, func(_ string, v *Value) bool { return v.isEnded(s.trust) })
+	maps.DeleteFunc(s.byName, func(_ string, v *Value) bool { return v.isInvalidatedByTrustList(s.trust) })
 	if count := before - len(s.byName); count > 0 {
 		s.files.Folder.Logger.Warn("values removed: a trust list has ended their clients", slog.Int("count", count))
 		_ = s.writeLocked(s.byName)
@@ -172,14 +172,14 @@ func (s *Store) Save() {
 
 // writeLocked writes the file. After an error, persist.Files.Run calls Save.
 func (s *Store) writeLocked(byName map[string]*Value) error {
-	body, err := wire.BatchValues.Append(nil, Items(sortByName(byName)...))
+	body, err := wire.BatchValues.Append(nil, EncodeItems(sortByName(byName)...))
 	return s.files.Save(File, body, err)
 }
 
 // Load reads the values of an earlier run. The trust lists must be loaded already. The errors are those of
 // persist.Folder.Load.
 func (s *Store) Load() error {
-	defer s.removeEnded()
+	defer s.removeInvalidated()
 	return s.files.Load(File, wire.MaxValuesBody, func(body []byte) error {
 		items, err := wire.BatchValues.Parse(body)
 		if err != nil || len(items)%2 != 0 {

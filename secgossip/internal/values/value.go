@@ -51,7 +51,7 @@ func Verify(trust *pki.Trust, raw, credential []byte, now time.Time) (*Value, er
 		return nil, err
 	case v.isKeeperRevoked(trust):
 		return nil, fmt.Errorf("keeper %q of the value: %w", v.Keeper, pki.ErrRevoked)
-	case v.isEnded(trust):
+	case v.isInvalidatedByTrustList(trust):
 		return nil, fmt.Errorf("value: %w", pki.ErrNotListed)
 	}
 	return v, nil
@@ -83,9 +83,9 @@ func (v *Value) isKeeperRevoked(trust *pki.Trust) bool {
 	return trust.CheckRevoked(pki.KindNode, v.keeper.Name, v.keeper.SigningKey, v.keeper.NotBefore) != nil
 }
 
-// isEnded reports whether a trust list has invalidated the client or the keeper of the value. A stolen keeper can
+// isInvalidatedByTrustList reports whether a trust list has invalidated the client or the keeper of the value. A stolen keeper can
 // name any client, so both are checked.
-func (v *Value) isEnded(trust *pki.Trust) bool {
+func (v *Value) isInvalidatedByTrustList(trust *pki.Trust) bool {
 	_, err := trust.CheckList(pki.KindClient, pki.Name(v.Client), v.ClientKey[:], v.TokenSigner, rpcauth.TokenMark(v.Token))
 	return err != nil || trust.CheckListed(v.keeper) != nil
 }
@@ -98,8 +98,8 @@ func compareValues(a, b wire.SignedValue) int {
 		a.IssuedAt.Compare(b.IssuedAt), bytes.Compare(b.Digest[:], a.Digest[:]))
 }
 
-// Items returns values in the form in which hosts send them: each signed value, followed by its keeper's credential.
-func Items(values ...*Value) (items [][]byte) {
+// EncodeItems returns values in the form in which hosts send them: each signed value, followed by its keeper's credential.
+func EncodeItems(values ...*Value) (items [][]byte) {
 	for _, v := range values {
 		items = append(items, v.Raw, v.credential)
 	}

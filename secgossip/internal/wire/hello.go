@@ -102,5 +102,5 @@ func (h Hello) check() error {
 	if h.PrimaryEpoch > h.HighestEpoch {
 		return errors.New("primary epoch is above the highest epoch")
 	}
-	return checkClock(h.Time)
+	return checkTimeRange(h.Time)
 }

@@ -15,7 +15,7 @@ type HistoryRequest struct {
 
 // Append appends the body of a FrameHistoryRequest to dst.
 func (r HistoryRequest) Append(dst []byte) ([]byte, error) {
-	if err := checkClock(r.StartTime); err != nil {
+	if err := checkTimeRange(r.StartTime); err != nil {
 		return dst, fmt.Errorf("request for history: %w", err)
 	}
 	return r.Summary.AppendFull(binary.BigEndian.AppendUint64(dst, uint64(r.StartTime.UnixMilli())))
@@ -28,7 +28,7 @@ func ParseHistoryRequest(body []byte) (HistoryRequest, error) {
 	}
 	millis := binary.BigEndian.Uint64(body)
 	r := HistoryRequest{StartTime: time.UnixMilli(int64(millis)).UTC()}
-	if err := checkClock(r.StartTime); err != nil {
+	if err := checkTimeRange(r.StartTime); err != nil {
 		return HistoryRequest{}, fmt.Errorf("request for history: %w", err)
 	}
 	var err error

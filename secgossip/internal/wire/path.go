@@ -58,18 +58,18 @@ func ParseResponse(payload []byte) (Response, error) {
 		return Response{}, fmt.Errorf("path response: %d bytes, want %d", len(payload), ResponseSize)
 	}
 	r := Response{Token: [8]byte(payload), Time: fromMillis(binary.BigEndian.Uint64(payload[8:]))}
-	if err := checkClock(r.Time); err != nil {
+	if err := checkTimeRange(r.Time); err != nil {
 		return Response{}, fmt.Errorf("path response: %w", err)
 	}
 	return r, nil
 }
 
-// fromMillis converts Unix milliseconds to a time. A value that overflows becomes negative, and checkClock
+// fromMillis converts Unix milliseconds to a time. A value that overflows becomes negative, and checkTimeRange
 // rejects it.
 func fromMillis(millis uint64) time.Time { return time.UnixMilli(int64(millis)).UTC() }
 
-// checkClock returns an error unless t is after 1970-01-01 and before the year 10000.
-func checkClock(t time.Time) error {
+// checkTimeRange returns an error unless t is after 1970-01-01 and before the year 10000.
+func checkTimeRange(t time.Time) error {
 	if millis := t.UnixMilli(); millis <= 0 || millis > maxUnixSeconds*1000 {
 		return errors.New("time out of range")
 	}
