@@ -28,7 +28,7 @@ var ErrSuperseded = errors.New("not run: a later value has replaced it")
 type ValueProgress struct {
 	Handlers  int    // handlers that match the value
 	Completed int    // handlers that have completed the value
-	Text      []byte // input of the latest successful run for this name, of a value or an event
+	Text      []byte // first 512 bytes of the input of the latest successful run for a value or an event of this name
 
 	Failure string    // why a handler has failed or cannot run; empty if none has
 	NextRun time.Time // when that handler runs again; zero if that is not known

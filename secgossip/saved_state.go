@@ -125,7 +125,7 @@ func (k *SavedState) Addresses() []string { return pickRenewalAddresses(k.nodes,
 func (k *SavedState) Ban(kind pki.Kind, name pki.Name) (Revocation, bool) {
 	for _, one := range k.revocations.ByName(wire.Kind(kind), string(name)) {
 		if one.Verb == wire.VerbBan {
-			return epochs.DescribeRevocation(one), true
+			return epochs.ExportRevocation(one), true
 		}
 	}
 	return Revocation{}, false

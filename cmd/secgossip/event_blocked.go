@@ -27,7 +27,7 @@ func (e *env) reportBlockedHandlers(ctx context.Context, s *session, wait eventW
 	running.Go(func() {
 		isPrinted := make(map[string]bool)
 		for retry.Sleep(ctx, blockedPollInterval) {
-			for _, p := range s.listBlockedHandlers(ctx) {
+			for _, p := range s.listDegradedHandlerProblems(ctx) {
 				isAwaited := func(node string) bool { return progress.hasState(safeText(node), "has it") }
 				if !isPrinted[p.GetWhat()] && slices.ContainsFunc(p.GetNodes(), isAwaited) {
 					isPrinted[p.GetWhat()] = true
@@ -43,9 +43,9 @@ func (e *env) reportBlockedHandlers(ctx context.Context, s *session, wait eventW
 	}
 }
 
-// listBlockedHandlers returns the problems of handlers that cannot run. Each problem names its hosts. The list is
+// listDegradedHandlerProblems returns the problems of handlers that cannot run. Each problem names its hosts. The list is
 // empty if a call fails, because the wait itself reports a lost agent.
-func (s *session) listBlockedHandlers(ctx context.Context) (blocked []*secgossipv1.Problem) {
+func (s *session) listDegradedHandlerProblems(ctx context.Context) (blocked []*secgossipv1.Problem) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	answer, _ := s.ListProblems(ctx, new(secgossipv1.ListProblemsRequest))

@@ -41,7 +41,7 @@ type Value struct {
 // Record is the part of a handler's progress that must survive a restart.
 type Record struct {
 	Value        // the latest completed value
-	Text  []byte // input of the latest successful run, which may have been a run for an event of the same name
+	Text  []byte // first MaxText bytes of the input of the latest successful run, which may have been for an event
 }
 
 // Progress holds the state of one handler for one value name: the completed version, the current version and the

@@ -107,7 +107,7 @@ func (n *Network) Close() {
 	defer n.mu.Unlock()
 	n.isClosed = true
 	for _, h := range n.hosts {
-		h.closeSocketsLocked(func(c *conn) { c.shutLocked() })
+		h.closeSocketsLocked(func(c *conn) { c.closeSilentlyLocked() })
 	}
 	n.flights = nil
 	n.rearmLocked()

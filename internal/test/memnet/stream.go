@@ -134,7 +134,7 @@ func (c *conn) Close() error {
 		c.abortLocked()
 	default:
 		c.closeWriteLocked()
-		c.shutLocked()
+		c.closeSilentlyLocked()
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (c *conn) Close() error {
 // abortLocked closes this end with a reset. The reset arrives after the data in transit, and stalled data is
 // discarded.
 func (c *conn) abortLocked() {
-	c.shutLocked()
+	c.closeSilentlyLocked()
 	c.writePipe.stalledSegment = segment{}
 	c.writePipe.sendLocked(segment{reset: true})
 }
@@ -154,8 +154,8 @@ func (c *conn) markResetLocked() {
 	c.wakeLocked()
 }
 
-// shutLocked closes this end without notifying the peer.
-func (c *conn) shutLocked() {
+// closeSilentlyLocked closes this end without notifying the peer.
+func (c *conn) closeSilentlyLocked() {
 	c.isClosed = true
 	delete(c.host.conns, c)
 	c.readDeadline.stopLocked(c.host.net)

@@ -17,18 +17,18 @@ type origins struct {
 	hasRunBefore bool // this node has run before, so earlier events were addressed to it too
 
 	mu          sync.Mutex
-	nodes       map[[8]byte]*guard.Peer // by origin hint
-	earlierRuns map[[8]byte]earlierRun  // origin runs that began before this node started, by origin hint
+	nodes       map[[8]byte]*guard.Peer    // by origin hint
+	earlierRuns map[[8]byte]preexistingRun // origin runs that began before this node started, by origin hint
 }
 
-// earlierRun is a run of an origin that began before the current run of this node.
-type earlierRun struct {
+// preexistingRun is a run of an origin that began before the current run of this node.
+type preexistingRun struct {
 	runID         uint32
 	completeBelow uint32 // a member had all lower sequence numbers and no event to send
 }
 
 func newOrigins(roster *guard.Roster, now func() time.Time) *origins {
-	return &origins{roster: roster, now: now, startTime: now(), nodes: make(map[[8]byte]*guard.Peer), earlierRuns: make(map[[8]byte]earlierRun)}
+	return &origins{roster: roster, now: now, startTime: now(), nodes: make(map[[8]byte]*guard.Peer), earlierRuns: make(map[[8]byte]preexistingRun)}
 }
 
 // hasJustStarted reports whether this node started less than MissingAfter ago.
@@ -54,7 +54,7 @@ func (o *origins) updateOrigin(before, now *guard.Peer) {
 	o.nodes[hint] = now
 	// Assume that a node which appears shortly after the local start was running before it.
 	if start := wire.RunID(now.Record.Boot); o.hasJustStarted() && o.earlierRuns[hint].runID != start {
-		o.earlierRuns[hint] = earlierRun{runID: start}
+		o.earlierRuns[hint] = preexistingRun{runID: start}
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 func TestInflatedSummaryDoesNotReorderLaterEvents(t *testing.T) {
 	o := newOrigins(nil, time.Now)
 	origin := wire.Origin{Node: [8]byte{1}, RunID: 7}
-	o.earlierRuns[origin.Node] = earlierRun{runID: origin.RunID}
+	o.earlierRuns[origin.Node] = preexistingRun{runID: origin.RunID}
 	o.skipCoveredEvents(wire.Summary{Entries: []wire.SummaryEntry{{Origin: origin, NextSequence: math.MaxUint32}}})
 	if got := o.baselineFor(wire.OriginSequence{Origin: origin, Sequence: 5}).completeBelow; got != 5 {
 		t.Errorf("before event 5 nothing is waited for below %d, want 5", got)

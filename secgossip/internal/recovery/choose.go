@@ -11,7 +11,8 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 )
 
-// chooseByTime keeps the nodes that were members at Theft.Since, unless an honest keeper has evicted them.
+// chooseByTime keeps the nodes that were members at Theft.Since, unless an honest keeper has evicted them or a trust
+// list has invalidated their keys. If the plan corrects a trust list, it also keeps the nodes invited after that list.
 func (p *planner) chooseByTime() error {
 	members := make(map[pki.Name]*node)
 	for _, n := range p.nodes {
