@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"slices"
@@ -85,20 +86,28 @@ func (l *Lab) startAt(ctx context.Context, n *Node, gossip, rpc string) (err err
 
 var errPortTaken = errors.New("another process took the port")
 
-// freePorts returns two loopback addresses with unused TCP ports.
+// freePorts returns two loopback addresses with unused TCP ports. The ports are below the kernel's range for outgoing
+// connections, so that no connection takes them while an agent restarts.
 func freePorts() (gossip, rpc string, err error) {
-	first, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", "", err
+	const firstPort, pairs, attempts = 10_000, 5_000, 100
+	for range attempts {
+		port := firstPort + 2*rand.IntN(pairs)
+		gossip, rpc = fmt.Sprint("127.0.0.1:", port), fmt.Sprint("127.0.0.1:", port+1)
+		// If a port is in use for UDP, the agent reports that and Start retries.
+		if err = errors.Join(checkPortFree(gossip), checkPortFree(rpc)); err == nil {
+			break
+		}
 	}
-	defer first.Close()
-	second, err := net.Listen("tcp", "127.0.0.1:0")
+	return gossip, rpc, err
+}
+
+// checkPortFree returns an error if the TCP port of address is in use.
+func checkPortFree(address string) error {
+	listener, err := net.Listen("tcp", address)
 	if err != nil {
-		return "", "", err
+		return err
 	}
-	defer second.Close()
-	// If a port is in use for UDP, the agent reports that and Start retries.
-	return first.Addr().String(), second.Addr().String(), nil
+	return listener.Close()
 }
 
 // IsRunning reports whether the agent was started and has not exited.
