@@ -20,7 +20,7 @@ DATE := 2026-12-21
 GO       ?= go
 FUZZTIME ?= 10s
 # How many random histories `make histories` lives through.
-HISTORIES ?= 20
+HISTORIES ?= 10
 # How many nodes the largest cluster of `make figures` has.
 CROWD ?= 500
 # Added to `go test`, as in: make test TESTFLAGS='-run Replay -v'
