@@ -12,6 +12,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/reply"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -82,7 +83,7 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	if _, err := c.signingToken(ctx, now); err != nil {
 		return nil, err
 	}
-	about, err := callWithTimeout(ctx, c.timeout(), c.PrepareQuery, new(secgossipv1.PrepareQueryRequest))
+	about, err := rpc.CallWithTimeout(ctx, c.timeout(), c.PrepareQuery, new(secgossipv1.PrepareQueryRequest))
 	if err != nil {
 		return nil, err
 	}

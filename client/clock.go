@@ -6,6 +6,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -63,7 +64,7 @@ func (k *eventClock) requestTime(request *clockRequest, c *Client) {
 	// Report an invalid token before calling the agent.
 	_, err := c.signingToken(c.ctx, time.Now())
 	if err == nil {
-		answer, err = callWithTimeout(c.ctx, c.timeout(), c.PrepareEvent, new(secgossipv1.PrepareEventRequest))
+		answer, err = rpc.CallWithTimeout(c.ctx, c.timeout(), c.PrepareEvent, new(secgossipv1.PrepareEventRequest))
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

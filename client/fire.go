@@ -12,6 +12,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -120,7 +121,7 @@ func (c *Client) fireAlone(ctx context.Context, req rpcauth.EventRequest) (Event
 	}
 	event := Event{ID: id, LTime: req.LTime, Signed: signed}
 	err = c.retryWhileBusy(ctx, func() error {
-		answer, err := callWithTimeout(ctx, c.timeout(), c.FireEvent, message)
+		answer, err := rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, message)
 		if err == nil {
 			event.LTime, event.DiffersFromValue = answer.GetLtime(), answer.GetDiffersFromValue()
 		}
@@ -141,13 +142,6 @@ func isRefused(err error) bool {
 }
 
 func (c *Client) timeout() time.Duration { return cmp.Or(c.Timeout, DefaultTimeout) }
-
-// callWithTimeout makes one call of the API within a time limit.
-func callWithTimeout[Request, Response any](ctx context.Context, limit time.Duration, call func(context.Context, Request) (Response, error), request Request) (Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	return call(ctx, request)
-}
 
 const (
 	// maxBusyAttempts is the maximum number of attempts while the agent is busy. busyPause is the first pause

@@ -12,6 +12,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // WatchMembers pauses for firstReconnectPause after an error. The pause doubles up to maxReconnectPause.
@@ -39,7 +40,7 @@ type MemberFilter struct {
 
 // Members returns the members that match the filter, ordered by name. It needs the grant members:read.
 func (c *Client) Members(ctx context.Context, filter MemberFilter) ([]*Member, error) {
-	listed, err := callWithTimeout(ctx, c.timeout(), c.ListMembers, &secgossipv1.ListMembersRequest{Name: filter.Name, Status: filter.Status, Tags: filter.Tags})
+	listed, err := rpc.CallWithTimeout(ctx, c.timeout(), c.ListMembers, &secgossipv1.ListMembersRequest{Name: filter.Name, Status: filter.Status, Tags: filter.Tags})
 	return listed.GetMembers(), c.replaceErrorIfClosed(err)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	files "github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -203,7 +204,7 @@ func (c *Client) sendBatches(batches []signedBatch) {
 		for _, s := range batches {
 			message.Events = append(message.Events, s.raw)
 		}
-		answer, err := callWithTimeout(c.ctx, c.timeout(), c.FireEvents, &message)
+		answer, err := rpc.CallWithTimeout(c.ctx, c.timeout(), c.FireEvents, &message)
 		if err != nil {
 			return err
 		}

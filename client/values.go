@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -113,7 +114,7 @@ func (c *Client) listValue(ctx context.Context, name string) (listed *secgossipv
 	if err := (rpcauth.ValueRequest{Name: name, Unset: true}).Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrValue, err)
 	}
-	listed, err = callWithTimeout(ctx, c.timeout(), c.ListValues, &secgossipv1.ListValuesRequest{Name: name})
+	listed, err = rpc.CallWithTimeout(ctx, c.timeout(), c.ListValues, &secgossipv1.ListValuesRequest{Name: name})
 	return listed, c.replaceErrorIfClosed(err)
 }
 

@@ -47,7 +47,7 @@ func (s Spec) checkCommand() error {
 	}
 	programs, err := parseCommandPrograms(s.Program)
 	for _, p := range programs {
-		err = errors.Join(err, p.check())
+		err = errors.Join(err, p.checkProgram())
 	}
 	if err != nil {
 		return fmt.Errorf("handler %q: %w", s.title(), err)
@@ -55,9 +55,9 @@ func (s Spec) checkCommand() error {
 	return nil
 }
 
-// check returns an error if a program of a command line must not run. Only the first program has to exist,
+// checkProgram returns an error if a program of a command line must not run. Only the first program has to exist,
 // because an earlier command may create a later program.
-func (p program) check() error {
+func (p program) checkProgram() error {
 	switch {
 	case p.isFirst && !filepath.IsAbs(p.path):
 		return fmt.Errorf("%q: it begins with a relative path, and runs in an empty folder of its own; fix: write an absolute path", p.path)

@@ -168,13 +168,13 @@ func checkProfile(cert *x509.Certificate) (subject, error) {
 	if err != nil {
 		return subject{}, fmt.Errorf("certificate %w: %w", ErrProfile, err)
 	}
-	if err := who.check(cert); err != nil {
+	if err := who.checkSubject(cert); err != nil {
 		return subject{}, fmt.Errorf("certificate of %s %w: %w", who, ErrProfile, err)
 	}
 	return who, nil
 }
 
-func (s subject) check(cert *x509.Certificate) error {
+func (s subject) checkSubject(cert *x509.Certificate) error {
 	key, err := requireEd25519(cert)
 	if err != nil {
 		return err

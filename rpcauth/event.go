@@ -183,7 +183,7 @@ func (r *EventRequest) eventBodyOf(rawToken []byte, now time.Time) (*eventBody, 
 	} else {
 		body.Payload = r.Payload
 	}
-	return body, eventKind.check(body)
+	return body, eventKind.checkRequestBody(body)
 }
 
 // SignEvent signs an event with the client's key. It refuses a malformed event. The nodes check the grants and the token.

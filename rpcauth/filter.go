@@ -40,7 +40,7 @@ func ParseTagFilter(text string) (TagFilter, error) {
 		return TagFilter{}, fmt.Errorf("filter %q: write TAG=EXPRESSION", text)
 	}
 	f := TagFilter{Tag: tag, Expr: expr}
-	if err := f.check(); err != nil {
+	if err := f.checkTagFilter(); err != nil {
 		return TagFilter{}, err
 	}
 	if _, err := f.compile(); err != nil {
@@ -67,7 +67,7 @@ func checkTagFilters(filters []TagFilter) error {
 		return fmt.Errorf("%d tag filters: the limit is %d", len(filters), MaxTagFilters)
 	}
 	for i, f := range filters {
-		if err := f.check(); err != nil {
+		if err := f.checkTagFilter(); err != nil {
 			return err
 		}
 		if i > 0 && filters[i-1].compare(f) >= 0 {
@@ -77,7 +77,7 @@ func checkTagFilters(filters []TagFilter) error {
 	return nil
 }
 
-func (f TagFilter) check() error {
+func (f TagFilter) checkTagFilter() error {
 	switch {
 	case f.Tag == "" || len(f.Tag) > MaxTagFilter:
 		return fmt.Errorf("filter of a tag whose name has %d bytes: 1 to %d are allowed", len(f.Tag), MaxTagFilter)

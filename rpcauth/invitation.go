@@ -92,7 +92,7 @@ func SignInvitation(key crypto.Signer, rawToken []byte, cluster pki.ClusterID, i
 		Knock: i.Knock, Keeper: i.Keeper, Host: i.Host, Token: rawToken,
 		Hosts: uint32(i.Hosts), Names: i.Names,
 	}
-	if err := body.check(); err != nil {
+	if err := body.checkInvitation(); err != nil {
 		return nil, err
 	}
 	return cose.SignBody(key, cose.Context(invitationLabel, cluster), body)
@@ -108,7 +108,7 @@ func (v *Verifier) VerifyInvitation(raw []byte, now time.Time) (*Invitation, err
 	var body invitationBody
 	m, err := cose.ParseBody(raw, &body)
 	if err == nil {
-		err = body.check()
+		err = body.checkInvitation()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("invitation: %w: %w", ErrMalformed, err)
@@ -137,8 +137,8 @@ func (v *Verifier) VerifyInvitation(raw []byte, now time.Time) (*Invitation, err
 	}, nil
 }
 
-// check returns an error if the body is malformed.
-func (b *invitationBody) check() error {
+// checkInvitation returns an error if the body is malformed.
+func (b *invitationBody) checkInvitation() error {
 	if err := b.checkNameOrGlob(); err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func SignRemoval(key crypto.Signer, rawToken []byte, req RemovalRequest, now tim
 	body := removalBody{
 		Node: req.Node, Key: req.Key[:], Sequence: req.Sequence, Prune: req.Prune, IssuedAt: uint64(now.UnixMilli()), Token: rawToken,
 	}
-	if err := body.check(); err != nil {
+	if err := body.checkRemoval(); err != nil {
 		return nil, err
 	}
 	return cose.SignBody(key, cose.Context(removalLabel, req.Cluster), body)
@@ -104,7 +104,7 @@ func parseRemoval(raw []byte) (m cose.Message, body removalBody, err error) {
 		return m, body, fmt.Errorf("removal of %d bytes: %w", len(raw), ErrMalformed)
 	}
 	if m, err = cose.ParseBody(raw, &body); err == nil {
-		err = body.check()
+		err = body.checkRemoval()
 	}
 	if err != nil {
 		err = fmt.Errorf("removal: %w: %w", ErrMalformed, err)
@@ -112,8 +112,8 @@ func parseRemoval(raw []byte) (m cose.Message, body removalBody, err error) {
 	return m, body, err
 }
 
-// check returns an error if the body is malformed.
-func (b *removalBody) check() error {
+// checkRemoval returns an error if the body is malformed.
+func (b *removalBody) checkRemoval() error {
 	if _, err := pki.ParseName(b.Node); err != nil {
 		return err
 	}

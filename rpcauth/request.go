@@ -81,7 +81,7 @@ func (k *requestKind) signRequest(key crypto.Signer, cluster pki.ClusterID, body
 	if err := checkTokenBoundToKey(key, body.commonFields().Token); err != nil {
 		return nil, err
 	}
-	if err := k.check(body); err != nil {
+	if err := k.checkRequestBody(body); err != nil {
 		return nil, err
 	}
 	raw, err := cose.SignBody(key, cose.Context(k.label, cluster), body)
@@ -123,7 +123,7 @@ func (k *requestKind) parseRequest(raw []byte, body signedBody) (cose.Message, e
 	}
 	m, err := cose.ParseBody(raw, body)
 	if err == nil {
-		err = k.check(body)
+		err = k.checkRequestBody(body)
 	}
 	if err != nil {
 		return cose.Message{}, fmt.Errorf("%s: %w: %w", k.noun, ErrMalformed, err)
@@ -131,8 +131,8 @@ func (k *requestKind) parseRequest(raw []byte, body signedBody) (cose.Message, e
 	return m, nil
 }
 
-// check returns an error if the body is malformed or exceeds a limit.
-func (k *requestKind) check(body signedBody) error {
+// checkRequestBody returns an error if the body is malformed or exceeds a limit.
+func (k *requestKind) checkRequestBody(body signedBody) error {
 	b := body.commonFields()
 	if len(b.ID) != 16 {
 		return fmt.Errorf("id of %d bytes", len(b.ID))

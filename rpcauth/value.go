@@ -68,7 +68,7 @@ func (r ValueRequest) Check() error {
 		return fmt.Errorf("a value of %d bytes: the limit is %d", len(r.Text), MaxValueText)
 	}
 	r.LTime = 0
-	return valueKind.check(r.newBody(nil, time.UnixMilli(1)))
+	return valueKind.checkRequestBody(r.newBody(nil, time.UnixMilli(1)))
 }
 
 func (r ValueRequest) newBody(rawToken []byte, now time.Time) *valueBody {

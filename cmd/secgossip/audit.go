@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/audit"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/outcome"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -174,7 +175,7 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 				return err
 			}
 			if asking != nil {
-				e.warn("cannot ask the other members: " + safeText(errorText(asking)))
+				e.warn("cannot ask the other members: " + safeText(rpc.ErrorText(asking)))
 			}
 			return silentNodesError(missing, "they may have seen other records: run `secgossip audit verify` again when `secgossip members` shows them alive")
 		},

@@ -17,6 +17,7 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -84,7 +85,7 @@ func (e *env) connectWithSocket() (*session, error) {
 		if wrong != nil {
 			return nil, err
 		}
-		e.warn("the client of this home is not used: " + errorText(err))
+		e.warn("the client of this home is not used: " + rpc.ErrorText(err))
 	}
 	switch {
 	case errors.Is(wrong, fs.ErrNotExist):

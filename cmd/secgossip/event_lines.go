@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/textfile"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -138,7 +139,7 @@ func (e *env) fireLines(ctx context.Context, s *session, req rpcauth.EventReques
 		view := firedLine{Line: lines[i].number, EventID: event.ID, LTime: event.LTime}
 		if err := event.Err; err != nil {
 			err = explainUncertainDelivery(event.Event, s.explainCallError(err))
-			view.Error = errorText(err)
+			view.Error = rpc.ErrorText(err)
 			switch code := connect.CodeOf(err); {
 			case lines[i].err != nil, errors.Is(err, client.ErrEvent):
 				err = fmt.Errorf("%w: %w", errUsage, err)

@@ -13,6 +13,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -115,7 +116,7 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 	}
 	if err != nil {
 		e.warn(fmt.Sprintf("a client called %s stays valid, if it exists: %s. On a keeper, run `keeper: secgossip %s %[1]s --client`",
-			safeText(req.GetName()), safeText(errorText(err)), req.GetVerb()))
+			safeText(req.GetName()), safeText(rpc.ErrorText(err)), req.GetVerb()))
 	}
 	e.warnOfUnknownNode(ctx, s, view, req.GetName())
 	e.warnOfSilentKeepers(view, req.GetName())

@@ -104,15 +104,6 @@ func isAnyOf(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
-// errorText returns the text of err for the user. For an error from the agent, it returns only the message,
-// without the RPC code.
-func errorText(err error) string {
-	if answer, ok := errors.AsType[*connect.Error](err); ok && answer.IsRemote() && answer.Message() != "" {
-		return answer.Message()
-	}
-	return err.Error()
-}
-
 // hintsOf returns the distinct hints of err and of the errors that it wraps, in the format of package shell. It
 // does not unwrap an error that has a Step method.
 func hintsOf(err error) (hints []string) {

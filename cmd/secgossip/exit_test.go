@@ -20,6 +20,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -89,8 +90,8 @@ func TestEachErrorHasItsExitCode(t *testing.T) {
 			if test.want == exitForbidden && hintOf(err) == "" {
 				t.Errorf("%v: no hint", err)
 			}
-			if strings.Contains(errorText(err), "https://") {
-				t.Errorf("%s: nobody has typed that address", errorText(err))
+			if strings.Contains(rpc.ErrorText(err), "https://") {
+				t.Errorf("%s: nobody has typed that address", rpc.ErrorText(err))
 			}
 		})
 	}
@@ -111,10 +112,10 @@ func isRemote(err error) bool {
 }
 
 func TestAgentErrorsArePrintedWithoutTheirCode(t *testing.T) {
-	if got := errorText(fmt.Errorf("calling: %w", remoteError(connect.CodePermissionDenied, "needs a grant"))); got != "needs a grant" {
+	if got := rpc.ErrorText(fmt.Errorf("calling: %w", remoteError(connect.CodePermissionDenied, "needs a grant"))); got != "needs a grant" {
 		t.Errorf("got %q, want the agent's words", got)
 	}
-	if got := errorText(remoteError(connect.CodeInternal, "")); got == "" {
+	if got := rpc.ErrorText(remoteError(connect.CodeInternal, "")); got == "" {
 		t.Error("got nothing")
 	}
 }

@@ -17,6 +17,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -229,7 +230,7 @@ type refusal struct {
 }
 
 func (r *refusals) add(err error, names ...pki.Name) {
-	reason := errorText(err)
+	reason := rpc.ErrorText(err)
 	at := slices.IndexFunc(*r, func(one refusal) bool { return one.reason == reason })
 	if at < 0 {
 		at = len(*r)

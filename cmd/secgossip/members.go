@@ -57,7 +57,7 @@ func newMembersCmd(e *env) *cobra.Command {
   secgossip members --tag role=web --line {host}:8080`,
 		Args: usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := cmp.Or(filter.compileFilter(), list.check()); err != nil {
+			if err := cmp.Or(filter.compileFilter(), list.checkListFlags()); err != nil {
 				return err
 			}
 			for _, text := range filter.tags {

@@ -29,7 +29,7 @@ var linePlaceholders = []string{"{name}", "{addr}", "{host}", "{v6}"}
 
 var placeholderPattern = pattern.New(`\{[^{}\s]*\}`)
 
-func (l *hostListFlags) check() error {
+func (l *hostListFlags) checkListFlags() error {
 	switch {
 	case l.line == "" && (l.head != "" || l.path != ""):
 		return fmt.Errorf("%w: --head and --write go with --line", errUsage)

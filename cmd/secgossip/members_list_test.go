@@ -25,7 +25,7 @@ func TestListHasTheExpectedMembers(t *testing.T) {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 	for _, wrong := range []hostListFlags{{line: "{name} {role}"}, {path: "hosts"}, {line: "{name}", command: "true"}} {
-		if err := wrong.check(); !errors.Is(err, errUsage) {
+		if err := wrong.checkListFlags(); !errors.Is(err, errUsage) {
 			t.Errorf("%+v: got %v", wrong, err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/settings"
 )
 
@@ -81,7 +82,7 @@ func (e *env) findMissingSettings(ctx context.Context, node string, own restored
 		return nil
 	})
 	if err != nil {
-		e.warn("the settings were not compared with another host: " + errorText(err))
+		e.warn("the settings were not compared with another host: " + rpc.ErrorText(err))
 	}
 	return missing
 }

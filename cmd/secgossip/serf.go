@@ -20,6 +20,7 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/logs"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/serf"
 	"github.com/secgossip/secgossip/internal/serf/command"
 	"github.com/secgossip/secgossip/internal/serf/config"
@@ -133,7 +134,7 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 	reread := func() (settings.Settings, error) { return merge(own.Reread()) }
 	err = agent.Run(release(), at, all, agent.Source{Reread: reread}, log, signals)
 	if err != nil {
-		fmt.Fprintf(log, "==> %s\n", safeLines(errorText(err)))
+		fmt.Fprintf(log, "==> %s\n", safeLines(rpc.ErrorText(err)))
 		if hint := hintOf(err); hint != "" {
 			e.warn("hint: " + safeLines(hint))
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/serf"
 	"github.com/secgossip/secgossip/internal/serf/proxy"
 	"github.com/secgossip/secgossip/internal/textfile"
@@ -50,9 +51,9 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 			explain := func(err error) string {
 				err = s.explainCallError(err)
 				if hint := hintOf(err); hint != "" {
-					return errorText(err) + "; " + e.localizeHint(hint)
+					return rpc.ErrorText(err) + "; " + e.localizeHint(hint)
 				}
-				return errorText(err)
+				return rpc.ErrorText(err)
 			}
 			p, err := proxy.New(proxy.Config{Agent: serf.New(s.Client), Explain: explain, AuthKey: key, Allow: allow})
 			if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/ui"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -130,7 +131,7 @@ func (s *session) performBrowserAction(ctx context.Context, action string, input
 	}
 	event, err := s.Fire(ctx, rpcauth.EventRequest{Name: input["name"], Payload: []byte(input["payload"])})
 	if err != nil {
-		return "", errors.New(errorText(explainUncertainDelivery(event, s.explainCallError(err))))
+		return "", errors.New(rpc.ErrorText(explainUncertainDelivery(event, s.explainCallError(err))))
 	}
 	return fmt.Sprintf("Event %s was sent.", event.ID), nil
 }

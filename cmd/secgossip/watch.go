@@ -14,6 +14,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/outcome"
 	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 const (
@@ -104,7 +105,7 @@ func (w *watcher) askStatus(ctx context.Context) error {
 	}
 	w.updateView(func(now *clusterView) {
 		if now.Problem = ""; err != nil {
-			now.Problem = errorText(w.session.explainCallError(err))
+			now.Problem = rpc.ErrorText(w.session.explainCallError(err))
 			return
 		}
 		now.SeenAt, now.Health, now.Members = time.Now(), health, buildWatchedMembers(members.GetMembers(), health.Node)
@@ -144,7 +145,7 @@ func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) 
 		// Retry after an authentication error, because a client whose keeper was revoked may still be
 		// renewed.
 		forbidden := connect.CodeOf(err) == connect.CodePermissionDenied
-		problem := errorText(err)
+		problem := rpc.ErrorText(err)
 		if forbidden {
 			problem = "this needs a client with the grant monitor"
 		}

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 func TestCheckReportsAProviderThatCannotRun(t *testing.T) {
-	missing := loopbackSettings("retry-join=exec:/no/such/program")
+	missing := loopback.Settings("retry-join=exec:/no/such/program")
 	if err := Check(newHome(t), missing, nil); !errors.Is(err, ErrSetup) || !strings.Contains(err.Error(), "provider") {
 		t.Errorf("got %v, want %v with the provider", err, ErrSetup)
 	}

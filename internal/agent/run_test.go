@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 // A stop signal ends a startup that waits for an address, the clock or another agent. Run then returns no
@@ -33,9 +34,9 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 		at       home.Home
 		settings settings.Settings
 	}{
-		"the address is not on this host":           {newHome(t), loopbackSettings("bind=192.0.2.1")},
-		"the clock of this host is behind":          {behind, loopbackSettings()},
-		"another agent is running with this home: ": {running, loopbackSettings()},
+		"the address is not on this host":           {newHome(t), loopback.Settings("bind=192.0.2.1")},
+		"the clock of this host is behind":          {behind, loopback.Settings()},
+		"another agent is running with this home: ": {running, loopback.Settings()},
 	} {
 		signals := make(chan os.Signal, 1)
 		reader, log := io.Pipe()
@@ -65,7 +66,7 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 func TestAHomeIsFreeWhenItsAgentWasRefused(t *testing.T) {
 	at := newHome(t)
 	for range 2 {
-		settings := loopbackSettings()
+		settings := loopback.Settings()
 		for i := range byte(9) { // more addresses than a node may advertise
 			settings.Advertise = append(settings.Advertise, netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, i + 1}), 7946))
 		}

@@ -23,7 +23,7 @@ var (
 	cluster = [32]byte{7}
 )
 
-func open(t *testing.T, dir string) *Log {
+func openTestLog(t *testing.T, dir string) *Log {
 	t.Helper()
 	l, err := Open(Config{Dir: dir, SigningKey: key, Cluster: cluster, Now: time.Now, OnWrite: func(error) {}})
 	if err != nil {
@@ -36,7 +36,7 @@ func open(t *testing.T, dir string) *Log {
 func writeRecords(t *testing.T, records int) string {
 	t.Helper()
 	dir := t.TempDir()
-	l := open(t, dir)
+	l := openTestLog(t, dir)
 	for i := range records {
 		l.Add(Record{Action: "event", Actor: "ops", Name: fmt.Sprint("deploy-", i)})
 		if i%1000 == 999 {
@@ -63,7 +63,7 @@ func TestRecordsSurviveWriteAndRead(t *testing.T) {
 	dir := t.TempDir()
 	texts := hostiletext.Texts(3, 200, "canary")
 	for part := range slices.Chunk(texts, 50) { // a separate run for each chunk
-		l := open(t, dir)
+		l := openTestLog(t, dir)
 		for _, text := range part {
 			l.Add(Record{Action: "event", Actor: text, Name: text, Detail: text})
 		}
@@ -178,7 +178,7 @@ func TestChainStaysValidAfterCrash(t *testing.T) {
 		if err := os.WriteFile(path, content[:len(content)-cut], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		l := open(t, dir)
+		l := openTestLog(t, dir)
 		l.Add(Record{Action: "event"})
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
@@ -205,7 +205,7 @@ func TestDamagedFileIsPreserved(t *testing.T) {
 	if err := os.WriteFile(path, bytes.Replace(content, []byte("deploy-4"), []byte("deploy-x"), 1), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l := open(t, dir)
+	l := openTestLog(t, dir)
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -220,7 +220,7 @@ func TestDamagedFileIsPreserved(t *testing.T) {
 
 func TestLogIsBounded(t *testing.T) {
 	dir := t.TempDir()
-	l := open(t, dir)
+	l := openTestLog(t, dir)
 	for range maxQueued + 100 { // without any write to disk
 		l.Add(Record{Action: "event"})
 	}
@@ -266,7 +266,7 @@ func TestWitnessesRevealRewrittenRecords(t *testing.T) {
 	}
 	original, last := hashes(writeRecords(t, 100))
 	witness := t.TempDir()
-	l := open(t, witness)
+	l := openTestLog(t, witness)
 	for _, number := range []uint64{20, 60, last} {
 		l.Add(WitnessRecord("web-1", Head{number, original[number]}))
 		l.Add(WitnessRecord("web-10", Head{number, Hash{}}))
@@ -304,7 +304,7 @@ func TestWitnessesRevealRewrittenRecords(t *testing.T) {
 // The head, which witnesses receive, advances only after the record is synced.
 func TestUnwrittenRecordsStayQueued(t *testing.T) {
 	dir := t.TempDir()
-	l := open(t, dir)
+	l := openTestLog(t, dir)
 	l.Add(Record{Action: "event"})
 	if err := l.write(); err != nil {
 		t.Fatal(err)
@@ -358,7 +358,7 @@ func TestChainContinuesAfterEmptyFile(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, fileName(3)), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		l := open(t, dir)
+		l := openTestLog(t, dir)
 		l.Add(Record{Action: "start"})
 		if err := l.Close(); err != nil {
 			t.Fatal(err)

@@ -38,7 +38,7 @@ func TestNewFileIsRetriedAfterFullDisk(t *testing.T) {
 			t.Skip("mounting a small disk takes root: ", err)
 		}
 		t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
-		l, count := open(t, dir), 0
+		l, count := openTestLog(t, dir), 0
 		add := func(records int) {
 			for range records {
 				l.Add(Record{Action: "event", Name: "deploy", Actor: "operator"})
@@ -65,7 +65,7 @@ func TestNewFileIsRetriedAfterFullDisk(t *testing.T) {
 		if err := l.Close(); err != nil {
 			t.Error(err)
 		}
-		l = open(t, dir)
+		l = openTestLog(t, dir)
 		add(1)
 		if err := l.Close(); err != nil {
 			t.Error(err)

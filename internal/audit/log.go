@@ -81,10 +81,10 @@ type Head struct {
 // write.
 func Open(config Config) (*Log, error) {
 	l := &Log{config: config, wake: make(chan struct{}, 1)}
-	return l, l.open()
+	return l, l.openLogFile()
 }
 
-func (l *Log) open() error {
+func (l *Log) openLogFile() error {
 	names, err := listLogFiles(l.config.Dir)
 	if err != nil {
 		return err
@@ -201,7 +201,7 @@ func (l *Log) Close() error {
 // write writes and syncs the queued records. On an error they stay queued.
 func (l *Log) write() error {
 	if !l.isOpen {
-		if err := l.open(); err != nil {
+		if err := l.openLogFile(); err != nil {
 			return err
 		}
 	}

@@ -154,7 +154,7 @@ func Detail(err error) string {
 	return text
 }
 
-func (a *Answer) check() error {
+func (a *Answer) checkAnswer() error {
 	ok := a.Refusal < refusalCount && len(a.Detail) <= MaxDetail && utf8.ValidString(a.Detail) &&
 		len(a.Chain) <= maxChain && len(a.Credential) <= maxSignedSize && len(a.Token) <= maxSignedSize &&
 		len(a.Join) <= MaxJoinAddresses && len(a.Profile) <= maxProfile && (len(a.KnockSecret) == 0 || len(a.KnockSecret) == knockSecretSize)
@@ -172,7 +172,7 @@ func (a *Answer) check() error {
 
 // Append appends the encoded answer.
 func (a *Answer) Append(to []byte) ([]byte, error) {
-	if err := a.check(); err != nil {
+	if err := a.checkAnswer(); err != nil {
 		return nil, err
 	}
 	raw, err := cose.Marshal(a)
@@ -185,7 +185,7 @@ func ParseAnswer(raw []byte) (*Answer, error) {
 	if err := cose.Unmarshal(raw, &a); err != nil {
 		return nil, fmt.Errorf("answer: %w", err)
 	}
-	return &a, a.check()
+	return &a, a.checkAnswer()
 }
 
 // year9999 is the end of the year 9999 in milliseconds since 1970. Later times cannot be formatted.

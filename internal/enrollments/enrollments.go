@@ -257,7 +257,7 @@ func Parse(raw []byte) (l List, err error) {
 		}
 		var one Enrollment
 		if err = cose.Unmarshal(raw[lengthSize:size], &one); err == nil {
-			err = one.check()
+			err = one.checkEnrollment()
 		}
 		if err == nil && len(l) > 0 && compareIdentity(l[len(l)-1], one) >= 0 {
 			err = errors.New("out of order")
@@ -273,8 +273,8 @@ func Parse(raw []byte) (l List, err error) {
 // maxEnd is the end of the year 9999, in seconds since 1970.
 const maxEnd = 253402300799
 
-// check returns an error if the enrollment is malformed.
-func (e *Enrollment) check() error {
+// checkEnrollment returns an error if the enrollment is malformed.
+func (e *Enrollment) checkEnrollment() error {
 	_, err := pki.ParseName(string(e.Name))
 	if err == nil && e.Inviter != "" {
 		_, err = pki.ParseName(string(e.Inviter))

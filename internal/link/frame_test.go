@@ -193,7 +193,7 @@ func TestLargestMessagesFitTheirFrames(t *testing.T) {
 		&EnrollmentList{All: make([]byte, maxPayload)},
 	} {
 		raw, err := encodeFrame(messageTypeName(m), callOf(m), m, Runner.maxFrame())
-		check(t, err)
+		requireNoError(t, err)
 		if received, err := serveBytes(raw); len(received) != 1 {
 			t.Errorf("%T: got %v, want the message", m, err)
 		}

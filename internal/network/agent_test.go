@@ -19,6 +19,7 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 // newHome creates a home with a new cluster.
@@ -31,20 +32,6 @@ func newHome(t *testing.T) home.Home {
 		t.Fatal(err)
 	}
 	return at
-}
-
-// loopback returns settings for an agent on free loopback ports. Each flag has the form KEY=TEXT and must be valid.
-func loopback(flags ...string) settings.Settings {
-	var values settings.Values
-	for _, flag := range append([]string{"bind=127.0.0.1:0", "rpc-addr=127.0.0.1:0", "profile=local"}, flags...) {
-		key, text, _ := strings.Cut(flag, "=")
-		values = values.Add(key, text)
-	}
-	chosen, err := values.Parse()
-	if err != nil {
-		panic(err)
-	}
-	return chosen
 }
 
 // listenSilently starts a listener that accepts connections and never replies.
@@ -80,7 +67,7 @@ func TestAnAgentThatStopsLeavesNothingRunning(t *testing.T) {
 	at := newHome(t)
 	leaks := goleak.IgnoreCurrent()
 	for _, how := range []string{"closed", "left and closed"} {
-		a, err := Start(at, loopback(), io.Discard)
+		a, err := Start(at, loopback.Settings(), io.Discard)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +95,7 @@ func TestAnAgentThatIsJoiningCanBeStopped(t *testing.T) {
 	address, taken := listenSilently(t)
 	leaks := goleak.IgnoreCurrent()
 	for _, what := range []string{"join", "retry-join"} {
-		a, err := Start(at, loopback(what+"="+address), io.Discard)
+		a, err := Start(at, loopback.Settings(what+"="+address), io.Discard)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +116,7 @@ func TestFailedStartLeavesNothingRunning(t *testing.T) {
 	check(t, err)
 	defer lock.Close()
 	leaks := goleak.IgnoreCurrent()
-	tooMany := loopback("bind=127.0.0.1:1")
+	tooMany := loopback.Settings("bind=127.0.0.1:1")
 	for i := range 9 {
 		tooMany.Advertise = append(tooMany.Advertise, netip.MustParseAddrPort(fmt.Sprintf("192.0.2.%d:1", i+1)))
 	}
@@ -138,11 +125,11 @@ func TestFailedStartLeavesNothingRunning(t *testing.T) {
 		settings settings.Settings
 		setup    bool // whether the error must wrap link.ErrSetup
 	}{
-		"no home":       {home.Home(t.TempDir()), loopback(), true},
-		"rpc-addr":      {at, loopback("rpc-addr=" + taken), false},
-		"bind":          {at, loopback("bind=" + taken), false},
+		"no home":       {home.Home(t.TempDir()), loopback.Settings(), true},
+		"rpc-addr":      {at, loopback.Settings("rpc-addr=" + taken), false},
+		"bind":          {at, loopback.Settings("bind=" + taken), false},
 		"advertised":    {at, tooMany, true},
-		"home is taken": {running, loopback(), false},
+		"home is taken": {running, loopback.Settings(), false},
 	} {
 		t.Run(what, func(t *testing.T) {
 			a, err := Start(test.at, test.settings, io.Discard)
@@ -160,7 +147,7 @@ func TestFailedStartLeavesNothingRunning(t *testing.T) {
 
 // Imported settings may repeat an address that config.yaml already contains.
 func TestAnAddressThatIsNamedTwiceIsAdvertisedOnce(t *testing.T) {
-	a := &agent{settings: loopback("bind=127.0.0.1:7946", "advertise=192.0.2.1, 192.0.2.1:7946, 192.0.2.1:7947, 192.0.2.1")}
+	a := &agent{settings: loopback.Settings("bind=127.0.0.1:7946", "advertise=192.0.2.1, 192.0.2.1:7946, 192.0.2.1:7947, 192.0.2.1")}
 	if got := fmt.Sprint(a.settings.AdvertisedAddresses()); got != "[192.0.2.1:7946 192.0.2.1:7947]" {
 		t.Errorf("got %s", got)
 	}
@@ -184,9 +171,9 @@ func TestBannerShowsHandlerUsers(t *testing.T) {
 // The network process receives the status of all handlers from the runner.
 func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 	at := newHome(t)
-	settings := loopback()
+	settings := loopback.Settings()
 	if canRunHandlers(t) {
-		settings = loopback("event-handler=member-join=/bin/sh") // fails, because its input is not a shell script
+		settings = loopback.Settings("event-handler=member-join=/bin/sh") // fails, because its input is not a shell script
 	}
 	a, err := Start(at, settings, io.Discard)
 	check(t, err)

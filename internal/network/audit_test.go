@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/audit"
 	"github.com/secgossip/secgossip/internal/test/disktest"
 	"github.com/secgossip/secgossip/internal/test/lab"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 // The counts in the audit log add up to the number of events, even with signed batches and beyond
@@ -88,7 +89,7 @@ func TestWitnessIsRateLimitedPerNode(t *testing.T) {
 // If the audit log cannot be opened at startup, the agent reports a problem and retries until it succeeds.
 func TestAuditLogIsOpenedWhenTheDiskAllowsIt(t *testing.T) {
 	at := newHome(t)
-	a, err := Start(at, loopback(), io.Discard)
+	a, err := Start(at, loopback.Settings(), io.Discard)
 	check(t, err)
 	dir := a.audits.dir
 	check(t, a.Close())
@@ -97,7 +98,7 @@ func TestAuditLogIsOpenedWhenTheDiskAllowsIt(t *testing.T) {
 		t.Fatalf("got %q, %v", names, err)
 	}
 	restore := disktest.MakeUnreadable(t, names[0])
-	a, err = Start(at, loopback(), io.Discard)
+	a, err = Start(at, loopback.Settings(), io.Discard)
 	check(t, err)
 	defer a.Close()
 	isNamed := func() bool {

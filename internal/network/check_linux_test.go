@@ -4,6 +4,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 func TestCheckNamesAddressesThatAnAgentCannotOpen(t *testing.T) {
@@ -22,7 +24,7 @@ func TestCheckNamesAddressesThatAnAgentCannotOpen(t *testing.T) {
 		"not on this host":  {"192.0.2.1:7374", "metrics-addr: address 192.0.2.1 is not on this host now"},
 		"named by two keys": {addr, "address " + addr + " is already in use; two settings name this port"},
 	} {
-		chosen := loopback("rpc-addr="+addr, "metrics-addr="+test.metrics)
+		chosen := loopback.Settings("rpc-addr="+addr, "metrics-addr="+test.metrics)
 		got := ""
 		if err := CheckAddresses(at, chosen); err != nil {
 			got = err.Error()

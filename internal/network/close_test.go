@@ -13,11 +13,12 @@ import (
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 	"github.com/secgossip/secgossip/keyring"
 )
 
 func TestSecretsAreWipedAtTheEnd(t *testing.T) {
-	a, err := Start(newHome(t), loopback(), io.Discard)
+	a, err := Start(newHome(t), loopback.Settings(), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +39,7 @@ func TestSecretsAreWipedAtTheEnd(t *testing.T) {
 }
 
 func TestCloseWaitsForBackgroundTasks(t *testing.T) {
-	a, err := Start(newHome(t), loopback(), io.Discard)
+	a, err := Start(newHome(t), loopback.Settings(), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +71,7 @@ func TestCloseWaitsForBackgroundTasks(t *testing.T) {
 
 func TestSecondAgentDoesNotTouchLockedHome(t *testing.T) {
 	at := newHome(t)
-	running, err := Start(at, loopback(), io.Discard)
+	running, err := Start(at, loopback.Settings(), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +87,7 @@ func TestSecondAgentDoesNotTouchLockedHome(t *testing.T) {
 	if err := os.Rename(bundle, bundle+".away"); err != nil {
 		t.Fatal(err)
 	}
-	if a, err := Start(at, loopback(), io.Discard); err == nil || !strings.Contains(err.Error(), "another agent is running") {
+	if a, err := Start(at, loopback.Settings(), io.Discard); err == nil || !strings.Contains(err.Error(), "another agent is running") {
 		if err == nil {
 			a.Close()
 		}
@@ -103,7 +104,7 @@ func TestSecondAgentDoesNotTouchLockedHome(t *testing.T) {
 	if err := os.Rename(bundle+".away", bundle); err != nil {
 		t.Fatal(err)
 	}
-	again, err := Start(at, loopback(), io.Discard)
+	again, err := Start(at, loopback.Settings(), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +117,7 @@ func TestSecondAgentDoesNotTouchLockedHome(t *testing.T) {
 }
 
 func TestMissingHomeIsASetupError(t *testing.T) {
-	_, err := Start(home.Home(filepath.Join(t.TempDir(), "missing")), loopback(), io.Discard)
+	_, err := Start(home.Home(filepath.Join(t.TempDir(), "missing")), loopback.Settings(), io.Discard)
 	var problem *home.Problem
 	if !errors.Is(err, link.ErrSetup) || !errors.As(err, &problem) || problem.Hint() == "" {
 		t.Errorf("got %v, want %v with what to do", err, link.ErrSetup)

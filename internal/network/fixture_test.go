@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/runner"
 	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 func TestMain(m *testing.M) {
@@ -76,7 +77,7 @@ func check(t *testing.T, err error) {
 // canRunHandlers reports whether this machine supports the handler sandbox.
 func canRunHandlers(t *testing.T) bool {
 	t.Helper()
-	settings := loopback("event-handler=member-failed=/bin/true")
+	settings := loopback.Settings("event-handler=member-failed=/bin/true")
 	r, err := runner.New(newHome(t), settings, runner.Account{}, io.Discard)
 	if err == nil {
 		check(t, r.Close())

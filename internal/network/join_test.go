@@ -12,6 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/discover"
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 // The early tries let hosts that boot together find each other quickly. Later attempts follow retry-interval.
@@ -60,7 +61,7 @@ func TestProviderFindsTheCluster(t *testing.T) {
 		check(t, os.Chmod(filepath.Dir(filepath.Dir(program)), 0o755))
 	}
 	write("echo $1 '# nobody'; echo 127.0.0.1:1")
-	settings := loopback("retry-join=exec:"+program+" "+nobody, "retry-max=1", "retry-interval=1s")
+	settings := loopback.Settings("retry-join=exec:"+program+" "+nobody, "retry-max=1", "retry-interval=1s")
 	a, err := Start(newHome(t), settings, io.Discard)
 	check(t, err)
 	defer a.Close()
@@ -95,10 +96,10 @@ func TestANodeThatOnlyReachesItselfHasNotJoined(t *testing.T) {
 	first := newHome(t)
 	second := home.Home(filepath.Join(t.TempDir(), "web-2"))
 	check(t, first.IssueNode(t.Context(), second, home.NodeOrder{Name: "web-2"}, nil, time.Now()))
-	a, err := Start(first, loopback(), io.Discard)
+	a, err := Start(first, loopback.Settings(), io.Discard)
 	check(t, err)
 	own := func(a *testAgent) []string { return []string{fmt.Sprintf("127.0.0.1:%d", a.node.Port())} }
-	b, err := Start(second, loopback("join="+strings.Join(own(a), ",")), io.Discard)
+	b, err := Start(second, loopback.Settings("join="+strings.Join(own(a), ",")), io.Discard)
 	check(t, err)
 	check(t, <-b.Join())
 	if live, _ := b.countMembers(); live == 0 {
@@ -106,7 +107,7 @@ func TestANodeThatOnlyReachesItselfHasNotJoined(t *testing.T) {
 	}
 	check(t, errors.Join(a.Close(), b.Close()))
 
-	again, err := Start(second, loopback("retry-max=1"), io.Discard)
+	again, err := Start(second, loopback.Settings("retry-max=1"), io.Discard)
 	check(t, err)
 	defer again.Close()
 	again.agent.settings.RetryJoin = own(again)

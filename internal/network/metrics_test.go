@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/secgossip/secgossip/internal/test/lab"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 // Threat L10: metrics are numbers with fixed labels, and contain no names.
@@ -31,7 +32,7 @@ func TestMetricsContainNoNames(t *testing.T) {
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "s")
-	settings := loopback("metrics-addr=unix:" + path)
+	settings := loopback.Settings("metrics-addr=unix:" + path)
 	settings.Tags = map[string]string{"role": "secret-role"}
 	a, err := Start(at, settings, io.Discard)
 	if err != nil {
@@ -91,7 +92,7 @@ func TestAgentRunsWhileMetricsPortIsInUse(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	check(t, err)
 	address := other.Addr().String()
-	a, err := Start(newHome(t), loopback("metrics-addr="+address), io.Discard)
+	a, err := Start(newHome(t), loopback.Settings("metrics-addr="+address), io.Discard)
 	check(t, err)
 	defer a.Close()
 	isListed := func() bool {
@@ -115,7 +116,7 @@ func TestAgentRunsWhileMetricsPortIsInUse(t *testing.T) {
 
 // The packaged Prometheus alerts and Grafana dashboard use only metrics that the agent exports.
 func TestAlertsAndDashboardNameMetricsThatExist(t *testing.T) {
-	a, err := Start(newHome(t), loopback(), io.Discard)
+	a, err := Start(newHome(t), loopback.Settings(), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +149,7 @@ func TestAlertsAndDashboardNameMetricsThatExist(t *testing.T) {
 }
 
 func TestAgentThatMissesItsClusterIsNotHealthy(t *testing.T) {
-	a, err := Start(newHome(t), loopback(), io.Discard)
+	a, err := Start(newHome(t), loopback.Settings(), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}

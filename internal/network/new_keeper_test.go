@@ -15,6 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/runner"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -63,11 +64,11 @@ func startReloadable(t *testing.T, at home.Home) *agent {
 	}
 	go func() {
 		defer ours.Close()
-		stopped <- runner.Run(host, at, loopback(), nil, io.Discard, nil)
+		stopped <- runner.Run(host, at, loopback.Settings(), nil, io.Discard, nil)
 	}()
 	l := link.New(theirs, link.Network)
 	p := serveRunner(l, func() { close(exited) })
-	a, err := startAgent(at, loopback(), p.runner, startOptions{ctx: context.Background()}, io.Discard)
+	a, err := startAgent(at, loopback.Settings(), p.runner, startOptions{ctx: context.Background()}, io.Discard)
 	check(t, err)
 	p.setReloadable(a)
 	check(t, l.Send(new(link.ReadyNotice)))

@@ -12,18 +12,19 @@ import (
 	"github.com/secgossip/secgossip/internal/disk"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 	"github.com/secgossip/secgossip/pki"
 )
 
 // A dry run changes nothing, and the second phase verifies its data again.
 func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 	at := newHome(t)
-	a, err := Start(at, loopback(), new(strings.Builder))
+	a, err := Start(at, loopback.Settings(), new(strings.Builder))
 	check(t, err)
 	defer a.Close()
 	files, err := at.ReadFiles(at.DefaultStateDir())
 	check(t, err)
-	settings := loopback()
+	settings := loopback.Settings()
 	settings.Tags, settings.LogLevel = map[string]string{"role": "web"}, slog.LevelDebug
 	text, err := settings.EncodeForNetworkProcess()
 	check(t, err)
@@ -49,7 +50,7 @@ func TestReloadAppliesOnlyCheckedSettings(t *testing.T) {
 // new certificate is written as soon as there is space.
 func TestRenewedCertificateOutlivesAFullDiskAndAReload(t *testing.T) {
 	at := newHome(t)
-	a, err := Start(at, loopback(), new(strings.Builder))
+	a, err := Start(at, loopback.Settings(), new(strings.Builder))
 	check(t, err)
 	defer a.Close()
 	former := a.credential.Load()
@@ -70,7 +71,7 @@ func TestRenewedCertificateOutlivesAFullDiskAndAReload(t *testing.T) {
 	if !bytes.Equal(files.Credential, former.Raw) {
 		t.Fatal("the full disk has taken the credential")
 	}
-	text, err := loopback().EncodeForNetworkProcess()
+	text, err := loopback.Settings().EncodeForNetworkProcess()
 	check(t, err)
 	_, err = a.reconfigure(&link.Reconfigure{Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential})
 	check(t, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/enroll"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
@@ -24,7 +25,7 @@ func TestReturningKeeperObeysTheStoredTrustList(t *testing.T) {
 	check(t, err)
 	root, err := pki.NewRootAuthority(key, public.Trust)
 	check(t, err)
-	a, err := Start(at, loopback(), io.Discard)
+	a, err := Start(at, loopback.Settings(), io.Discard)
 	check(t, err)
 	defer a.Close()
 	list, err := root.SignTrustList(pki.TrustList{Ended: []pki.ListEntry{pki.KeyEntry(a.identity.Identity.Signing.Public().(ed25519.PublicKey))}}, time.Now())

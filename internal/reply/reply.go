@@ -90,7 +90,7 @@ var ErrTooLarge = errors.New("answer is too large")
 
 // Sign signs r with the node's key, for one cluster.
 func Sign(key crypto.Signer, cluster [32]byte, r Reply) ([]byte, error) {
-	if err := r.check(); err != nil {
+	if err := r.checkReply(); err != nil {
 		return nil, fmt.Errorf("reply: %w", err)
 	}
 	return cose.SignBody(key, cose.Context(label, cluster), body{Query: r.Query, Node: r.Node, Kind: uint8(r.Kind), Payload: r.Payload})
@@ -107,7 +107,7 @@ func Parse(raw []byte) (SignedReply, error) {
 		return SignedReply{}, fmt.Errorf("reply: %w", err)
 	}
 	s := SignedReply{Reply{Query: b.Query, Node: b.Node, Kind: Kind(b.Kind), Payload: b.Payload}, message}
-	if err := s.check(); err != nil {
+	if err := s.checkReply(); err != nil {
 		return SignedReply{}, fmt.Errorf("reply: %w", err)
 	}
 	return s, nil
@@ -118,7 +118,7 @@ func (s SignedReply) Verify(key ed25519.PublicKey, cluster [32]byte) error {
 	return s.message.Verify(key, cose.Context(label, cluster))
 }
 
-func (r Reply) check() error {
+func (r Reply) checkReply() error {
 	switch {
 	case r.Node == "" || len(r.Node) > maxNode:
 		return fmt.Errorf("a name of %d bytes, want 1 to %d", len(r.Node), maxNode)

@@ -6,23 +6,24 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 func TestUserOfTheNetworkProcess(t *testing.T) {
 	at := home.Home(t.TempDir())
 	const runs = "event-handler=/bin/true"
-	who, err := chooseAccount(at, loopbackSettings(runs))
+	who, err := chooseAccount(at, loopback.Settings(runs))
 	check(t, err)
 	if os.Geteuid() != 0 {
 		if who.isOtherUser || who.uid != os.Geteuid() {
 			t.Errorf("got %+v, want ourselves", who)
 		}
-		if _, err := chooseAccount(at, loopbackSettings("agent-user=root")); err == nil {
+		if _, err := chooseAccount(at, loopback.Settings("agent-user=root")); err == nil {
 			t.Error("an ordinary user becomes root")
 		}
 		return
 	}
-	again, err := chooseAccount(at, loopbackSettings(runs))
+	again, err := chooseAccount(at, loopback.Settings(runs))
 	check(t, err)
 	if !who.isOtherUser || who.uid == 0 || who != again {
 		t.Errorf("got %+v and %+v, want the same user twice, and not root", who, again)
@@ -35,11 +36,11 @@ func TestUserOfTheNetworkProcess(t *testing.T) {
 		"that of handlers":    {"agent-user=daemon", "handler-user=daemon"},
 		"that, by its number": {"agent-user=daemon", "handler-user=1"},
 	} {
-		if who, err := chooseAccount(at, loopbackSettings(append(flags, runs)...)); err == nil {
+		if who, err := chooseAccount(at, loopback.Settings(append(flags, runs)...)); err == nil {
 			t.Errorf("%s: got %+v, want an error", name, who)
 		}
 	}
-	own := loopbackSettings(runs, "agent-user=daemon")
+	own := loopback.Settings(runs, "agent-user=daemon")
 	own.Handlers[0].Settings.User = "daemon"
 	if who, err := chooseAccount(at, own); err == nil {
 		t.Errorf("that of one handler: got %+v, want an error", who)

@@ -18,8 +18,8 @@ type runJournal struct {
 	journal *secgossip.Journal
 }
 
-// open opens the journal if it is not open yet.
-func (j *runJournal) open(now time.Time) error {
+// openRunJournal opens the journal if it is not open yet.
+func (j *runJournal) openRunJournal(now time.Time) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.openLocked(now)

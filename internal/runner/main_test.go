@@ -5,13 +5,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 // TestMain lets the test binary act as the shim.
@@ -36,21 +35,7 @@ func newHomeCreatedAt(t *testing.T, then time.Time) home.Home {
 	return at
 }
 
-// newRunner returns a Runner with loopbackSettings.
+// newRunner returns a Runner with loopback.Settings.
 func newRunner(at home.Home, log io.Writer, flags ...string) (*Runner, error) {
-	return New(at, loopbackSettings(flags...), Account{}, log)
-}
-
-// loopbackSettings returns settings for an agent on free loopback ports. Each flag has the form KEY=TEXT and must be valid.
-func loopbackSettings(flags ...string) settings.Settings {
-	var values settings.Values
-	for _, flag := range append([]string{"bind=127.0.0.1:0", "rpc-addr=127.0.0.1:0", "profile=local"}, flags...) {
-		key, text, _ := strings.Cut(flag, "=")
-		values = values.Add(key, text)
-	}
-	chosen, err := values.Parse()
-	if err != nil {
-		panic(err)
-	}
-	return chosen
+	return New(at, loopback.Settings(flags...), Account{}, log)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/internal/discover"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 // newFakeProvider returns a provider whose runs return the result of says, with its log and its run counter.
@@ -152,7 +153,7 @@ func TestRunnerEndsTheProvidersThatRun(t *testing.T) {
 }
 
 func TestProvidersComeOnlyFromTheSettings(t *testing.T) {
-	own := loopbackSettings("join=exec:/b", "join=web-1", "retry-join=exec:/a x", "retry-join=exec:/b", "retry-join=exec:/a", "handler-user=root")
+	own := loopback.Settings("join=exec:/b", "join=web-1", "retry-join=exec:/a x", "retry-join=exec:/b", "retry-join=exec:/a", "handler-user=root")
 	if want := []string{"exec:/b", "exec:/a x", "exec:/a"}; !slices.Equal(own.Providers(), want) || own.MaxConcurrentRuns() != 3 {
 		t.Errorf("got %q, want %q", own.Providers(), want)
 	}

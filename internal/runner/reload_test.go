@@ -14,6 +14,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 // newReloadableNetwork returns a started agent whose next reload adds a handler with this program.
@@ -24,7 +25,7 @@ func newReloadableNetwork(t *testing.T, program string) *fakeNetwork {
 	}
 	h := newFakeNetwork(t)
 	h.runner.rereadSettings = func() (settings.Settings, error) {
-		return loopbackSettings("event-handler=member-failed="+program, "rpc-addr=127.0.0.1:1", "leave-on-terminate=true"), nil
+		return loopback.Settings("event-handler=member-failed="+program, "rpc-addr=127.0.0.1:1", "leave-on-terminate=true"), nil
 	}
 	check(t, h.Send(new(link.ReadyNotice)))
 	return h

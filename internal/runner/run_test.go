@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/logs"
+	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 // syncLog is a log buffer that is safe for concurrent use.
@@ -151,7 +152,7 @@ func TestNetworkProcessOfARefusedStartEndsWithoutSettings(t *testing.T) {
 		}()
 		return &Network{Pipe: ours, ExitCh: exited, Kill: func() { t.Error("the process is killed, want it to end with the link") }}, nil
 	}}
-	if err := Run(host, at, loopbackSettings(), nil, io.Discard, nil); !errors.Is(err, link.ErrSetup) {
+	if err := Run(host, at, loopback.Settings(), nil, io.Discard, nil); !errors.Is(err, link.ErrSetup) {
 		t.Errorf("got %v, want %v", err, link.ErrSetup)
 	}
 	if len(served) == 0 {

@@ -17,6 +17,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -36,13 +37,6 @@ func (a Agent) WithTimeout(limit time.Duration) Agent { return Agent{a.client, l
 // callTimeout is the default timeout of a call. It is long, because Serf's clients have no timeout.
 const callTimeout = time.Minute
 
-// callWithin makes one call of the API within a time limit.
-func callWithin[Request, Response any](ctx context.Context, limit time.Duration, call func(context.Context, Request) (Response, error), request Request) (Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	return call(ctx, request)
-}
-
 // Event fires an event.
 func (a Agent) Event(ctx context.Context, name string, payload []byte, coalesce bool) error {
 	if len(payload) > rpcauth.MaxLargePayload {
@@ -55,7 +49,7 @@ func (a Agent) Event(ctx context.Context, name string, payload []byte, coalesce 
 // Join joins the cluster through the addresses of members, and returns the number of members that answered.
 // It fails if no member answered.
 func (a Agent) Join(ctx context.Context, addresses []string) (int, error) {
-	answer, err := callWithin(ctx, a.timeout, a.client.Join, &secgossipv1.JoinRequest{Addresses: addresses})
+	answer, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.Join, &secgossipv1.JoinRequest{Addresses: addresses})
 	if err != nil || answer.GetContacted() > 0 {
 		return int(answer.GetContacted()), err
 	}
@@ -93,14 +87,6 @@ func (a Agent) Tags(ctx context.Context, set map[string]string, deleted []string
 			req.Delete = append(req.Delete, name)
 		}
 	}
-	_, err := callWithin(ctx, a.timeout, a.client.UpdateTags, req)
+	_, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.UpdateTags, req)
 	return err
-}
-
-// ErrorText returns the text of err. For an error from the agent, it omits the RPC code.
-func ErrorText(err error) string {
-	if answer, ok := errors.AsType[*connect.Error](err); ok && answer.IsRemote() && answer.Message() != "" {
-		return answer.Message()
-	}
-	return err.Error()
 }

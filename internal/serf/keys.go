@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // Keys is Serf's response to a key operation.
@@ -22,7 +23,7 @@ var ErrKeyChangeRefused = errors.New("gossip keys are made by keepers, and never
 // Keys lists the gossip keys of the cluster.
 func (a Agent) Keys(ctx context.Context) (Keys, error) {
 	keys := Keys{Messages: make(map[string]string), Keys: make(map[string]int)}
-	answer, err := callWithin(ctx, a.timeout, a.client.ListKeys, new(secgossipv1.ListKeysRequest))
+	answer, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.ListKeys, new(secgossipv1.ListKeysRequest))
 	for _, epoch := range answer.GetEpochs() {
 		keys.Keys[epoch.GetFingerprint()] = int(epoch.GetHeldBy())
 	}

@@ -10,6 +10,7 @@ import (
 	"regexp"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // Member is a member of the cluster.
@@ -36,7 +37,7 @@ var ErrExpression = errors.New("Failed to compile regex")
 
 // Members lists the members of the cluster.
 func (a Agent) Members(ctx context.Context) ([]Member, error) {
-	answer, err := callWithin(ctx, a.timeout, a.client.ListMembers, new(secgossipv1.ListMembersRequest))
+	answer, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.ListMembers, new(secgossipv1.ListMembersRequest))
 	return toSerfMembers(answer.GetMembers()), err
 }
 

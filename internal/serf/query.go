@@ -13,6 +13,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -78,7 +79,7 @@ var ErrNoQuery = errors.New("No pending queries matching ID")
 
 // Respond answers a query on behalf of the agent's node.
 func (a Agent) Respond(ctx context.Context, id string, payload []byte) error {
-	_, err := callWithin(ctx, a.timeout, a.client.RespondQuery, &secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload})
+	_, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.RespondQuery, &secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload})
 	if isNotFound(err) {
 		return ErrNoQuery
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // serfStats lists the statistics in the "serf" section of Serf's output.
@@ -16,7 +17,7 @@ var serfStats = strings.Fields("members failed left health_score member_time eve
 
 // Stats returns the agent's statistics, in Serf's sections.
 func (a Agent) Stats(ctx context.Context) (map[string]map[string]string, error) {
-	answer, err := callWithin(ctx, a.timeout, a.client.GetInfo, new(secgossipv1.GetInfoRequest))
+	answer, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.GetInfo, new(secgossipv1.GetInfoRequest))
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +49,7 @@ func (a Agent) Stats(ctx context.Context) (map[string]map[string]string, error) 
 
 // Coordinate returns the network coordinate of a node, or nil if the agent has none.
 func (a Agent) Coordinate(ctx context.Context, node string) (*coordinate.Coordinate, error) {
-	answer, err := callWithin(ctx, a.timeout, a.client.EstimateRoundTrip, &secgossipv1.EstimateRoundTripRequest{From: node, To: node})
+	answer, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.EstimateRoundTrip, &secgossipv1.EstimateRoundTripRequest{From: node, To: node})
 	if isNotFound(err) {
 		return nil, nil
 	}

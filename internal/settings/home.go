@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.yaml.in/yaml/v4"
 
@@ -62,22 +63,19 @@ func ReadAdvertise(at home.Home) (addresses []string, err error) {
 	return addresses, err
 }
 
-// readHome returns the valid settings of a home. It ignores mistakes in single settings, because the agent may have
-// started before the mistakes were made.
-func readHome(at home.Home) (Settings, error) {
-	values, err := NewFiles(at, nil).Read()
-	if _, isPartial := errors.AsType[*Mistakes](err); isPartial {
-		err = nil
-	}
-	s := Settings{values: values}
-	values.parseKeys(s.keys(), ignoreProblem)
+// readLocalSettings returns the settings with which a command finds the agent and the keys of a home. It parses no
+// other setting, because a home may have a thousand handlers. The error does not include invalid values.
+func readLocalSettings(at home.Home) (s Settings, err error) {
+	s.values, err = NewFiles(at, nil).Read()
+	needed := []string{"rpc-addr", "state-dir", "keyring", "unlock-passphrase-file", "unlock-identity-file"}
+	s.values.parseKeys(slices.DeleteFunc(s.keys(), func(k key) bool { return !slices.Contains(needed, k.name) }), ignoreProblem)
 	return s, err
 }
 
 // RPCAddrOf returns the address at which local clients reach the agent of a home. It returns "" if rpc-addr is not set
 // or cannot be read.
 func RPCAddrOf(at home.Home) string {
-	if s, _ := readHome(at); s.values.Text("rpc-addr") != "" && s.RPC.IsValid() {
+	if s, _ := readLocalSettings(at); s.values.Text("rpc-addr") != "" && s.RPC.IsValid() {
 		return s.LocalRPCAddr()
 	}
 	return ""
@@ -89,10 +87,11 @@ func StateDirOf(at home.Home) (home.StateDir, error) {
 	return order.StateDir, err
 }
 
-// KeeperOrderOf returns the settings of a home that locate and decrypt its keys.
+// KeeperOrderOf returns the settings of a home that locate and decrypt its keys. It ignores mistakes in single
+// settings, because the agent may have started before the mistakes were made.
 func KeeperOrderOf(at home.Home) (home.KeeperOptions, error) {
-	s, err := readHome(at)
-	if err != nil {
+	s, err := readLocalSettings(at)
+	if _, isPartial := errors.AsType[*Mistakes](err); err != nil && !isPartial {
 		return home.KeeperOptions{}, err
 	}
 	return home.KeeperOptions{Unlock: s.Unlock, StateDir: at.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory}, nil
@@ -101,7 +100,6 @@ func KeeperOrderOf(at home.Home) (home.KeeperOptions, error) {
 // UnlockOf returns the unlock settings of a home. It fails for any mistake in the files, because a misspelled key may
 // hide the secret that the user has chosen.
 func UnlockOf(at home.Home) (home.Unlock, error) {
-	values, err := NewFiles(at, nil).Read()
-	s, _ := values.Parse() // the caller validates the unlock settings
+	s, err := readLocalSettings(at) // the caller validates the unlock settings
 	return s.Unlock, err
 }

@@ -13,12 +13,12 @@ import (
 func TestSettingsFileOfAHomeIsFoundByAnySpelling(t *testing.T) {
 	for _, name := range []string{"config.yaml", "config.yml", "config.json", "Config.YAML"} {
 		at := home.Home(folder(t))
-		check(t, os.WriteFile(filepath.Join(string(at), name), []byte(`{"profile": "wan"}`), 0o600))
+		requireNoError(t, os.WriteFile(filepath.Join(string(at), name), []byte(`{"profile": "wan"}`), 0o600))
 		f := NewFiles(at, nil)
 		if s, err := f.Read(); err != nil || s.Text("profile") != "wan" || f.CheckMisnamedFiles() != nil {
 			t.Errorf("%s: got %+v, %v, %v", name, s, err, f.CheckMisnamedFiles())
 		}
-		check(t, os.Remove(filepath.Join(string(at), name)))
+		requireNoError(t, os.Remove(filepath.Join(string(at), name)))
 		if _, err := f.Reread(); err == nil {
 			t.Errorf("%s: the file is gone, and a reload accepted that", name)
 		}
@@ -27,9 +27,9 @@ func TestSettingsFileOfAHomeIsFoundByAnySpelling(t *testing.T) {
 
 func TestSettingsInFilesThatAreNotReadAreReported(t *testing.T) {
 	at := home.Home(folder(t))
-	check(t, os.Mkdir(at.ConfigDir(), 0o700))
+	requireNoError(t, os.Mkdir(at.ConfigDir(), 0o700))
 	const text = "# remark\nlog-level: debug\n"
-	check(t, os.WriteFile(at.Config(), []byte(text), 0o600))
+	requireNoError(t, os.WriteFile(at.Config(), []byte(text), 0o600))
 	for name, want := range map[string]string{
 		"config.d/a.yaml": "", "config.d/b.YML": "", "config.d/c.Json": "",
 		"config.d/._a.yaml": "", "config.d/.hidden": "", "config.d/a.yaml~": "", "config.d/#a.yaml#": "", "config.d/a.yaml.bak": "",
@@ -39,7 +39,7 @@ func TestSettingsInFilesThatAreNotReadAreReported(t *testing.T) {
 		"config.yaml.bak.20261223": "", "config.old.yaml": "", "config.2026.12.23.yaml": "", "config.d/a.yaml.old.1": "",
 	} {
 		path := filepath.Join(string(at), name)
-		check(t, os.WriteFile(path, []byte(text), 0o600))
+		requireNoError(t, os.WriteFile(path, []byte(text), 0o600))
 		err := NewFiles(at, nil).CheckMisnamedFiles()
 		if (err == nil) != (want == "") || err != nil && !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", name, err, want)
@@ -49,9 +49,9 @@ func TestSettingsInFilesThatAreNotReadAreReported(t *testing.T) {
 				t.Errorf("%s: a reload got no error", name)
 			}
 		}
-		check(t, os.Remove(path))
+		requireNoError(t, os.Remove(path))
 	}
-	check(t, os.WriteFile(filepath.Join(at.ConfigDir(), "README"), []byte("Settings of the web hosts.\n"), 0o600))
+	requireNoError(t, os.WriteFile(filepath.Join(at.ConfigDir(), "README"), []byte("Settings of the web hosts.\n"), 0o600))
 	if err := NewFiles(at, nil).CheckMisnamedFiles(); err != nil {
 		t.Errorf("prose: got %v", err)
 	}
@@ -59,9 +59,9 @@ func TestSettingsInFilesThatAreNotReadAreReported(t *testing.T) {
 
 func TestFolderWithEndlesslyManySettingsIsNotRead(t *testing.T) {
 	at := home.Home(folder(t))
-	check(t, os.Mkdir(at.ConfigDir(), 0o700))
+	requireNoError(t, os.Mkdir(at.ConfigDir(), 0o700))
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
-		check(t, os.WriteFile(filepath.Join(at.ConfigDir(), name+".yaml"), []byte("#"+strings.Repeat("x", maxFileSize-1)), 0o600))
+		requireNoError(t, os.WriteFile(filepath.Join(at.ConfigDir(), name+".yaml"), []byte("#"+strings.Repeat("x", maxFileSize-1)), 0o600))
 	}
 	if _, err := NewFiles(at, nil).Read(); err == nil || !strings.Contains(err.Error(), "together are larger") {
 		t.Errorf("got %v", err)
@@ -70,15 +70,15 @@ func TestFolderWithEndlesslyManySettingsIsNotRead(t *testing.T) {
 
 func TestProblemsNameFileAndLine(t *testing.T) {
 	at := home.Home(folder(t))
-	check(t, os.Mkdir(at.ConfigDir(), 0o700))
+	requireNoError(t, os.Mkdir(at.ConfigDir(), 0o700))
 	for name, text := range map[string]string{
 		"config.yaml":     "retry-interval: 5x\nreconnect-timeout: 1x\njoin:\n- a\n- b/c\n",
 		"config.d/a.json": "{\n\"retry-interval\": \"6x\",\n\"handlers\": [{\"run\": \"/x\",\n\"timeout\": \"7\"}],\n\"join\": [\"d/e\"]}",
 	} {
-		check(t, os.WriteFile(filepath.Join(string(at), name), []byte(text), 0o600))
+		requireNoError(t, os.WriteFile(filepath.Join(string(at), name), []byte(text), 0o600))
 	}
 	s, err := NewFiles(at, nil).Read()
-	check(t, err)
+	requireNoError(t, err)
 	_, err = s.Add("reconnect-timeout", "2x").Add("join", "f/g").Parse()
 	if err == nil {
 		t.Fatal("got no error")
@@ -96,8 +96,8 @@ func TestProblemsNameFileAndLine(t *testing.T) {
 func TestCopyOfTheSettingsIsListedAndNeverRead(t *testing.T) {
 	at := home.Home(folder(t))
 	copied := filepath.Join(string(at), "config.bak.yaml")
-	check(t, os.WriteFile(copied, []byte("profile: lan\n"), 0o600))
-	check(t, os.WriteFile(filepath.Join(string(at), "config.yml"), []byte("profile: wan\n"), 0o600))
+	requireNoError(t, os.WriteFile(copied, []byte("profile: lan\n"), 0o600))
+	requireNoError(t, os.WriteFile(filepath.Join(string(at), "config.yml"), []byte("profile: wan\n"), 0o600))
 	f := NewFiles(at, nil)
 	if s, err := f.Reread(); err != nil || s.Text("profile") != "wan" {
 		t.Errorf("got profile %q and error %v, want wan", s.Text("profile"), err)
@@ -117,7 +117,7 @@ func TestWatcherNamesFileAndLineOfAMistakeWithoutItsValue(t *testing.T) {
 		{"tag:\n  a: b\nretry-max: secret\n", "line 3: retry-max"},
 		{"", ""},
 	} {
-		check(t, os.WriteFile(at.Config(), []byte(step.text), 0o600))
+		requireNoError(t, os.WriteFile(at.Config(), []byte(step.text), 0o600))
 		for range 2 { // the second result comes from the cache
 			got := ""
 			if err := w.Check(); err != nil {
@@ -133,11 +133,11 @@ func TestWatcherNamesFileAndLineOfAMistakeWithoutItsValue(t *testing.T) {
 func TestProblemsOfTheHostGetFileAndLine(t *testing.T) {
 	at := home.Home(folder(t))
 	const text = "bind: 192.0.2.1\nevent-handler:\n- /a\n- user:x=/b\nhandlers:\n- run: /c\n  writable: /w\n  user: twice\n- run: /d\n  user: twice\n"
-	check(t, os.WriteFile(at.Config(), []byte(text), 0o600))
+	requireNoError(t, os.WriteFile(at.Config(), []byte(text), 0o600))
 	values, err := NewFiles(at, nil).Read()
-	check(t, err)
+	requireNoError(t, err)
 	s, err := values.Parse()
-	check(t, err)
+	requireNoError(t, err)
 	for problem, want := range map[string]string{
 		"bind: address is missing": "line 1: ", `handler "user:x=/b": missing`: "line 4: ", `handler "*=/c": missing`: "line 6: ",
 		`writable path "/w" is missing`: "line 7: ", `user "twice" is missing`: "", "no key": "",

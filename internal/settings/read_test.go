@@ -19,7 +19,7 @@ func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	write := func(content string) {
 		t.Helper()
-		check(t, os.WriteFile(path, []byte(content), 0o600))
+		requireNoError(t, os.WriteFile(path, []byte(content), 0o600))
 	}
 	for what, test := range map[string]struct {
 		change func()
@@ -30,7 +30,7 @@ func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 		"none, and says so": {func() { write("handlers: []\n") }, -1},
 		"empty":             {func() { write("") }, 0},
 		"a remark":          {func() { write("# handlers:\n") }, 0},
-		"gone":              {func() { check(t, os.Remove(path)) }, 0},
+		"gone":              {func() { requireNoError(t, os.Remove(path)) }, 0},
 		"cut in a line":     {func() { write(whole[:len(whole)-5]) }, 0},
 		"half at first": {func() {
 			write(half)
@@ -82,7 +82,7 @@ func TestInitiallyEmptySettingsMayStayEmpty(t *testing.T) {
 		if _, err := f.Reread(); err != nil {
 			t.Error(err)
 		}
-		check(t, os.WriteFile(at.Config(), []byte("# nothing\n"), 0o600))
+		requireNoError(t, os.WriteFile(at.Config(), []byte("# nothing\n"), 0o600))
 	}
 	if _, err := NewFiles(at, []string{filepath.Join(string(at), "other.yaml")}).Reread(); err == nil {
 		t.Error("a file that was named need not exist")
@@ -94,22 +94,22 @@ func TestFilesOfAFolderAreMergedAsInSerf(t *testing.T) {
 	at := home.Home(t.TempDir())
 	write := func(name, content string) {
 		t.Helper()
-		check(t, os.WriteFile(filepath.Join(string(at), name), []byte(content), 0o600))
+		requireNoError(t, os.WriteFile(filepath.Join(string(at), name), []byte(content), 0o600))
 	}
-	check(t, os.MkdirAll(filepath.Join(at.ConfigDir(), "deeper"), 0o700))
+	requireNoError(t, os.MkdirAll(filepath.Join(at.ConfigDir(), "deeper"), 0o700))
 	write("config.yaml", "profile: lan\ntag: {role: web, zone: a}\nevent-handler: [a]\n")
 	write("config.d/20-later.yaml", "profile: wan\nevent-handler: [c]\n")
 	write("config.d/10-early.json", `{"profile": "local", "tag": {"zone": "b"}, "event-handler": ["b"]}`)
 	write("config.d/30.yaml~", "profile: nonsense\n")
 	write("config.d/deeper/40.yaml", "profile: nonsense\n")
 	f := NewFiles(at, nil)
-	handlers := func(s Values) string { return strings.Join(s.Texts("event-handler"), "") }
+	handlers := func(s Values) string { return strings.Join(textsOf(s, "event-handler"), "") }
 	s, err := f.Read()
 	all, _ := s.Parse()
 	if err != nil || all.Profile != "wan" || all.Tags["role"]+all.Tags["zone"] != "webb" || handlers(s) != "abc" {
 		t.Errorf("got %+v, %v", s, err)
 	}
-	check(t, os.Remove(filepath.Join(at.ConfigDir(), "20-later.yaml")))
+	requireNoError(t, os.Remove(filepath.Join(at.ConfigDir(), "20-later.yaml")))
 	if s, err = f.Reread(); err != nil || handlers(s) != "ab" {
 		t.Errorf("after a file was removed: got %+v, %v", s, err)
 	}

@@ -43,6 +43,14 @@ func valuesOf(t *testing.T, text string) Values {
 	return values
 }
 
+// textsOf returns all texts of a key.
+func textsOf(v Values, key string) (texts []string) {
+	for _, item := range v.itemsOf(key) {
+		texts = append(texts, item.text)
+	}
+	return texts
+}
+
 // mustParse merges the contents of files, which must be valid.
 func mustParse(t *testing.T, texts ...string) Settings {
 	t.Helper()
@@ -228,7 +236,7 @@ tombstone-timeout: 12h
 		t.Errorf("settings (-want +got):\n%s", diff)
 	}
 	text, err := got.EncodeForNetworkProcess()
-	check(t, err)
+	requireNoError(t, err)
 	got, err = DecodeFromRunner(text)
 	want.Handlers, want.HandlerDefaults = nil, handler.Settings{}
 	if diff := diffSettings(want, got); err != nil || diff != "" {
@@ -327,8 +335,8 @@ func TestFirstConfigCanBeReadAgain(t *testing.T) {
 				t.Errorf("got %q, %v, want %q", got, err, want)
 			}
 			settings, err := NewFiles(at, nil).Read()
-			if err != nil || !slices.Equal(settings.Texts("retry-join"), []string{"192.0.2.1"}) {
-				t.Errorf("got %q, %v, want one address to join", settings.Texts("retry-join"), err)
+			if err != nil || !slices.Equal(textsOf(settings, "retry-join"), []string{"192.0.2.1"}) {
+				t.Errorf("got %q, %v, want one address to join", textsOf(settings, "retry-join"), err)
 			}
 		})
 	}
@@ -380,7 +388,7 @@ func TestSettingsReadHoweverTheyWereSaved(t *testing.T) {
 			"byte-order mark": "\uFEFF" + text, "UTF-16": wide.String(), "no last newline": strings.TrimSpace(text),
 			"Windows": strings.ReplaceAll(text, "\n", "\r\n"), "carriage returns": strings.ReplaceAll(text, "\n", "\r"),
 		} {
-			check(t, os.WriteFile(path, []byte(saved), 0o600))
+			requireNoError(t, os.WriteFile(path, []byte(saved), 0o600))
 			got, err := readAt(path)
 			if err != nil {
 				t.Errorf("%s: got %v, want no error", how, err)
@@ -388,7 +396,7 @@ func TestSettingsReadHoweverTheyWereSaved(t *testing.T) {
 			checkSameMeaning(t, got, text)
 		}
 	}
-	check(t, os.WriteFile(path, []byte("profile: lan\n# gr\xf6\xdfe\n"), 0o600))
+	requireNoError(t, os.WriteFile(path, []byte("profile: lan\n# gr\xf6\xdfe\n"), 0o600))
 	if _, err := readAt(path); err == nil || !strings.Contains(err.Error(), "config.yaml: line 2: not UTF-8 text; save the file as UTF-8") {
 		t.Errorf("Latin-1: got %v", err)
 	}
@@ -425,16 +433,16 @@ func FuzzSettingsWrittenOutAreReadAgain(f *testing.F) {
 			return
 		}
 		text, err := want.EncodeForNetworkProcess()
-		check(t, err)
+		requireNoError(t, err)
 		got, err := DecodeFromRunner(text)
-		check(t, err)
+		requireNoError(t, err)
 		if keys := got.KeysNeedingRestart(want); len(keys) > 0 && !bytes.Contains(text, []byte(`\ufffd`)) { // JSON replaces invalid UTF-8
 			t.Errorf("got other values for %q, want the same", keys)
 		}
 	})
 }
 
-func check(t *testing.T, err error) {
+func requireNoError(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

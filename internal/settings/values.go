@@ -63,14 +63,6 @@ func (v Values) itemsOf(key string) (items Values) {
 // Text returns the last text of a key without surrounding spaces, or "" if the key is not set.
 func (v Values) Text(key string) string { return scalar.Trim(v.itemsOf(key).lastValue().text) }
 
-// Texts returns all texts of a key.
-func (v Values) Texts(key string) (texts []string) {
-	for _, item := range v.itemsOf(key) {
-		texts = append(texts, item.text)
-	}
-	return texts
-}
-
 // locationOf returns the file and line at which a key was last set.
 func (v Values) locationOf(key string) (place string) {
 	for _, value := range v {

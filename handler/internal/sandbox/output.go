@@ -59,7 +59,7 @@ func (c *outputCollector) Write(p []byte) (int, error) {
 	return written, nil
 }
 
-func (c *outputCollector) output() Output {
+func (c *outputCollector) collectOutput() Output {
 	return Output{
 		Head:    c.head,
 		Tail:    c.tail,

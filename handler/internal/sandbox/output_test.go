@@ -25,7 +25,7 @@ func TestOutputKeepsBothEnds(t *testing.T) {
 				}
 				rest = rest[n:]
 			}
-			out := c.output()
+			out := c.collectOutput()
 			wantHead := written[:min(size, KeptOutputSize)]
 			wantTail := written[max(len(wantHead), size-KeptOutputSize):]
 			if !bytes.Equal(out.Head, wantHead) || !bytes.Equal(out.Tail, wantTail) {
@@ -78,7 +78,7 @@ func TestOutputIsKeptWholeUpToItsLimit(t *testing.T) {
 		if got := bytes.Equal(c.wholeOutput, text) && c.wholeOutput != nil; got != test.kept {
 			t.Errorf("%d bytes: %d are kept", test.size, len(c.wholeOutput))
 		}
-		if out := c.output(); len(out.Bytes())+int(out.Omitted) != test.size || len(out.Bytes()) > 2*KeptOutputSize {
+		if out := c.collectOutput(); len(out.Bytes())+int(out.Omitted) != test.size || len(out.Bytes()) > 2*KeptOutputSize {
 			t.Errorf("%d bytes: %d for the history, %d omitted", test.size, len(out.Bytes()), out.Omitted)
 		}
 	}

@@ -140,7 +140,7 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	}
 
 	result = Result{
-		ExitCode: -1, Stdout: stdout.output(), Stderr: stderr.output(), WholeStdout: stdout.wholeOutput, Leftovers: left, ReachedLimits: s.reachedLimits, hasSurvivor: outlived,
+		ExitCode: -1, Stdout: stdout.collectOutput(), Stderr: stderr.collectOutput(), WholeStdout: stdout.wholeOutput, Leftovers: left, ReachedLimits: s.reachedLimits, hasSurvivor: outlived,
 	}
 	result.readExit(ctx, status, state)
 	if terminated != nil {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
@@ -127,7 +128,7 @@ func (f prefixedError) Error() string {
 	if dial, ok := errors.AsType[*net.OpError](f.err); ok && dial.Op == "dial" {
 		return "Error connecting to Serf agent: " + dial.Error()
 	}
-	return f.prefix + ": " + serf.ErrorText(f.err)
+	return f.prefix + ": " + rpc.ErrorText(f.err)
 }
 
 func withPrefix(what string, err error) error {

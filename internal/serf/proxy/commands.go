@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/serf/coordinate"
 
+	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
@@ -250,7 +251,7 @@ func (r *query) answer(c *connection, seq uint64) {
 		if !taken {
 			return err
 		}
-		wait(ctx, queryDoneDelay)
+		retry.Sleep(ctx, queryDoneDelay)
 		c.sendRecord(ctx, seq, serf.QueryRecord{Type: "done"})
 		return nil
 	})
@@ -268,14 +269,4 @@ func (r *respond) answer(c *connection, seq uint64) {
 		return
 	}
 	c.reply(seq, c.agent.Respond(c.ctx, id, r.Payload))
-}
-
-// wait sleeps for d, or until ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }

@@ -23,6 +23,8 @@ import (
 
 	"github.com/hashicorp/serf/coordinate"
 
+	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/serf"
 	"github.com/secgossip/secgossip/internal/slots"
 )
@@ -55,7 +57,7 @@ type Agent interface {
 // Config holds the agent and the access rules of a Proxy.
 type Config struct {
 	Agent Agent
-	// Explain converts an error to the text that programs receive. The default is serf.ErrorText.
+	// Explain converts an error to the text that programs receive. The default is rpc.ErrorText.
 	Explain func(error) string
 	// AuthKey is the key that programs must send. If it is empty, no key is required.
 	AuthKey string
@@ -96,7 +98,7 @@ func New(config Config) (*Proxy, error) {
 		programs:             make(chan struct{}, maxPrograms),
 	}
 	if p.explain == nil {
-		p.explain = serf.ErrorText
+		p.explain = rpc.ErrorText
 	}
 	changing := MutatingCommands()
 	for _, name := range config.Allow {
@@ -147,7 +149,7 @@ func (p *Proxy) Serve(ctx context.Context, listener net.Listener) {
 // keepClientRenewed calls the agent once a minute. Each call starts the renewal of the client's certificate and token
 // if it is due. A connected program may follow a stream for months without another call.
 func (p *Proxy) keepClientRenewed(ctx context.Context) {
-	for wait(ctx, time.Minute); ctx.Err() == nil; wait(ctx, time.Minute) {
+	for retry.Sleep(ctx, time.Minute) {
 		_, _ = p.agent.Coordinate(ctx, "") // the cheapest call; the result does not matter
 	}
 }

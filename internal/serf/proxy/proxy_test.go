@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/serf/coordinate"
 
+	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/internal/serf"
 )
 
@@ -83,7 +84,7 @@ func (a *agent) Stream(ctx context.Context, filter string, began func(), show fu
 			event.ID = show("a query's id")
 		}
 		record(event)
-		wait(ctx, time.Second)
+		retry.Sleep(ctx, time.Second)
 	}
 	return ctx.Err()
 }

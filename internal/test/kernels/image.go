@@ -45,7 +45,7 @@ func build(ctx context.Context, dir string) error {
 		args := append(words[:last:last], "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(dir, path.Base(program.path)), words[last])
 		cmd := exec.CommandContext(ctx, "go", args...)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH=amd64")
-		if _, err := output(ctx, cmd); err != nil {
+		if _, err := captureOutput(ctx, cmd); err != nil {
 			return err
 		}
 	}

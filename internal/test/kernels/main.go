@@ -172,8 +172,8 @@ func checkRequiredPrograms() error {
 	return nil
 }
 
-// output runs cmd and returns its standard output. If cmd fails, the error contains all its output.
-func output(ctx context.Context, cmd *exec.Cmd) (string, error) {
+// captureOutput runs cmd and returns its standard output. If cmd fails, the error contains all its output.
+func captureOutput(ctx context.Context, cmd *exec.Cmd) (string, error) {
 	var stdout, stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if err := cmd.Run(); err != nil {

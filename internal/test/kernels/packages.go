@@ -75,7 +75,7 @@ func downloadPackages(ctx context.Context, r release, mirror, dir string) (p pac
 	}
 	apt := func(program, args string) (said string) {
 		if err == nil {
-			said, err = output(ctx, exec.CommandContext(ctx, program, append([]string{"-c", config, "-qq"}, strings.Fields(args)...)...))
+			said, err = captureOutput(ctx, exec.CommandContext(ctx, program, append([]string{"-c", config, "-qq"}, strings.Fields(args)...)...))
 		}
 		return said
 	}

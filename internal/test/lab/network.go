@@ -106,14 +106,14 @@ func (n *Network) Remove() error {
 	defer cancel()
 	var problems []error
 	for _, space := range append(n.namespaces, n.hub) {
-		_, err := output(ctx, "", "ip", "netns", "del", space.Name)
+		_, err := captureStdout(ctx, "", "ip", "netns", "del", space.Name)
 		problems = append(problems, err, os.RemoveAll(space.etc()))
 	}
 	return errors.Join(problems...)
 }
 
 func addNamespace(ctx context.Context, space *Namespace) error {
-	_, err := output(ctx, "", "ip", "netns", "add", space.Name)
+	_, err := captureStdout(ctx, "", "ip", "netns", "add", space.Name)
 	return err
 }
 
@@ -122,7 +122,7 @@ func (s *Namespace) Prefix() []string { return []string{"ip", "netns", "exec", s
 
 // Run runs a program in this namespace and returns its standard output.
 func (s *Namespace) Run(ctx context.Context, argv ...string) (string, error) {
-	return output(ctx, "", append(s.Prefix(), argv...)...)
+	return captureStdout(ctx, "", append(s.Prefix(), argv...)...)
 }
 
 // WriteHostsFile sets the lines of /etc/hosts for this namespace. The first call must precede the start of the
@@ -139,7 +139,7 @@ func (s *Namespace) etc() string { return filepath.Join("/etc/netns", s.Name) }
 
 // Filter adds nft(8) rules to the packet filter of this namespace.
 func (s *Namespace) Filter(ctx context.Context, rules string) error {
-	_, err := output(ctx, rules, append(s.Prefix(), "nft", "-f", "-")...)
+	_, err := captureStdout(ctx, rules, append(s.Prefix(), "nft", "-f", "-")...)
 	return err
 }
 
@@ -149,16 +149,16 @@ func (s *Namespace) Unfilter(ctx context.Context) error { return s.Filter(ctx, "
 // ip runs ip(8) in this namespace, once for each line of arguments.
 func (s *Namespace) ip(ctx context.Context, lines ...string) error {
 	for _, line := range lines {
-		if _, err := output(ctx, "", append([]string{"ip", "-n", s.Name}, strings.Fields(line)...)...); err != nil {
+		if _, err := captureStdout(ctx, "", append([]string{"ip", "-n", s.Name}, strings.Fields(line)...)...); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// output runs a program and returns its standard output. If the program fails, the error contains its
+// captureStdout runs a program and returns its standard output. If the program fails, the error contains its
 // standard error.
-func output(ctx context.Context, stdin string, argv ...string) (string, error) {
+func captureStdout(ctx context.Context, stdin string, argv ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)

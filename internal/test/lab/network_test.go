@@ -147,7 +147,7 @@ func TestNothingRemainsOfANetwork(t *testing.T) {
 	if err := network.Remove(); err != nil {
 		t.Error(err)
 	}
-	list, err := output(t.Context(), "", "ip", "netns", "list")
+	list, err := captureStdout(t.Context(), "", "ip", "netns", "list")
 	if err != nil {
 		t.Fatal(err)
 	}

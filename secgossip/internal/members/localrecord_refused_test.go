@@ -39,7 +39,7 @@ func (c *recordingRoster) storedRecord() wire.Record {
 func TestRefusedRecordIsNeverInForce(t *testing.T) {
 	r, c, _ := newTestRecord(t, "203.0.113.1:7946")
 	refused := injectRefusals(r)
-	open(t, r)
+	openLocalRecord(t, r)
 	before := r.SignedRecord()
 	r.config.Now = func() time.Time { return time.Now().Add(2 * 366 * 24 * time.Hour) }
 	refused.Store(true)
@@ -69,7 +69,7 @@ func TestRefusedRecordIsSignedAgain(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r, c, h := newTestRecord(t, "0.0.0.0:0", "203.0.113.1")
 			refused := injectRefusals(r)
-			open(t, r)
+			openLocalRecord(t, r)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			go r.Run(ctx)

@@ -96,7 +96,7 @@ func newTestRecord(t *testing.T, bind string, addresses ...string) (*LocalRecord
 	}), c, h
 }
 
-func open(t *testing.T, r *LocalRecord) {
+func openLocalRecord(t *testing.T, r *LocalRecord) {
 	t.Helper()
 	if err := r.Open(7946); err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func TestRecordListsReachableAddresses(t *testing.T) {
 		{"203.0.113.9:0", []string{"203.0.113.1"}, []string{"203.0.113.9:7946"}},
 	} {
 		r, c, _ := newTestRecord(t, test.bind, test.has...)
-		open(t, r)
+		openLocalRecord(t, r)
 		if got := c.endpoints(); !slices.Equal(got, test.want) {
 			t.Errorf("bound to %s with %q: told %q, want %q", test.bind, test.has, got, test.want)
 		}
@@ -143,7 +143,7 @@ func TestHostWithNATAlsoAdvertisesItsPrivateAddress(t *testing.T) {
 	} {
 		r, c, _ := newTestRecord(t, "", test.has...)
 		r.config.Advertise = []netip.AddrPort{netip.MustParseAddrPort(test.named)}
-		open(t, r)
+		openLocalRecord(t, r)
 		if got := c.endpoints(); !slices.Equal(got, test.want) {
 			t.Errorf("at %q, and named %s: told %q, want %q", test.has, test.named, got, test.want)
 		}
@@ -160,7 +160,7 @@ func TestHostWithoutAnAddressIsNotStarted(t *testing.T) {
 func TestOtherAddressesAreAnnounced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, c, h := newTestRecord(t, "0.0.0.0:0", "203.0.113.1")
-		open(t, r)
+		openLocalRecord(t, r)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go r.Run(ctx)
@@ -185,7 +185,7 @@ func TestOtherAddressesAreAnnounced(t *testing.T) {
 
 func TestSequenceThatCannotBeSignedIsNotKept(t *testing.T) {
 	r, _, _ := newTestRecord(t, "203.0.113.1:7946")
-	open(t, r)
+	openLocalRecord(t, r)
 	before := r.SignedRecord()
 	if err := r.publishAbove(math.MaxInt64); err == nil {
 		t.Fatal("a sequence that is too large was signed")
@@ -200,7 +200,7 @@ func TestSequenceThatCannotBeSignedIsNotKept(t *testing.T) {
 
 func TestConcurrentlySignedRecordsAreAllAccepted(t *testing.T) {
 	r, _, _ := newTestRecord(t, "203.0.113.1:7946")
-	open(t, r)
+	openLocalRecord(t, r)
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() {
@@ -219,7 +219,7 @@ func TestConcurrentlySignedRecordsAreAllAccepted(t *testing.T) {
 func TestALaterRecordIsOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, c, _ := newTestRecord(t, "203.0.113.1:7946")
-		open(t, r)
+		openLocalRecord(t, r)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go r.Run(ctx)
@@ -248,7 +248,7 @@ func TestALaterRecordIsOvertaken(t *testing.T) {
 func TestTheLatestRecordIsOvertaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, c, _ := newTestRecord(t, "203.0.113.1:7946")
-		open(t, r)
+		openLocalRecord(t, r)
 		latest := c.record.Sequence + 1_000_000
 		for _, sequence := range []uint64{latest - 10, latest, latest - 5} {
 			r.ObserveRecord(&guard.Peer{Record: wire.Record{Sequence: sequence}})
@@ -265,7 +265,7 @@ func TestTheLatestRecordIsOvertaken(t *testing.T) {
 
 func TestRecordsAfterLeaveKeepTheLeavingFlag(t *testing.T) {
 	r, c, _ := newTestRecord(t, "203.0.113.1:7946")
-	open(t, r)
+	openLocalRecord(t, r)
 	if err := r.Leave(); err != nil {
 		t.Fatal(err)
 	}

@@ -88,7 +88,7 @@ func (c tagChanges) withChanges(settings, set map[string]string, deleted []strin
 	return out
 }
 
-func (c tagChanges) check() error {
+func (c tagChanges) checkTagChanges() error {
 	if len(c.Deleted) > maxTags {
 		return fmt.Errorf("%d tags of the settings are deleted: at most %d", len(c.Deleted), maxTags)
 	}
@@ -111,7 +111,7 @@ func (o *TagStore) Load() error {
 	err := o.config.State.Load(OwnTagsFile, maxOwnTagsFile, func(body []byte) error {
 		var read tagChanges
 		err := cose.Unmarshal(body, &read)
-		if err = errors.Join(err, read.check()); err == nil {
+		if err = errors.Join(err, read.checkTagChanges()); err == nil {
 			kept = read
 		}
 		return err
@@ -151,7 +151,7 @@ func (o *TagStore) changeTags(set map[string]string, deleted []string) (map[stri
 	}
 	changes := o.changes.withChanges(o.settings, set, deleted)
 	tags := changes.applyOver(o.settings)
-	err := errors.Join(checkTagNames(deleted), changes.check())
+	err := errors.Join(checkTagNames(deleted), changes.checkTagChanges())
 	if err == nil {
 		err = CheckTags(tags) // skipped after an error, so that a bad tag is not reported twice
 	}

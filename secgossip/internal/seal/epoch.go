@@ -54,7 +54,7 @@ func (e *inboxEpoch[P]) openDatagram(scratch *scratch, header wire.Header, datag
 	drop := DropSender
 	for _, peer := range peers {
 		var payload []byte
-		payload, drop = peer.receiver.open(scratch, datagram, header.Counter)
+		payload, drop = peer.receiver.openDatagram(scratch, datagram, header.Counter)
 		if drop == Accepted {
 			dst = append(dst, payload...)
 			payload = dst[len(dst)-len(payload):]

@@ -55,9 +55,9 @@ func (r *Receiver) markLocked(counter uint64) {
 	}
 }
 
-// open decrypts a datagram whose header contains counter. The payload points into scratch. The lock covers
+// openDatagram decrypts a datagram whose header contains counter. The payload points into scratch. The lock covers
 // the replay check and the update of the window, so only one of two concurrent copies is accepted.
-func (r *Receiver) open(scratch *scratch, datagram []byte, counter uint64) ([]byte, Drop) {
+func (r *Receiver) openDatagram(scratch *scratch, datagram []byte, counter uint64) ([]byte, Drop) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if counter >= wire.StopAfter || !r.window.isCounterFresh(counter) {

@@ -75,7 +75,7 @@ type SignedStatement struct {
 
 // SignStatement signs s with the keeper's node key, for one cluster. IssuedAt is truncated to seconds.
 func SignStatement(key crypto.Signer, cluster [32]byte, s Statement) ([]byte, error) {
-	if err := s.check(); err != nil {
+	if err := s.checkStatement(); err != nil {
 		return nil, fmt.Errorf("epoch statement: %w", err)
 	}
 	return cose.SignBody(key, cose.Context(epochLabel, cluster), s.body())
@@ -100,7 +100,7 @@ func ParseStatement(raw []byte) (SignedStatement, error) {
 	if err := s.readRevocations(body); err != nil {
 		return SignedStatement{}, fmt.Errorf("epoch statement: %w", err)
 	}
-	if err := s.check(); err != nil {
+	if err := s.checkStatement(); err != nil {
 		return SignedStatement{}, fmt.Errorf("epoch statement: %w", err)
 	}
 	return SignedStatement{s, signed}, nil
@@ -144,7 +144,7 @@ func (s *Statement) readRevocations(body statementBody) error {
 	return nil
 }
 
-func (s Statement) check() error {
+func (s Statement) checkStatement() error {
 	if s.Action < ActionInstall || s.Action > ActionRemove {
 		return fmt.Errorf("unknown %v", s.Action)
 	}

@@ -53,7 +53,7 @@ type SignedHealthReport struct {
 // until the report fits into MaxHealthReport.
 func SignHealthReport(key crypto.Signer, cluster [32]byte, r HealthReport) ([]byte, error) {
 	for {
-		if err := r.check(); err != nil {
+		if err := r.checkHealthReport(); err != nil {
 			return nil, fmt.Errorf("health report: %w", err)
 		}
 		raw, err := cose.SignBody(key, cose.Context(healthLabel, cluster), r.toBody())
@@ -76,7 +76,7 @@ func ParseHealthReport(raw []byte) (SignedHealthReport, error) {
 		return SignedHealthReport{}, fmt.Errorf("health report: %w", err)
 	}
 	r := HealthReport{body.Name, [BootSize]byte(body.Boot), body.Number, body.List, body.OmittedCount}
-	if err := r.check(); err != nil {
+	if err := r.checkHealthReport(); err != nil {
 		return SignedHealthReport{}, fmt.Errorf("health report: %w", err)
 	}
 	return SignedHealthReport{r, signed}, nil
@@ -86,7 +86,7 @@ func (r HealthReport) toBody() healthBody {
 	return healthBody{r.Name, r.Boot[:], r.Number, r.Problems, r.OmittedCount}
 }
 
-func (r HealthReport) check() error {
+func (r HealthReport) checkHealthReport() error {
 	if r.Number == 0 || r.Number > math.MaxInt64 {
 		return errors.New("number out of range")
 	}

@@ -59,7 +59,7 @@ type helloBody struct {
 
 // Append appends the body of a FrameHello to dst.
 func (h Hello) Append(dst []byte) ([]byte, error) {
-	if err := h.check(); err != nil {
+	if err := h.checkHello(); err != nil {
 		return dst, fmt.Errorf("hello: %w", err)
 	}
 	raw, err := cose.Marshal(helloBody{
@@ -86,13 +86,13 @@ func ParseHello(body []byte) (Hello, error) {
 		Purpose: Purpose(b.Purpose), Record: b.Record, Roster: b.Roster, HighestEpoch: b.HighestEpoch, PrimaryEpoch: b.PrimaryEpoch,
 		Time: fromMillis(b.Millis),
 	}
-	if err := h.check(); err != nil {
+	if err := h.checkHello(); err != nil {
 		return Hello{}, fmt.Errorf("hello: %w", err)
 	}
 	return h, nil
 }
 
-func (h Hello) check() error {
+func (h Hello) checkHello() error {
 	if !h.Purpose.isKnownPurpose() {
 		return fmt.Errorf("unknown purpose %d", h.Purpose)
 	}

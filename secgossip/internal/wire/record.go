@@ -43,7 +43,7 @@ type SignedRecord struct {
 
 // SignRecord signs r with the node's key, for one cluster.
 func SignRecord(key crypto.Signer, cluster [32]byte, r Record) ([]byte, error) {
-	if err := r.check(); err != nil {
+	if err := r.checkRecord(); err != nil {
 		return nil, fmt.Errorf("node record: %w", err)
 	}
 	return cose.SignBody(key, cose.Context(recordLabel, cluster), r.body())
@@ -64,7 +64,7 @@ func ParseRecord(raw []byte) (SignedRecord, error) {
 		}
 		r.Endpoints = append(r.Endpoints, endpoint)
 	}
-	if err := r.check(); err != nil {
+	if err := r.checkRecord(); err != nil {
 		return SignedRecord{}, fmt.Errorf("node record: %w", err)
 	}
 	return SignedRecord{r, signed}, nil
@@ -78,7 +78,7 @@ func (r Record) body() recordBody {
 	return body
 }
 
-func (r Record) check() error {
+func (r Record) checkRecord() error {
 	if err := checkNameLength(r.Name); err != nil {
 		return err
 	}

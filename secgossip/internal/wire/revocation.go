@@ -100,7 +100,7 @@ type SignedRevocation struct {
 
 // SignRevocation signs r with the keeper's node key, for one cluster.
 func SignRevocation(key crypto.Signer, cluster [32]byte, r Revocation) ([]byte, error) {
-	if err := r.check(); err != nil {
+	if err := r.checkRevocation(); err != nil {
 		return nil, fmt.Errorf("revocation: %w", err)
 	}
 	return cose.SignBody(key, cose.Context(revocationLabel, cluster), r.body())
@@ -121,7 +121,7 @@ func ParseRevocation(raw []byte) (SignedRevocation, error) {
 		IssuedAt:     time.UnixMilli(int64(body.IssuedAt)).UTC(),
 		Reason:       body.Reason,
 	}
-	if err := r.check(); err != nil {
+	if err := r.checkRevocation(); err != nil {
 		return SignedRevocation{}, fmt.Errorf("revocation: %w", err)
 	}
 	return SignedRevocation{r, signed}, nil
@@ -140,7 +140,7 @@ func (r Revocation) body() revocationBody {
 	}
 }
 
-func (r Revocation) check() error {
+func (r Revocation) checkRevocation() error {
 	if r.Verb < VerbEvict || r.Verb > VerbUnban {
 		return fmt.Errorf("unknown %v", r.Verb)
 	}
