@@ -45,11 +45,7 @@ func newDoctorCmd(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			for _, list := range [][]doctor.Finding{view.Findings, view.Notes} {
-				for i := range list {
-					list[i].NextStep = e.localizeHint(list[i].NextStep)
-				}
-			}
+			doctor.FormatHints(e.localizeHint, view.Findings, view.Notes)
 			if bundle != "" {
 				if err := e.writeBundle(cmd.Context(), bundle, view); err != nil {
 					return err
@@ -186,11 +182,11 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 		if slices.ContainsFunc(view.Findings, func(f doctor.Finding) bool { return f.Description == warning.Description }) {
 			continue // the check of the home found the same problem
 		}
-		view.hasOnlySilentNodes = view.hasOnlySilentNodes && errors.Is(warning.code, errNotReached)
-		view.Findings = append(view.Findings, doctor.ClusterFinding(warning.Description, warning.Cause, warning.step))
+		view.hasOnlySilentNodes = view.hasOnlySilentNodes && warning.IsUnanswered
+		view.Findings = append(view.Findings, doctor.ClusterFinding(warning))
 	}
 	for _, advice := range health.Advice {
-		view.Notes = append(view.Notes, doctor.ClusterFinding(advice.Description, advice.Cause, advice.step))
+		view.Notes = append(view.Notes, doctor.ClusterFinding(advice))
 	}
 }
 

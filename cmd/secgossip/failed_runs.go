@@ -65,7 +65,7 @@ func (w *watcher) pollFailedRuns(ctx context.Context) {
 // compare to detect changes.
 func failingHosts(h healthView) (hosts []string, problems string) {
 	for _, warning := range slices.Concat(h.Warnings, h.Advice) {
-		if warning.kind != "handlers" {
+		if warning.Kind != "handlers" {
 			continue
 		}
 		problems += warning.Description + "\n"

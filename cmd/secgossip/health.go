@@ -8,43 +8,29 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // healthView is the health of the cluster as one agent sees it. It is the JSON output of `status`.
 type healthView struct {
-	Cluster      string         `json:"cluster"`
-	Node         string         `json:"node"`
-	Members      map[string]int `json:"members"` // number of members for each status
-	Epoch        uint64         `json:"epoch"`
-	AgeSeconds   int64          `json:"age_s"`
-	Keeper       string         `json:"keeper"`
-	SilentNodes  []string       `json:"silent"`   // members that have failed or that this agent cannot reach
-	BehindNodes  []string       `json:"behind"`   // live members that are not known to use the current epoch
-	Flapping     []string       `json:"flapping"` // members that recently failed and returned often
-	ClockOffsetS int64          `json:"clock_offset_s"`
-	Warnings     []warningView  `json:"warnings"`
-	Advice       []warningView  `json:"advice"`    // recommended actions while nothing is broken
-	HeldBack     []warningView  `json:"held_back"` // features that wait for an upgrade of some members
+	Cluster      string           `json:"cluster"`
+	Node         string           `json:"node"`
+	Members      map[string]int   `json:"members"` // number of members for each status
+	Epoch        uint64           `json:"epoch"`
+	AgeSeconds   int64            `json:"age_s"`
+	Keeper       string           `json:"keeper"`
+	SilentNodes  []string         `json:"silent"`   // members that have failed or that this agent cannot reach
+	BehindNodes  []string         `json:"behind"`   // live members that are not known to use the current epoch
+	Flapping     []string         `json:"flapping"` // members that recently failed and returned often
+	ClockOffsetS int64            `json:"clock_offset_s"`
+	Warnings     []doctor.Finding `json:"warnings"`
+	Advice       []doctor.Finding `json:"advice"`    // recommended actions while nothing is broken
+	HeldBack     []doctor.Finding `json:"held_back"` // features that wait for an upgrade of some members
 
 	evictedNames []string
 	isAlone      bool              // no other member's clock was available for comparison
 	sandbox      map[string]string // the "sandbox" section of `info`
-}
-
-// warningView is a problem, with the next step for the operator.
-type warningView struct {
-	Description string `json:"what"`
-	NextStep    string `json:"next"`
-
-	Nodes     []string   `json:"nodes,omitempty"` // affected hosts; empty for the whole cluster or the agent's host
-	Cause     string     `json:"cause,omitempty"`
-	Severity  string     `json:"severity,omitempty"`
-	StartTime *time.Time `json:"since,omitempty"`
-
-	kind string // category that the agent reports, such as "handlers"
-	step string // NextStep, plus the host on which each command runs; see package shell
-	code error  // error that determines the exit code
 }
 
 // healthAnswers holds the RPC responses from which a healthView is built.
@@ -124,8 +110,8 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 		Cluster: figure("agent", "cluster"), Node: figure("agent", "name"),
 		Members: make(map[string]int),
 		Epoch:   epochs.PrimaryEpoch, AgeSeconds: epochs.AgeSeconds, Keeper: epochs.Keeper,
-		SilentNodes: []string{}, BehindNodes: []string{}, Flapping: []string{}, ClockOffsetS: int64(offset.Seconds()), Warnings: []warningView{},
-		Advice: []warningView{}, HeldBack: []warningView{},
+		SilentNodes: []string{}, BehindNodes: []string{}, Flapping: []string{}, ClockOffsetS: int64(offset.Seconds()), Warnings: []doctor.Finding{},
+		Advice: []doctor.Finding{}, HeldBack: []doctor.Finding{},
 		isAlone: figure("clock", "compared") == "0",
 		sandbox: a.info.GetSections()["sandbox"].GetValues(),
 	}
@@ -151,7 +137,7 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 	}
 	heldBack := a.info.GetSections()["held_back"].GetValues()
 	for _, what := range slices.Sorted(maps.Keys(heldBack)) {
-		v.HeldBack = append(v.HeldBack, warningView{Description: what, NextStep: heldBack[what], step: heldBack[what]})
+		v.HeldBack = append(v.HeldBack, doctor.Finding{Description: what, NextStep: heldBack[what]})
 	}
 	for _, p := range a.problems {
 		v.addProblem(p)
@@ -161,18 +147,15 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 
 // addProblem appends a problem from the agent to the warnings or the advice.
 func (v *healthView) addProblem(p *secgossipv1.Problem) {
-	w := warningView{
-		Description: p.GetWhat(), NextStep: p.GetNext(), step: shell.AddHostLabels(p.GetNext(), p.GetCommands()),
-		Nodes: p.GetNodes(), Cause: p.GetCause(), Severity: p.GetSeverity(), kind: p.GetKind(), code: errUnhealthy,
+	w := doctor.Finding{
+		Description: p.GetWhat(), NextStep: shell.AddHostLabels(p.GetNext(), p.GetCommands()),
+		Nodes: p.GetNodes(), Cause: p.GetCause(), Severity: p.GetSeverity(), Kind: p.GetKind(), IsUnanswered: p.GetUnanswered(),
 	}
 	if w.Cause == "" && len(w.Nodes) > 0 {
 		w.Cause = "the problem is on another host; run `secgossip doctor` there for details"
 	}
 	if p.GetSince() != nil {
-		w.StartTime = new(p.GetSince().AsTime())
-	}
-	if p.GetUnanswered() {
-		w.code = errNotReached
+		w.StartTime = p.GetSince().AsTime()
 	}
 	if p.GetSeverity() == "advice" {
 		v.Advice = append(v.Advice, w)

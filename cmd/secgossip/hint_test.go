@@ -44,7 +44,7 @@ func TestOnlyLocalCommandsInAgentHintsGetFlags(t *testing.T) {
 	} {
 		var v healthView
 		v.addProblem(&secgossipv1.Problem{Next: next, Commands: commands})
-		if got := e.localizeHint(v.Warnings[0].step); got != want || v.Warnings[0].NextStep != next {
+		if got := e.localizeHint(v.Warnings[0].NextStep); got != want || shell.PlainHint(v.Warnings[0].NextStep) != next {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/retry"
-	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -55,17 +55,14 @@ func newStatusCmd(e *env) *cobra.Command {
 				return err
 			}
 			e.addClientExpiryWarning(s, &view)
-			for _, list := range [][]warningView{view.Warnings, view.HeldBack, view.Advice} {
-				for i := range list {
-					list[i].NextStep = e.localizeHint(list[i].step)
-				}
-			}
+			unhealthy := view.asError() // its hint needs the host labels
+			doctor.FormatHints(e.localizeHint, view.Warnings, view.HeldBack, view.Advice)
 			if err := e.printResult(view, func(w io.Writer) { describeHealth(w, view) }); err != nil {
 				return err
 			}
 			switch {
 			case wait == "":
-				return view.asError()
+				return unhealthy
 			case !reached(view):
 				return view.timeoutError(wait, e.timeout)
 			}
@@ -136,14 +133,12 @@ func (e *env) addClientExpiryWarning(s *session, v *healthView) {
 		}
 	}
 	if overdue {
-		step := fmt.Sprintf("make sure that a keeper runs and that client/ in the home is writable, so that the client is renewed. Or, on a keeper, "+
-			"`keeper: secgossip pki issue client %s --grant GRANT --out DIR`; then replace client/ here with DIR/client", s.operator.Name)
-		next, _ := shell.ParseLabeledHint(step)
-		v.Warnings = append(v.Warnings, warningView{
+		v.Warnings = append(v.Warnings, doctor.Finding{
 			Description: fmt.Sprintf("client %s, which runs this command, expires at %s", s.operator.Name, formatDate(until)),
 			Cause:       "it has reached no keeper since its renewal was due, or its files cannot be written",
-			NextStep:    next, step: step,
-			Severity: "warning", code: errUnhealthy,
+			NextStep: fmt.Sprintf("make sure that a keeper runs and that client/ in the home is writable, so that the client is renewed. Or, on a keeper, "+
+				"`keeper: secgossip pki issue client %s --grant GRANT --out DIR`; then replace client/ here with DIR/client", s.operator.Name),
+			Severity: "warning",
 		})
 	}
 }
@@ -154,11 +149,11 @@ func (v healthView) asError() error {
 	if len(v.Warnings) == 0 {
 		return nil
 	}
-	worst := v.Warnings[0]
-	if i := slices.IndexFunc(v.Warnings, func(w warningView) bool { return w.code == errUnhealthy }); i >= 0 {
-		worst = v.Warnings[i]
+	worst, kind := v.Warnings[0], errNotReached
+	if i := slices.IndexFunc(v.Warnings, func(w doctor.Finding) bool { return !w.IsUnanswered }); i >= 0 {
+		worst, kind = v.Warnings[i], errUnhealthy
 	}
-	return &home.Problem{Err: fmt.Errorf("%w: %s", worst.code, worst.Description), Next: worst.step}
+	return &home.Problem{Err: fmt.Errorf("%w: %s", kind, worst.Description), Next: worst.NextStep}
 }
 
 func (v healthView) timeoutError(wait string, timeout time.Duration) error {

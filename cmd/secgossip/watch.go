@@ -12,9 +12,11 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/outcome"
 	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/shell"
 )
 
 const (
@@ -103,6 +105,7 @@ func (w *watcher) askStatus(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+	doctor.FormatHints(shell.PlainHint, health.Warnings, health.HeldBack, health.Advice)
 	w.updateView(func(now *clusterView) {
 		if now.Problem = ""; err != nil {
 			now.Problem = rpc.ErrorText(w.session.explainCallError(err))

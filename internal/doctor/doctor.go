@@ -1,6 +1,6 @@
 // Package doctor finds out why a host does not start or does not join its cluster.
 //
-// Every result is a Finding: a problem, its cause, and the command that fixes it. Host runs the agent's own
+// Every result is a Finding: a problem, its cause, and the command that fixes it. CheckHost runs the agent's own
 // startup checks, and adds checks of the certificate, the disk, DNS and the clock. CheckReachability
 // interprets the probes that other members sent to this host. Bundle collects settings, files and logs
 // without secrets, so that the user can share them.
@@ -8,6 +8,7 @@ package doctor
 
 import (
 	"strings"
+	"time"
 
 	"github.com/secgossip/secgossip/internal/home"
 )
@@ -30,12 +31,28 @@ const (
 	Cluster     = "cluster"  // other problems that the agent reports
 )
 
-// Finding is one problem, with its cause and the next step.
+// Finding is one problem with its cause and the next step. The commands doctor, status, top and ui all show this type.
 type Finding struct {
-	Check       string `json:"check"` // category, such as Settings or Disk
+	Check       string `json:"check,omitempty"` // category of doctor, such as Settings or Disk
 	Description string `json:"what"`
-	Cause       string `json:"cause"`
-	NextStep    string `json:"next"` // next step, in the format of package shell
+	Cause       string `json:"cause,omitempty"`
+	NextStep    string `json:"next"` // has the host labels of package shell until it is shown
+
+	// Only the problems that an agent reports have the remaining fields.
+	Nodes        []string  `json:"nodes,omitempty"` // affected hosts; empty for the whole cluster or the agent's host
+	Severity     string    `json:"severity,omitempty"`
+	StartTime    time.Time `json:"since,omitzero"`
+	Kind         string    `json:"-"` // category of the agent, such as "handlers"
+	IsUnanswered bool      `json:"-"` // the problem is only that members do not answer
+}
+
+// FormatHints replaces the next step of each finding with the result of format.
+func FormatHints(format func(hint string) string, lists ...[]Finding) {
+	for _, list := range lists {
+		for i := range list {
+			list[i].NextStep = format(list[i].NextStep)
+		}
+	}
 }
 
 // splitErrors returns the individual errors that errors.Join has combined in err.

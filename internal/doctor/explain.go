@@ -204,7 +204,7 @@ func Explain(err error) Finding { return new(host).explainFinding(Limits, err) }
 // StoppedFinding returns the finding for an agent that is not running. busy reports whether there are other
 // findings, which may be the cause.
 func StoppedFinding(at home.Home, busy bool) Finding {
-	f := Finding{Agent, "the agent of this host does not run", "it was never started, or it was stopped", startAgentHint(at)}
+	f := Finding{Check: Agent, Description: "the agent of this host does not run", Cause: "it was never started, or it was stopped", NextStep: startAgentHint(at)}
 	if busy {
 		f.Cause, f.NextStep = "the problems above, or it was never started", "fix the problems above, and then "+f.NextStep
 	}
@@ -220,8 +220,8 @@ func NoAnswerFinding(at home.Home, cause string, err error) Finding {
 		return f
 	}
 	return Finding{
-		Agent, fmt.Sprintf("the agent of this host runs and does not answer: %v", err), "the agent is still waiting to start, or is stuck",
-		"`journalctl -u secgossip -n 20`, or the agent's log elsewhere, shows what it waits for",
+		Check: Agent, Description: fmt.Sprintf("the agent of this host runs and does not answer: %v", err),
+		Cause: "the agent is still waiting to start, or is stuck", NextStep: "`journalctl -u secgossip -n 20`, or the agent's log elsewhere, shows what it waits for",
 	}
 }
 
@@ -233,15 +233,14 @@ func startAgentHint(at home.Home) string {
 	return fmt.Sprintf("`secgossip --home %s agent`", shell.Quote(string(at)))
 }
 
-// ClusterFinding converts a problem that the agent reports to a Finding.
-func ClusterFinding(what, cause, next string) Finding {
-	if cause == "" { // some problems, such as those of handlers, have the cause after a colon
-		var found bool
-		if what, cause, found = strings.Cut(what, ": "); !found {
-			cause = "see the log of the agent"
-		}
+// ClusterFinding returns a problem that the agent reports in the form that doctor shows, which always has a cause.
+func ClusterFinding(reported Finding) Finding {
+	f := Finding{Check: Cluster, Description: reported.Description, Cause: reported.Cause, NextStep: reported.NextStep}
+	if f.Cause == "" { // some problems, such as those of handlers, have the cause after a colon
+		f.Description, f.Cause, _ = strings.Cut(f.Description, ": ")
+		f.Cause = cmp.Or(f.Cause, "see the log of the agent")
 	}
-	return Finding{Cluster, what, cause, next}
+	return f
 }
 
 // SandboxNotes returns a note for each sandbox layer that some handler lacks. layers is the "sandbox" section
@@ -259,7 +258,7 @@ func SandboxNotes(layers map[string]string) (notes []Finding) {
 		if !found {
 			next = "`secgossip handlers` lists the other layers, which remain in effect"
 		}
-		notes = append(notes, Finding{Handlers, fmt.Sprintf("handlers run without a layer of their sandbox: %s", layer), cause, next})
+		notes = append(notes, Finding{Check: Handlers, Description: "handlers run without a layer of their sandbox: " + layer, Cause: cause, NextStep: next})
 	}
 	return notes
 }

@@ -49,7 +49,7 @@ func recordReload() (done func(ReloadResult, error) error) {
 		record.IsDone, record.Result = true, out
 		if err != nil {
 			record.Problem = err.Error()
-			record.Hint, _ = shell.ParseLabeledHint(shell.LabeledHintOf(err))
+			record.Hint = shell.PlainHint(shell.LabeledHintOf(err))
 		}
 		return errors.Join(begun, record.write(dir))
 	}

@@ -19,10 +19,7 @@ func (p *Problem) Unwrap() error { return p.Err }
 
 // Hint returns the advice for the operator as plain text. It removes the labels, such as "keeper: ", that name the host
 // on which a command must run.
-func (p *Problem) Hint() string {
-	text, _ := ParseLabeledHint(p.Next)
-	return text
-}
+func (p *Problem) Hint() string { return PlainHint(p.Next) }
 
 // Step returns the advice for the operator. Unlike Hint, it keeps the labels, such as "keeper: ", that name the host on
 // which a command must run.

@@ -37,6 +37,11 @@ func ParseLabeledHint(written string) (text string, commands map[string]string) 
 	return text, commands
 }
 
+// PlainHint returns a hint without its host labels.
+func PlainHint(written string) string {
+	return quotedCommandPattern().ReplaceAllString(written, "`$2`")
+}
+
 // AddHostLabels adds host labels, such as "keeper: ", to the secgossip commands in a hint. commands maps each subcommand to
 // its label, as ParseLabeledHint returns them. A subcommand that is missing from commands gets the label HostLabelOther.
 func AddHostLabels(text string, commands map[string]string) string {

@@ -342,8 +342,7 @@ func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
 			if p.isDerived || cmp.Or(p.severity, problems.Critical) != problems.Critical {
 				level = slog.LevelWarn
 			}
-			next, _ := shell.ParseLabeledHint(p.hint)
-			logger.Log(context.Background(), level, p.summary, slog.String("next", next))
+			logger.Log(context.Background(), level, p.summary, slog.String("next", shell.PlainHint(p.hint)))
 		}
 	}
 	for key, s := range l {

@@ -27,10 +27,7 @@ func (s *ShutOut) Error() string { return s.message }
 func (s *ShutOut) Unwrap() error { return s.cause }
 
 // Hint returns the next step for the operator, as plain text.
-func (s *ShutOut) Hint() string {
-	text, _ := shell.ParseLabeledHint(s.hint)
-	return text
-}
+func (s *ShutOut) Hint() string { return shell.PlainHint(s.hint) }
 
 // Step is like Hint, but keeps the prefixes that mark on which host each command runs. See shell.ParseLabeledHint.
 func (s *ShutOut) Step() string { return s.hint }
