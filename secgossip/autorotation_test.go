@@ -122,7 +122,7 @@ func TestOldEpochIsRemovedOnceTheLastMemberFollows(t *testing.T) {
 	})
 }
 
-// Without a live keeper the cluster keeps working, and logs a warning when a rotation is due.
+// Without a live keeper the cluster keeps working, and logs a warning once an hour while a rotation is due.
 func TestClusterWithoutAKeeperWorksAndWarns(t *testing.T) {
 	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
@@ -138,8 +138,8 @@ func TestClusterWithoutAKeeperWorksAndWarns(t *testing.T) {
 			t.Errorf("%d warnings before the epoch's time is over", got)
 		}
 		time.Sleep(time.Hour + 10*time.Minute)
-		if got := len(lines(log, "no live keeper")); got != 1 {
-			t.Errorf("%d warnings in an hour and ten minutes, want 1", got)
+		if got := len(lines(log, "no live keeper")); got != 2 {
+			t.Errorf("%d warnings in an hour and ten minutes, want 2", got)
 		}
 		if err := c.client("memo", "event:*").fire(b, "deploy", ""); err != nil {
 			t.Fatal(err)

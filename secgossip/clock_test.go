@@ -83,7 +83,7 @@ func TestKeeperWithAWrongClockFollowsAndDoesNotAct(t *testing.T) {
 				t.Errorf("when a's clock is right a and d report %q as the acting keeper, want a", got)
 			}
 			c.wantConverged(a, b, d)
-			for what, want := range map[string]int{`msg="the clock of this host is wrong`: 1, `solved" problem="the clock of this host`: 1} {
+			for what, want := range map[string]int{`msg="the clock of this host is wrong`: 1, `msg="the clock is right again"`: 1} {
 				if got := len(lines(log, what)); got != want {
 					t.Errorf("a logs %q %d times, want %d", what, got, want)
 				}

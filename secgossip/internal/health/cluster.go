@@ -31,14 +31,14 @@ func (m *Monitor) hostProblems() (all []problem) {
 	switch {
 	case view.IsOff():
 		all = append(all, problem{
-			key: "clock", replacedKey: "clocks", kind: problems.Clock, isShared: true, isDerived: true, isLogged: m.hasLasted("clock"),
+			key: "clock", replacedKey: "clocks", kind: problems.Clock, isShared: true, isDerived: true, isLogged: m.hasLasted("clock"), solvedMessage: clockSolvedMessage,
 			summary: fmt.Sprintf("the clock of this host is wrong: the clocks of most members are %v ahead of it", view.Offset.Round(time.Second)),
 			cause:   "the clock is not synchronized",
 			hint:    "set the clock of that host: `timedatectl set-ntp true`",
 		})
 	case !view.HasMajority():
 		all = append(all, problem{
-			key: "clocks", replacedKey: "clock", kind: problems.Clock, isDerived: true, isLogged: m.hasLasted("clocks"),
+			key: "clocks", replacedKey: "clock", kind: problems.Clock, isDerived: true, isLogged: m.hasLasted("clocks"), solvedMessage: clockSolvedMessage,
 			summary: "clocks differ, and most of them do not agree with this agent's",
 			cause:   "the clocks of some hosts are not synchronized",
 			hint:    "set the clocks; `secgossip info` shows how many were compared",
@@ -71,6 +71,8 @@ func (m *Monitor) hostProblems() (all []problem) {
 // may need a moment to set its clock.
 const clockLogDelay = time.Minute
 
+const clockSolvedMessage = "the clock is right again"
+
 // hasLasted reports whether the problem with this key has existed for clockLogDelay.
 func (m *Monitor) hasLasted(key string) bool {
 	return time.Since(m.problemTimes.sinceWhen(key)) >= clockLogDelay
@@ -85,7 +87,7 @@ func (m *Monitor) memberClockProblems() (all []problem) {
 		if ahead, isKnown := m.config.Clock.OffsetOf(p); isKnown && ahead.Abs() > pki.Tolerance {
 			key := "clock of " + string(p.Name)
 			all = append(all, problem{
-				key: key, isDerived: true, isLogged: isSure && m.hasLasted(key) && m.config.Members.Status(p.Name) == members.StatusAlive,
+				key: key, solvedMessage: clockSolvedMessage, isDerived: true, isLogged: isSure && m.hasLasted(key) && m.config.Members.Status(p.Name) == members.StatusAlive,
 				summary: fmt.Sprintf("the clock of a node is wrong: %s is %v ahead of this host", p.Name, ahead.Round(time.Second)),
 				hint:    "set the clock of that host: `timedatectl set-ntp true`",
 			})
@@ -135,7 +137,7 @@ func (m *Monitor) missingKeeperProblems() []problem {
 		return nil
 	}
 	missing := problem{
-		key: "keeper", kind: problems.Keys, isDerived: true,
+		key: "keeper", kind: problems.Keys, isDerived: true, logInterval: time.Hour,
 		isLogged: m.config.Epoch() > 0 && m.config.Now().Sub(m.config.EpochCreated()) >= m.config.RotateEvery, // a rotation is due
 		summary:  "no live keeper with a correct clock: gossip keys are not rotated",
 		cause:    "the agents of all keepers are off, or their clocks are wrong",

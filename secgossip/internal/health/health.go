@@ -169,7 +169,9 @@ type problem struct {
 	// RPC responses. Info omits such a problem, so that these clients do not show it twice.
 	isDerived bool
 	// isLogged reports whether a derived problem is logged now, as a warning. Other problems are always logged.
-	isLogged bool
+	isLogged      bool
+	logInterval   time.Duration // default: logRepeatInterval
+	solvedMessage string        // logged when the problem ends; default: "problem solved"
 
 	replacedKey string // key of an earlier problem that has turned into this problem
 }
@@ -324,20 +326,20 @@ func (m *Monitor) checkProblems() {
 type problemLog map[string]*loggedProblem
 
 type loggedProblem struct {
+	problem
 	loggedAt time.Time // when the problem was last logged
-	summary  string
-	isOpen   bool // "problem solved" has not been logged yet
+	isOpen   bool      // the end of the problem has not been logged yet
 }
 
-// logChanged logs new problems, solved problems, and problems that were last logged a day ago. A problem that comes
-// and goes is also logged only once a day. A problem with isDerived is logged only if isLogged is set.
+// logChanged logs new problems, solved problems, and problems whose log interval has passed. A problem that comes and
+// goes is also logged only once per interval. A problem with isDerived is logged only if isLogged is set.
 func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
 	now := time.Now()
 	there := make(map[string]bool)
 	for _, p := range all {
 		there[p.key], there[p.replacedKey] = true, true
-		if s := l[p.key]; (!p.isDerived || p.isLogged) && (s == nil || now.Sub(s.loggedAt) >= logRepeatInterval) {
-			l[p.key] = &loggedProblem{now, p.summary, true}
+		if s := l[p.key]; (!p.isDerived || p.isLogged) && (s == nil || s.isDue(now)) {
+			l[p.key] = &loggedProblem{p, now, true}
 			level := slog.LevelError
 			if p.isDerived || cmp.Or(p.severity, problems.Critical) != problems.Critical {
 				level = slog.LevelWarn
@@ -348,10 +350,13 @@ func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
 	for key, s := range l {
 		if s.isOpen && !there[key] {
 			s.isOpen = false
-			logger.Info("problem solved", slog.String("problem", s.summary))
+			logger.Info(cmp.Or(s.solvedMessage, "problem solved"), slog.String("problem", s.summary))
 		}
 	}
-	maps.DeleteFunc(l, func(key string, s *loggedProblem) bool {
-		return !there[key] && now.Sub(s.loggedAt) >= logRepeatInterval
-	})
+	maps.DeleteFunc(l, func(key string, s *loggedProblem) bool { return !there[key] && s.isDue(now) })
+}
+
+// isDue reports whether the log may repeat the problem.
+func (s *loggedProblem) isDue(now time.Time) bool {
+	return now.Sub(s.loggedAt) >= cmp.Or(s.logInterval, logRepeatInterval)
 }
