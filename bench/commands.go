@@ -7,32 +7,23 @@ import (
 	"time"
 )
 
-// calls is the number of runs of each command.
-const calls = 50
+// commands holds the measurements of the most common commands.
+var commands = []measurement{
+	measureCommand("members", false, "members"),
+	measureCommand("members --rpc-addr", true, "members"),
+	measureCommand("event", true, "event", "bench"),
+}
 
-// measureCommands measures the wall time of the most common commands, including process startup.
-func measureCommands(ctx context.Context, s system) (figures []figure, err error) {
-	for _, c := range []struct {
-		name       string
-		hasAddress bool
-		args       []string
-	}{
-		{"members", false, []string{"members"}},
-		{"members --rpc-addr", true, []string{"members"}},
-		{"event", true, []string{"event", "bench"}},
-	} {
-		var took []time.Duration
-		for range calls {
-			command := s.command(ctx, c.hasAddress, c.args...)
-			begun := time.Now()
-			if out, err := command.CombinedOutput(); err != nil {
-				return nil, fmt.Errorf("%v: %w: %s", c.name, err, out)
-			}
-			took = append(took, time.Since(begun))
+// measureCommand returns a measurement of the wall time of one command, including process startup.
+func measureCommand(name string, hasAddress bool, args ...string) measurement {
+	return measurement{name, func(ctx context.Context, s system) ([]figure, error) {
+		command := s.command(ctx, hasAddress, args...)
+		begun := time.Now()
+		if out, err := command.CombinedOutput(); err != nil {
+			return nil, fmt.Errorf("%w: %s", err, out)
 		}
-		figures = append(figures, figure{"the command `" + c.name + "`, median", "ms", milliseconds(percentile(took, 50))})
-	}
-	return figures, nil
+		return []figure{{"the command `" + name + "`, median", "ms", milliseconds(time.Since(begun))}}, nil
+	}}
 }
 
 // measureSize returns the file size of a program, or nil if the program was not built.

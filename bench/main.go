@@ -1,5 +1,4 @@
-// Command bench compares secgossip and Serf on this machine and prints one table. It measures the two in
-// turn, both with encryption.
+// Command bench compares secgossip and Serf on this machine and prints one table. Both use encryption.
 //
 //	cd bench && go run . -bin ../bin/secgossip
 //	cd bench && go run . -bin ../bin/secgossip -parts kills,seal
@@ -9,6 +8,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -63,7 +63,8 @@ type setup struct {
 	agents   int
 	handlers bool // whether each agent has a handler for the benchmark's events
 
-	life time.Duration // lifetime of each event, if the system has one; 0 for the default
+	life            time.Duration // lifetime of each event, if the system has one; 0 for the default
+	hasStoredEvents bool          // storeEvents runs before the measurements
 }
 
 // noteScript returns the handler for both systems, which appends its payload to a file. It uses only shell
@@ -72,33 +73,41 @@ func noteScript(to string) string {
 	return "#!/bin/sh\nread -r payload\necho \"$payload\" >>" + to + "\n"
 }
 
-// A part is a group of measurements that the flag -parts can select.
+// A part is a group of trials that the flag -parts can select.
 type part struct {
-	name     string
-	clusters []cluster
+	name   string
+	trials []trial
 }
 
-// A cluster holds a setup and the measurements that run on it in order, for each system in turn.
-type cluster struct {
-	setup
+// A trial holds measurements that run in order on one cluster for each setup and system.
+type trial struct {
+	setups       []setup
 	measurements []measurement
+
+	// turns is the number of repetitions while all clusters run together. With 0, each cluster runs alone and once.
+	turns int
 }
 
 var parts = []part{
-	{"basics", []cluster{{setup{agents: 3}, basics}}},
-	{"day", []cluster{{setup{agents: 3, life: dayLife}, []measurement{{"the events of a day", measureDay}}}}},
-	{"commands", []cluster{{setup{agents: 3}, []measurement{{"start", measureStart}, {"commands", measureCommands}}}}},
-	{"stored", []cluster{{setup{agents: 1, life: dayLife}, []measurement{{"start with stored events", measureStoredEvents}}}}},
-	{"handlers", []cluster{
-		{setup{agents: 3, handlers: true}, []measurement{{"events to handlers", measureHandlers}}},
-		{setup{agents: 30, handlers: true}, []measurement{{"events to handlers", measureHandlers}}},
+	{"basics", []trial{{[]setup{{agents: 3}}, basics, 0}}},
+	{"day", []trial{{[]setup{{agents: 3, life: dayLife}}, []measurement{{"the events of a day", measureDay}}, 0}}},
+	{"commands", []trial{
+		{[]setup{{agents: 3}}, []measurement{{"start", measureStart}}, 11},
+		{[]setup{{agents: 3}}, commands, 201},
 	}},
-	{"rate", []cluster{{setup{agents: 3}, []measurement{
+	{"stored", []trial{{
+		[]setup{{agents: 1, life: dayLife}, {agents: 1, life: dayLife, hasStoredEvents: true}}, []measurement{{"start", measureStartCost}}, 21,
+	}}},
+	{"handlers", []trial{
+		{[]setup{{agents: 3, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 3},
+		{[]setup{{agents: 30, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 0},
+	}},
+	{"rate", []trial{{[]setup{{agents: 3}}, []measurement{
 		{"one event at a time", measureRate(1)},
 		{"64 events at a time", measureRate(64)},
-	}}}},
-	{"killed", []cluster{{setup{agents: 3, handlers: true}, []measurement{{"killed under load", measureKilled}}}}},
-	{"kills", []cluster{{setup{agents: 10}, []measurement{{"kill -9", measureKills}}}}},
+	}, 0}}},
+	{"killed", []trial{{[]setup{{agents: 3, handlers: true}}, []measurement{{"killed under load", measureKilled}}, 0}}},
+	{"kills", []trial{{[]setup{{agents: 10}}, []measurement{{"kill -9", measureKills}}, 0}}},
 	{"seal", nil}, // needs no agents; see measureSealing
 }
 
@@ -150,29 +159,22 @@ func run(ctx context.Context, bin string, chosen, systems []string) (err error) 
 		fmt.Fprintf(os.Stderr, "warning: this machine is busy (load %s): times and rates say little, processor time still does\n", before)
 	}
 	ours, theirs := measureSize(bin), measureSize(serf)
+	startOurs := func(want setup) (system, error) { return startSecgossip(ctx, bin, want) }
+	startTheirs := func(want setup) (system, error) {
+		return startSerf(ctx, serf, filepath.Join(folder, rand.Text()), want)
+	}
 	for _, p := range parts {
 		if !slices.Contains(chosen, p.name) {
 			continue
 		}
-		for i, c := range p.clusters {
-			for name, side := range map[string]struct {
-				figures *[]figure
-				start   func() (system, error)
-			}{
-				"secgossip": {&ours, func() (system, error) { return startSecgossip(ctx, bin, c.setup) }},
-				"serf": {&theirs, func() (system, error) {
-					return startSerf(ctx, serf, filepath.Join(folder, fmt.Sprintf("%s-%d", p.name, i)), c.setup)
-				}},
-			} {
-				if !slices.Contains(systems, name) {
-					continue
-				}
-				fmt.Fprintf(os.Stderr, "measuring %d agents of %s\n", c.agents, name)
-				figures, err := measure(ctx, side.start, c.measurements)
-				if err != nil {
-					return fmt.Errorf("%s: %w", name, err)
-				}
-				*side.figures = append(*side.figures, figures...)
+		for _, t := range p.trials {
+			var subjects []subject
+			for _, want := range t.setups {
+				subjects = append(subjects, subject{"secgossip", want, startOurs, &ours}, subject{"serf", want, startTheirs, &theirs})
+			}
+			subjects = slices.DeleteFunc(subjects, func(s subject) bool { return !slices.Contains(systems, s.name) })
+			if err := measureSubjects(ctx, t, subjects); err != nil {
+				return err
 			}
 		}
 		if p.name == "seal" {
@@ -213,30 +215,6 @@ func load() string {
 		return strings.Join(fields[:3], " ")
 	}
 	return "unknown"
-}
-
-func measure(ctx context.Context, start func() (system, error), measurements []measurement) (figures []figure, err error) {
-	s, err := start()
-	if err != nil {
-		return nil, err
-	}
-	defer func() {
-		if stopErr := s.stop(); err == nil {
-			err = stopErr
-		}
-	}()
-	if err := awaitAll(ctx, s); err != nil {
-		return nil, err
-	}
-	for _, m := range measurements {
-		fmt.Fprintf(os.Stderr, "  %s\n", m.what)
-		more, err := m.measure(ctx, s)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", m.what, err)
-		}
-		figures = append(figures, more...)
-	}
-	return figures, nil
 }
 
 // awaitAll waits until every agent lists all agents as alive.

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// storedEvents is the number of events that are fired before the second series of starts. Each has its own
-	// signature.
-	storedEvents = 65_000
+	// storedEvents is the number of events that are fired before a start. Each has its own signature.
+	storedEvents      = 65_000
+	storedEventsLabel = ", with 65,000 stored events"
 
 	// storedRest is the time after the last event until all events have expired and the agent has saved its state.
 	storedRest = dayLife + 15*time.Second
@@ -21,52 +21,30 @@ const (
 	startRest = 200 * time.Millisecond
 )
 
-// measureStoredEvents measures the processor time of a start, first without events and then with expired events on
-// disk.
-func measureStoredEvents(ctx context.Context, s system) ([]figure, error) {
-	without, err := medianStartCost(ctx, s)
-	if err != nil {
-		return nil, err
-	}
+// storeEvents fires storedEvents events, and waits until they have expired.
+func storeEvents(ctx context.Context, s system) error {
 	for number := range storedEvents {
 		if err := s.fire(ctx, padded(fmt.Sprintf("stored-%d-", number), ratePayload)); err != nil {
-			return nil, fmt.Errorf("event %d: %w", number, err)
+			return fmt.Errorf("event %d: %w", number, err)
 		}
 	}
-	if err := wait(ctx, storedRest); err != nil {
-		return nil, err
-	}
-	with, err := medianStartCost(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	return []figure{
-		{"processor time of a start, median", "ms", milliseconds(without)},
-		{"processor time of a start with 65,000 stored events, median", "ms", milliseconds(with)},
-	}, nil
+	return wait(ctx, storedRest)
 }
 
-// medianStartCost kills and starts the first agent several times, and returns the median processor time of a start.
-func medianStartCost(ctx context.Context, s system) (time.Duration, error) {
-	var costs []time.Duration
-	for range starts {
-		if err := s.kill(0); err != nil {
-			return 0, err
-		}
-		if err := s.revive(ctx, 0); err != nil {
-			return 0, err
-		}
-		s.closeClients()
-		if err := errors.Join(awaitAll(ctx, s), wait(ctx, startRest)); err != nil {
-			return 0, err
-		}
-		cost, err := runTimeOfTree(s.pid(0))
-		if err != nil {
-			return 0, err
-		}
-		costs = append(costs, cost)
+// measureStartCost kills and starts the first agent, and measures the processor time of that start.
+func measureStartCost(ctx context.Context, s system) ([]figure, error) {
+	if err := s.kill(0); err != nil {
+		return nil, err
 	}
-	return percentile(costs, 50), nil
+	if err := s.revive(ctx, 0); err != nil {
+		return nil, err
+	}
+	s.closeClients()
+	if err := errors.Join(awaitAll(ctx, s), wait(ctx, startRest)); err != nil {
+		return nil, err
+	}
+	cost, err := runTimeOfTree(s.pid(0))
+	return []figure{{"processor time of a start", "ms", milliseconds(cost)}}, err
 }
 
 // runTimeOfTree returns the processor time of all threads of a process and its descendants. It reads the scheduler's

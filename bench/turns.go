@@ -1,0 +1,87 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+)
+
+// subject is a cluster of one system that is measured.
+type subject struct {
+	name    string // "secgossip" or "serf"
+	setup   setup
+	start   func(setup) (system, error)
+	figures *[]figure // receives the results
+}
+
+// measureSubjects runs the measurements of a trial on each subject.
+func measureSubjects(ctx context.Context, t trial, subjects []subject) error {
+	if t.turns > 0 {
+		return measureInTurns(ctx, subjects, t.measurements, t.turns)
+	}
+	for _, one := range subjects {
+		if err := measureInTurns(ctx, []subject{one}, t.measurements, 1); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// measureInTurns starts all subjects, repeats each measurement on them in turns, and records the median of each figure.
+// A virtual machine changes its speed within seconds. Turns let such a change affect all subjects equally.
+func measureInTurns(ctx context.Context, subjects []subject, measurements []measurement, turns int) (err error) {
+	var running []system
+	defer func() {
+		for _, s := range running {
+			err = errors.Join(err, s.stop())
+		}
+	}()
+	for _, one := range subjects {
+		fmt.Fprintf(os.Stderr, "starting %d agents of %s\n", one.setup.agents, one.name)
+		s, err := one.start(one.setup)
+		if err == nil {
+			running = append(running, s)
+			err = awaitAll(ctx, s)
+		}
+		if err == nil && one.setup.hasStoredEvents {
+			err = storeEvents(ctx, s)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", one.name, err)
+		}
+	}
+	for _, m := range measurements {
+		fmt.Fprintf(os.Stderr, "  %s\n", m.what)
+		results := make([][][]figure, len(subjects)) // by subject and turn
+		for range turns {
+			for i, s := range running {
+				figures, err := m.measure(ctx, s)
+				if err != nil {
+					return fmt.Errorf("%s: %s: %w", subjects[i].name, m.what, err)
+				}
+				results[i] = append(results[i], figures)
+			}
+		}
+		for i, one := range subjects {
+			for _, f := range medianFigures(results[i]) {
+				if one.setup.hasStoredEvents {
+					f.what += storedEventsLabel
+				}
+				*one.figures = append(*one.figures, f)
+			}
+		}
+	}
+	return nil
+}
+
+// medianFigures returns the median of each figure. All turns have the same figures in the same order.
+func medianFigures(turns [][]figure) (medians []figure) {
+	for i := range turns[0] {
+		sorted := slices.SortedFunc(slices.Values(turns), func(a, b []figure) int { return cmp.Compare(a[i].value, b[i].value) })
+		medians = append(medians, sorted[len(sorted)/2][i])
+	}
+	return medians
+}
