@@ -138,8 +138,8 @@ const (
 	// rejoinGrace is how long after the start AwaitMembers waits. Live members answer within a few round trips.
 	rejoinGrace = time.Second
 
-	// rejoinPoll is the interval at which AwaitMembers checks the members.
-	rejoinPoll = 10 * time.Millisecond
+	// rejoinPollShare sets the pause between two checks of AwaitMembers, as a share of the time since the start.
+	rejoinPollShare = 20
 )
 
 // AwaitMembers waits until the node has contacted the members of its last run, so that Members lists them as alive.
@@ -147,7 +147,7 @@ const (
 func (n *Node) AwaitMembers(ctx context.Context) {
 	isUnseen := func(m Member) bool { return m.State == StateUnseen }
 	for time.Since(n.startedAt) < rejoinGrace && slices.ContainsFunc(n.members.All(), isUnseen) {
-		if !retry.Sleep(ctx, rejoinPoll) {
+		if !retry.Sleep(ctx, max(time.Millisecond, time.Since(n.startedAt)/rejoinPollShare)) {
 			return
 		}
 	}
