@@ -1,11 +1,10 @@
 package network
 
 import (
-	"crypto/ed25519"
 	"runtime/debug"
 	"time"
 
-	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // A start allocates about 5 MiB, and Go collects garbage from 4 MiB on. That collection would delay the first calls by
@@ -20,8 +19,5 @@ const (
 func SpeedUpStart() {
 	usual := debug.SetGCPercent(startGCPercent)
 	time.AfterFunc(startDuration, func() { debug.SetGCPercent(usual) })
-	go func() {
-		ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)) // the key is discarded
-		secgossipv1.File_secgossip_v1_agent_proto.Services().Get(0).Methods()
-	}()
+	go rpc.BuildTables()
 }
