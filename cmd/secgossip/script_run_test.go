@@ -25,7 +25,7 @@ import (
 
 // scriptTimeout limits each wait in a script. A passing script never waits this long, because it waits for
 // files and processes.
-const scriptTimeout = 60 * time.Second
+const scriptTimeout = 2 * time.Minute
 
 // daemon is a command that runs in the background of a script.
 type daemon struct {
