@@ -151,16 +151,16 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 	}
 	view.Agent = "running"
 	if err != nil {
-		view.Agent = "unreachable"
-		if !at.HasClientAlone() && at.LockedBy() == "" && e.rpcAddr == "" {
-			view.Agent = "stopped"
-		}
-		switch {
-		case view.Agent == "stopped" && at.IsEmpty(): // the missing home is already a finding
-		case view.Agent == "stopped":
-			view.Findings = append(view.Findings, doctor.StoppedFinding(at, len(view.Findings) > 0))
+		switch view.Agent = "unreachable"; {
+		case at.HasClientAlone() || e.rpcAddr != "":
+			view.Findings = append(view.Findings, doctor.FailedCallFinding(at, guessFailureCause(err), err))
+		case at.LockedBy() != "":
+			view.Findings = append(view.Findings, doctor.NoAnswerFinding(err))
 		default:
-			view.Findings = append(view.Findings, doctor.NoAnswerFinding(at, guessFailureCause(err), err))
+			view.Agent = "stopped"
+			if !at.IsEmpty() { // a missing home is already a finding
+				view.Findings = append(view.Findings, doctor.StoppedFinding(at, len(view.Findings) > 0))
+			}
 		}
 		return
 	}

@@ -211,14 +211,15 @@ func StoppedFinding(at home.Home, busy bool) Finding {
 	return f
 }
 
-// NoAnswerFinding returns the finding for an agent that did not answer. cause may be empty, and is used only
-// for a home without a node.
-func NoAnswerFinding(at home.Home, cause string, err error) Finding {
-	if at.HasClientAlone() {
-		f := (&host{homeDir: at}).explainFinding(Client, err)
-		f.Check, f.Cause = Client, cmp.Or(cause, f.Cause)
-		return f
-	}
+// FailedCallFinding returns the finding for a failed call to an agent that may be on another host. cause may be empty.
+func FailedCallFinding(at home.Home, cause string, err error) Finding {
+	f := (&host{homeDir: at}).explainFinding(Client, err)
+	f.Check, f.Cause = Client, cmp.Or(cause, f.Cause)
+	return f
+}
+
+// NoAnswerFinding returns the finding for an agent of this host that runs and did not answer.
+func NoAnswerFinding(err error) Finding {
 	return Finding{
 		Check: Agent, Description: fmt.Sprintf("the agent of this host runs and does not answer: %v", err),
 		Cause: "the agent is still waiting to start, or is stuck", NextStep: "`journalctl -u secgossip -n 20`, or the agent's log elsewhere, shows what it waits for",
