@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -268,7 +269,7 @@ func wait(ctx context.Context, d time.Duration) error {
 	}
 }
 
-func percentile(all []time.Duration, p int) time.Duration {
+func percentile[T cmp.Ordered](all []T, p int) T {
 	sorted := slices.Sorted(slices.Values(all))
 	return sorted[(len(sorted)-1)*p/100]
 }

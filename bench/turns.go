@@ -1,12 +1,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 )
 
 // subject is a cluster of one system that is measured.
@@ -79,9 +77,12 @@ func measureInTurns(ctx context.Context, subjects []subject, measurements []meas
 
 // medianFigures returns the median of each figure. All turns have the same figures in the same order.
 func medianFigures(turns [][]figure) (medians []figure) {
-	for i := range turns[0] {
-		sorted := slices.SortedFunc(slices.Values(turns), func(a, b []figure) int { return cmp.Compare(a[i].value, b[i].value) })
-		medians = append(medians, sorted[len(sorted)/2][i])
+	for i, f := range turns[0] {
+		var values []float64
+		for _, turn := range turns {
+			values = append(values, turn[i].value)
+		}
+		medians = append(medians, figure{f.what, f.unit, percentile(values, 50)})
 	}
 	return medians
 }

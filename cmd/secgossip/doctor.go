@@ -151,7 +151,8 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 	}
 	view.Agent = "running"
 	if err != nil {
-		switch view.Agent = "unreachable"; {
+		view.Agent = "unreachable"
+		switch {
 		case at.HasClientAlone() || e.rpcAddr != "":
 			view.Findings = append(view.Findings, doctor.FailedCallFinding(at, guessFailureCause(err), err))
 		case at.LockedBy() != "":

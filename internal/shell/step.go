@@ -27,14 +27,12 @@ var (
 // secgossip subcommand to its label. The label is "" for the local host.
 func ParseLabeledHint(written string) (text string, commands map[string]string) {
 	commands = make(map[string]string)
-	text = quotedCommandPattern().ReplaceAllStringFunc(written, func(part string) string {
-		found := quotedCommandPattern().FindStringSubmatch(part)
+	for _, found := range quotedCommandPattern().FindAllStringSubmatch(written, -1) {
 		for _, called := range subcommandPattern().FindAllStringSubmatch(found[2], -1) {
 			commands[called[1]] = found[1]
 		}
-		return "`" + found[2] + "`"
-	})
-	return text, commands
+	}
+	return PlainHint(written), commands
 }
 
 // PlainHint returns a hint without its host labels.
