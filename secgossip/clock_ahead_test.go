@@ -144,6 +144,49 @@ func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 	})
 }
 
+// A keeper stops a rotation after one of its steps, while all clocks are ahead by less than the tolerance. After the
+// clocks are corrected, the acting keeper must complete the rotation as soon as it does with correct clocks.
+func TestRotationFromWhenClocksWereAheadIsCompleted(t *testing.T) {
+	for _, test := range []struct {
+		name     string
+		isBan    bool
+		lastStep Step
+	}{
+		{"installed", false, StepInstalled},
+		{"installed after a ban", true, StepInstalled},
+		{"in use", false, StepUsing},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, c *cluster) {
+				// Two keepers precede k, so k does not act again within this test.
+				a, d, k := c.host("a"), c.host("d", pki.RoleKeeper), c.host("k", pki.RoleKeeper)
+				ahead := shareSkewedClock(a, k, d)
+				a.start()
+				k.start().join(a)
+				d.start().join(a)
+				c.settle()
+				const wrong = pki.Tolerance - 5*time.Second
+				ahead(wrong)
+				if test.isBan {
+					must(k.node.rotator.EnactRevocation(RevocationRequest{Verb: VerbBan, Name: "x"}, time.Now().Add(wrong)))(t)
+				}
+				install := must(k.node.rotator.BeginRotation("operator"))(t)
+				k.node.rotator.Distribute(t.Context(), install, nil)
+				if test.lastStep == StepUsing {
+					must(k.node.rotator.Use(t.Context(), install.Number, nil))(t)
+				}
+				ahead(0)
+				time.Sleep(epochs.UnfinishedAfter + 35*time.Second)
+				for _, h := range []*host{a, k, d} {
+					if got := h.epochs(); got != "2*" {
+						t.Errorf("%s holds %q, want %q", h.name, got, "2*")
+					}
+				}
+			})
+		})
+	}
+}
+
 // A node is banned while all clocks are ahead. New members must enforce the ban, and an unban must still
 // work.
 func TestBanFromWhenClocksWereAheadHoldsAndCanBeLifted(t *testing.T) {

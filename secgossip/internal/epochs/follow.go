@@ -37,6 +37,7 @@ func (r *Rotator) applyKeyring(news [][]byte) {
 		r.notifyEpochChanges(held, before, primary)
 	}
 	r.lastEpochs = held
+	r.epochsChangedAt.Store(new(time.Now()))
 	r.transport.SetEpochs(primary, secrets)
 	pace.WakeLoop(r.epochsToReport)
 	pace.WakeLoop(r.epochsToKeep)

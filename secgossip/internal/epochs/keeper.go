@@ -17,7 +17,7 @@ const (
 	// KeeperCheckInterval is the interval at which a keeper checks for due work.
 	KeeperCheckInterval = 5 * time.Second
 
-	// UnfinishedAfter is the age at which a rotation counts as abandoned, even if its keeper is alive. By then the
+	// UnfinishedAfter is the time after which a rotation counts as abandoned, even if its keeper is alive. By then the
 	// deadlines for installing and for activating the new epoch have passed.
 	UnfinishedAfter = 2 * RotateDeadline
 
@@ -99,9 +99,9 @@ func (r *Rotator) rotationReason(now time.Time) string {
 		return reasonRevocation
 	case r.isUnderFormerRoot(primary.Number):
 		return "new root"
-	case primary.Number > 0 && primary.Number <= r.ledger.HighestRevokedKeeperEpoch() && age >= UnfinishedAfter: // rate-limited: an attacker may hold the revoked key
-		return reasonRevocation
-	case begun && install.Reason != reasonByHand && (now.Sub(install.IssuedAt) >= UnfinishedAfter || r.isAbandoned(install)):
+	case primary.Number > 0 && primary.Number <= r.ledger.HighestRevokedKeeperEpoch() && r.isRotationOver(primary.Created, now):
+		return reasonRevocation // the wait limits the rate, because an attacker may hold the revoked key
+	case begun && install.Reason != reasonByHand && (r.isRotationOver(install.IssuedAt, now) || r.isAbandoned(install)):
 		return "resumed" // the keeper that began the rotation has stopped
 	}
 	return ""
@@ -117,6 +117,12 @@ func (r *Rotator) isUnderFormerRoot(number uint64) bool {
 	keeper, keeperErr := trust.ReadVerified(r.ledger.InstallStatement(number).Credential)
 	own, err := trust.ReadVerified(r.config.Credential())
 	return keeperErr == nil && err == nil && trust.IssuerRevoked(keeper) && !trust.IssuerRevoked(own)
+}
+
+// isRotationOver reports whether UnfinishedAfter has passed since a rotation began. If the clocks were ahead then,
+// begin is too late. So the time since the last change of the local epochs also counts.
+func (r *Rotator) isRotationOver(begin, now time.Time) bool {
+	return now.Sub(begin) >= UnfinishedAfter || time.Since(*r.epochsChangedAt.Load()) >= UnfinishedAfter
 }
 
 // isAbandoned reports whether the keeper that began a rotation has stopped working on it. This is the case if
@@ -138,7 +144,7 @@ func (r *Rotator) isEpochExposed(now time.Time) bool {
 		return false
 	}
 	begun, ok := r.ledger.findUnused(now)
-	return !ok || begun.RevocationsDigest != sum || now.Sub(begun.IssuedAt) >= UnfinishedAfter
+	return !ok || begun.RevocationsDigest != sum || r.isRotationOver(begun.IssuedAt, now)
 }
 
 // isEpochOlder reports whether the primary epoch has reached the given age. It returns false if there is no
@@ -201,7 +207,7 @@ func (r *Rotator) leftoverEpochs(now time.Time) []keyring.EpochInfo {
 	switch {
 	case r.ledger.readEpoch(primary.Number).use.Reason == reasonByHand && !r.isEpochOlder(now, r.config.RotateEvery):
 		return nil // the operator removes the old epoch
-	case now.Sub(primary.Created) < UnfinishedAfter && !(ok && r.isAbandoned(install)):
+	case !r.isRotationOver(primary.Created, now) && !(ok && r.isAbandoned(install)):
 		return nil
 	}
 	return slices.DeleteFunc(ring.List(), func(e keyring.EpochInfo) bool { return e.Number >= primary.Number })

@@ -49,7 +49,8 @@ type Rotator struct {
 	followMu   sync.Mutex
 	lastEpochs map[uint64]Event // epochs at the last applyKeyring, by number; guarded by followMu
 
-	inUse atomic.Pointer[epochInUse]
+	inUse           atomic.Pointer[epochInUse]
+	epochsChangedAt atomic.Pointer[time.Time] // time of the last applyKeyring, by the monotonic clock
 
 	rotations atomic.Uint64 // number of changes of the primary epoch
 }
