@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 // testDisk is a separate folder for a host's keyring, which can simulate a full disk. Then no file can be
@@ -92,6 +94,28 @@ func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 		d.start() // with only the epochs on its disk
 		if d.epochs() == "1*" || d.epochs() == "" {
 			t.Errorf("d starts with %q, want what it followed to", d.epochs())
+		}
+	})
+}
+
+// A node has missed a rotation because of its disk. It must not wait for a member to repeat the statements.
+func TestNodeFollowsAsSoonAsItsDiskHasSpace(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, d := c.host("a"), c.host("d")
+		disk, _ := d.useKeyringDisk()
+		a.start()
+		d.start().join(a)
+		c.settle()
+		for range 5 { // members also sync at random times
+			must(a.node.Install(t.Context(), ignoreProgress))(t)
+			disk.fill()
+			must(a.node.Use(t.Context(), 0, ignoreProgress))(t)
+			time.Sleep(time.Second)
+			disk.freeSpace()
+			time.Sleep(persist.RetryEvery + time.Second)
+			if got, want := mustPrimary(d), mustPrimary(a); got != want {
+				t.Fatalf("d uses epoch %d, want %d", got, want)
+			}
 		}
 	})
 }

@@ -157,6 +157,12 @@ func (r *Rotator) catchUp(from *guard.Peer, wanted []wire.SecretRequest) {
 	}
 }
 
+// missedEpochSources is the number of members that FetchMissedEpochs asks. One member may have missed the epochs too.
+const missedEpochSources = 3
+
+// FetchMissedEpochs syncs with random members, which send the statements and epochs that this node lacks.
+func (r *Rotator) FetchMissedEpochs() { r.syncRandomMembers(r.ctx, 0, missedEpochSources) }
+
 // catchUpAttempts is the maximum number of syncs in catchUpElsewhere. The first members that it asks may not
 // have the epoch yet.
 const catchUpAttempts = 6

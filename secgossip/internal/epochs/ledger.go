@@ -72,12 +72,12 @@ func (l *Ledger) updateLocked(change func(k *keyring.Keyring) error) error {
 	return nil
 }
 
-// ProbeKeyringWrite writes the unchanged keyring to find out whether the disk works again. It does not repeat the failed
-// change, because members or the keeper send that change again.
-func (l *Ledger) ProbeKeyringWrite() {
+// ProbeKeyringWrite writes the unchanged keyring, and reports whether the disk works again. It does not repeat the
+// failed change, which the next sync with a member delivers.
+func (l *Ledger) ProbeKeyringWrite() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = l.updateLocked(func(*keyring.Keyring) error { return nil }) // updateLocked reports the error
+	return l.updateLocked(func(*keyring.Keyring) error { return nil }) == nil // updateLocked logs the error
 }
 
 // PrimaryEpoch returns the number of the epoch that this node encrypts with, or 0 if it has no epoch.
