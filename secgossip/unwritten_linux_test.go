@@ -144,3 +144,42 @@ func TestEventLogThatCannotBeWrittenIsNamedUntilItCan(t *testing.T) {
 		}
 	})
 }
+
+// A node has downloaded a payload, but cannot write the event to its log. Newer payloads must not evict that payload.
+func TestPayloadStaysWhileItsEventWaitsForTheDisk(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a"), c.host("b")
+		const most = 4
+		b.settings = func(config *Config) { config.maxPayloads = most }
+		a.start()
+		b.start().join(a)
+		client := c.client("memo", "event:*")
+		var want []string
+		fire := func() {
+			payload := testPayload(len(want), 600)
+			if err := client.fireLarge(a, "deploy", payload); err != nil {
+				t.Fatal(err)
+			}
+			want = append(want, eventDigest("deploy", payload))
+			time.Sleep(time.Second)
+		}
+		fire()
+		logs := must(filepath.Glob(filepath.Join(b.state, events.LogFiles)))(t)
+		space := fillDisk(t, logs[len(logs)-1])
+		fire()
+		time.Sleep(events.MinPayloadEvictionAge)
+		for range most - 1 {
+			fire()
+		}
+		space()
+		time.Sleep(2 * persist.RetryEvery)
+		wantEventDigests(t, want, b)
+
+		// The accepted events no longer hold their payloads.
+		time.Sleep(events.MinPayloadEvictionAge)
+		for range most - 1 {
+			fire()
+		}
+		wantEventDigests(t, want, b)
+	})
+}

@@ -16,12 +16,13 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// payloads stores large payloads until their events expire, so that members can pull them. A payload also
-// stays until the observer has acknowledged its event, even across a restart. Without a state folder, the
-// payloads are in memory.
+// payloads stores large payloads until their events expire, so that members can pull them. A reservation keeps a
+// payload until its event is on disk. The payload then stays until the observer has acknowledged the event, even
+// across a restart. Without a state folder, the payloads are in memory.
 //
 // Each file is named payload-DIGEST-EXPIRES, with the SHA-256 in hexadecimal and the expiry in Unix
 // milliseconds. It contains only the payload, because the name serves as checksum.
@@ -50,6 +51,7 @@ type storedPayload struct {
 	isFromEarlierRun bool   // loaded from disk at startup
 	content          []byte // nil if the payload is in a file
 	ageElement       *list.Element
+	reservations     map[persist.Key]time.Time // expiry of each event that needs the payload and is not on disk yet
 }
 
 const (
@@ -242,9 +244,9 @@ func (p *payloads) exceedsClientShare(own payloadUsage, size int) bool {
 	return own.count >= clientShare(p.maxCount) || own.bytes+size > clientShare(p.maxBytes)
 }
 
-// isEvictable reports whether a payload has expired or is old enough to be replaced by a newer one.
+// isEvictable reports whether a payload is not reserved, and has expired or is old enough to be replaced.
 func (h *storedPayload) isEvictable(now time.Time) bool {
-	return !now.Before(h.expiresAt) || now.Sub(h.storedAt) >= MinPayloadEvictionAge
+	return !h.isReserved(now) && (!now.Before(h.expiresAt) || now.Sub(h.storedAt) >= MinPayloadEvictionAge)
 }
 
 // makeRoomLocked removes expired payloads, and then evicts the oldest payloads until a new one fits. If the
@@ -277,10 +279,10 @@ func (p *payloads) makeRoomLocked(client [32]byte, size int, now time.Time) ([]*
 	return out, nil
 }
 
-// expireLocked removes and returns the expired payloads that no unacknowledged event needs.
+// expireLocked removes and returns the expired payloads that no event needs.
 func (p *payloads) expireLocked(now time.Time) (out []*storedPayload) {
 	for _, h := range p.byDigest {
-		if !now.Before(h.expiresAt) && !p.isNeeded(h.digest, h.isFromEarlierRun) {
+		if !now.Before(h.expiresAt) && !h.isReserved(now) && !p.isNeeded(h.digest, h.isFromEarlierRun) {
 			p.removeLocked(h)
 			out = append(out, h)
 		}
@@ -303,6 +305,8 @@ func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, ex
 	p.mu.Lock()
 	before := p.byDigest[digest]
 	if before != nil && !before.expiresAt.Before(expires) {
+		before.storedAt = now // members have yet to pull the payload for this event
+		p.byAge.MoveToBack(before.ageElement)
 		p.mu.Unlock()
 		return nil
 	}
@@ -322,11 +326,12 @@ func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, ex
 	return nil
 }
 
-// addOrReplace adds a payload to the index, and removes an existing copy that would expire sooner.
+// addOrReplace adds a payload to the index. It replaces an existing copy, which would expire sooner.
 func (p *payloads) addOrReplace(next *storedPayload) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if before := p.byDigest[next.digest]; before != nil {
+		next.reservations = before.reservations
 		p.removeLocked(before)
 		p.unlink([]*storedPayload{before})
 	}

@@ -356,3 +356,37 @@ func TestOversizedAndIrregularFilesAreNotLoadedAsPayloads(t *testing.T) {
 		t.Errorf("%d payloads were found, want the one that may be", len(p.byDigest))
 	}
 }
+
+func TestReservedPayloadStaysUntilItsEventsAreReleasedOrExpire(t *testing.T) {
+	p, content, now := newPayloads(""), testPayload(1, 1000), time.Unix(1_800_000_000, 0)
+	digest := p.mustPut(t, content, now.Add(time.Second), now)
+	first := Event{ID: [16]byte{1}, Digest: digest, Size: len(content), Expires: now.Add(time.Hour)}
+	second := Event{ID: [16]byte{2}, Digest: digest, Size: len(content), Expires: now.Add(time.Minute)}
+	if !p.reserve(first) || !p.reserve(second) {
+		t.Fatal("a stored payload cannot be reserved")
+	}
+	p.mustPut(t, content, now.Add(2*time.Second), now) // replaces the copy
+	p.release(first)
+	if p.expire(second.Expires.Add(-time.Second)); p.get(digest) == nil {
+		t.Error("the payload is gone, want it to stay for the second event")
+	}
+	if p.expire(second.Expires); p.reserve(first) {
+		t.Error("the payload is stored, want it to expire with the second event")
+	}
+}
+
+// A client fires an old payload again, with a shorter lifetime. Members need time to pull it.
+func TestPayloadThatIsStoredAgainCountsAsNew(t *testing.T) {
+	p, now := newPayloads(""), time.Unix(1_800_000_000, 0)
+	p.maxCount = 4
+	digest := p.mustPut(t, testPayload(0, 1000), now.Add(time.Hour), now)
+	for i := 1; i < p.maxCount; i++ {
+		p.mustPut(t, testPayload(i, 1000), now.Add(time.Hour), now)
+	}
+	now = now.Add(MinPayloadEvictionAge)
+	p.mustPut(t, testPayload(0, 1000), now.Add(time.Minute), now)
+	p.mustPut(t, testPayload(p.maxCount, 1000), now.Add(time.Hour), now)
+	if p.get(digest) == nil {
+		t.Error("the payload was evicted, want an older payload to be evicted")
+	}
+}

@@ -204,6 +204,9 @@ func (b *Bus) downloadPayload(w *pull, from *guard.Peer) {
 			b.counts.writeFailures.Add(1)
 		}
 	}
+	if err == nil {
+		b.payloads.reserve(w.event) // succeeds, because the payload is too new to be evicted
+	}
 	p.mu.Lock()
 	w.isActive = false
 	p.activeCount--

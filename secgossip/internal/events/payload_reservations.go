@@ -1,0 +1,46 @@
+package events
+
+import (
+	"time"
+
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
+)
+
+// This file protects the payload of a verified event until the backlog does that. A full disk or a slow observer can
+// delay an event for longer than MinPayloadEvictionAge. Reserved payloads count toward the limits, so further downloads
+// wait.
+
+// reserve keeps the payload of an event until release is called or the event expires. It returns false if the payload
+// is not stored.
+func (p *payloads) reserve(event Event) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	h := p.byDigest[event.Digest]
+	if h == nil || h.size != event.Size {
+		return false
+	}
+	if h.reservations == nil {
+		h.reservations = make(map[persist.Key]time.Time)
+	}
+	h.reservations[event.Key()] = event.Expires
+	return true
+}
+
+// release ends the reservation of an event, if it has any.
+func (p *payloads) release(event Event) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if h := p.byDigest[event.Digest]; h != nil {
+		delete(h.reservations, event.Key())
+	}
+}
+
+// isReserved reports whether an unexpired event has reserved the payload.
+func (h *storedPayload) isReserved(now time.Time) bool {
+	for _, expiresAt := range h.reservations {
+		if now.Before(expiresAt) {
+			return true
+		}
+	}
+	return false
+}
