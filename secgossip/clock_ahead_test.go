@@ -144,22 +144,23 @@ func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 	})
 }
 
-// A keeper stops a rotation after one of its steps, while all clocks are ahead by less than the tolerance. After the
+// A keeper's disk fills up during a rotation, while all clocks are ahead by less than the tolerance. After the
 // clocks are corrected, the acting keeper must complete the rotation as soon as it does with correct clocks.
 func TestRotationFromWhenClocksWereAheadIsCompleted(t *testing.T) {
 	for _, test := range []struct {
 		name     string
 		isBan    bool
 		lastStep Step
+		want     string
 	}{
-		{"installed", false, StepInstalled},
-		{"installed after a ban", true, StepInstalled},
-		{"in use", false, StepUsing},
+		{"installed", false, StepInstalled, "1 2*"}, // k still needs epoch 1
+		{"installed after a ban", true, StepInstalled, "1 2*"},
+		{"in use", false, StepUsing, "2*"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
-				// Two keepers precede k, so k does not act again within this test.
-				a, d, k := c.host("a"), c.host("d", pki.RoleKeeper), c.host("k", pki.RoleKeeper)
+				a, d, k := c.host("a"), c.host("d"), c.host("k", pki.RoleKeeper)
+				disk, _ := k.useKeyringDisk()
 				ahead := shareSkewedClock(a, k, d)
 				a.start()
 				k.start().join(a)
@@ -175,12 +176,11 @@ func TestRotationFromWhenClocksWereAheadIsCompleted(t *testing.T) {
 				if test.lastStep == StepUsing {
 					must(k.node.rotator.Use(t.Context(), install.Number, nil))(t)
 				}
+				disk.fill()
 				ahead(0)
 				time.Sleep(epochs.UnfinishedAfter + 35*time.Second)
-				for _, h := range []*host{a, k, d} {
-					if got := h.epochs(); got != "2*" {
-						t.Errorf("%s holds %q, want %q", h.name, got, "2*")
-					}
+				if got := d.epochs(); got != test.want {
+					t.Errorf("d holds %q, want %q", got, test.want)
 				}
 			})
 		})

@@ -1,6 +1,8 @@
 package secgossip
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"os"
 	"strings"
@@ -76,6 +78,53 @@ func TestEvictedNodesEpochGoesOutOfUseThoughAKeeperCannotWrite(t *testing.T) {
 		if got := d.epochs(); got != "1*" {
 			t.Errorf("d holds %q, want %q", got, "1*")
 		}
+	})
+}
+
+// The operator interrupts a ban on the last keeper, while the first keeper has a full disk. The last keeper must not
+// wait for its turn to complete its own rotation.
+func TestKeeperResumesItsOwnRotationAtOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a"), c.host("b", pki.RoleKeeper)
+		disk, _ := a.useKeyringDisk()
+		a.start()
+		b.start().join(a)
+		c.settle()
+		disk.fill()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := b.node.Revoke(ctx, RevocationRequest{Verb: VerbBan, Name: "x"}); err == nil {
+			t.Fatal("the ban is complete, want it to be interrupted")
+		}
+		time.Sleep(2*epochs.KeeperCheckInterval + epochs.RotateDeadline)
+		if got := mustPrimary(b); got != 2 {
+			t.Errorf("b uses epoch %d, want 2", got)
+		}
+	})
+}
+
+// Two parts of a cluster make epoch 2, and only one part uses it. If the unused epoch wins, it lacks a use statement.
+// A keeper must sign that statement without waiting for the keeper that precedes it.
+func TestEveryKeeperAnnouncesAPrimaryThatWonATie(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a"), c.host("b", pki.RoleKeeper)
+		a.start()
+		b.start().join(a)
+		c.settle()
+		for range 40 { // each epoch wins half of the ties
+			number := mustPrimary(b) + 1
+			unused := must(a.node.rotator.BeginRotation("by hand"))(t)
+			must(b.node.rotator.BeginRotation("by hand"))(t)
+			must(b.node.Use(t.Context(), number, nil))(t)
+			time.Sleep(2 * epochs.KeeperCheckInterval)
+			if got := mustPrimary(a); got != number {
+				t.Fatalf("a uses epoch %d, want %d", got, number)
+			}
+			if bytes.Equal(b.node.ledger.InstallStatement(number).Raw, unused.Raw) {
+				return
+			}
+		}
+		t.Error("the unused epoch never won, want it to win a tie")
 	})
 }
 

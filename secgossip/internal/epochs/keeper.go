@@ -36,7 +36,7 @@ func (r *Rotator) RunKeeperTasks() {
 		case <-r.ctx.Done():
 			return
 		case <-r.epochsToKeep:
-			if before, acts := r.countPrecedingKeepers(); acts && before == 0 && !r.config.IsLeaving() {
+			if _, acts := r.countPrecedingKeepers(); acts && !r.config.IsLeaving() {
 				r.announcePrimary(turns)
 			}
 			continue
@@ -53,10 +53,8 @@ func (r *Rotator) RunKeeperTasks() {
 		if r.ledger.IsBehind() { // another keeper may have done the due work already
 			r.syncRandomMembers(r.ctx, 0, 1)
 		}
+		r.announcePrimary(turns)
 		now := r.config.Clock.Cluster()
-		if _, unsaid := r.ledger.findUnannounced(now); turns.shouldAct(taskAnnounce, unsaid, before) {
-			r.announcePrimary(turns)
-		}
 		if turns.shouldAct(taskSignAgain, len(r.revocationsToSignAgain(now)) > 0, before) {
 			turns.noteAttempt(taskSignAgain, r.config.Logger, "cannot sign revocations again", r.signRevocationsAgain(now))
 		}
@@ -77,9 +75,11 @@ func (r *Rotator) RunKeeperTasks() {
 }
 
 // keepersToWaitFor returns the number of keepers that may start a due rotation before this node. It returns 0 if
-// the primary epoch is dated in the future, because nodes with correct clocks have rejected that epoch.
+// the primary epoch is dated in the future, because nodes with correct clocks have rejected that epoch. It also
+// returns 0 if this node would resume its own rotation, because that creates no competing epoch.
 func (r *Rotator) keepersToWaitFor(before int, now time.Time) int {
-	if r.isFromFuture(now) {
+	sum, _ := r.revocations.Checksum()
+	if install, ok := r.findResumable(sum); ok && install.Keeper == string(r.config.Name) || r.isFromFuture(now) {
 		return 0
 	}
 	return before
@@ -184,7 +184,7 @@ func (r *Rotator) rotateAutomatically(turns *keeperTurns, reason string) {
 }
 
 // announcePrimary signs a use statement for the primary epoch if it has none. The statement is missing if the
-// epoch won against another epoch with the same number.
+// epoch won against another epoch with the same number. Keepers do not take turns, because their statements agree.
 func (r *Rotator) announcePrimary(turns *keeperTurns) {
 	install, ok := r.ledger.findUnannounced(r.config.Clock.Cluster())
 	if !ok || !r.signMu.TryLock() { // if locked, a rotation step is running
