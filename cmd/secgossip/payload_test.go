@@ -80,6 +80,7 @@ func TestPayloadThatLooksLikeAFlagIsKeptOrRefused(t *testing.T) {
 			}
 			return nil
 		})
+		root.SetOut(io.Discard)
 		root.SetArgs(append([]string{"event"}, strings.Fields(line)...))
 		if err := root.Execute(); err != nil {
 			got = refused

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -59,13 +60,13 @@ func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 // With --format, the commands members, info and query print Serf's output through the output wrapper.
 func TestNoEscapeSequenceOfTheClusterReachesTheTerminal(t *testing.T) {
 	terminal, screen := newTerminal(t)
+	lines := bufio.NewReader(screen)
 	for what, to := range map[string]io.Writer{"serf": terminal, "--format": &output{Writer: terminal}} {
 		_, err := io.WriteString(sanitizeIfTerminal(to), "load\x1b[2J\n")
 		check(t, err)
-		shown := make([]byte, 64)
-		n, err := screen.Read(shown)
+		got, err := lines.ReadString('\n') // the kernel may deliver a line in parts
 		check(t, err)
-		if got, want := string(shown[:n]), "load?[2J\r\n"; got != want {
+		if want := "load?[2J\r\n"; got != want {
 			t.Errorf("%s: got %q, want %q", what, got, want)
 		}
 	}
