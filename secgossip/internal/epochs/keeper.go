@@ -120,7 +120,7 @@ func (r *Rotator) isUnderFormerRoot(number uint64) bool {
 }
 
 // isRotationOver reports whether UnfinishedAfter has passed since a rotation began. If the clocks were ahead then,
-// begin is too late. So the time since the last change of the local epochs also counts.
+// begin may be in the future. So the time since the last change of the local epochs also counts.
 func (r *Rotator) isRotationOver(begin, now time.Time) bool {
 	return now.Sub(begin) >= UnfinishedAfter || time.Since(*r.epochsChangedAt.Load()) >= UnfinishedAfter
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
-// This file protects the payload of a verified event until the backlog does that. A full disk or a slow observer can
-// delay an event for longer than MinPayloadEvictionAge. Reserved payloads count toward the limits, so further downloads
-// wait.
+// This file protects the payload of a verified event until the event is in the backlog. A full disk or a slow observer
+// can delay an event for longer than MinPayloadEvictionAge. Reserved payloads count toward the limits. At a limit,
+// further downloads wait, and clients of this node get ErrBusy.
 
 // reserve keeps the payload of an event until release is called or the event expires. It returns false if the payload
 // is not stored.

@@ -305,7 +305,7 @@ func (p *payloads) put(client [32]byte, digest payloadDigest, content []byte, ex
 	p.mu.Lock()
 	before := p.byDigest[digest]
 	if before != nil && !before.expiresAt.Before(expires) {
-		before.storedAt = now // members have yet to pull the payload for this event
+		before.client, before.storedAt = client, now // members have yet to pull the payload for this event
 		p.byAge.MoveToBack(before.ageElement)
 		p.mu.Unlock()
 		return nil

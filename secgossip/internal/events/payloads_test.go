@@ -389,4 +389,8 @@ func TestPayloadThatIsStoredAgainCountsAsNew(t *testing.T) {
 	if p.get(digest) == nil {
 		t.Error("the payload was evicted, want an older payload to be evicted")
 	}
+	other := [32]byte{1, 2, 3}
+	if err := p.put(other, digest, testPayload(0, 1000), now.Add(time.Minute), now); err != nil || p.byDigest[digest].client != other {
+		t.Errorf("the payload counts for client %x, want %x; error %v", p.byDigest[digest].client, other, err)
+	}
 }
