@@ -2,6 +2,7 @@ package action
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -34,7 +35,12 @@ const serviceArgument = "secgossip-run-action"
 type serviceOrder struct {
 	Line  string
 	Limit time.Duration
+	ID    string // equals orderIDVariable of the service; empty if the agent is of an earlier release
 }
+
+// orderIDVariable is the environment variable that ties a service to its order. The agent reuses descriptor numbers,
+// so a service that starts late may find the order of a later action. Earlier releases would refuse another argument.
+const orderIDVariable = "SECGOSSIP_ORDER_ID"
 
 // serviceReport is the service's reply to an order.
 type serviceReport struct {
@@ -71,7 +77,8 @@ func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping 
 	if err != nil {
 		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
-	orders, err := writeOrder(serviceOrder{a.Line, limit})
+	order := serviceOrder{Line: a.Line, Limit: limit, ID: rand.Text()}
+	orders, err := writeOrder(order)
 	if err != nil {
 		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
@@ -101,7 +108,8 @@ func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping 
 	}()
 	defer context.AfterFunc(ctx, func() { _ = reports.SetReadDeadline(time.Now()) })()
 	start := exec.CommandContext(ctx, "systemd-run", "--quiet", "--collect", "--no-ask-password", "--service-type=oneshot",
-		"--description=action "+a.Name+" of secgossip", "--property=KillMode=process", "--property=TimeoutStartSec=infinity", "--",
+		"--description=action "+a.Name+" of secgossip", "--property=KillMode=process", "--property=TimeoutStartSec=infinity",
+		"--setenv="+orderIDVariable+"="+order.ID, "--",
 		strings.ReplaceAll(program, "$", "$$"), serviceArgument, strconv.Itoa(os.Getpid()), strconv.Itoa(orders), strconv.Itoa(pipe[1]))
 	start.WaitDelay = outputWaitTimeout
 	said, startErr := start.CombinedOutput() // systemd-run may fail although the action runs, so only the report counts
@@ -171,6 +179,9 @@ func runService(agent, orders, reports string) error {
 	o, err := readOrder(from)
 	if err != nil {
 		return err
+	}
+	if o.ID != os.Getenv(orderIDVariable) {
+		return errors.New("the agent no longer waits for this action")
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), o.Limit)
 	defer cancel()

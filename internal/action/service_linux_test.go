@@ -48,7 +48,7 @@ func TestServiceReportsOutcomeAndOutput(t *testing.T) {
 		if strings.Contains(line, "sleep") {
 			limit = 500 * time.Millisecond
 		}
-		orders, err := writeOrder(serviceOrder{line, limit})
+		orders, err := writeOrder(serviceOrder{Line: line, Limit: limit})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestServiceReportsOutcomeAndOutput(t *testing.T) {
 // Threat L14: after the agent has exited, another user's process may have its pid.
 func TestServiceRunsNothingButAnOrder(t *testing.T) {
 	ran := filepath.Join(t.TempDir(), "ran")
-	text, err := json.Marshal(serviceOrder{"touch " + ran, time.Minute})
+	text, err := json.Marshal(serviceOrder{Line: "touch " + ran, Limit: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,8 @@ func fakeSystemdRun(t *testing.T, script string) {
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 }
 
-const runGivenCommand = `while [ "$1" != -- ]; do shift; done; shift; "$@"`
+// runGivenCommand is a script that runs the command as systemd-run does, with the variables from --setenv.
+const runGivenCommand = `while [ "$1" != -- ]; do case $1 in --setenv=*) export "${1#*=}";; esac; shift; done; shift; "$@"`
 
 func TestActionOfSystemdIsReported(t *testing.T) {
 	for what, script := range map[string]string{
@@ -136,6 +137,23 @@ func TestActionThatSystemdDoesNotRunHasNotBegun(t *testing.T) {
 	waitUntil(t, func() bool { _, err := os.Stat(late); return err == nil })
 	if _, err := os.Stat(ran); err == nil {
 		t.Error("it ran")
+	}
+}
+
+// The service of an earlier action starts late, when its descriptor numbers refer to the order of a later action.
+func TestLateServiceDoesNotRunALaterAction(t *testing.T) {
+	ran, saved := filepath.Join(t.TempDir(), "ran"), filepath.Join(t.TempDir(), "saved")
+	for _, script := range []string{
+		`for flag; do case $flag in --setenv=*) echo "$flag";; esac; done >` + saved + "; exit 1",
+		`while [ "$1" != -- ]; do shift; done; set -- $(cat ` + saved + `) "$@"; ` + runGivenCommand,
+	} {
+		fakeSystemdRun(t, script)
+		if _, err := (Action{Name: "x", Line: "touch " + ran}).runAsService(t.Context(), time.Minute, nil); !errors.Is(err, errNotStarted) {
+			t.Errorf("got %v, want %v", err, errNotStarted)
+		}
+	}
+	if _, err := os.Stat(ran); err == nil {
+		t.Error("the later action ran, want the service to refuse it")
 	}
 }
 
