@@ -24,6 +24,11 @@ func (c *client) fireLarge(at *host, name string, payload []byte, nodes ...strin
 	return err
 }
 
+// limitPayloads sets the maximum number of large payloads that a host stores. Call it before the host starts.
+func (h *host) limitPayloads(most int) {
+	h.settings = func(config *Config) { config.maxPayloads = most }
+}
+
 // eventDigests returns the names and payloads of the received events. A large payload appears as its size and
 // hash prefix.
 func (r *recorder) eventDigests() []string {
@@ -279,7 +284,7 @@ func TestLargeEventsThatArriveTooFastAreRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		const most = 16
-		a.settings = func(config *Config) { config.maxPayloads = most }
+		a.limitPayloads(most)
 		a.start()
 		b.start().join(a)
 		memo, other := c.client("memo", "event:*"), c.client("other", "event:*")

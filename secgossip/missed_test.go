@@ -254,7 +254,7 @@ func TestMissedEventsUnderOneSignatureAreCountedEach(t *testing.T) {
 func TestEventsThatWaitForRoomSurviveACrash(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
-		b.settings = func(config *Config) { config.maxPayloads = 2 }
+		b.limitPayloads(2)
 		b.stop()
 		b.start()
 		c.settle()

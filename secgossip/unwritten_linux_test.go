@@ -150,7 +150,7 @@ func TestPayloadStaysWhileItsEventWaitsForTheDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		const most = 4
-		b.settings = func(config *Config) { config.maxPayloads = most }
+		b.limitPayloads(most)
 		a.start()
 		b.start().join(a)
 		client := c.client("memo", "event:*")

@@ -10,13 +10,13 @@ import (
 // can delay an event for longer than MinPayloadEvictionAge. Reserved payloads count toward the limits. At a limit,
 // further downloads wait, and clients of this node get ErrBusy.
 
-// reserve keeps the payload of an event until release is called or the event expires. It returns false if the payload
-// is not stored.
-func (p *payloads) reserve(event Event) bool {
+// reserveForEvent keeps the payload of an event until endReservation is called or the event expires. It returns false
+// if the payload is not stored.
+func (p *payloads) reserveForEvent(event Event) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	h := p.byDigest[event.Digest]
-	if h == nil || h.size != event.Size {
+	h := p.findPayloadLocked(event.Digest, event.Size)
+	if h == nil {
 		return false
 	}
 	if h.reservations == nil {
@@ -26,8 +26,8 @@ func (p *payloads) reserve(event Event) bool {
 	return true
 }
 
-// release ends the reservation of an event, if it has any.
-func (p *payloads) release(event Event) {
+// endReservation removes the reservation of an event, if it has any.
+func (p *payloads) endReservation(event Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if h := p.byDigest[event.Digest]; h != nil {

@@ -188,8 +188,15 @@ func (p *payloads) removeLocked(h *storedPayload) {
 func (p *payloads) has(digest payloadDigest, size int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	h := p.byDigest[digest]
-	return h != nil && h.size == size
+	return p.findPayloadLocked(digest, size) != nil
+}
+
+// findPayloadLocked returns the stored payload with this digest and size, or nil.
+func (p *payloads) findPayloadLocked(digest payloadDigest, size int) *storedPayload {
+	if h := p.byDigest[digest]; h != nil && h.size == size {
+		return h
+	}
+	return nil
 }
 
 // hasRoom reports whether a client may store another payload of this size.

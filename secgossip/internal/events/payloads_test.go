@@ -362,15 +362,15 @@ func TestReservedPayloadStaysUntilItsEventsAreReleasedOrExpire(t *testing.T) {
 	digest := p.mustPut(t, content, now.Add(time.Second), now)
 	first := Event{ID: [16]byte{1}, Digest: digest, Size: len(content), Expires: now.Add(time.Hour)}
 	second := Event{ID: [16]byte{2}, Digest: digest, Size: len(content), Expires: now.Add(time.Minute)}
-	if !p.reserve(first) || !p.reserve(second) {
+	if !p.reserveForEvent(first) || !p.reserveForEvent(second) {
 		t.Fatal("a stored payload cannot be reserved")
 	}
 	p.mustPut(t, content, now.Add(2*time.Second), now) // replaces the copy
-	p.release(first)
+	p.endReservation(first)
 	if p.expire(second.Expires.Add(-time.Second)); p.get(digest) == nil {
 		t.Error("the payload is gone, want it to stay for the second event")
 	}
-	if p.expire(second.Expires); p.reserve(first) {
+	if p.expire(second.Expires); p.reserveForEvent(first) {
 		t.Error("the payload is stored, want it to expire with the second event")
 	}
 }

@@ -205,7 +205,7 @@ func (b *Bus) downloadPayload(w *pull, from *guard.Peer) {
 		}
 	}
 	if err == nil {
-		b.payloads.reserve(w.event) // succeeds, because the payload is too new to be evicted
+		b.payloads.reserveForEvent(w.event) // succeeds, because the payload is too new to be evicted
 	}
 	p.mu.Lock()
 	w.isActive = false
