@@ -10,6 +10,9 @@ import (
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/rpcauth"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/timestamppb"
+	"iter"
 	"time"
 )
 
@@ -27,11 +30,12 @@ func _() {
 	var _ client.Client = client.Client{AgentServiceClient: *new(secgossipv1connect.AgentServiceClient)}
 	var _ client.Client = client.Client{Timeout: *new(time.Duration)}
 	var _ client.Client = client.Client{Busy: *new(func(reason string, pause time.Duration))}
-	var _ func(ctx context.Context, req rpcauth.QueryRequest, to client.Asking) (missing []string, err error) = (*client.Client)(nil).Ask
+	var _ func(ctx context.Context, req rpcauth.QueryRequest, to client.QueryCallbacks) (missing []string, err error) = (*client.Client)(nil).Ask
 	var _ func(context.Context, *secgossipv1.AskQueryRequest) (secgossipv1connect.AgentServiceAskQueryClientStream, error) = (*client.Client)(nil).AskQuery
 	var _ func() bool = (*client.Client)(nil).AwaitRenewal
 	var _ func() = (*client.Client)(nil).Close
 	var _ func(context.Context, *secgossipv1.EstimateRoundTripRequest) (*secgossipv1.EstimateRoundTripResponse, error) = (*client.Client)(nil).EstimateRoundTrip
+	var _ func() = (*client.Client)(nil).ExpectOnlyEvents
 	var _ func(context.Context, *secgossipv1.FetchTrustRequest) (*secgossipv1.FetchTrustResponse, error) = (*client.Client)(nil).FetchTrust
 	var _ func(ctx context.Context, req rpcauth.EventRequest) (client.Event, error) = (*client.Client)(nil).Fire
 	var _ func(ctx context.Context, req rpcauth.EventRequest) []client.Fired = (*client.Client)(nil).FireAll
@@ -39,6 +43,7 @@ func _() {
 	var _ func(context.Context, *secgossipv1.FireEventsRequest) (*secgossipv1.FireEventsResponse, error) = (*client.Client)(nil).FireEvents
 	var _ func(context.Context, *secgossipv1.FollowEventRequest) (secgossipv1connect.AgentServiceFollowEventClientStream, error) = (*client.Client)(nil).FollowEvent
 	var _ func(context.Context, *secgossipv1.ForceLeaveRequest) (*secgossipv1.ForceLeaveResponse, error) = (*client.Client)(nil).ForceLeave
+	var _ func(ctx context.Context, name string) (*secgossipv1.Value, error) = (*client.Client)(nil).Get
 	var _ func(context.Context, *secgossipv1.GetInfoRequest) (*secgossipv1.GetInfoResponse, error) = (*client.Client)(nil).GetInfo
 	var _ func(context.Context, *secgossipv1.InviteRequest) (*secgossipv1.InviteResponse, error) = (*client.Client)(nil).Invite
 	var _ func(context.Context, *secgossipv1.JoinRequest) (*secgossipv1.JoinResponse, error) = (*client.Client)(nil).Join
@@ -51,9 +56,12 @@ func _() {
 	var _ func(context.Context, *secgossipv1.ListProblemsRequest) (*secgossipv1.ListProblemsResponse, error) = (*client.Client)(nil).ListProblems
 	var _ func(context.Context, *secgossipv1.ListRevocationsRequest) (*secgossipv1.ListRevocationsResponse, error) = (*client.Client)(nil).ListRevocations
 	var _ func(context.Context, *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) = (*client.Client)(nil).ListRuns
+	var _ func(context.Context, *secgossipv1.ListValuesRequest) (*secgossipv1.ListValuesResponse, error) = (*client.Client)(nil).ListValues
+	var _ func(ctx context.Context, filter client.MemberFilter) ([]*client.Member, error) = (*client.Client)(nil).Members
 	var _ func(context.Context, *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) = (*client.Client)(nil).PrepareEvent
 	var _ func(context.Context, *secgossipv1.PrepareQueryRequest) (*secgossipv1.PrepareQueryResponse, error) = (*client.Client)(nil).PrepareQuery
 	var _ func(context.Context, *secgossipv1.ProbeMembersRequest) (*secgossipv1.ProbeMembersResponse, error) = (*client.Client)(nil).ProbeMembers
+	var _ func(ctx context.Context, value *secgossipv1.Value) ([]client.HostProgress, error) = (*client.Client)(nil).Progress
 	var _ func(context.Context, *secgossipv1.ReloadRequest) (*secgossipv1.ReloadResponse, error) = (*client.Client)(nil).Reload
 	var _ func(ctx context.Context, node string, prune bool) (status string, err error) = (*client.Client)(nil).Remove
 	var _ func(context.Context, *secgossipv1.RenewClientRequest) (*secgossipv1.RenewClientResponse, error) = (*client.Client)(nil).RenewClient
@@ -62,29 +70,112 @@ func _() {
 	var _ func(context.Context, *secgossipv1.RevokeRequest) (*secgossipv1.RevokeResponse, error) = (*client.Client)(nil).Revoke
 	var _ func(context.Context, *secgossipv1.RevokeNameRequest) (*secgossipv1.RevokeNameResponse, error) = (*client.Client)(nil).RevokeName
 	var _ func(context.Context, *secgossipv1.RotateKeysRequest) (secgossipv1connect.AgentServiceRotateKeysClientStream, error) = (*client.Client)(nil).RotateKeys
+	var _ func(ctx context.Context, name string, text []byte) (*secgossipv1.SetValueResponse, error) = (*client.Client)(nil).Set
+	var _ func(context.Context, *secgossipv1.SetValueRequest) (*secgossipv1.SetValueResponse, error) = (*client.Client)(nil).SetValue
 	var _ func(context.Context, *secgossipv1.StreamEventsRequest) (secgossipv1connect.AgentServiceStreamEventsClientStream, error) = (*client.Client)(nil).StreamEvents
 	var _ func(context.Context, *secgossipv1.StreamLogsRequest) (secgossipv1connect.AgentServiceStreamLogsClientStream, error) = (*client.Client)(nil).StreamLogs
+	var _ func(context.Context, *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) = (*client.Client)(nil).TakeTrustList
+	var _ func(ctx context.Context, name string) (*secgossipv1.SetValueResponse, error) = (*client.Client)(nil).Unset
 	var _ func(context.Context, *secgossipv1.UpdateTagsRequest) (*secgossipv1.UpdateTagsResponse, error) = (*client.Client)(nil).UpdateTags
+	var _ func(ctx context.Context, event client.Event) ([]client.HostResult, error) = (*client.Client)(nil).Wait
+	var _ func(ctx context.Context, event client.Event, options client.WaitOptions) ([]client.HostResult, error) = (*client.Client)(nil).WaitWith
+	var _ func(ctx context.Context, filter client.MemberFilter) iter.Seq2[[]*client.Member, error] = (*client.Client)(nil).WatchMembers
 	var _ string = client.DefaultAddr
 	var _ time.Duration = client.DefaultTimeout
 	var _ error = client.ErrClosed
 	var _ error = client.ErrEvent
 	var _ error = client.ErrNoMember
+	var _ error = client.ErrNoValue
 	var _ error = client.ErrOtherNode
 	var _ error = client.ErrQuery
+	var _ error = client.ErrValue
 	var _ client.Event = client.Event{ID: *new(string)}
 	var _ client.Event = client.Event{LTime: *new(uint64)}
 	var _ client.Event = client.Event{Signed: *new([]byte)}
+	var _ client.Event = client.Event{DiffersFromValue: *new(bool)}
 	var _ reply.Kind = client.Failed
 	var _ client.Fired = client.Fired{Event: *new(client.Event)}
 	var _ client.Fired = client.Fired{Err: *new(error)}
+	var _ client.HostProgress = client.HostProgress{Node: *new(string)}
+	var _ client.HostProgress = client.HostProgress{State: *new(string)}
+	var _ client.HostProgress = client.HostProgress{Reason: *new(string)}
+	var _ client.HostProgress = client.HostProgress{NextRun: *new(time.Time)}
+	var _ client.HostProgress = client.HostProgress{Text: *new([]byte)}
+	var _ client.HostResult = client.HostResult{Node: *new(string)}
+	var _ client.HostResult = client.HostResult{State: *new(string)}
+	var _ client.HostResult = client.HostResult{Runs: *new(uint32)}
+	var _ client.HostResult = client.HostResult{Failures: *new(uint32)}
+	var _ func() bool = (*client.HostResult)(nil).IsOK
+	var _ client.Member = client.Member{Name: *new(string)}
+	var _ client.Member = client.Member{Addr: *new(string)}
+	var _ client.Member = client.Member{Port: *new(uint32)}
+	var _ client.Member = client.Member{Status: *new(string)}
+	var _ client.Member = client.Member{Tags: *new(map[string]string)}
+	var _ client.Member = client.Member{Epoch: *new(uint64)}
+	var _ client.Member = client.Member{PrincipalKey: *new(string)}
+	var _ client.Member = client.Member{Path: *new(string)}
+	var _ client.Member = client.Member{RecordSequence: *new(uint64)}
+	var _ client.Member = client.Member{Flapping: *new(bool)}
+	var _ client.Member = client.Member{Protocol: *new(string)}
+	var _ client.Member = client.Member{Release: *new(string)}
+	var _ client.Member = client.Member{Keeper: *new(bool)}
+	var _ client.Member = client.Member{Certificate: *new(*secgossipv1.Certificate)}
+	var _ client.Member = client.Member{Coordinate: *new(*secgossipv1.Coordinate)}
+	var _ client.Member = client.Member{State: *new(string)}
+	var _ client.Member = client.Member{Since: *new(*timestamppb.Timestamp)}
+	var _ func() ([]byte, []int) = (*client.Member)(nil).Descriptor
+	var _ func() string = (*client.Member)(nil).GetAddr
+	var _ func() *secgossipv1.Certificate = (*client.Member)(nil).GetCertificate
+	var _ func() *secgossipv1.Coordinate = (*client.Member)(nil).GetCoordinate
+	var _ func() uint64 = (*client.Member)(nil).GetEpoch
+	var _ func() bool = (*client.Member)(nil).GetFlapping
+	var _ func() bool = (*client.Member)(nil).GetKeeper
+	var _ func() string = (*client.Member)(nil).GetName
+	var _ func() string = (*client.Member)(nil).GetPath
+	var _ func() uint32 = (*client.Member)(nil).GetPort
+	var _ func() string = (*client.Member)(nil).GetPrincipalKey
+	var _ func() string = (*client.Member)(nil).GetProtocol
+	var _ func() uint64 = (*client.Member)(nil).GetRecordSequence
+	var _ func() string = (*client.Member)(nil).GetRelease
+	var _ func() *timestamppb.Timestamp = (*client.Member)(nil).GetSince
+	var _ func() string = (*client.Member)(nil).GetState
+	var _ func() string = (*client.Member)(nil).GetStatus
+	var _ func() map[string]string = (*client.Member)(nil).GetTags
+	var _ func() = (*client.Member)(nil).ProtoMessage
+	var _ func() protoreflect.Message = (*client.Member)(nil).ProtoReflect
+	var _ func() = (*client.Member)(nil).Reset
+	var _ func() string = (*client.Member)(nil).String
+	var _ client.MemberFilter = client.MemberFilter{Name: *new(string)}
+	var _ client.MemberFilter = client.MemberFilter{Status: *new(string)}
+	var _ client.MemberFilter = client.MemberFilter{Tags: *new(map[string]string)}
 	var _ func(operator *home.Client, addr string) *client.Client = client.New
 	var _ reply.Kind = client.Nothing
 	var _ func(socket string) *client.Client = client.OfHost
 	var _ func(dir string, addr string) (*client.Client, error) = client.Open
+	var _ func(socket string) *client.Client = client.OpenSocket
+	var _ client.QueryCallbacks = client.QueryCallbacks{Began: *new(func(id string, about *secgossipv1.PrepareQueryResponse))}
+	var _ client.QueryCallbacks = client.QueryCallbacks{Replied: *new(func(client.Reply))}
+	var _ client.QueryCallbacks = client.QueryCallbacks{Doubted: *new(func(node string, err error))}
+	var _ client.QueryCallbacks = client.QueryCallbacks{Unanswered: *new(func(client.Reply))}
 	var _ client.Reply = client.Reply{Query: *new([16]byte)}
 	var _ client.Reply = client.Reply{Node: *new(string)}
 	var _ client.Reply = client.Reply{Kind: *new(reply.Kind)}
 	var _ client.Reply = client.Reply{Payload: *new([]byte)}
 	var _ reply.Kind = client.Running
+	var _ string = client.StateDone
+	var _ string = client.StateFailed
+	var _ string = client.StateNoAnswer
+	var _ string = client.StateNoHandler
+	var _ string = client.StateNotReceived
+	var _ string = client.StateNotRun
+	var _ string = client.StateOff
+	var _ string = client.StateOlder
+	var _ string = client.StateOtherValue
+	var _ string = client.StateRestarted
+	var _ string = client.StateRunning
+	var _ string = client.StateUnknown
+	var _ string = client.StateWaiting
+	var _ client.WaitOptions = client.WaitOptions{Limit: *new(time.Duration)}
+	var _ client.WaitOptions = client.WaitOptions{SkipHandlers: *new(bool)}
+	var _ client.WaitOptions = client.WaitOptions{OnChange: *new(func(client.HostResult))}
 }

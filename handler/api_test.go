@@ -28,12 +28,15 @@ func _() {
 	var _ handler.Config = handler.Config{Journal: *new(handler.Journal)}
 	var _ handler.Config = handler.Config{UnfinishedDir: *new(string)}
 	var _ handler.Config = handler.Config{FailuresFile: *new(string)}
+	var _ handler.Config = handler.Config{ValuesFile: *new(string)}
 	var _ handler.Config = handler.Config{SpillDir: *new(string)}
 	var _ handler.Config = handler.Config{Patient: *new(bool)}
 	var _ handler.Config = handler.Config{Members: *new(func() []byte)}
 	var _ handler.Config = handler.Config{Agent: *new(string)}
+	var _ handler.Config = handler.Config{Permit: *new(func(handler.Event) error)}
 	var _ handler.Config = handler.Config{OnDispatch: *new(func(e handler.Event, handlers int))}
 	var _ handler.Config = handler.Config{OnDrop: *new(func(e handler.Event, why error))}
+	var _ handler.Config = handler.Config{OnCutShort: *new(func(handler.Event))}
 	var _ handler.Config = handler.Config{OnBegun: *new(func(handler.Event))}
 	var _ handler.Config = handler.Config{OnAnswer: *new(func(handler.Answer))}
 	var _ handler.Config = handler.Config{OnDelay: *new(func(queryID string, busy bool))}
@@ -56,6 +59,7 @@ func _() {
 	var _ error = handler.ErrLate
 	var _ error = handler.ErrRemoved
 	var _ error = handler.ErrRepeated
+	var _ error = handler.ErrSuperseded
 	var _ error = handler.ErrTimeout
 	var _ error = handler.ErrUnsupported
 	var _ handler.Event = handler.Event{Kind: *new(handler.Kind)}
@@ -66,6 +70,7 @@ func _() {
 	var _ handler.Event = handler.Event{TokenID: *new(string)}
 	var _ handler.Event = handler.Event{EventID: *new(string)}
 	var _ handler.Event = handler.Event{Origin: *new(string)}
+	var _ handler.Event = handler.Event{Issuer: *new([16]byte)}
 	var _ handler.Event = handler.Event{Expires: *new(time.Time)}
 	var _ handler.Event = handler.Event{Deadline: *new(time.Time)}
 	var _ handler.Event = handler.Event{Members: *new([]handler.Member)}
@@ -98,6 +103,7 @@ func _() {
 	var _ handler.Kind = handler.KindMemberUpdate
 	var _ handler.Kind = handler.KindQuery
 	var _ handler.Kind = handler.KindUser
+	var _ handler.Kind = handler.KindValue
 	var _ handler.Layer = handler.Layer{Name: *new(string)}
 	var _ handler.Layer = handler.Layer{Enforced: *new(bool)}
 	var _ handler.Layer = handler.Layer{Detail: *new(string)}
@@ -139,10 +145,15 @@ func _() {
 	var _ func(e handler.Event) int = (*handler.Runner)(nil).Matching
 	var _ func(specs []handler.Spec, settings handler.Settings) (handler.Changes, error) = (*handler.Runner)(nil).Reload
 	var _ func() error = (*handler.Runner)(nil).Repeat
+	var _ func(values []handler.Event) = (*handler.Runner)(nil).SetValues
 	var _ func() []handler.Stats = (*handler.Runner)(nil).Stats
 	var _ func() = (*handler.Runner)(nil).Stopping
 	var _ func() handler.Totals = (*handler.Runner)(nil).Totals
+	var _ func(specs []handler.Spec, settings handler.Settings) (handler.Changes, error) = (*handler.Runner)(nil).Update
+	var _ func(value handler.Event) (sum handler.ValueProgress) = (*handler.Runner)(nil).ValueProgress
 	var _ handler.Settings = handler.Settings{User: *new(string)}
+	var _ handler.Settings = handler.Settings{Groups: *new(bool)}
+	var _ handler.Settings = handler.Settings{Home: *new(bool)}
 	var _ handler.Settings = handler.Settings{Writable: *new([]string)}
 	var _ handler.Settings = handler.Settings{Readable: *new([]string)}
 	var _ handler.Settings = handler.Settings{Network: *new(bool)}
@@ -191,4 +202,9 @@ func _() {
 	var _ handler.UnsafeError = handler.UnsafeError{Problem: *new(string)}
 	var _ handler.UnsafeError = handler.UnsafeError{Fix: *new(string)}
 	var _ func() string = (*handler.UnsafeError)(nil).Error
+	var _ handler.ValueProgress = handler.ValueProgress{Handlers: *new(int)}
+	var _ handler.ValueProgress = handler.ValueProgress{Completed: *new(int)}
+	var _ handler.ValueProgress = handler.ValueProgress{Text: *new([]byte)}
+	var _ handler.ValueProgress = handler.ValueProgress{Failure: *new(string)}
+	var _ handler.ValueProgress = handler.ValueProgress{NextRun: *new(time.Time)}
 }

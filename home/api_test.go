@@ -4,13 +4,17 @@ package home_test
 
 import (
 	"context"
+	"crypto/ed25519"
 	"crypto/tls"
+	"github.com/hashicorp/memberlist"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 	"io"
 	"log/slog"
+	"net/netip"
 	"time"
 )
 
@@ -23,6 +27,12 @@ func _() {
 	var _ home.Client = home.Client{Token: *new(string)}
 	var _ home.Client = home.Client{RPCAddr: *new(string)}
 	var _ func(now time.Time) error = (*home.Client)(nil).CheckToken
+	var _ func(ctx context.Context, dir string, invitation string, node string) (home.Enrollment, error) = home.Enroll
+	var _ home.Enrollment = home.Enrollment{Name: *new(string)}
+	var _ home.Enrollment = home.Enrollment{IsClient: *new(bool)}
+	var _ home.Enrollment = home.Enrollment{Seeds: *new([]string)}
+	var _ home.Enrollment = home.Enrollment{Profile: *new(secgossip.Profile)}
+	var _ error = home.ErrExists
 	var _ func() (*home.Client, error) = (*home.Home)(nil).LoadClient
 	var _ func(unlock home.Unlock) (*home.Node, error) = (*home.Home)(nil).LoadNode
 	var _ func() (io.Closer, error) = (*home.Home)(nil).Lock
@@ -38,6 +48,93 @@ func _() {
 	var _ func() string = (*home.Problem)(nil).Hint
 	var _ func() string = (*home.Problem)(nil).Step
 	var _ func() error = (*home.Problem)(nil).Unwrap
+	var _ home.RunningNode = home.RunningNode{Node: *new(*secgossip.Node)}
+	var _ func() []byte = (*home.RunningNode)(nil).AckPayload
+	var _ func(keys ...[16]byte) = (*home.RunningNode)(nil).Acknowledge
+	var _ func() string = (*home.RunningNode)(nil).ActingKeeper
+	var _ func(id secgossip.QueryID, payload []byte) error = (*home.RunningNode)(nil).Answer
+	var _ func(raw []byte, client ed25519.PublicKey) (*secgossip.PendingQuery, error) = (*home.RunningNode)(nil).Ask
+	var _ func(ctx context.Context, digest [32]byte) (lists [][]byte, silent []string) = (*home.RunningNode)(nil).AskEnrollments
+	var _ func(ctx context.Context, request []byte) (answer []byte, err error) = (*home.RunningNode)(nil).AskKeeper
+	var _ func() []pki.Description = (*home.RunningNode)(nil).Authorities
+	var _ func(ctx context.Context) = (*home.RunningNode)(nil).AwaitMembers
+	var _ func(ctx context.Context, client *rpcauth.Token) error = (*home.RunningNode)(nil).AwaitTrustList
+	var _ func() (err error) = (*home.RunningNode)(nil).Close
+	var _ func(name string) (*secgossip.Coordinate, error) = (*home.RunningNode)(nil).Coordinate
+	var _ func(id secgossip.QueryID, busy bool) error = (*home.RunningNode)(nil).DelayQuery
+	var _ func() <-chan struct{} = (*home.RunningNode)(nil).Done
+	var _ func() netip.AddrPort = (*home.RunningNode)(nil).Endpoint
+	var _ func() []netip.AddrPort = (*home.RunningNode)(nil).Endpoints
+	var _ func() (highest uint64, primary uint64) = (*home.RunningNode)(nil).EpochState
+	var _ func() []secgossip.EpochStatus = (*home.RunningNode)(nil).Epochs
+	var _ func() uint64 = (*home.RunningNode)(nil).EventTime
+	var _ func(id secgossip.QueryID, how string) error = (*home.RunningNode)(nil).FailQuery
+	var _ func() secgossip.Figures = (*home.RunningNode)(nil).Figures
+	var _ func(req rpcauth.EventRequest) (secgossip.Event, error) = (*home.RunningNode)(nil).Fire
+	var _ func(raws [][]byte, client ed25519.PublicKey) []error = (*home.RunningNode)(nil).FireAll
+	var _ func(raw []byte, payload []byte, client ed25519.PublicKey) (secgossip.Event, error) = (*home.RunningNode)(nil).FireLarge
+	var _ func(ctx context.Context, raw []byte, client ed25519.PublicKey, targets func([]string), onReceipt func(node string) error) (missing []string, err error) = (*home.RunningNode)(nil).Follow
+	var _ func(raw []byte, client ed25519.PublicKey) (secgossip.Status, error) = (*home.RunningNode)(nil).ForceLeave
+	var _ func(overhead int, limit int) [][]byte = (*home.RunningNode)(nil).GetBroadcasts
+	var _ func() bool = (*home.RunningNode)(nil).HasCurrentValues
+	var _ func(name string) (secgossip.Member, bool) = (*home.RunningNode)(nil).Holder
+	var _ func() map[string]map[string]string = (*home.RunningNode)(nil).Info
+	var _ func(ctx context.Context, report func(secgossip.Progress)) (secgossip.Rotation, error) = (*home.RunningNode)(nil).Install
+	var _ func(ctx context.Context, addresses []string) (int, error) = (*home.RunningNode)(nil).Join
+	var _ func() error = (*home.RunningNode)(nil).Leave
+	var _ func() error = (*home.RunningNode)(nil).LeaveToReturn
+	var _ func() []secgossip.Problem = (*home.RunningNode)(nil).ListProblems
+	var _ func(join bool) []byte = (*home.RunningNode)(nil).LocalState
+	var _ func(name string) (secgossip.Member, bool) = (*home.RunningNode)(nil).Member
+	var _ func() []secgossip.Member = (*home.RunningNode)(nil).Members
+	var _ func(state []byte, join bool) = (*home.RunningNode)(nil).MergeRemoteState
+	var _ func() string = (*home.RunningNode)(nil).Name
+	var _ func(id secgossip.QueryID) error = (*home.RunningNode)(nil).NoAnswer
+	var _ func(limit int) []byte = (*home.RunningNode)(nil).NodeMeta
+	var _ func() (names []string) = (*home.RunningNode)(nil).NodesWithoutValues
+	var _ func(m *memberlist.Node) error = (*home.RunningNode)(nil).NotifyAlive
+	var _ func(m *memberlist.Node) = (*home.RunningNode)(nil).NotifyJoin
+	var _ func(m *memberlist.Node) = (*home.RunningNode)(nil).NotifyLeave
+	var _ func(message []byte) = (*home.RunningNode)(nil).NotifyMsg
+	var _ func(m *memberlist.Node, rtt time.Duration, payload []byte) = (*home.RunningNode)(nil).NotifyPingComplete
+	var _ func(m *memberlist.Node) = (*home.RunningNode)(nil).NotifyUpdate
+	var _ func(id secgossip.QueryID) (secgossip.Query, error) = (*home.RunningNode)(nil).OpenQuery
+	var _ func() uint16 = (*home.RunningNode)(nil).Port
+	var _ func(ctx context.Context) []secgossip.Probe = (*home.RunningNode)(nil).Probes
+	var _ func() map[string]string = (*home.RunningNode)(nil).Problems
+	var _ func() secgossip.Profile = (*home.RunningNode)(nil).Profile
+	var _ func() uint64 = (*home.RunningNode)(nil).QueryTime
+	var _ func() time.Duration = (*home.RunningNode)(nil).QueryTimeout
+	var _ func(ctx context.Context) (secgossip.Rehearsal, error) = (*home.RunningNode)(nil).Rehearse
+	var _ func(ctx context.Context, number uint64, report func(secgossip.Progress)) (secgossip.Rotation, error) = (*home.RunningNode)(nil).Remove
+	var _ func(credential []byte) error = (*home.RunningNode)(nil).Renew
+	var _ func() string = (*home.RunningNode)(nil).RevocationState
+	var _ func() []secgossip.Revocation = (*home.RunningNode)(nil).Revocations
+	var _ func(ctx context.Context, order secgossip.RevocationRequest) (secgossip.Revoked, error) = (*home.RunningNode)(nil).Revoke
+	var _ func(ctx context.Context, orders []secgossip.RevocationRequest) (secgossip.Revoked, error) = (*home.RunningNode)(nil).RevokeAll
+	var _ func(ctx context.Context, report func(secgossip.Progress)) (secgossip.Rotation, error) = (*home.RunningNode)(nil).Rotate
+	var _ func() time.Duration = (*home.RunningNode)(nil).RotateEvery
+	var _ func() = (*home.RunningNode)(nil).SaveRecords
+	var _ func(all map[string]string) error = (*home.RunningNode)(nil).SetTags
+	var _ func(ctx context.Context, request []byte, client ed25519.PublicKey) (secgossip.ValueResult, error) = (*home.RunningNode)(nil).SetValue
+	var _ func(ctx context.Context, client *rpcauth.Token, req rpcauth.ValueRequest) (secgossip.ValueResult, error) = (*home.RunningNode)(nil).SetValueFor
+	var _ func(record uint64, hash [32]byte) = (*home.RunningNode)(nil).ShowAudit
+	var _ func() *secgossip.ShutOut = (*home.RunningNode)(nil).ShutOut
+	var _ func() [][]byte = (*home.RunningNode)(nil).SignedNodeRevocations
+	var _ func() [][]byte = (*home.RunningNode)(nil).SignedRevocations
+	var _ func() [][]byte = (*home.RunningNode)(nil).SignedValues
+	var _ func(ctx context.Context, names []string) secgossip.TrustListSpread = (*home.RunningNode)(nil).SpreadTrustList
+	var _ func() (keepers []string, by []string) = (*home.RunningNode)(nil).StillAccepted
+	var _ func() map[string]string = (*home.RunningNode)(nil).Tags
+	var _ func(ctx context.Context, signed [][]byte) (secgossip.Revoked, error) = (*home.RunningNode)(nil).TakeRevocations
+	var _ func(certificates [][]byte) error = (*home.RunningNode)(nil).TakeRoots
+	var _ func(list []byte, evictions [][]byte) error = (*home.RunningNode)(nil).TakeTrustList
+	var _ func() bool = (*home.RunningNode)(nil).TakesTogether
+	var _ func(set map[string]string, deleted []string) (map[string]string, error) = (*home.RunningNode)(nil).UpdateTags
+	var _ func(ctx context.Context, number uint64, report func(secgossip.Progress)) (secgossip.Rotation, error) = (*home.RunningNode)(nil).Use
+	var _ func(name string) (secgossip.Value, bool) = (*home.RunningNode)(nil).Value
+	var _ func() (all []secgossip.Value) = (*home.RunningNode)(nil).Values
+	var _ func(ctx context.Context, dir string, config secgossip.Config, seeds ...string) (*home.RunningNode, error) = home.Start
 	var _ home.Unlock = home.Unlock{PassphraseFile: *new(string)}
 	var _ home.Unlock = home.Unlock{IdentityFile: *new(string)}
 }

@@ -11,13 +11,16 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/events"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 	"github.com/secgossip/secgossip/secgossip/internal/queries"
+	"github.com/secgossip/secgossip/secgossip/internal/recovery"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -34,7 +37,7 @@ func _() {
 		Agree(peer [32]byte) ([]byte, error)
 		Public() [32]byte
 	})(nil)
-	var _ func(ctx context.Context, config secgossip.Config, members []string, request []byte) (answer []byte, err error) = secgossip.AskToReturn
+	var _ func(ctx context.Context, config secgossip.Config, addresses []string, request []byte) (answer []byte, err error) = secgossip.AskToReturn
 	var _ secgossip.Asked = secgossip.Asked{Query: *new(queries.Query)}
 	var _ secgossip.Asked = secgossip.Asked{Targets: *new([]string)}
 	var _ func() = (*secgossip.Asked)(nil).Close
@@ -43,13 +46,21 @@ func _() {
 	var _ func(ctx context.Context) (queries.Reply, bool) = (*secgossip.Asked)(nil).Next
 	var _ func() []queries.Reply = (*secgossip.Asked)(nil).Unanswered
 	var _ func() []string = secgossip.BackedUp
+	var _ secgossip.Callbacks = secgossip.Callbacks{OnMember: *new(func(kind string, m secgossip.Member))}
+	var _ secgossip.Callbacks = secgossip.Callbacks{OnEvent: *new(func(secgossip.Event))}
+	var _ secgossip.Callbacks = secgossip.Callbacks{OnQuery: *new(func(q secgossip.Query))}
+	var _ func(secgossip.EpochEvent) = (*secgossip.Callbacks)(nil).EpochEvent
+	var _ func(kind string, m secgossip.Member) = (*secgossip.Callbacks)(nil).MemberEvent
+	var _ func(q secgossip.Query) = (*secgossip.Callbacks)(nil).Query
+	var _ func(e secgossip.Event) = (*secgossip.Callbacks)(nil).UserEvent
+	var _ func(all []netip.AddrPort) error = secgossip.CheckAdvertise
 	var _ func(ring *keyring.Keyring, trust *pki.Trust) error = secgossip.CheckKeyring
 	var _ func(all map[string]string) error = secgossip.CheckTags
 	var _ secgossip.Config = secgossip.Config{Identity: *new(secgossip.Identity)}
 	var _ secgossip.Config = secgossip.Config{Trust: *new(*pki.Trust)}
 	var _ secgossip.Config = secgossip.Config{Keyring: *new(*keyring.File)}
-	var _ secgossip.Config = secgossip.Config{Verifier: *new(secgossip.Verifier)}
 	var _ secgossip.Config = secgossip.Config{Observer: *new(secgossip.Observer)}
+	var _ secgossip.Config = secgossip.Config{Logger: *new(*slog.Logger)}
 	var _ secgossip.Config = secgossip.Config{Bind: *new(netip.AddrPort)}
 	var _ secgossip.Config = secgossip.Config{IPv4First: *new(bool)}
 	var _ secgossip.Config = secgossip.Config{Advertise: *new([]netip.AddrPort)}
@@ -61,18 +72,23 @@ func _() {
 	var _ secgossip.Config = secgossip.Config{TombstoneTimeout: *new(time.Duration)}
 	var _ secgossip.Config = secgossip.Config{Rejoin: *new(bool)}
 	var _ secgossip.Config = secgossip.Config{Replay: *new(bool)}
+	var _ secgossip.Config = secgossip.Config{ObservedBuiltins: *new([]string)}
 	var _ secgossip.Config = secgossip.Config{Acknowledged: *new(bool)}
 	var _ secgossip.Config = secgossip.Config{SignedReportsOnly: *new(bool)}
 	var _ secgossip.Config = secgossip.Config{Problems: *new(func() []secgossip.Problem)}
+	var _ secgossip.Config = secgossip.Config{Accepted: *new(func(secgossip.Event))}
 	var _ secgossip.Config = secgossip.Config{Missed: *new(func(secgossip.Event) bool)}
-	var _ secgossip.Config = secgossip.Config{Strangers: *new(func() map[string]uint64)}
-	var _ secgossip.Config = secgossip.Config{Invited: *new(func(knock [32]byte) secgossip.Guest)}
+	var _ secgossip.Config = secgossip.Config{UnauthenticatedCounts: *new(func() map[string]uint64)}
+	var _ secgossip.Config = secgossip.Config{Invited: *new(func(knock [32]byte) secgossip.EnrollHandler)}
 	var _ secgossip.Config = secgossip.Config{Renew: *new(func(request []byte) (answer []byte, err error))}
 	var _ secgossip.Config = secgossip.Config{Enrollments: *new(func(digest [32]byte) (list []byte, err error))}
+	var _ secgossip.Config = secgossip.Config{OnTrustList: *new(func())}
+	var _ secgossip.Config = secgossip.Config{OnValues: *new(func(news []secgossip.Value))}
 	var _ secgossip.Config = secgossip.Config{Witness: *new(func(node string, record uint64, hash [32]byte))}
 	var _ secgossip.Config = secgossip.Config{Release: *new(string)}
 	var _ secgossip.Config = secgossip.Config{Network: *new(secgossip.Network)}
-	var _ secgossip.Config = secgossip.Config{Logger: *new(*slog.Logger)}
+	var _ secgossip.Config = secgossip.Config{Verifier: *new(secgossip.Verifier)}
+	var _ secgossip.Config = secgossip.Config{Strangers: *new(func() map[string]uint64)}
 	var _ secgossip.Coordinate = secgossip.Coordinate{Vec: *new([]float64)}
 	var _ secgossip.Coordinate = secgossip.Coordinate{Error: *new(float64)}
 	var _ secgossip.Coordinate = secgossip.Coordinate{Adjustment: *new(float64)}
@@ -109,6 +125,7 @@ func _() {
 	var _ error = secgossip.ErrNoEpoch
 	var _ error = secgossip.ErrNoKeeper
 	var _ error = secgossip.ErrNoQuery
+	var _ error = secgossip.ErrNoRecords
 	var _ error = secgossip.ErrNotKeeper
 	var _ error = secgossip.ErrNotLetIn
 	var _ error = secgossip.ErrNotNode
@@ -123,11 +140,14 @@ func _() {
 	var _ error = secgossip.ErrStale
 	var _ error = secgossip.ErrStep
 	var _ error = secgossip.ErrTags
+	var _ error = secgossip.ErrTheft
 	var _ error = secgossip.ErrTogether
 	var _ error = secgossip.ErrTooLarge
 	var _ error = secgossip.ErrTooOld
 	var _ error = secgossip.ErrUnknownMember
 	var _ error = secgossip.ErrUnwritten
+	var _ error = secgossip.ErrValueNotSet
+	var _ error = secgossip.ErrValueUnconfirmed
 	var _ secgossip.Event = secgossip.Event{ID: *new([16]byte)}
 	var _ secgossip.Event = secgossip.Event{Name: *new(string)}
 	var _ secgossip.Event = secgossip.Event{Payload: *new([]byte)}
@@ -139,6 +159,7 @@ func _() {
 	var _ secgossip.Event = secgossip.Event{Principal: *new(string)}
 	var _ secgossip.Event = secgossip.Event{ClientKey: *new([32]byte)}
 	var _ secgossip.Event = secgossip.Event{TokenID: *new([16]byte)}
+	var _ secgossip.Event = secgossip.Event{Issuer: *new([16]byte)}
 	var _ secgossip.Event = secgossip.Event{Raw: *new([]byte)}
 	var _ secgossip.Event = secgossip.Event{Origin: *new(string)}
 	var _ secgossip.Event = secgossip.Event{Digest: *new([32]byte)}
@@ -181,9 +202,11 @@ func _() {
 	var _ func(name pki.Name) (at netip.AddrPort, since time.Time, ok bool) = (*secgossip.Known)(nil).Holder
 	var _ func(at netip.Addr) (name string) = (*secgossip.Known)(nil).NodeAt
 	var _ func() (names []string) = (*secgossip.Known)(nil).Nodes
+	var _ func(theft secgossip.Theft, now time.Time) (*secgossip.Recovery, error) = (*secgossip.Known)(nil).PlanRecovery
 	var _ func(own *pki.Credential) error = (*secgossip.Known)(nil).Refusal
-	var _ func(root *pki.Authority, order secgossip.Order, now time.Time) (signed [][]byte, valid []string, err error) = (*secgossip.Known)(nil).RevokeByRoot
+	var _ func(root *pki.Authority, order secgossip.RevocationRequest, now time.Time) (signed [][]byte, valid []string, err error) = (*secgossip.Known)(nil).RevokeByRoot
 	var _ func() pki.Revoked = (*secgossip.Known)(nil).Revoked
+	var _ func(root *pki.Authority, plan *secgossip.Recovery, reason string, now time.Time) (list []byte, evictions [][]byte, err error) = (*secgossip.Known)(nil).SignRecovery
 	var _ time.Duration = secgossip.MaxReap
 	var _ secgossip.Member = secgossip.Member{Name: *new(string)}
 	var _ secgossip.Member = secgossip.Member{Endpoint: *new(netip.AddrPort)}
@@ -215,15 +238,18 @@ func _() {
 		ListenPacket(addr netip.AddrPort) (transport.PacketConn, error)
 	})(nil)
 	var _ func(config secgossip.Config) (*secgossip.Node, error) = secgossip.New
+	var _ func(founder secgossip.Identity, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) = secgossip.NewClusterKeyring
 	var _ func(trust *pki.Trust, logger *slog.Logger) *secgossip.RevocationList = secgossip.NewRevocationList
 	var _ func() []byte = (*secgossip.Node)(nil).AckPayload
 	var _ func(keys ...[16]byte) = (*secgossip.Node)(nil).Acknowledge
 	var _ func() string = (*secgossip.Node)(nil).ActingKeeper
 	var _ func(id secgossip.QueryID, payload []byte) error = (*secgossip.Node)(nil).Answer
-	var _ func(raw []byte, client ed25519.PublicKey) (*secgossip.Asked, error) = (*secgossip.Node)(nil).Ask
+	var _ func(raw []byte, client ed25519.PublicKey) (*secgossip.PendingQuery, error) = (*secgossip.Node)(nil).Ask
 	var _ func(ctx context.Context, digest [32]byte) (lists [][]byte, silent []string) = (*secgossip.Node)(nil).AskEnrollments
 	var _ func(ctx context.Context, request []byte) (answer []byte, err error) = (*secgossip.Node)(nil).AskKeeper
 	var _ func() []pki.Description = (*secgossip.Node)(nil).Authorities
+	var _ func(ctx context.Context) = (*secgossip.Node)(nil).AwaitMembers
+	var _ func(ctx context.Context, client *rpcauth.Token) error = (*secgossip.Node)(nil).AwaitTrustList
 	var _ func() error = (*secgossip.Node)(nil).Close
 	var _ func(name string) (*secgossip.Coordinate, error) = (*secgossip.Node)(nil).Coordinate
 	var _ func(id secgossip.QueryID, busy bool) error = (*secgossip.Node)(nil).DelayQuery
@@ -238,9 +264,10 @@ func _() {
 	var _ func(raw []byte, client ed25519.PublicKey) (secgossip.Event, error) = (*secgossip.Node)(nil).Fire
 	var _ func(raws [][]byte, client ed25519.PublicKey) []error = (*secgossip.Node)(nil).FireAll
 	var _ func(raw []byte, payload []byte, client ed25519.PublicKey) (secgossip.Event, error) = (*secgossip.Node)(nil).FireLarge
-	var _ func(ctx context.Context, raw []byte, client ed25519.PublicKey, targets func([]string), said func(node string) error) (missing []string, err error) = (*secgossip.Node)(nil).Follow
+	var _ func(ctx context.Context, raw []byte, client ed25519.PublicKey, targets func([]string), onReceipt func(node string) error) (missing []string, err error) = (*secgossip.Node)(nil).Follow
 	var _ func(raw []byte, client ed25519.PublicKey) (secgossip.Status, error) = (*secgossip.Node)(nil).ForceLeave
 	var _ func(overhead int, limit int) [][]byte = (*secgossip.Node)(nil).GetBroadcasts
+	var _ func() bool = (*secgossip.Node)(nil).HasCurrentValues
 	var _ func(name string) (secgossip.Member, bool) = (*secgossip.Node)(nil).Holder
 	var _ func() map[string]map[string]string = (*secgossip.Node)(nil).Info
 	var _ func(ctx context.Context, report func(secgossip.Progress)) (secgossip.Rotation, error) = (*secgossip.Node)(nil).Install
@@ -255,6 +282,7 @@ func _() {
 	var _ func() string = (*secgossip.Node)(nil).Name
 	var _ func(id secgossip.QueryID) error = (*secgossip.Node)(nil).NoAnswer
 	var _ func(limit int) []byte = (*secgossip.Node)(nil).NodeMeta
+	var _ func() (names []string) = (*secgossip.Node)(nil).NodesWithoutValues
 	var _ func(m *memberlist.Node) error = (*secgossip.Node)(nil).NotifyAlive
 	var _ func(m *memberlist.Node) = (*secgossip.Node)(nil).NotifyJoin
 	var _ func(m *memberlist.Node) = (*secgossip.Node)(nil).NotifyLeave
@@ -273,22 +301,30 @@ func _() {
 	var _ func(credential []byte) error = (*secgossip.Node)(nil).Renew
 	var _ func() string = (*secgossip.Node)(nil).RevocationState
 	var _ func() []secgossip.Revocation = (*secgossip.Node)(nil).Revocations
-	var _ func(ctx context.Context, order secgossip.Order) (secgossip.Revoked, error) = (*secgossip.Node)(nil).Revoke
-	var _ func(ctx context.Context, orders []secgossip.Order) (secgossip.Revoked, error) = (*secgossip.Node)(nil).RevokeAll
+	var _ func(ctx context.Context, order secgossip.RevocationRequest) (secgossip.Revoked, error) = (*secgossip.Node)(nil).Revoke
+	var _ func(ctx context.Context, orders []secgossip.RevocationRequest) (secgossip.Revoked, error) = (*secgossip.Node)(nil).RevokeAll
 	var _ func(ctx context.Context, report func(secgossip.Progress)) (secgossip.Rotation, error) = (*secgossip.Node)(nil).Rotate
 	var _ func() time.Duration = (*secgossip.Node)(nil).RotateEvery
+	var _ func() = (*secgossip.Node)(nil).SaveRecords
 	var _ func(all map[string]string) error = (*secgossip.Node)(nil).SetTags
+	var _ func(ctx context.Context, request []byte, client ed25519.PublicKey) (secgossip.ValueResult, error) = (*secgossip.Node)(nil).SetValue
+	var _ func(ctx context.Context, client *rpcauth.Token, req rpcauth.ValueRequest) (secgossip.ValueResult, error) = (*secgossip.Node)(nil).SetValueFor
 	var _ func(record uint64, hash [32]byte) = (*secgossip.Node)(nil).ShowAudit
 	var _ func() *secgossip.ShutOut = (*secgossip.Node)(nil).ShutOut
 	var _ func() [][]byte = (*secgossip.Node)(nil).SignedNodeRevocations
 	var _ func() [][]byte = (*secgossip.Node)(nil).SignedRevocations
+	var _ func() [][]byte = (*secgossip.Node)(nil).SignedValues
+	var _ func(ctx context.Context, names []string) secgossip.TrustListSpread = (*secgossip.Node)(nil).SpreadTrustList
 	var _ func() (keepers []string, by []string) = (*secgossip.Node)(nil).StillAccepted
 	var _ func() map[string]string = (*secgossip.Node)(nil).Tags
 	var _ func(ctx context.Context, signed [][]byte) (secgossip.Revoked, error) = (*secgossip.Node)(nil).TakeRevocations
 	var _ func(certificates [][]byte) error = (*secgossip.Node)(nil).TakeRoots
+	var _ func(list []byte, evictions [][]byte) error = (*secgossip.Node)(nil).TakeTrustList
 	var _ func() bool = (*secgossip.Node)(nil).TakesTogether
 	var _ func(set map[string]string, deleted []string) (map[string]string, error) = (*secgossip.Node)(nil).UpdateTags
 	var _ func(ctx context.Context, number uint64, report func(secgossip.Progress)) (secgossip.Rotation, error) = (*secgossip.Node)(nil).Use
+	var _ func(name string) (secgossip.Value, bool) = (*secgossip.Node)(nil).Value
+	var _ func() (all []secgossip.Value) = (*secgossip.Node)(nil).Values
 	var _ interface {
 		EpochEvent(e secgossip.EpochEvent)
 		MemberEvent(kind string, m secgossip.Member)
@@ -313,6 +349,13 @@ func _() {
 	var _ members.Path = secgossip.PathForwarded
 	var _ members.Path = secgossip.PathStream
 	var _ members.Path = secgossip.PathUDP
+	var _ secgossip.PendingQuery = secgossip.PendingQuery{Query: *new(queries.Query)}
+	var _ secgossip.PendingQuery = secgossip.PendingQuery{Targets: *new([]string)}
+	var _ func() = (*secgossip.PendingQuery)(nil).Close
+	var _ func() = (*secgossip.PendingQuery)(nil).Discard
+	var _ func() []string = (*secgossip.PendingQuery)(nil).Missing
+	var _ func(ctx context.Context) (queries.Reply, bool) = (*secgossip.PendingQuery)(nil).Next
+	var _ func() []queries.Reply = (*secgossip.PendingQuery)(nil).Unanswered
 	var _ secgossip.Probe = secgossip.Probe{Node: *new(string)}
 	var _ secgossip.Probe = secgossip.Probe{Err: *new(error)}
 	var _ secgossip.Probe = secgossip.Probe{From: *new(netip.AddrPort)}
@@ -361,7 +404,24 @@ func _() {
 	var _ secgossip.Query = secgossip.Query{Punctuated: *new(bool)}
 	var _ secgossip.Query = secgossip.Query{For: *new(func(node string, tags map[string]string) bool)}
 	var _ secgossip.Query = secgossip.Query{Deadline: *new(time.Time)}
-	var _ func(stateDir string, trust *pki.Trust, now time.Time) *secgossip.Known = secgossip.ReadKnown
+	var _ secgossip.Query = secgossip.Query{Respond: *new(func(payload []byte) error)}
+	var _ secgossip.Query = secgossip.Query{Decline: *new(func() error)}
+	var _ func(stateDir string, trust *pki.Trust, now time.Time) *secgossip.SavedState = secgossip.ReadKnown
+	var _ func(stateDir string, trust *pki.Trust, now time.Time) *secgossip.SavedState = secgossip.ReadSavedState
+	var _ secgossip.Recovery = secgossip.Recovery{Stay: *new([]recovery.Identity)}
+	var _ secgossip.Recovery = secgossip.Recovery{Ended: *new([]recovery.Identity)}
+	var _ secgossip.Recovery = secgossip.Recovery{Bans: *new([]recovery.Identity)}
+	var _ secgossip.Recovery = secgossip.Recovery{IsCorrection: *new(bool)}
+	var _ secgossip.Recovery = secgossip.Recovery{EndsClients: *new(bool)}
+	var _ secgossip.Recovery = secgossip.Recovery{HasKeeper: *new(bool)}
+	var _ secgossip.Recovery = secgossip.Recovery{List: *new(pki.TrustList)}
+	var _ secgossip.Recovery = secgossip.Recovery{Evictions: *new([]wire.Revocation)}
+	var _ secgossip.RecoveryIdentity = secgossip.RecoveryIdentity{Kind: *new(pki.Kind)}
+	var _ secgossip.RecoveryIdentity = secgossip.RecoveryIdentity{Name: *new(pki.Name)}
+	var _ secgossip.RecoveryIdentity = secgossip.RecoveryIdentity{Key: *new([32]byte)}
+	var _ secgossip.RecoveryIdentity = secgossip.RecoveryIdentity{Since: *new(time.Time)}
+	var _ secgossip.RecoveryIdentity = secgossip.RecoveryIdentity{IsKeeper: *new(bool)}
+	var _ secgossip.RecoveryIdentity = secgossip.RecoveryIdentity{Why: *new(string)}
 	var _ secgossip.Rehearsal = secgossip.Rehearsal{Epoch: *new(uint64)}
 	var _ secgossip.Rehearsal = secgossip.Rehearsal{Previous: *new(uint64)}
 	var _ secgossip.Rehearsal = secgossip.Rehearsal{Reached: *new([]string)}
@@ -389,7 +449,14 @@ func _() {
 	var _ secgossip.Revocation = secgossip.Revocation{Issued: *new(time.Time)}
 	var _ secgossip.Revocation = secgossip.Revocation{Reason: *new(string)}
 	var _ func(items [][]byte) = (*secgossip.RevocationList)(nil).Learn
+	var _ func(items [][]byte) = (*secgossip.RevocationList)(nil).LearnIssuers
 	var _ func(issuers [][]byte, items [][]byte) error = (*secgossip.RevocationList)(nil).Update
+	var _ secgossip.RevocationRequest = secgossip.RevocationRequest{Verb: *new(epochs.Verb)}
+	var _ secgossip.RevocationRequest = secgossip.RevocationRequest{Client: *new(bool)}
+	var _ secgossip.RevocationRequest = secgossip.RevocationRequest{Name: *new(string)}
+	var _ secgossip.RevocationRequest = secgossip.RevocationRequest{Reason: *new(string)}
+	var _ secgossip.RevocationRequest = secgossip.RevocationRequest{Key: *new([32]byte)}
+	var _ secgossip.RevocationRequest = secgossip.RevocationRequest{Before: *new(time.Time)}
 	var _ secgossip.Revoked = secgossip.Revoked{Revocations: *new([]epochs.Revocation)}
 	var _ secgossip.Revoked = secgossip.Revoked{Confirmed: *new([]string)}
 	var _ secgossip.Revoked = secgossip.Revoked{Missing: *new([]string)}
@@ -401,6 +468,16 @@ func _() {
 	var _ secgossip.Rotation = secgossip.Rotation{Using: *new(int)}
 	var _ secgossip.Rotation = secgossip.Rotation{Missing: *new([]string)}
 	var _ secgossip.Rotation = secgossip.Rotation{Removed: *new(bool)}
+	var _ func() []string = (*secgossip.SavedState)(nil).Addresses
+	var _ func(kind pki.Kind, name pki.Name) (secgossip.Revocation, bool) = (*secgossip.SavedState)(nil).Ban
+	var _ func(name pki.Name) (at netip.AddrPort, since time.Time, ok bool) = (*secgossip.SavedState)(nil).Holder
+	var _ func(at netip.Addr) (name string) = (*secgossip.SavedState)(nil).NodeAt
+	var _ func() (names []string) = (*secgossip.SavedState)(nil).Nodes
+	var _ func(theft secgossip.Theft, now time.Time) (*secgossip.Recovery, error) = (*secgossip.SavedState)(nil).PlanRecovery
+	var _ func(own *pki.Credential) error = (*secgossip.SavedState)(nil).Refusal
+	var _ func(root *pki.Authority, order secgossip.RevocationRequest, now time.Time) (signed [][]byte, valid []string, err error) = (*secgossip.SavedState)(nil).RevokeByRoot
+	var _ func() pki.Revoked = (*secgossip.SavedState)(nil).Revoked
+	var _ func(root *pki.Authority, plan *secgossip.Recovery, reason string, now time.Time) (list []byte, evictions [][]byte, err error) = (*secgossip.SavedState)(nil).SignRecovery
 	var _ []problems.Severity = secgossip.Severities
 	var _ problems.Severity = secgossip.SeverityAdvice
 	var _ problems.Severity = secgossip.SeverityCritical
@@ -423,6 +500,25 @@ func _() {
 	var _ epochs.Step = secgossip.StepInstalled
 	var _ epochs.Step = secgossip.StepRemoved
 	var _ epochs.Step = secgossip.StepUsing
+	var _ secgossip.Theft = secgossip.Theft{Name: *new(pki.Name)}
+	var _ secgossip.Theft = secgossip.Theft{Since: *new(time.Time)}
+	var _ secgossip.Theft = secgossip.Theft{Stay: *new([]string)}
+	var _ secgossip.Theft = secgossip.Theft{LocalCredential: *new(*pki.Credential)}
+	var _ secgossip.TrustListSpread = secgossip.TrustListSpread{Confirmed: *new([]string)}
+	var _ secgossip.TrustListSpread = secgossip.TrustListSpread{Older: *new([]string)}
+	var _ secgossip.TrustListSpread = secgossip.TrustListSpread{Missing: *new([]string)}
+	var _ secgossip.Value = secgossip.Value{Name: *new(string)}
+	var _ secgossip.Value = secgossip.Value{Text: *new([]byte)}
+	var _ secgossip.Value = secgossip.Value{Number: *new(uint64)}
+	var _ secgossip.Value = secgossip.Value{ID: *new([16]byte)}
+	var _ secgossip.Value = secgossip.Value{Time: *new(time.Time)}
+	var _ secgossip.Value = secgossip.Value{Principal: *new(string)}
+	var _ secgossip.Value = secgossip.Value{TokenID: *new([16]byte)}
+	var _ secgossip.Value = secgossip.Value{Keeper: *new(string)}
+	var _ secgossip.Value = secgossip.Value{IsRevoked: *new(bool)}
+	var _ secgossip.ValueResult = secgossip.ValueResult{IsAccepted: *new(bool)}
+	var _ secgossip.ValueResult = secgossip.ValueResult{Present: *new(secgossip.Value)}
+	var _ secgossip.ValueResult = secgossip.ValueResult{Former: *new(secgossip.Value)}
 	var _ epochs.Verb = secgossip.VerbBan
 	var _ epochs.Verb = secgossip.VerbEvict
 	var _ epochs.Verb = secgossip.VerbUnban
@@ -436,4 +532,5 @@ func _() {
 		VerifyQuery(raw []byte, now time.Time) (secgossip.Query, error)
 		VerifyRemoval(raw []byte, now time.Time) (secgossip.Removal, error)
 	})(nil)
+	var _ func(trust *pki.Trust, raw []byte, credential []byte, now time.Time) (secgossip.Value, error) = secgossip.VerifyValue
 }
