@@ -17,6 +17,7 @@ type cluster struct {
 	*lab.Lab               // runs the commands of the working tree
 	release       release  // the release under test
 	oldCommands   *lab.Lab // runs the commands of that release, in the same folder
+	filter        string   // filter of the handler of new agents
 	nodes         []*lab.Node
 	firedPayloads []string // payloads of all events so far
 }
@@ -30,7 +31,7 @@ func newClusterWith(t *testing.T, r release) *cluster {
 	if testing.Short() {
 		t.Skip("builds releases, and starts many processes")
 	}
-	c := &cluster{T: t, Lab: r.ForTest(t, "releases"), release: r}
+	c := &cluster{T: t, Lab: r.ForTest(t, "releases"), release: r, filter: "user:x"}
 	before := *c.Lab
 	c.oldCommands, c.Bin = &before, c.build(&program)
 	return c
@@ -63,7 +64,7 @@ func (c *cluster) addAgent(name, bin string, usesRetryJoin bool) *lab.Node {
 	c.must(c.Handlers.Create(output))
 	c.must(c.WriteProgram(name+".sh", fmt.Sprintf("#!/bin/sh\ncat >> %s\n", output)))
 	n := &lab.Node{Name: name, Bin: bin, Flags: []string{
-		"--profile", "local", "--event-handler", "user:x=" + script, "--handler-writable", output,
+		"--profile", "local", "--event-handler", c.filter + "=" + script, "--handler-writable", output,
 		"--skip-leave-on-interrupt", // as when systemd restarts an agent
 	}}
 	if len(c.nodes) > 0 && usesRetryJoin {

@@ -18,10 +18,13 @@ type release struct {
 var (
 	first  = release{&lab.Binary{Commit: "08d27bf"}, "1.0"}
 	second = release{&lab.Binary{Commit: "f15e8d8"}, "1.6"}
-	latest = release{&lab.Binary{Commit: "3b0696b8"}, "1.8"}
+	third  = release{&lab.Binary{Commit: "3b0696b8"}, "1.8"}
+	fourth = release{&lab.Binary{Commit: "c02a0b30"}, "1.9"}
 
 	// releases lists all releases, oldest first.
-	releases = []release{first, second, latest}
+	releases = []release{first, second, third, fourth}
+	// releasesWithValues lists the releases that have values and trust lists, and earlyReleases lists the others.
+	earlyReleases, releasesWithValues = releases[:3], releases[3:]
 
 	// program is the current build, which is compiled from the working tree.
 	program lab.Binary

@@ -14,7 +14,7 @@ import (
 // compare the whole id with their evictions, so a keeper of the current build must keep the id when it renews the
 // token.
 func TestEvictionOfATokenOfAReleaseAppliesToItsRenewal(t *testing.T) {
-	forReleases(t, []release{latest}, func(t *testing.T, c *cluster) {
+	forReleases(t, []release{third}, func(t *testing.T, c *cluster) {
 		c.must(c.Init(t.Context(), "releases", "web-1"))
 		c.must(c.IssueKeeper(t.Context(), "web-1", "web-2"))
 		c.must(c.IssueNode(t.Context(), "web-1", "web-3"))

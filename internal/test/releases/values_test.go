@@ -9,7 +9,7 @@ import (
 )
 
 func TestAgentWithoutValuesIsNamedAndStillRunsEvents(t *testing.T) {
-	forReleases(t, releases, func(t *testing.T, c *cluster) {
+	forReleases(t, earlyReleases, func(t *testing.T, c *cluster) {
 		c.must(c.Init(t.Context(), "releases", "web-1"))
 		c.must(c.IssueNode(t.Context(), "web-1", "web-2"))
 		own, older := c.addAgent("web-1", "", true), c.addAgent("web-2", c.oldCommands.Bin, true)
