@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/secgossip/secgossip/handler/internal/sandbox"
 )
 
 func TestHandlerSettingsOverrideCommonSettings(t *testing.T) {
@@ -28,7 +30,8 @@ func TestHandlerSettingsOverrideCommonSettings(t *testing.T) {
 	want := []Settings{
 		{
 			User: "all", Writable: []string{"/a"}, Readable: []string{}, Timeout: time.Minute, Concurrency: 1, Queue: DefaultQueue,
-			Memory: quarterOfHostMemory(DefaultMemory), Processes: DefaultProcesses, OpenFiles: DefaultOpenFiles, FileSize: DefaultFileSize,
+			Memory: quarterOfHostMemory(DefaultMemory), Processes: DefaultProcesses, FileSize: DefaultFileSize,
+			OpenFiles:   int(min(DefaultOpenFiles, sandbox.OpenFilesAllowed())),
 			ScratchSize: quarterOfHostMemory(DefaultScratchSize), Input: InputSerf, Sandbox: Reduced,
 		},
 		{
