@@ -1,8 +1,8 @@
 # Build, try and check secgossip. `make help` lists what there is to do.
 #
 # On a fresh machine with Go, git and make, `make demo` and `make test` work.
-# A change must pass `make test` and `make check`, which also needs a C compiler, for
-# the race detector.
+# A change must pass `make test`, `make check` and, as root, `make privileged`.
+# `make check` also needs a C compiler, for the race detector.
 
 .DEFAULT_GOAL := help
 # One thing after the other: what is printed then belongs together.
@@ -100,13 +100,16 @@ clean: ## Remove what was built
 REAL := crashes|field|manual|migration|releases|rotations|siege
 WAITING := lab|sandbox|systemd
 
-# make check has go vet look at everything. Each test program has one processor, since there are
-# many of them, and collects garbage less often.
+# `make check` runs go vet once for everything. A test program links faster without debug information.
+TEST = $(GO) test -timeout 20m -vet=off -ldflags=-w
+
+# Many test programs run at once, so each has one processor and collects garbage less often. Some tests wait, so there
+# is one more program than processors.
 .PHONY: test
 test: export GOMAXPROCS := 1
 test: export GOGC := 400
-test: ## Run the short tests, in a minute
-	$(GO) test -p $$(getconf _NPROCESSORS_ONLN) -parallel 4 -short -vet=off $(TESTFLAGS) \
+test: ## Run the short tests, in 90 seconds
+	$(TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -short $(TESTFLAGS) \
 		./secgossip $$($(GO) list ./... | grep -vE '/($(REAL))$$')
 	@$(TESTED) | grep -vcE '^$$|/($(REAL))$$'
 
@@ -184,15 +187,35 @@ api: ## Record the exported API and the RPC, as a part of each release
 
 ##@ To hand it in
 
-# Tests of real agents mostly wait. Clusters in virtual time and builds need only a processor, so
-# they go beside them, at low priority.
+# Tests of real agents mostly wait. The other checks need only a processor, so they run meanwhile at low priority.
 .PHONY: check
-check: fmt vet lint imports tidy ## Run all checks that `make test` leaves out
-	@nice -n 19 $(MAKE) --no-print-directory clusters histories platforms reproducible & beside=$$!; \
-	$(MAKE) --no-print-directory agents race compat secretmemory || failed=yes; \
-	wait $$beside && test -z "$$failed"
-	@$(MAKE) --no-print-directory installed
+check: fmt imports tidy ## Run the checks that `make test` leaves out
+	@nice -n 19 $(MAKE) --no-print-directory vet lint clusters histories race & background=$$!; \
+	$(MAKE) --no-print-directory agents compat || failed=yes; \
+	wait $$background && test -z "$$failed"
 	@echo "check passed"
+
+# $(call tests,FILES) is a pattern for the tests in these files.
+tests = ^($(shell grep -ohE '^func Test[A-Za-z0-9]+' $(1) | cut -c 6- | sort -u | paste -s -d '|' -))$$
+
+# Root runs all tests of the packages that create hosts or sandboxes. In other packages, it runs the test files that
+# mention the user. In the scripts, an agent of root gives up privileges that an ordinary user never has.
+ROOT_PACKAGES := field|manual|lab|sandbox|systemd|handler
+ROOT_FILES = $(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|Skip.*(needs|takes) root' --include='*_test.go' . | \
+	grep -vE '/($(ROOT_PACKAGES)|packaging)/[^/]*$$')
+ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep -l 'root\]' * | cut -d . -f 1 | paste -s -d '|' -)
+
+.PHONY: privileged
+privileged: ## Run the tests that need root
+	@test "$$(id -u)" = 0 || { echo "make privileged needs root"; exit 1; }
+	$(TEST) -p 2 -parallel 3 $(TESTFLAGS) $$($(GO) list ./... | grep -E '/($(ROOT_PACKAGES))$$')
+	@$(TEST) -run '$(call tests,$(ROOT_FILES))' -skip Scripts $(TESTFLAGS) $(sort $(dir $(ROOT_FILES)))
+	$(TEST) -parallel 3 -run 'Scripts/^($(ROOT_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
+	@$(MAKE) --no-print-directory installed
+
+.PHONY: release-check
+release-check: platforms reproducible secretmemory races ## Run the slow checks, before a release
+	@echo "release-check passed"
 
 .PHONY: fmt
 fmt: ## All files are formatted
@@ -224,47 +247,52 @@ tidy: ## go.mod and go.sum say what the code needs, and the cache is genuine
 # and opening a file with a passphrase ten times as long.
 UNWATCHED := $(foreach package,crypto/internal/fips140 golang.org/x/crypto,-gcflags=$(package)/...=-race=false)
 
-# The scripts whose agents run with the race detector. It makes a script four times slower, so `make agents` runs all
-# scripts without it.
-RACE_SCRIPTS := story|deploy|values|query|handlers|action|rotate|evict_client|enroll|restart|signals|serf_proxy
+# The scripts that also run as root and with the race detector. `make agents` runs all scripts.
+MAIN_SCRIPTS := story|deploy|values|query|handlers|action|rotate|evict_client|enroll|restart|signals|serf_proxy
 
 # $(call packages,PATTERN,FILES) lists the packages in which such files match the pattern. It omits the packages that
 # have targets of their own.
 packages = $(shell grep -rlE '$(1)' $(2) . | xargs dirname | sort -u | \
 	grep -vE '^./(secgossip|cmd/secgossip|bench|compat|tools.*)$$|/($(REAL)|$(WAITING))$$')
 CONCURRENT = $(filter-out ./internal/test/% ./internal/home ./internal/ui,$(call packages,^[[:space:]]+go [a-z]|\.Go\$(paren)|time\.AfterFunc,--include='*.go'))
-WITH_LONG_TESTS = $(call packages,testing\.Short,--include='*_test.go')
+WITH_LONG_TESTS = $(call packages,testing\.Short|SkipIfShort,--include='*_test.go')
 paren := (
 
 # The detector runs on the packages whose code or tests start goroutines. It omits test tools, and two packages whose
 # tests mostly wait for passphrases and a browser. By default it delays the exit of each process by a second.
 export GORACE := atexit_sleep_ms=0
 
-.PHONY: race
-race: export CGO_ENABLED := 1
-race: ## Packages that start goroutines pass with the race detector
-	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off $(TESTFLAGS) $(CONCURRENT)
-	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off -short $(TESTFLAGS) ./cmd/secgossip
-	$(GO) test -timeout 20m -race $(UNWATCHED) -vet=off -run 'Scripts/^($(RACE_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
+RACE = CGO_ENABLED=1 $(TEST) -race $(UNWATCHED)
 
-# The race detector makes a cluster five times slower, so it runs the short tests of these files, which use all parts of
-# a node. LONG has the tests that `make test` skips.
+# The detector makes a cluster five times slower, so it runs the short tests of these files, which use all parts of a
+# node.
 RACE_FILES := cluster events query epochs values program leave observer large_payload
-RACED = $(shell grep -ohE '^func Test[A-Za-z0-9]+' $(RACE_FILES:%=secgossip/%_test.go) | cut -c 6- | paste -s -d '|' -)
+
+.PHONY: race
+race: ## A cluster and a real agent pass with the race detector
+	@$(RACE) -short -run '$(call tests,secgossip/cluster_test.go)' $(TESTFLAGS) ./secgossip
+	$(RACE) -run 'Scripts/^(story|values)$$' $(TESTFLAGS) ./cmd/secgossip
+
+.PHONY: races
+races: ## Packages that start goroutines pass with the race detector
+	$(RACE) $(TESTFLAGS) $(CONCURRENT)
+	@$(RACE) -short -run '$(call tests,$(RACE_FILES:%=secgossip/%_test.go))' $(TESTFLAGS) ./secgossip
+	$(RACE) -short $(TESTFLAGS) ./cmd/secgossip
+	$(RACE) -run 'Scripts/^($(MAIN_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
+
+# LONG has the tests of clusters that `make test` skips.
 LONG = $(shell grep -h -B 1 '^.skipIfShort(t)' secgossip/*_test.go | grep -oE '\<Test[A-Za-z0-9]+' | paste -s -d '|' -)
 
 .PHONY: clusters
-clusters: ## Clusters in virtual time work, the main ones with the race detector
-	@CGO_ENABLED=1 $(GO) test -timeout 40m -race $(UNWATCHED) -vet=off -short -run '^($(RACED))$$' $(TESTFLAGS) ./secgossip
-	@$(GO) test -timeout 40m -vet=off -run '^($(LONG))$$' -skip RandomHistories $(TESTFLAGS) ./secgossip
+clusters: export GOGC := 400
+clusters: ## The long tests of clusters in virtual time pass
+	@$(TEST) -run '^($(LONG))$$' -skip RandomHistories $(TESTFLAGS) ./secgossip
 
-# The agents are the program as it is built: the detector would only watch what starts them.
-# Their tests mostly wait, so more packages than processors run at once. Package handler uses the
-# sandbox with the race detector.
+# These tests mostly wait, so more packages than processors run at once.
 .PHONY: agents
-agents: ## Tests of real agents pass
-	$(GO) test -timeout 20m -vet=off -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip $$($(GO) list ./... | grep -E '/($(REAL)|$(WAITING))$$') \
-		$(filter-out $(CONCURRENT),$(WITH_LONG_TESTS))
+agents: ## Tests of real agents and the other long tests pass
+	$(TEST) -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip $$($(GO) list ./... | grep -E '/($(REAL)|$(WAITING))$$') \
+		$(WITH_LONG_TESTS)
 
 # It builds Serf's program too. It is a module of its own, as bench is.
 .PHONY: compat
