@@ -65,7 +65,7 @@ func (t *Trust) verifyChain(certs []*x509.Certificate, now time.Time) (Identity,
 	}
 	// For a client, the signer of the token is checked instead. The certificate is useless without a token.
 	if id.Kind == KindNode {
-		if err := t.checkChainSigner(chain, replaced, id); err != nil {
+		if err := t.checkChainSigner(chain, id); err != nil {
 			return Identity{}, fmt.Errorf("certificate of %s %q %w", id.Kind, id.Name, err)
 		}
 	}

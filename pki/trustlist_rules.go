@@ -5,7 +5,6 @@ import (
 	"crypto/ed25519"
 	"crypto/x509"
 	"fmt"
-	"slices"
 
 	"github.com/secgossip/secgossip/internal/cose"
 )
@@ -31,10 +30,18 @@ func (t *Trust) CheckList(kind Kind, name Name, key ed25519.PublicKey, signer co
 	return false, nil
 }
 
-// CheckListed is CheckList for a verified credential.
+// CheckListed is CheckList for a verified credential. It also refuses a revoked node to which an ended key has given a
+// later time of issue.
 func (t *Trust) CheckListed(c *Credential) error {
-	_, err := t.CheckList(c.Kind, c.Name, c.SigningKey, c.signer, c.trustListMark())
+	_, err := t.checkCredentialList(c)
 	return err
+}
+
+func (t *Trust) checkCredentialList(c *Credential) (isListed bool, err error) {
+	if c.Kind != KindNode || t.ListMark() == (ListMark{}) {
+		return t.CheckList(c.Kind, c.Name, c.SigningKey, c.signer, c.trustListMark())
+	}
+	return t.checkNodeList(t.credentialClaim(c))
 }
 
 // CheckMember returns ErrRevoked or ErrNotListed if a node whose certificate was verified is not a member any more.
@@ -43,7 +50,11 @@ func (t *Trust) CheckMember(leaf *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
-	_, err = t.CheckList(id.Kind, id.Name, id.Key, cose.KeyID(leaf.AuthorityKeyId), trustListMarkOf(leaf))
+	if id.Kind == KindNode {
+		_, err = t.checkNodeList(t.chainClaim([]*x509.Certificate{leaf}, id))
+	} else {
+		_, err = t.CheckList(id.Kind, id.Name, id.Key, cose.KeyID(leaf.AuthorityKeyId), trustListMarkOf(leaf))
+	}
 	return cmp.Or(t.CheckRevoked(id.Kind, id.Name, id.Key, leaf.NotBefore), err)
 }
 
@@ -60,31 +71,13 @@ func (t *Trust) IsMarked(c *Credential) bool {
 	return mark == ListMark{} || mark == c.trustListMark()
 }
 
-// HasIssuingKey reports whether the named keeper has an issuing key that is neither revoked nor invalidated by a
-// trust list.
-func (t *Trust) HasIssuingKey(keeper Name) bool {
-	return slices.ContainsFunc(t.listNonInvalidatedIssuers(keeper), func(issuer *x509.Certificate) bool { return !t.isKeeperRevoked(issuer) })
-}
-
-func (t *Trust) listNonInvalidatedIssuers(keeper Name) []*x509.Certificate {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return slices.DeleteFunc(slices.Clone(t.issuers), func(issuer *x509.Certificate) bool {
-		return issuer.Subject.CommonName != string(keeper) || hasEntry(t.lists.endedKeys, ListEntry(issuer.SubjectKeyId))
-	})
-}
-
-// IsKeeper reports whether a verified credential is that of a keeper. If there is a trust list, the credential must
-// have the name of an issuing key that the list has not invalidated, or the root key must have signed it.
-func (t *Trust) IsKeeper(c *Credential) bool {
-	return c.Kind == KindNode && c.HasRole(RoleKeeper) && (t.ListMark() == ListMark{} || t.IsByRoot(c) || len(t.listNonInvalidatedIssuers(c.Name)) > 0)
-}
-
 // CountsEviction reports whether evictions that a keeper signs with this credential are valid. If there is a trust
 // list, the credential must have been signed under that list. Before the keeper had the list, it may have obeyed a
 // client that an attacker issued with a stolen keeper key.
 func (t *Trust) CountsEviction(keeper *Credential) bool {
-	return t.ListMark() == ListMark{} || t.IsMarked(keeper) && t.CheckListed(keeper) == nil
+	// The result selects the revocations in force, so it must not depend on them, as CheckListed does.
+	_, err := t.CheckList(keeper.Kind, keeper.Name, keeper.SigningKey, keeper.signer, keeper.trustListMark())
+	return err == nil && t.IsMarked(keeper) && !t.isKeyInvalidated(keeper.signer)
 }
 
 // IsRootKey reports whether a key id is that of a root key of the cluster, also of a replaced root key.

@@ -73,7 +73,11 @@ type ClientRenewal struct {
 
 func (o ClientRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
 	renew, life := by.RenewClient, pki.TermOf(o.Certificate).Life
-	if o.Token.NotAfter.Before(o.Certificate.NotAfter) {
+	// Hosts check only the signer of the token, so a key that has ended may have signed the certificate.
+	if by.Trust().SignerRevoked([16]byte(o.Certificate.AuthorityKeyId)) {
+		life = min(life, o.Token.NotAfter.Sub(o.Token.NotBefore))
+	}
+	if o.Token.IsFinal() || o.Token.NotAfter.Before(o.Certificate.NotAfter) {
 		if !o.Token.SignerRevoked(by.Trust()) {
 			return Identity{}, errNotRenewable
 		}

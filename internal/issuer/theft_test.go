@@ -4,12 +4,14 @@ import (
 	"crypto"
 	"crypto/ed25519"
 	"crypto/x509"
+	"encoding/binary"
 	"io"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/enroll"
+	"github.com/secgossip/secgossip/internal/issue"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -111,6 +113,47 @@ func TestListThatArrivesDuringAnEnrollmentEndsTheInvitation(t *testing.T) {
 	request := l.request(l.invite(i, rpcauth.Invitation{Kind: pki.KindClient, Name: "mallory", Grants: []rpcauth.Grant{"admin"}}))
 	interrupt = func() { l.addList(list) }
 	wantEndedByTrustList(t, "client", l.enroll(i, request, ""))
+}
+
+// The attacker has an ended issuing key and a valid client, and signs another certificate for that client.
+func TestCertificateOfAnEndedKeyDoesNotExtendAClient(t *testing.T) {
+	for _, isFinal := range []bool{false, true} {
+		l := newLab(t, "admin")
+		stolen, key := l.issuer("web-1"), newKey(t)
+		public := key.Public().(ed25519.PublicKey)
+		l.addList(l.signList(pki.TrustList{Ended: []pki.ListEntry{pki.ListEntry(stolen.KeyID())}}))
+		request := rpcauth.TokenRequest{
+			Subject: "alice", Key: public, Grants: []rpcauth.Grant{"monitor"}, Life: time.Hour, Final: isFinal,
+		}
+		_, token, err := rpcauth.Mint(l.authority, request, l.now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// The certificate has a life of a month, and ends before the token.
+		const month = 30 * 24 * time.Hour
+		forged, err := stolen.Client(pki.ClientRequest{Name: "alice", SigningKey: public, Life: pki.MinLife}, l.now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		certificate, err := x509.ParseCertificate(forged.Chain[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		serial := certificate.SerialNumber.Bytes()
+		binary.BigEndian.PutUint32(serial[6:], uint32(month/time.Second))
+		certificate.SerialNumber.SetBytes(serial)
+		former, err := rpcauth.InspectToken(token)
+		if err != nil {
+			t.Fatal(err)
+		}
+		renewed, err := issue.Issue(l.authority, issue.ClientRenewal{Certificate: certificate, Token: former}, l.now)
+		if isFinal != (err != nil) {
+			t.Fatalf("final token %t: got error %v, want a refusal only for a final token", isFinal, err)
+		}
+		if after, err := rpcauth.InspectToken(renewed.Token); err == nil && after.NotAfter.Sub(l.now) > 2*time.Hour {
+			t.Errorf("got a token for %v, want about an hour", after.NotAfter.Sub(l.now))
+		}
+	}
 }
 
 // The first list names a node of the attacker by mistake. The attacker then signs the mark with the stolen key.

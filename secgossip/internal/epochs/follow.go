@@ -9,7 +9,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/pace"
 	"github.com/secgossip/secgossip/internal/retry"
-	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -125,7 +124,7 @@ func (r *Rotator) SendReports() {
 func (r *Rotator) reportState() {
 	sent := 0
 	for _, p := range r.config.Members.Peers() {
-		if p.Credential.HasRole(pki.RoleKeeper) && sent < maxReportRecipients {
+		if r.config.Roster.IsKeeper(p) && sent < maxReportRecipients {
 			sent++
 			_ = r.transport.ReportState(p)
 		}

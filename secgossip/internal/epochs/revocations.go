@@ -149,6 +149,9 @@ func VerifyRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential
 	if err != nil {
 		return nil, fmt.Errorf("keeper's credential: %w", err)
 	}
+	if !trust.IsKeeper(keeper) {
+		return nil, errNotKeeper
+	}
 	return verifyRevocationSignature(trust, signed, credential, keeper)
 }
 

@@ -389,14 +389,14 @@ func (r *Rotator) requireEpoch() error {
 // IsKeeper reports whether this node has the keeper role and is not revoked.
 func (r *Rotator) IsKeeper() bool {
 	p := r.config.Roster.Get(r.config.Name)
-	return p != nil && p.Credential.HasRole(pki.RoleKeeper) && !r.config.Roster.IsRevoked(p)
+	return p != nil && r.config.Roster.IsKeeper(p) && !r.config.Roster.IsRevoked(p)
 }
 
 // liveKeepers returns the names of the live keepers other than this node.
 func (r *Rotator) liveKeepers() []string {
 	var names []string
 	for _, p := range r.config.Members.Peers() {
-		if p.Credential.HasRole(pki.RoleKeeper) {
+		if r.config.Roster.IsKeeper(p) {
 			names = append(names, string(p.Name))
 		}
 	}

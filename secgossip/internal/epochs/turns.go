@@ -110,7 +110,7 @@ func (r *Rotator) actingOrder() []string {
 	}
 	view := r.config.Clock.View()
 	for _, p := range r.config.Members.Peers() {
-		if p.Credential.HasRole(pki.RoleKeeper) && r.config.Clock.IsPeerClockCorrect(view, p) {
+		if r.config.Roster.IsKeeper(p) && r.config.Clock.IsPeerClockCorrect(view, p) {
 			add(p.Name, r.isLagging(p))
 		}
 	}

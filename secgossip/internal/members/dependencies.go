@@ -23,6 +23,7 @@ type Roster interface {
 	// ValidPeers returns the nodes that are not revoked, sorted by name.
 	ValidPeers() []*guard.Peer
 	IsRevoked(p *guard.Peer) bool
+	IsKeeper(p *guard.Peer) bool
 	CheckAlive(name string, addr net.IP, port uint16) error
 	Admit(record []byte, now time.Time) (*guard.Peer, error)
 	// Forget removes a node, and must cause a call of List.ForgetMember. So must the replacement of a node in

@@ -24,6 +24,7 @@ var peerB = &guard.Peer{Name: "b", VirtualAddr: guard.VirtualAddr(pki.ClusterID{
 func (roster) Get(pki.Name) *guard.Peer                { return peerB }
 func (roster) ValidPeers() []*guard.Peer               { return []*guard.Peer{peerB} }
 func (roster) IsRevoked(*guard.Peer) bool              { return false }
+func (roster) IsKeeper(*guard.Peer) bool               { return false }
 func (roster) CheckAlive(string, net.IP, uint16) error { return nil }
 func (roster) GetByAddr(at netip.Addr) *guard.Peer {
 	if at == peerB.VirtualAddr.Addr() {

@@ -197,6 +197,8 @@ func (w *fakeNode) Peers() (all []*guard.Peer) {
 }
 
 // IsRevoked implements Roster.
+func (w *fakeNode) IsKeeper(p *guard.Peer) bool { return p.Credential.HasRole(pki.RoleKeeper) }
+
 func (w *fakeNode) IsRevoked(p *guard.Peer) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

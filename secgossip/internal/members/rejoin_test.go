@@ -301,6 +301,7 @@ func (c *finderNode) IsLeaving() bool {
 func (c *finderNode) Peers() []*guard.Peer { return c.ValidPeers() }
 
 func (c *finderNode) IsRevoked(*guard.Peer) bool { return false }
+func (c *finderNode) IsKeeper(*guard.Peer) bool  { return false }
 
 func (c *finderNode) Get(name pki.Name) *guard.Peer {
 	all := c.ValidPeers()

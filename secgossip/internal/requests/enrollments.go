@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -34,7 +33,7 @@ func (d *Service) serveEnrollments(conn net.Conn, member *guard.Peer) error {
 	if err != nil {
 		return err
 	}
-	if d.config.Enrollments == nil || len(digest) != wire.EnrollmentsRequestSize || !member.Credential.HasRole(pki.RoleKeeper) {
+	if d.config.Enrollments == nil || len(digest) != wire.EnrollmentsRequestSize || !d.config.IsKeeper(member) {
 		return wire.WriteRefusal(conn, wire.RefusedUnknown)
 	}
 	list, err := d.config.Enrollments([wire.EnrollmentsRequestSize]byte(digest))

@@ -40,6 +40,8 @@ type Config struct {
 	// Enrollments returns this keeper's enrollment list, or an empty result if the list has the given digest.
 	// The field is nil if this node is not a keeper.
 	Enrollments func(digest [32]byte) (list []byte, err error)
+	// IsKeeper reports whether a member is a keeper. It is required if Enrollments is set.
+	IsKeeper func(member *guard.Peer) bool
 }
 
 // Events provides the event log.
