@@ -37,6 +37,8 @@ type actionRun struct {
 	limit   time.Duration // longest timeout among the requests
 	doneCh  chan struct{} // closed when outcome is set
 	outcome action.Outcome
+
+	requesters map[*actionRequests]bool // runs of handlers that have requested this run
 }
 
 // actionPause is the minimum time between two runs of an action. Events can arrive faster than a service
@@ -52,17 +54,22 @@ func newSharedAction(a action.Action) *sharedAction {
 // awaitFreshOutcome requests the action and returns the outcome of a run that begins after the call. An
 // earlier run might miss the changes that the handler has just made. asker holds log attributes that identify
 // the requesting handler.
-func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit time.Duration, asker []any) action.Outcome {
+func (c *sharedAction) awaitFreshOutcome(
+	ctx context.Context, r *Runner, by *actionRequests, limit time.Duration, asker []any,
+) action.Outcome {
+	if err := by.checkClient(); err != nil {
+		return action.NotCompleted(err.Error())
+	}
 	c.mu.Lock()
 	run := c.nextRun
 	if run == nil {
-		run = &actionRun{doneCh: make(chan struct{})}
+		run = &actionRun{doneCh: make(chan struct{}), requesters: make(map[*actionRequests]bool)}
 		c.nextRun = run
 		// Adding to r.workers is safe here, because the handler's run is part of r.workers and waits for this
 		// call.
 		r.workers.Go(func() { c.runAction(r, run, asker) })
 	}
-	run.limit = max(run.limit, limit)
+	run.limit, run.requesters[by] = max(run.limit, limit), true
 	c.mu.Unlock()
 	select {
 	case <-run.doneCh:
@@ -73,7 +80,7 @@ func (c *sharedAction) awaitFreshOutcome(ctx context.Context, r *Runner, limit t
 }
 
 // runAction waits for the slot and executes the action. The action runs even if all requesters have stopped
-// waiting, because their changes still need it.
+// waiting, because their changes still need it. It does not run if all their clients were revoked meanwhile.
 func (c *sharedAction) runAction(r *Runner, run *actionRun, asker []any) {
 	defer close(run.doneCh)
 	select {
@@ -88,7 +95,9 @@ func (c *sharedAction) runAction(r *Runner, run *actionRun, asker []any) {
 	c.mu.Unlock()
 	begin := time.Now()
 	defer time.AfterFunc(actionPause, func() { c.slot <- struct{}{} })
-	if err := checkActionPrograms(c.Line); err != nil {
+	if err := checkRequesters(run.requesters); err != nil {
+		run.outcome = action.NotCompleted(err.Error())
+	} else if err := checkActionPrograms(c.Line); err != nil {
 		run.outcome = action.NotCompleted("not run: " + err.Error())
 	} else {
 		var output []byte
@@ -126,6 +135,7 @@ func (r *Runner) actionsFor(spec Spec, others []*worker) map[string]*sharedActio
 
 // actionRequests tracks the actions that one run of a handler requests.
 type actionRequests struct {
+	checkClient  func() error // calls Config.Permit for the event of the run
 	socket       *action.Socket
 	firstFailure string   // name of the first failed action; read it after the socket is closed
 	notes        []string // one note per failed action; read it after the socket is closed
@@ -138,6 +148,8 @@ func (w *worker) openActionSocket(r *Runner, e *Event, run *sandbox.Run) (a *act
 	if len(w.actions) == 0 {
 		return a, nil
 	}
+	event := *e // the worker changes e during the run
+	a.checkClient = func() error { return w.checkClient(event) }
 	a.socket, err = action.Open(w.config.SpillDir, func(ctx context.Context, name string) action.Outcome {
 		outcome := action.NotCompleted("its handler may not ask for it; fix: add it to actions in the handler's settings")
 		outcome.Forbidden = true
@@ -146,7 +158,7 @@ func (w *worker) openActionSocket(r *Runner, e *Event, run *sandbox.Run) (a *act
 			if e.EventID != "" {
 				asker = append(asker, "event_id", e.EventID)
 			}
-			outcome = c.awaitFreshOutcome(ctx, r, w.actionTimeout(r), asker)
+			outcome = c.awaitFreshOutcome(ctx, r, a, w.actionTimeout(r), asker)
 		}
 		a.noteOutcome(name, outcome)
 		return outcome

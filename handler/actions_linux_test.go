@@ -161,7 +161,8 @@ func TestSharedActionGetsTheLongestTimeout(t *testing.T) {
 	var asking sync.WaitGroup
 	for _, limit := range []time.Duration{time.Nanosecond, time.Minute} {
 		asking.Go(func() {
-			if got := c.awaitFreshOutcome(t.Context(), r, limit, nil); got != (action.Outcome{}) {
+			by := &actionRequests{checkClient: func() error { return nil }}
+			if got := c.awaitFreshOutcome(t.Context(), r, by, limit, nil); got != (action.Outcome{}) {
 				t.Errorf("got %+v", got)
 			}
 		})

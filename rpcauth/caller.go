@@ -1,9 +1,11 @@
 package rpcauth
 
 import (
+	"cmp"
 	"context"
 	"crypto/ed25519"
 	"crypto/sha256"
+	"crypto/x509"
 	"errors"
 	"net/http"
 	"strings"
@@ -17,6 +19,29 @@ type Principal struct {
 	Name  pki.Name          // client name, the same in certificate and token
 	Key   ed25519.PublicKey // client key, the same in certificate and token
 	Token *Token
+
+	gate        *Gate
+	certificate *x509.Certificate
+}
+
+// Recheck returns an error if the caller has expired or was revoked since the Gate admitted it. A procedure that
+// outlasts the check of the Gate, such as a stream, calls it before each step. Recheck verifies no signature.
+func (p *Principal) Recheck() error {
+	if p.gate == nil {
+		return errNoGate
+	}
+	return p.recheckAt(p.gate.config.Now())
+}
+
+// recheckAt implements Recheck. The signer's expiry needs no check, because a certificate never outlives its signer.
+func (p *Principal) recheckAt(now time.Time) error {
+	trust := p.gate.config.Verifier.trust
+	// The certificate can be older than the token, so an eviction may cover the certificate alone.
+	ofCertificate := TokenIssuance(p.Name, p.Key, p.Token.ID, p.Token.signer, p.certificate.NotBefore)
+	ofCertificate.Token = ""
+	return cmp.Or(
+		pki.CheckTime(p.certificate.NotBefore, p.certificate.NotAfter, now), p.Token.checkTimes(now),
+		trust.CheckIssuance(ofCertificate), p.Token.CheckRevoked(trust), p.Token.checkSigner(trust, now))
 }
 
 type principalKey struct{}
@@ -28,6 +53,7 @@ func PrincipalFrom(ctx context.Context) (*Principal, bool) {
 }
 
 var (
+	errNoGate    = errors.New("no gate has admitted the caller")
 	errNoTLS     = errors.New("no TLS connection")
 	errNoToken   = errors.New("no token")
 	errOtherKey  = errors.New("the token is not bound to the key of the certificate")
@@ -45,7 +71,7 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	var key [sha256.Size]byte
 	if r.TLS != nil && r.TLS.HandshakeComplete && len(r.TLS.PeerCertificates) > 0 && headerErr == nil {
 		key = digestOfCaller(r.TLS.PeerCertificates, raw)
-		if known := g.callers.lookupCaller(key, now); known != nil && known.isStillValid(g.config.Verifier.trust, r.TLS.PeerCertificates[0], now) {
+		if known := g.callers.lookupCaller(key, now); known != nil && known.recheckAt(now) == nil {
 			return known, known.Name, nil
 		}
 	}
@@ -71,7 +97,7 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	if token.Subject != caller.Name {
 		return nil, caller.Name, errOtherName
 	}
-	principal := &Principal{Name: caller.Name, Key: caller.Key, Token: token}
+	principal := &Principal{Name: caller.Name, Key: caller.Key, Token: token, gate: g, certificate: r.TLS.PeerCertificates[0]}
 	if tokenErr == nil {
 		g.callers.put(key, principal, now)
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/slots"
-	"github.com/secgossip/secgossip/pki"
 )
 
 // callerCacheLife is how long the gate reuses the verification of a certificate and token. It saves three
@@ -20,7 +19,7 @@ const maxCachedCallers = 128
 // callerCache stores recently authenticated callers, keyed by the digest of their certificates and token.
 //
 // An entry helps only a caller that has just proven its key in TLS. It replaces only the signature checks;
-// Principal.isStillValid repeats the other checks. The replacement of a root key takes effect up to
+// Principal.Recheck repeats the other checks. The replacement of a root key takes effect up to
 // callerCacheLife late.
 type callerCache struct {
 	mu      sync.Mutex
@@ -61,14 +60,4 @@ func (p *callerCache) put(shown [sha256.Size]byte, principal *Principal, now tim
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.entries.Put(shown, cachedCaller{principal, now})
-}
-
-// isStillValid repeats the expiry and revocation checks for a cached caller. The signer's expiry needs no
-// check, because a certificate never outlives its signer.
-func (p *Principal) isStillValid(trust *pki.Trust, certificate *x509.Certificate, now time.Time) bool {
-	return pki.CheckTime(certificate.NotBefore, certificate.NotAfter, now) == nil &&
-		p.Token.checkTimes(now) == nil &&
-		trust.CheckRevoked(pki.KindClient, p.Name, p.Key, certificate.NotBefore) == nil &&
-		p.Token.CheckRevoked(trust) == nil &&
-		p.Token.checkSigner(trust, now) == nil
 }

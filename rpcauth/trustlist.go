@@ -34,15 +34,13 @@ func TokenMark(id [16]byte) pki.ListMark {
 	return mark
 }
 
-// CheckTrustListMark returns pki.ErrNotListed if a trust list has invalidated the token, and ErrUnknownList if the token
-// has the mark of a list that trust lacks. A keeper signs nothing for such a client, because its signature would not
-// count.
+// CheckTrustListMark returns the errors of CheckRevoked, and ErrUnknownList if the token has the mark of a list that
+// trust lacks. A keeper signs nothing for such a client, because its signature would not count.
 func (t *Token) CheckTrustListMark(trust *pki.Trust) error {
-	mark := TokenMark(t.ID)
-	if _, err := trust.CheckList(pki.KindClient, t.Subject, t.Key, t.signer, mark); err != nil {
+	if err := t.CheckRevoked(trust); err != nil {
 		return err
 	}
-	if mark != trust.ListMark() {
+	if TokenMark(t.ID) != trust.ListMark() {
 		return ErrUnknownList
 	}
 	return nil

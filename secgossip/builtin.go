@@ -53,7 +53,13 @@ func (n *Node) dispatchQuery(q Query) {
 	id := q.ID
 	q.Respond = func(payload []byte) error { return n.Answer(id, payload) }
 	q.Decline = func() error { return n.NoAnswer(id) }
-	n.notices.addQuery(func() { n.config.Observer.Query(q) })
+	n.notices.addQuery(func() {
+		if n.isQueryRevoked(q) {
+			_ = q.Decline() // fails only if the query has ended
+			return
+		}
+		n.config.Observer.Query(q)
+	})
 }
 
 // answerBuiltinQueries answers the queued built-in queries until ctx ends.

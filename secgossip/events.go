@@ -23,6 +23,7 @@ import (
 //	ClientKey [32]byte  Ed25519 key of the client
 //	TokenID   [16]byte  id of the client's token
 //	Issuer    [16]byte  id of the key that signed the token
+//	TokenBegin time.Time start of the token's validity
 //	Raw       []byte    the signed event, for later verification; read-only
 //	Origin    string    name of the node that accepted the event from the client
 //	Digest    [32]byte  SHA-256 of a large payload, which is transferred separately

@@ -28,6 +28,8 @@ type QueryID = queries.ID
 //	Principal string        name of the client that signed the query
 //	ClientKey [32]byte      Ed25519 key of the client
 //	TokenID   [16]byte      id of the client's token
+//	Issuer    [16]byte      id of the key that signed the token
+//	TokenBegin time.Time    start of the token's validity
 //	Raw       []byte        the signed query
 //	For       func(node string, tags map[string]string) bool
 //	Deadline  time.Time     when this node stops sending or collecting replies

@@ -111,7 +111,7 @@ func (k *SavedState) NodeAt(at netip.Addr) (name string) {
 func (k *SavedState) Nodes() (names []string) {
 	for _, r := range k.nodes {
 		own, err := k.trust.ReadVerified(r.Credential)
-		if err == nil && !r.IsLeaving && k.trust.CheckRevoked(own.Kind, own.Name, own.SigningKey, own.NotBefore) == nil && k.trust.CheckListed(own) == nil {
+		if err == nil && !r.IsLeaving && k.trust.CheckIssuance(own.Issuance()) == nil {
 			names = append(names, r.Name)
 		}
 	}

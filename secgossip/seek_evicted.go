@@ -41,5 +41,5 @@ func (n *Node) seekEvicted(ctx context.Context) {
 
 func (n *Node) isRevokedNow(one firstseen.Identity) bool {
 	c, err := n.config.Trust.ReadVerified(one.Credential)
-	return err != nil || n.config.Trust.CheckRevoked(c.Kind, c.Name, c.SigningKey, c.NotBefore) != nil
+	return err != nil || n.config.Trust.CheckIssuance(c.Issuance()) != nil
 }

@@ -29,6 +29,10 @@ type Value struct {
 	TokenID   [16]byte // id of that client's token
 	Keeper    string   // name of the keeper that signed the value
 
+	ClientKey  [32]byte  // Ed25519 key of the client
+	Issuer     [16]byte  // id of the key that signed the client's token
+	TokenBegin time.Time // start of the token's validity
+
 	// IsRevoked reports whether the client or its token was evicted. No host may start work for such a value.
 	IsRevoked bool
 }
@@ -58,6 +62,7 @@ func exportValue(v *values.Value, trust *pki.Trust) Value {
 	return Value{
 		Name: v.Name, Text: bytes.Clone(v.Text), Number: v.Number, ID: v.ID, Time: v.Time,
 		Principal: v.Client, TokenID: v.Token, Keeper: v.Keeper, IsRevoked: v.IsClientRevoked(trust),
+		ClientKey: v.ClientKey, Issuer: v.TokenSigner, TokenBegin: v.TokenBegin,
 	}
 }
 

@@ -48,6 +48,8 @@ func (v clientVerifier) VerifyQuery(raw []byte, now time.Time) (Query, error) {
 		Principal:  string(q.Token.Subject),
 		ClientKey:  [32]byte(q.Token.Key),
 		TokenID:    q.Token.ID,
+		Issuer:     q.Token.Signer(),
+		TokenBegin: q.Token.NotBefore,
 		Punctuated: rpcauth.HasPunctuation(q.Name, q.Token),
 		For:        func(node string, tags map[string]string) bool { return q.For(pki.Name(node), tags) },
 	}, nil
@@ -91,6 +93,7 @@ func eventOf(e *rpcauth.Event, raw []byte) Event {
 		ClientKey:  [32]byte(e.Token.Key),
 		TokenID:    e.Token.ID,
 		Issuer:     e.Token.Signer(),
+		TokenBegin: e.Token.NotBefore,
 		Raw:        raw,
 		Digest:     e.Digest,
 		Size:       e.Size,

@@ -24,7 +24,7 @@ type invitedView struct {
 	UnrecordedIdentities []enrollmentView `json:"unrecorded,omitempty"`     // valid identities whose inviter is unknown
 	SilentKeepers        []string         `json:"silent_keepers,omitempty"` // keepers that did not report their enrollments
 
-	isUnknown bool // the agent knows no host or client of this name
+	isKindUnknown bool // the agent revoked a kind of which it knows no identity with this name
 }
 
 type enrollmentView struct {
@@ -46,6 +46,7 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	case host:
 		order.Kind = "node"
 	}
+	hadRootBan := req.GetVerb() == "unban" && s.hasRootBan(ctx, req.GetName())
 	if rpcauth.IsInvitation(req.GetName()) {
 		e.warnOfUnknownInvitation(ctx, s, req.GetName())
 	}
@@ -64,20 +65,23 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	}
 	view := revokedViewOf(answer.GetDone())
 	view.addInvited(answer)
+	switch name := req.GetName(); {
+	case req.GetVerb() == "unban":
+		isNode := func(r revocationView) bool { return r.Kind == "node" }
+		view.LiftsRootBan = hadRootBan && slices.ContainsFunc(view.Revocations, isNode)
+	case strings.HasPrefix(name, string(rpcauth.TokenName(""))):
+		e.checkIssuedClient(&view, name)
+	case answer.GetUnknown() && order.Kind == "client":
+		view.markUnknown("no client %s is known. If it exists, it is locked out now", name)
+	case answer.GetUnknown() && order.Kind == "node":
+		view.markUnknown(unknownNodeWarning, name)
+	case answer.GetUnknown():
+		view.markUnknown("no node %s has been a member here, and no such client is known. "+
+			"Any host or client of this name is locked out now", name)
+	}
+	view.SimilarName = answer.GetNearest()
 	if err := e.showRevoked(ctx, s, view, req); err != nil {
 		return err
-	}
-	switch {
-	case req.GetVerb() == "unban":
-	case strings.HasPrefix(req.GetName(), string(rpcauth.TokenName(""))):
-		e.warnOfUnknownClient(req.GetName())
-	case answer.GetUnknown() && order.Kind == "client":
-		e.warn(fmt.Sprintf("check the name: no client %s is known. If it exists, it is locked out now", safeText(req.GetName())))
-	case answer.GetUnknown():
-		e.warn(fmt.Sprintf("check the name: no node %s has been a member here, and no such client is known. Any host or client of this name is locked out now", safeText(req.GetName())))
-	}
-	if nearest := answer.GetNearest(); nearest != "" {
-		e.warn(fmt.Sprintf("do you mean %s?", safeText(nearest)))
 	}
 	if answer.GetCallerStays() {
 		e.warn(fmt.Sprintf("client %s stays valid, because it runs this command: use another client to evict it", safeText(req.GetName())))
@@ -108,9 +112,10 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 	if err == nil {
 		done := revokedViewOf(client.GetDone())
 		done.Revocations, done.AcceptedBy = append(view.Revocations, done.Revocations...), view.AcceptedBy
-		view, view.isUnknown = done, client.GetUnknown()
+		view = done
 		view.addInvited(client)
 	}
+	s.checkNodeName(ctx, &view, req.GetName())
 	if err := e.showRevoked(ctx, s, view, req); err != nil {
 		return err
 	}
@@ -118,14 +123,13 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 		e.warn(fmt.Sprintf("a client called %s stays valid, if it exists: %s. On a keeper, run `keeper: secgossip %s %[1]s --client`",
 			safeText(req.GetName()), safeText(rpc.ErrorText(err)), req.GetVerb()))
 	}
-	e.warnOfUnknownNode(ctx, s, view, req.GetName())
 	e.warnOfSilentKeepers(view, req.GetName())
 	return view.asError()
 }
 
 func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
 	view.Invitees, view.UnrecordedIdentities = convertAll(answer.GetInvited(), viewOfEnrollment), convertAll(answer.GetUnrecorded(), viewOfEnrollment)
-	view.SilentKeepers, view.isUnknown = answer.GetSilent(), answer.GetUnknown()
+	view.SilentKeepers, view.isKindUnknown = answer.GetSilent(), answer.GetUnknown()
 }
 
 func (e *env) warnOfSilentKeepers(view revokedView, name string) {
@@ -170,7 +174,7 @@ func (view *revokedView) subjectText(name string) string {
 			kinds = append(kinds, r.Kind)
 		}
 	}
-	if len(kinds) < 2 || view.isUnknown {
+	if len(kinds) < 2 || view.isKindUnknown {
 		return safeText(name)
 	}
 	return safeText(name) + ", the host and the client"

@@ -161,19 +161,13 @@ func (l List) Holder(name pki.Name, trust *pki.Trust, now time.Time) *Enrollment
 // IsUsable reports whether the identity is neither expired, revoked nor invalidated by a trust list. An expired
 // node is usable as long as it can still renew.
 func (e *Enrollment) IsUsable(trust *pki.Trust, now time.Time) bool {
-	return !e.HasEnded(now) && trust.CheckRevoked(e.Kind, e.Name, e.Key[:], time.Unix(e.Begin, 0)) == nil && !e.isInvalidatedByList(trust)
-}
-
-// isInvalidatedByList reports whether a trust list has invalidated the identity. The check needs the identity's
-// pki.ListMark, which shows whether its signer had the list. An enrollment does not store the mark, because older
-// keepers would reject the extra field. isInvalidatedByList therefore infers the mark from the time of issue.
-func (e *Enrollment) isInvalidatedByList(trust *pki.Trust) bool {
-	var mark pki.ListMark
+	issuance := pki.Issuance{Kind: e.Kind, Name: e.Name, Key: e.Key[:], NotBefore: time.Unix(e.Begin, 0)}
+	// An enrollment does not store its pki.ListMark, because older keepers would reject the extra field. The time of
+	// issue shows whether the signer had the trust list.
 	if e.IssuedBefore().After(trust.MarkedSince()) {
-		mark = trust.ListMark()
+		issuance.Mark = trust.ListMark()
 	}
-	_, err := trust.CheckList(e.Kind, e.Name, e.Key[:], cose.KeyID{}, mark)
-	return err != nil
+	return !e.HasEnded(now) && trust.CheckIssuance(issuance) == nil
 }
 
 // NameTakenReason returns the message that explains why another client cannot get this name.

@@ -55,11 +55,7 @@ func checkNode(trust *pki.Trust, node *pki.Credential) error {
 	if node == nil {
 		return nil
 	}
-	err := trust.CheckRevoked(node.Kind, node.Name, node.SigningKey, node.NotBefore)
-	if err == nil {
-		err = trust.CheckListed(node)
-	}
-	if err != nil {
+	if err := trust.CheckIssuance(node.Issuance()); err != nil {
 		return fmt.Errorf("node %q was %w", node.Name, err)
 	}
 	return nil

@@ -40,7 +40,7 @@ func (o NodeRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, e
 // checkBasis checks only the revocations. pki.Authority.RenewNode checks the trust lists itself, after it has
 // signed.
 func (o NodeRenewal) checkBasis(trust *pki.Trust) error {
-	if err := trust.CheckRevoked(o.FormerCredential.Kind, o.FormerCredential.Name, o.FormerCredential.SigningKey, o.FormerCredential.NotBefore); err != nil {
+	if err := trust.CheckIssuance(o.FormerCredential.Issuance()); errors.Is(err, pki.ErrRevoked) {
 		return fmt.Errorf("node %q was %w", o.FormerCredential.Name, err)
 	}
 	return nil

@@ -229,10 +229,15 @@ func (b *invitationBook) closeUsedInvitations() {
 }
 
 func (i *Issuer) checkNotBanned(kind pki.Kind, name pki.Name, key []byte, now time.Time) error {
-	if err := i.authority.Trust().CheckRevoked(kind, name, key, now.Add(-pki.Backdate)); err != nil {
+	if i.isRevoked(pki.Issuance{Kind: kind, Name: name, Key: key, NotBefore: now.Add(-pki.Backdate)}) {
 		return fmt.Errorf("%s %q is %w: no member would accept it", kind, name, ErrBanned)
 	}
 	return nil
+}
+
+// isRevoked reports whether an eviction or a ban covers an issuance whose signer is not known.
+func (i *Issuer) isRevoked(one pki.Issuance) bool {
+	return errors.Is(i.authority.Trust().CheckIssuance(one), pki.ErrRevoked)
 }
 
 // isUsed reports whether the invitation admits no further host.
@@ -390,8 +395,8 @@ func (i *Issuer) reverifyInvitation(one invitation, now time.Time) (*rpcauth.Inv
 	if err != nil {
 		return nil, err
 	}
-	if err := i.authority.Trust().CheckRevoked(pki.KindClient, rpcauth.InvitationName(one.Host), nil, time.Unix(0, 0)); err != nil {
-		return nil, fmt.Errorf("the invitation itself is %w", err)
+	if i.isRevoked(pki.Issuance{Kind: pki.KindClient, Name: rpcauth.InvitationName(one.Host)}) {
+		return nil, fmt.Errorf("the invitation itself is %w", pki.ErrRevoked)
 	}
 	return order, nil
 }

@@ -36,7 +36,8 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	}
 	// Threat N21: an evicted host still has the invitation, and could return under another name.
 	for _, by := range one.Uses {
-		if i.authority.Trust().CheckRevoked(pki.KindNode, by.Name, by.Key[:], time.Unix(by.Time, 0).Add(-pki.Backdate)) != nil {
+		notBefore := time.Unix(by.Time, 0).Add(-pki.Backdate)
+		if i.isRevoked(pki.Issuance{Kind: pki.KindNode, Name: by.Name, Key: by.Key[:], NotBefore: notBefore}) {
 			return &enroll.Answer{Refusal: enroll.Ended, Detail: fmt.Sprintf("%s, which enrolled with it, was evicted", by.Name)}, nil
 		}
 	}

@@ -59,6 +59,7 @@ func samples() []sample {
 		callSample(new(StatusRequest)),
 		callSample(&RunsRequest{Limit: 20, EventID: "00", Handler: -1}),
 		callSample(new(ReloadRequest)),
+		callSample(new(ConfirmTrust)),
 		callSample(&Discover{Provider: 1}),
 		callSample(&Invite{Raw: raw}),
 		callSample(&Enroll{Raw: raw, InUse: "web-2 is alive"}),

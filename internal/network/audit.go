@@ -90,7 +90,10 @@ func (a *auditor) addRecord(r audit.Record) {
 
 // unauditedPrefixes lists the prefixes of RPC method names whose allowed calls get no audit record without a target.
 // These methods are read-only, or they are recorded later with more details.
-var unauditedPrefixes = []string{"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke", "SetValue"}
+var unauditedPrefixes = []string{
+	"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke", "SetValue",
+	"TakeTrustList",
+}
 
 // auditCallDecision records the authorization decision for a call. target is the name that the call affects, or empty
 // if that is unknown. An allowed call without a target is not recorded if its method matches unauditedPrefixes.

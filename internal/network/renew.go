@@ -58,17 +58,6 @@ func (a *agent) renewAtIssuer(request []byte) ([]byte, error) {
 	return callIssuer(a.ctx, a.runner, &link.Renew{Raw: request})
 }
 
-// handleNewTrustList sends a new trust list to the runner, so that queued events of clients that are no longer
-// trusted do not run. It also wakes the renewer, because the list may have revoked the issuer of this node.
-func (a *agent) handleNewTrustList() {
-	a.runInBackground(func() {
-		if err := a.runner.sendTrust(); err != nil && a.ctx.Err() == nil {
-			a.logger.Warn("cannot send the trust list to the runner", "error", err)
-		}
-		pace.WakeLoop(a.renewNow)
-	})
-}
-
 // awaitRenewalIfExpired waits until a keeper renews this node's certificate, if the certificate expired while
 // the host was off. Members would reject the expired certificate.
 func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {

@@ -36,7 +36,7 @@ import (
 //
 // An unknown JSON field is an error. Responses use the field names of agent.proto and include zero values.
 func Handler(service secgossipv1connect.AgentServiceHandler, logger *slog.Logger, through ...connect.ServerInterceptor) http.Handler {
-	server := connect.NewServer(append(through, recoverPanics(logger))...)
+	server := connect.NewServer(append(through, recheckCallers(), recoverPanics(logger))...)
 	secgossipv1connect.RegisterAgentServiceHandler(server, service)
 	mux := http.NewServeMux()
 	connecthttp.Mount(mux, server,

@@ -92,6 +92,9 @@ func (r *Runner) toHandlerEvent(e *rpcauth.Event) handler.Event {
 		Expires:   e.Expires,
 		SelfName:  string(r.publicIdentity.Name),
 		SelfTags:  r.tags,
+
+		ClientKey:  [32]byte(e.Token.Key),
+		TokenBegin: e.Token.NotBefore,
 	}
 }
 
@@ -127,6 +130,9 @@ func (r *Runner) runQuery(m *link.Query) error {
 		Deadline:  deadline,
 		SelfName:  string(r.publicIdentity.Name),
 		SelfTags:  r.tags,
+
+		ClientKey:  [32]byte(q.Token.Key),
+		TokenBegin: q.Token.NotBefore,
 	})
 	return nil
 }

@@ -48,6 +48,7 @@ func (r *Runner) Serve(l *link.Link, releaseLog func()) error {
 		link.OnMessage(r.addIssuer),
 		link.OnMessage(r.addRevocation),
 		link.OnMessage(func(m *link.AcceptedIdentities) error { return r.publicIdentity.Trust.Accept(m.All, time.Now()) }),
+		link.OnCall(nil, r.confirmTrust),
 		link.OnCall(nil, r.reportStatus),
 		link.OnCall(nil, r.listRuns),
 		link.OnCall(nil, r.storeIdentity),
@@ -100,4 +101,11 @@ func (r *Runner) addRevocation(m *link.Revocation) error {
 	r.revocations.Learn([][]byte{m.Statement, m.Credential})
 	r.client.nextCheck = time.Time{} // the revoked keeper may have issued the client
 	return nil
+}
+
+// confirmTrust returns after all earlier messages, because Serve keeps their order. The keeper of a value may be
+// among the revoked identities, so it verifies the values again.
+func (r *Runner) confirmTrust(context.Context, *link.ConfirmTrust) (struct{}, error) {
+	r.applyValues()
+	return struct{}{}, nil
 }

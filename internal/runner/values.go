@@ -42,6 +42,7 @@ func (r *Runner) applyValues() {
 		one := verifiedValue{event: handler.Event{
 			Kind: handler.KindValue, Name: v.Name, Payload: v.Text, LTime: v.Number, EventID: hex.EncodeToString(v.ID[:]),
 			Principal: v.Principal, TokenID: hex.EncodeToString(v.TokenID[:]), Origin: v.Keeper,
+			ClientKey: v.ClientKey, Issuer: v.Issuer, TokenBegin: v.TokenBegin,
 			SelfName: string(r.publicIdentity.Name), SelfTags: r.tags,
 		}}
 		switch {

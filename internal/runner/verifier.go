@@ -89,13 +89,14 @@ func (j *eventVerifier) verifyQuery(raw []byte, tags map[string]string) (*rpcaut
 	return q, nil
 }
 
-// checkTrustList returns an error if a trust list has invalidated the client of a queued event. It is safe
-// for concurrent use.
-func (j *eventVerifier) checkTrustList(e handler.Event) error {
+// checkClient returns an error if the client of an event, query or value was revoked since the verification. It is
+// safe for concurrent use.
+func (j *eventVerifier) checkClient(e handler.Event) error {
 	var id [16]byte
 	raw, _ := hex.DecodeString(e.TokenID) // a malformed id counts as a token from before the first trust list
 	copy(id[:], raw)
-	if _, err := j.trust.CheckList(pki.KindClient, pki.Name(e.Principal), nil, e.Issuer, rpcauth.TokenMark(id)); err != nil {
+	client := rpcauth.TokenIssuance(pki.Name(e.Principal), e.ClientKey[:], id, e.Issuer, e.TokenBegin)
+	if err := j.trust.CheckIssuance(client); err != nil {
 		return fmt.Errorf("not run: client %q was %w", e.Principal, err)
 	}
 	return nil

@@ -80,8 +80,6 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 	}
 	subscriber.history = nil
 	losses := droppedRecordLog{logger: s.Logger}
-	recheck := time.NewTicker(revocationCheckInterval)
-	defer recheck.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -90,22 +88,14 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 			// Send the remaining records before the agent stops.
 			for {
 				records, dropped := subscriber.Take()
-				if len(records) == 0 || s.checkNotRevoked(ctx) != nil {
+				if len(records) == 0 {
 					return nil
 				}
 				if err := stream.Send(&secgossipv1.StreamEventsResponse{Records: records, Dropped: dropped}); err != nil {
 					return err
 				}
 			}
-		case <-recheck.C:
-			if err := s.checkNotRevoked(ctx); err != nil {
-				return err
-			}
-			continue
 		case <-subscriber.wake:
-		}
-		if err := s.checkNotRevoked(ctx); err != nil {
-			return err
 		}
 		records, dropped := subscriber.Take()
 		losses.countDropped(dropped)
@@ -113,19 +103,6 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 			return err
 		}
 	}
-}
-
-// revocationCheckInterval is how often an idle stream checks whether its client has been revoked.
-const revocationCheckInterval = 5 * time.Second
-
-// checkNotRevoked returns an error if the client of a stream has been revoked. The authorization gate checks
-// this only when the stream begins.
-func (s *service) checkNotRevoked(ctx context.Context) error {
-	p, ok := rpcauth.PrincipalFrom(ctx)
-	if !ok || p.Token.CheckRevoked(s.Trust) != nil {
-		return connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
-	}
-	return nil
 }
 
 // parseFilters parses stream filters, which have the same syntax as the filters of event handlers.

@@ -169,9 +169,12 @@ func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, r
 	if r.verb == secgossip.VerbUnban {
 		isNode, wasNode, isClient, wasClient = false, false, false, false
 	}
+	// A revocation without a key does not show that the name exists, because it may stem from the same typing error.
+	exists := isNode || wasNode || isClient || wasClient || r.verb == secgossip.VerbUnban
 	for _, one := range revoked {
 		if one.Name == r.name && (r.verb != secgossip.VerbUnban || one.Verb == secgossip.VerbBan || one.Before.After(r.now)) {
 			wasNode, wasClient = wasNode || !one.Client, wasClient || one.Client
+			exists = exists || one.Key != [32]byte{}
 		}
 	}
 	if !isNode && !isClient {
@@ -183,6 +186,7 @@ func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, r
 		r.isUnknown = kind == pki.KindNode && !isNode && !wasNode || kind == pki.KindClient && !isClient && !wasClient
 		r.isNode, r.isClient = kind == pki.KindNode, kind == pki.KindClient
 	}
+	r.isUnknown = r.isUnknown || !exists
 	itself := r.name == string(r.caller.Name) || r.name == string(rpcauth.TokenName(r.caller.Token.IDText()))
 	if r.isClient && itself && r.verb != secgossip.VerbUnban {
 		r.isClient, r.isCallerExempt = false, true

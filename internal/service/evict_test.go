@@ -82,6 +82,7 @@ func TestRevokedNameResolvesToNodesAndClients(t *testing.T) {
 	b.list = b.list.Merge(enrollments.Enrollment{Kind: pki.KindNode, Name: "ended", Key: keyOf("host"), FirstBegin: 1, Begin: 1, End: 2})
 	revoked := []secgossip.Revocation{
 		{Verb: secgossip.VerbBan, Name: "old"}, {Verb: secgossip.VerbBan, Client: true, Name: "alice"}, {Verb: secgossip.VerbEvict, Client: true, Name: "former"},
+		{Verb: secgossip.VerbEvict, Name: "stolen", Key: keyOf("stolen")},
 	}
 	for _, test := range []struct {
 		verb    secgossip.Verb
@@ -100,7 +101,8 @@ func TestRevokedNameResolvesToNodesAndClients(t *testing.T) {
 		{verb: "evict", name: "never-started", want: "node:never-started:never-started"},
 		{verb: "evict", name: "nobody", want: "node:nobody: client:nobody:", unknown: true},
 		{verb: "evict", name: "nobody", kind: pki.KindClient, want: "client:nobody:", unknown: true},
-		{verb: "evict", name: "former", want: "client:former:"},
+		{verb: "evict", name: "former", want: "client:former:", unknown: true}, // a repeated typing error
+		{verb: "evict", name: "stolen", want: "node:stolen:"},
 		{verb: "evict", name: "ended", want: "client:ended:ended"}, // the node with that name has expired
 		{verb: "evict", name: "token.0a", want: "client:token.0a:"},
 		{verb: "unban", name: "alice", want: "client:alice:"},

@@ -33,8 +33,8 @@ func (s *service) FollowEvent(ctx context.Context, req *secgossipv1.FollowEventR
 	missing, err := s.Node.Follow(ctx, req.GetEvent(), principal.Key, func(targets []string) {
 		unsent = stream.Send(&secgossipv1.FollowEventResponse{Targets: targets})
 	}, func(node string) error {
-		if err := errors.Join(unsent, s.checkNotRevoked(ctx)); err != nil {
-			return err
+		if unsent != nil {
+			return unsent
 		}
 		return stream.Send(&secgossipv1.FollowEventResponse{Confirmed: []string{node}})
 	})

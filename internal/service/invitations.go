@@ -63,7 +63,8 @@ func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsR
 	out, now := new(secgossipv1.ListInvitationsResponse), time.Now()
 	for _, one := range s.Runner.Invitations() {
 		id, hosts := rpcauth.InvitationName(one.Host), max(1, one.Hosts)
-		isClosed := s.Trust.CheckRevoked(pki.KindClient, id, nil, time.Unix(0, 0)) != nil || one.Mark != s.Trust.ListMark()
+		issuance := pki.Issuance{Kind: pki.KindClient, Name: id, Mark: one.Mark}
+		isClosed := s.Trust.CheckIssuance(issuance) != nil || one.Mark != s.Trust.ListMark()
 		if one.Ends <= now.Unix() || one.UsedCount >= hosts || isClosed {
 			continue
 		}

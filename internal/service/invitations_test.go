@@ -22,6 +22,7 @@ import (
 
 // testClients issues admin clients for a cluster without nodes.
 type testClients struct {
+	now       func() time.Time // clock of the gate
 	t         *testing.T
 	authority *pki.Authority
 	trust     *pki.Trust
@@ -29,7 +30,7 @@ type testClients struct {
 
 func newTestClients(t *testing.T) *testClients {
 	t.Helper()
-	c := &testClients{t: t}
+	c := &testClients{t: t, now: time.Now}
 	der, err := pki.NewRoot("demo", c.key(1), time.Now())
 	c.failOnError(err)
 	c.trust, err = pki.ParseBundle(pki.EncodeCertificates([][]byte{der}))
@@ -67,7 +68,7 @@ func (c *testClients) token(name pki.Name, seed byte) []byte {
 func (c *testClients) call(name pki.Name, seed byte, r *http.Request, next http.HandlerFunc) *httptest.ResponseRecorder {
 	c.t.Helper()
 	gate, err := rpcauth.NewGate(rpcauth.GateConfig{
-		Verifier: rpcauth.NewVerifier(c.trust), Now: time.Now, Audit: func(rpcauth.AuditRecord) {},
+		Verifier: rpcauth.NewVerifier(c.trust), Now: c.now, Audit: func(rpcauth.AuditRecord) {},
 		Rules: map[string]rpcauth.Rule{r.URL.Path: {AnyOf: []rpcauth.Verb{rpcauth.TokenMint}}},
 	})
 	c.failOnError(err)

@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"connectrpc.com/connect/v2"
 
@@ -27,12 +26,7 @@ func (s *service) StreamLogs(ctx context.Context, req *secgossipv1.StreamLogsReq
 	}
 	defer reader.Close()
 	losses := droppedRecordLog{logger: s.Logger}
-	recheck := time.NewTicker(revocationCheckInterval)
-	defer recheck.Stop()
 	for first := true; ; first = false {
-		if err := s.checkNotRevoked(ctx); err != nil {
-			return err
-		}
 		// The first message is sent even if it is empty, to confirm that the stream is open.
 		if lines, dropped := reader.Take(); len(lines) > 0 || first {
 			losses.countDropped(dropped)
@@ -45,7 +39,6 @@ func (s *service) StreamLogs(ctx context.Context, req *secgossipv1.StreamLogsReq
 			return nil
 		case <-s.Context.Done():
 			return nil
-		case <-recheck.C:
 		case <-reader.Wake:
 		}
 	}

@@ -58,9 +58,6 @@ func (s *service) AskQuery(ctx context.Context, req *secgossipv1.AskQueryRequest
 		if !more {
 			return stream.Send(&secgossipv1.AskQueryResponse{Summary: &secgossipv1.QuerySummary{Missing: asked.Missing(), Unanswered: unansweredReplies(asked)}})
 		}
-		if err := s.checkNotRevoked(ctx); err != nil {
-			return err
-		}
 		// Send each reply in a separate message, because a reply can have 1 MiB and a client accepts 4 MiB.
 		if err := stream.Send(&secgossipv1.AskQueryResponse{Replies: []*secgossipv1.QueryReply{replyMessage(reply)}}); err != nil {
 			return err

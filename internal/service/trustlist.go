@@ -2,13 +2,19 @@ package service
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // spreadTimeout limits how long TakeTrustList waits for confirmations from members.
@@ -20,12 +26,16 @@ const spreadTimeout = 20 * time.Second
 // may invalidate them.
 func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
 	if len(req.GetList()) == 0 {
+		s.auditChange(ctx, "plan-recovery", "", nil)
 		s.Node.SaveRecords()
 		return &secgossipv1.TakeTrustListResponse{Values: s.readableValues(ctx)}, nil
 	}
 	if err := s.Node.TakeTrustList(req.GetList(), req.GetRevocations()); err != nil {
+		s.auditChange(ctx, "", "", err)
 		return nil, s.toRPCError(err)
 	}
+	id := sha256.Sum256(req.GetList())
+	s.auditChange(ctx, "", hex.EncodeToString(id[:len(pki.ListEntry{})]), nil)
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	spread := s.Node.SpreadTrustList(ctx, req.GetWaitFor())
@@ -42,4 +52,52 @@ func (s *service) awaitTrustList(ctx context.Context, caller *rpcauth.Principal)
 		return connect.NewError(connect.CodeUnauthenticated, err.Error())
 	}
 	return nil
+}
+
+// trustListMessage describes the trust list in force, or returns nil. A list holds only hashes, so the names come from
+// the members, the issuers and the revocations.
+func trustListMessage(trust *pki.Trust, members []secgossip.Member, revoked []secgossip.Revocation) *secgossipv1.TrustList {
+	ids, list := trust.TrustListIDs(), trust.CombinedTrustList()
+	if len(ids) == 0 {
+		return nil
+	}
+	nodes, nodeKeys, issuerKeys := make(entryNames), make(entryNames), make(entryNames)
+	addNode := func(name string, key [32]byte) {
+		nodes[pki.NodeEntry(pki.Name(name), key[:])], nodeKeys[pki.KeyEntry(key[:])] = name, name
+	}
+	for _, one := range revoked {
+		if !one.Client {
+			addNode(one.Name, one.Key)
+		}
+	}
+	for _, m := range members {
+		addNode(m.Name, m.Key)
+	}
+	for _, one := range trust.Authorities() {
+		issuerKeys[pki.KeyEntry(one.Key)] = string(one.Name)
+	}
+	m := &secgossipv1.TrustList{
+		Since: timestamppb.New(trust.MarkedSince()), Nodes: nodes.lookUp(list.Nodes),
+		EndedNodes: nodeKeys.lookUp(list.Ended), EndedIssuers: issuerKeys.lookUp(list.Ended),
+	}
+	m.UnnamedNodes = uint32(len(list.Nodes) - len(m.GetNodes()))
+	m.UnnamedKeys = uint32(len(list.Ended) - len(m.GetEndedNodes()) - len(m.GetEndedIssuers()))
+	for _, id := range ids {
+		m.Ids = append(m.Ids, hex.EncodeToString(id[:]))
+	}
+	return m
+}
+
+// entryNames holds the name for each entry that a trust list might contain.
+type entryNames map[pki.ListEntry]string
+
+// lookUp returns the sorted names of the entries. It omits an entry without a name.
+func (n entryNames) lookUp(entries []pki.ListEntry) (names []string) {
+	for _, entry := range entries {
+		if name, ok := n[entry]; ok {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }

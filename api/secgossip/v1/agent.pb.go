@@ -2418,7 +2418,9 @@ func (*ListRevocationsRequest) Descriptor() ([]byte, []int) {
 type ListRevocationsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The revocations that the answering agent stores, oldest first.
-	Revocations   []*Revocation `protobuf:"bytes,1,rep,name=revocations,proto3" json:"revocations,omitempty"`
+	Revocations []*Revocation `protobuf:"bytes,1,rep,name=revocations,proto3" json:"revocations,omitempty"`
+	// The trust list in force. Absent if there is none.
+	TrustList     *TrustList `protobuf:"bytes,2,opt,name=trust_list,json=trustList,proto3" json:"trust_list,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2460,6 +2462,115 @@ func (x *ListRevocationsResponse) GetRevocations() []*Revocation {
 	return nil
 }
 
+func (x *ListRevocationsResponse) GetTrustList() *TrustList {
+	if x != nil {
+		return x.TrustList
+	}
+	return nil
+}
+
+// TrustList describes the statement of the root key that names the members after a theft. If
+// several lists are in force, it describes their combined effect.
+type TrustList struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of each list, as 32 hexadecimal digits.
+	Ids []string `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	// Identities from before this time are invalid, unless the list names them.
+	Since *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
+	// The names of the nodes that stay members.
+	Nodes []string `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// The number of further nodes that stay. The list holds only hashes, and the answering agent
+	// has no name for these.
+	UnnamedNodes uint32 `protobuf:"varint,4,opt,name=unnamed_nodes,json=unnamedNodes,proto3" json:"unnamed_nodes,omitempty"`
+	// The names of the nodes whose keys have ended.
+	EndedNodes []string `protobuf:"bytes,5,rep,name=ended_nodes,json=endedNodes,proto3" json:"ended_nodes,omitempty"`
+	// The names of the keepers whose issuing keys have ended.
+	EndedIssuers []string `protobuf:"bytes,6,rep,name=ended_issuers,json=endedIssuers,proto3" json:"ended_issuers,omitempty"`
+	// The number of further keys that have ended.
+	UnnamedKeys   uint32 `protobuf:"varint,7,opt,name=unnamed_keys,json=unnamedKeys,proto3" json:"unnamed_keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrustList) Reset() {
+	*x = TrustList{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrustList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrustList) ProtoMessage() {}
+
+func (x *TrustList) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrustList.ProtoReflect.Descriptor instead.
+func (*TrustList) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *TrustList) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *TrustList) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *TrustList) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *TrustList) GetUnnamedNodes() uint32 {
+	if x != nil {
+		return x.UnnamedNodes
+	}
+	return 0
+}
+
+func (x *TrustList) GetEndedNodes() []string {
+	if x != nil {
+		return x.EndedNodes
+	}
+	return nil
+}
+
+func (x *TrustList) GetEndedIssuers() []string {
+	if x != nil {
+		return x.EndedIssuers
+	}
+	return nil
+}
+
+func (x *TrustList) GetUnnamedKeys() uint32 {
+	if x != nil {
+		return x.UnnamedKeys
+	}
+	return 0
+}
+
 // Revocation is a signed revocation of a node or client, or the end of a ban.
 type Revocation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2486,7 +2597,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[34]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2498,7 +2609,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[34]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2511,7 +2622,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{34}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Revocation) GetVerb() string {
@@ -2594,7 +2705,7 @@ type Epoch struct {
 
 func (x *Epoch) Reset() {
 	*x = Epoch{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[35]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2717,7 @@ func (x *Epoch) String() string {
 func (*Epoch) ProtoMessage() {}
 
 func (x *Epoch) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[35]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2730,7 @@ func (x *Epoch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Epoch.ProtoReflect.Descriptor instead.
 func (*Epoch) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{35}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Epoch) GetNumber() uint64 {
@@ -2680,7 +2791,7 @@ type ListHandlersRequest struct {
 
 func (x *ListHandlersRequest) Reset() {
 	*x = ListHandlersRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[36]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2692,7 +2803,7 @@ func (x *ListHandlersRequest) String() string {
 func (*ListHandlersRequest) ProtoMessage() {}
 
 func (x *ListHandlersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[36]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2705,7 +2816,7 @@ func (x *ListHandlersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHandlersRequest.ProtoReflect.Descriptor instead.
 func (*ListHandlersRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{36}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{37}
 }
 
 // ListHandlersResponse is the list of handlers.
@@ -2719,7 +2830,7 @@ type ListHandlersResponse struct {
 
 func (x *ListHandlersResponse) Reset() {
 	*x = ListHandlersResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[37]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2731,7 +2842,7 @@ func (x *ListHandlersResponse) String() string {
 func (*ListHandlersResponse) ProtoMessage() {}
 
 func (x *ListHandlersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[37]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2744,7 +2855,7 @@ func (x *ListHandlersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHandlersResponse.ProtoReflect.Descriptor instead.
 func (*ListHandlersResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{37}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListHandlersResponse) GetHandlers() []*Handler {
@@ -2794,7 +2905,7 @@ type Handler struct {
 
 func (x *Handler) Reset() {
 	*x = Handler{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[38]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2917,7 @@ func (x *Handler) String() string {
 func (*Handler) ProtoMessage() {}
 
 func (x *Handler) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[38]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2930,7 @@ func (x *Handler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Handler.ProtoReflect.Descriptor instead.
 func (*Handler) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{38}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Handler) GetNumber() uint32 {
@@ -2942,7 +3053,7 @@ type Layer struct {
 
 func (x *Layer) Reset() {
 	*x = Layer{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[39]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3065,7 @@ func (x *Layer) String() string {
 func (*Layer) ProtoMessage() {}
 
 func (x *Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[39]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3078,7 @@ func (x *Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Layer.ProtoReflect.Descriptor instead.
 func (*Layer) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{39}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Layer) GetName() string {
@@ -3009,7 +3120,7 @@ type ListRunsRequest struct {
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[40]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3132,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[40]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3145,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{40}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListRunsRequest) GetEventId() string {
@@ -3076,7 +3187,7 @@ type ListRunsResponse struct {
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[41]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3088,7 +3199,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[41]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3101,7 +3212,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{41}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -3153,7 +3264,7 @@ type Run struct {
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[42]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3165,7 +3276,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[42]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3178,7 +3289,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{42}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Run) GetBegin() *timestamppb.Timestamp {
@@ -3302,7 +3413,7 @@ type ReloadRequest struct {
 
 func (x *ReloadRequest) Reset() {
 	*x = ReloadRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[43]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3425,7 @@ func (x *ReloadRequest) String() string {
 func (*ReloadRequest) ProtoMessage() {}
 
 func (x *ReloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[43]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3438,7 @@ func (x *ReloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadRequest.ProtoReflect.Descriptor instead.
 func (*ReloadRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{43}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{44}
 }
 
 // ReloadResponse lists the changes.
@@ -3349,7 +3460,7 @@ type ReloadResponse struct {
 
 func (x *ReloadResponse) Reset() {
 	*x = ReloadResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[44]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3361,7 +3472,7 @@ func (x *ReloadResponse) String() string {
 func (*ReloadResponse) ProtoMessage() {}
 
 func (x *ReloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[44]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3374,7 +3485,7 @@ func (x *ReloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadResponse.ProtoReflect.Descriptor instead.
 func (*ReloadResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{44}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReloadResponse) GetAdded() []string {
@@ -3425,7 +3536,7 @@ type EstimateRoundTripRequest struct {
 
 func (x *EstimateRoundTripRequest) Reset() {
 	*x = EstimateRoundTripRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[45]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3548,7 @@ func (x *EstimateRoundTripRequest) String() string {
 func (*EstimateRoundTripRequest) ProtoMessage() {}
 
 func (x *EstimateRoundTripRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[45]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3561,7 @@ func (x *EstimateRoundTripRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EstimateRoundTripRequest.ProtoReflect.Descriptor instead.
 func (*EstimateRoundTripRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{45}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *EstimateRoundTripRequest) GetFrom() string {
@@ -3486,7 +3597,7 @@ type EstimateRoundTripResponse struct {
 
 func (x *EstimateRoundTripResponse) Reset() {
 	*x = EstimateRoundTripResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[46]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3498,7 +3609,7 @@ func (x *EstimateRoundTripResponse) String() string {
 func (*EstimateRoundTripResponse) ProtoMessage() {}
 
 func (x *EstimateRoundTripResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[46]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3511,7 +3622,7 @@ func (x *EstimateRoundTripResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EstimateRoundTripResponse.ProtoReflect.Descriptor instead.
 func (*EstimateRoundTripResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{46}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EstimateRoundTripResponse) GetFrom() string {
@@ -3558,7 +3669,7 @@ type ProbeMembersRequest struct {
 
 func (x *ProbeMembersRequest) Reset() {
 	*x = ProbeMembersRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[47]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3681,7 @@ func (x *ProbeMembersRequest) String() string {
 func (*ProbeMembersRequest) ProtoMessage() {}
 
 func (x *ProbeMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[47]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3694,7 @@ func (x *ProbeMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeMembersRequest.ProtoReflect.Descriptor instead.
 func (*ProbeMembersRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{47}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{48}
 }
 
 // ProbeMembersResponse holds the reports of the live members, at most 12.
@@ -3598,7 +3709,7 @@ type ProbeMembersResponse struct {
 
 func (x *ProbeMembersResponse) Reset() {
 	*x = ProbeMembersResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[48]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3610,7 +3721,7 @@ func (x *ProbeMembersResponse) String() string {
 func (*ProbeMembersResponse) ProtoMessage() {}
 
 func (x *ProbeMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[48]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3623,7 +3734,7 @@ func (x *ProbeMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeMembersResponse.ProtoReflect.Descriptor instead.
 func (*ProbeMembersResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{48}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ProbeMembersResponse) GetProbes() []*MemberProbe {
@@ -3653,7 +3764,7 @@ type MemberProbe struct {
 
 func (x *MemberProbe) Reset() {
 	*x = MemberProbe{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[49]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +3776,7 @@ func (x *MemberProbe) String() string {
 func (*MemberProbe) ProtoMessage() {}
 
 func (x *MemberProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[49]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +3789,7 @@ func (x *MemberProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberProbe.ProtoReflect.Descriptor instead.
 func (*MemberProbe) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{49}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *MemberProbe) GetNode() string {
@@ -3734,7 +3845,7 @@ type ProbedEndpoint struct {
 
 func (x *ProbedEndpoint) Reset() {
 	*x = ProbedEndpoint{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[50]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3857,7 @@ func (x *ProbedEndpoint) String() string {
 func (*ProbedEndpoint) ProtoMessage() {}
 
 func (x *ProbedEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[50]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3870,7 @@ func (x *ProbedEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbedEndpoint.ProtoReflect.Descriptor instead.
 func (*ProbedEndpoint) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{50}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ProbedEndpoint) GetEndpoint() string {
@@ -3806,7 +3917,7 @@ type Coordinate struct {
 
 func (x *Coordinate) Reset() {
 	*x = Coordinate{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[51]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3818,7 +3929,7 @@ func (x *Coordinate) String() string {
 func (*Coordinate) ProtoMessage() {}
 
 func (x *Coordinate) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[51]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3831,7 +3942,7 @@ func (x *Coordinate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coordinate.ProtoReflect.Descriptor instead.
 func (*Coordinate) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{51}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Coordinate) GetVector() []float64 {
@@ -3864,7 +3975,7 @@ type PrepareQueryRequest struct {
 
 func (x *PrepareQueryRequest) Reset() {
 	*x = PrepareQueryRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[52]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3876,7 +3987,7 @@ func (x *PrepareQueryRequest) String() string {
 func (*PrepareQueryRequest) ProtoMessage() {}
 
 func (x *PrepareQueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[52]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3889,7 +4000,7 @@ func (x *PrepareQueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareQueryRequest.ProtoReflect.Descriptor instead.
 func (*PrepareQueryRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{52}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{53}
 }
 
 // PrepareQueryResponse holds the parameters for a query that is submitted to this agent.
@@ -3911,7 +4022,7 @@ type PrepareQueryResponse struct {
 
 func (x *PrepareQueryResponse) Reset() {
 	*x = PrepareQueryResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[53]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3923,7 +4034,7 @@ func (x *PrepareQueryResponse) String() string {
 func (*PrepareQueryResponse) ProtoMessage() {}
 
 func (x *PrepareQueryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[53]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3936,7 +4047,7 @@ func (x *PrepareQueryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareQueryResponse.ProtoReflect.Descriptor instead.
 func (*PrepareQueryResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{53}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *PrepareQueryResponse) GetNode() string {
@@ -3985,7 +4096,7 @@ type AskQueryRequest struct {
 
 func (x *AskQueryRequest) Reset() {
 	*x = AskQueryRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[54]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3997,7 +4108,7 @@ func (x *AskQueryRequest) String() string {
 func (*AskQueryRequest) ProtoMessage() {}
 
 func (x *AskQueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[54]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4010,7 +4121,7 @@ func (x *AskQueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskQueryRequest.ProtoReflect.Descriptor instead.
 func (*AskQueryRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{54}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *AskQueryRequest) GetQuery() []byte {
@@ -4035,7 +4146,7 @@ type AskQueryResponse struct {
 
 func (x *AskQueryResponse) Reset() {
 	*x = AskQueryResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[55]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4047,7 +4158,7 @@ func (x *AskQueryResponse) String() string {
 func (*AskQueryResponse) ProtoMessage() {}
 
 func (x *AskQueryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[55]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4060,7 +4171,7 @@ func (x *AskQueryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskQueryResponse.ProtoReflect.Descriptor instead.
 func (*AskQueryResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{55}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *AskQueryResponse) GetStart() *QueryStart {
@@ -4100,7 +4211,7 @@ type QueryStart struct {
 
 func (x *QueryStart) Reset() {
 	*x = QueryStart{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[56]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4112,7 +4223,7 @@ func (x *QueryStart) String() string {
 func (*QueryStart) ProtoMessage() {}
 
 func (x *QueryStart) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[56]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4125,7 +4236,7 @@ func (x *QueryStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryStart.ProtoReflect.Descriptor instead.
 func (*QueryStart) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{56}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *QueryStart) GetQueryId() string {
@@ -4170,7 +4281,7 @@ type QueryReply struct {
 
 func (x *QueryReply) Reset() {
 	*x = QueryReply{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[57]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4182,7 +4293,7 @@ func (x *QueryReply) String() string {
 func (*QueryReply) ProtoMessage() {}
 
 func (x *QueryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[57]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4195,7 +4306,7 @@ func (x *QueryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryReply.ProtoReflect.Descriptor instead.
 func (*QueryReply) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{57}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *QueryReply) GetNode() string {
@@ -4251,7 +4362,7 @@ type QuerySummary struct {
 
 func (x *QuerySummary) Reset() {
 	*x = QuerySummary{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[58]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4263,7 +4374,7 @@ func (x *QuerySummary) String() string {
 func (*QuerySummary) ProtoMessage() {}
 
 func (x *QuerySummary) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[58]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4276,7 +4387,7 @@ func (x *QuerySummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuerySummary.ProtoReflect.Descriptor instead.
 func (*QuerySummary) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{58}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *QuerySummary) GetMissing() []string {
@@ -4320,7 +4431,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[59]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4332,7 +4443,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[59]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4345,7 +4456,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{59}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Query) GetQueryId() string {
@@ -4424,7 +4535,7 @@ type RespondQueryRequest struct {
 
 func (x *RespondQueryRequest) Reset() {
 	*x = RespondQueryRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[60]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4436,7 +4547,7 @@ func (x *RespondQueryRequest) String() string {
 func (*RespondQueryRequest) ProtoMessage() {}
 
 func (x *RespondQueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[60]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4449,7 +4560,7 @@ func (x *RespondQueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RespondQueryRequest.ProtoReflect.Descriptor instead.
 func (*RespondQueryRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{60}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RespondQueryRequest) GetQueryId() string {
@@ -4475,7 +4586,7 @@ type RespondQueryResponse struct {
 
 func (x *RespondQueryResponse) Reset() {
 	*x = RespondQueryResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[61]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4487,7 +4598,7 @@ func (x *RespondQueryResponse) String() string {
 func (*RespondQueryResponse) ProtoMessage() {}
 
 func (x *RespondQueryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[61]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4500,7 +4611,7 @@ func (x *RespondQueryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RespondQueryResponse.ProtoReflect.Descriptor instead.
 func (*RespondQueryResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{61}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{62}
 }
 
 // JoinRequest lists the addresses to contact.
@@ -4514,7 +4625,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[62]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4526,7 +4637,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[62]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4539,7 +4650,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{62}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *JoinRequest) GetAddresses() []string {
@@ -4562,7 +4673,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[63]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4574,7 +4685,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[63]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4587,7 +4698,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{63}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *JoinResponse) GetContacted() uint32 {
@@ -4617,7 +4728,7 @@ type JoinFailure struct {
 
 func (x *JoinFailure) Reset() {
 	*x = JoinFailure{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[64]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4629,7 +4740,7 @@ func (x *JoinFailure) String() string {
 func (*JoinFailure) ProtoMessage() {}
 
 func (x *JoinFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[64]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4642,7 +4753,7 @@ func (x *JoinFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinFailure.ProtoReflect.Descriptor instead.
 func (*JoinFailure) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{64}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *JoinFailure) GetAddress() string {
@@ -4672,7 +4783,7 @@ type UpdateTagsRequest struct {
 
 func (x *UpdateTagsRequest) Reset() {
 	*x = UpdateTagsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[65]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4684,7 +4795,7 @@ func (x *UpdateTagsRequest) String() string {
 func (*UpdateTagsRequest) ProtoMessage() {}
 
 func (x *UpdateTagsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[65]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4697,7 +4808,7 @@ func (x *UpdateTagsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTagsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTagsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{65}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *UpdateTagsRequest) GetSet() map[string]string {
@@ -4725,7 +4836,7 @@ type UpdateTagsResponse struct {
 
 func (x *UpdateTagsResponse) Reset() {
 	*x = UpdateTagsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[66]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4737,7 +4848,7 @@ func (x *UpdateTagsResponse) String() string {
 func (*UpdateTagsResponse) ProtoMessage() {}
 
 func (x *UpdateTagsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[66]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4750,7 +4861,7 @@ func (x *UpdateTagsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTagsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTagsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{66}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *UpdateTagsResponse) GetTags() map[string]string {
@@ -4771,7 +4882,7 @@ type ForceLeaveRequest struct {
 
 func (x *ForceLeaveRequest) Reset() {
 	*x = ForceLeaveRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[67]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4783,7 +4894,7 @@ func (x *ForceLeaveRequest) String() string {
 func (*ForceLeaveRequest) ProtoMessage() {}
 
 func (x *ForceLeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[67]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4796,7 +4907,7 @@ func (x *ForceLeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLeaveRequest.ProtoReflect.Descriptor instead.
 func (*ForceLeaveRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{67}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ForceLeaveRequest) GetRemoval() []byte {
@@ -4818,7 +4929,7 @@ type ForceLeaveResponse struct {
 
 func (x *ForceLeaveResponse) Reset() {
 	*x = ForceLeaveResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[68]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4830,7 +4941,7 @@ func (x *ForceLeaveResponse) String() string {
 func (*ForceLeaveResponse) ProtoMessage() {}
 
 func (x *ForceLeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[68]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4843,7 +4954,7 @@ func (x *ForceLeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLeaveResponse.ProtoReflect.Descriptor instead.
 func (*ForceLeaveResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{68}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ForceLeaveResponse) GetStatus() string {
@@ -4865,7 +4976,7 @@ type StreamLogsRequest struct {
 
 func (x *StreamLogsRequest) Reset() {
 	*x = StreamLogsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[69]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4877,7 +4988,7 @@ func (x *StreamLogsRequest) String() string {
 func (*StreamLogsRequest) ProtoMessage() {}
 
 func (x *StreamLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[69]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4890,7 +5001,7 @@ func (x *StreamLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamLogsRequest.ProtoReflect.Descriptor instead.
 func (*StreamLogsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{69}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *StreamLogsRequest) GetLevel() string {
@@ -4913,7 +5024,7 @@ type StreamLogsResponse struct {
 
 func (x *StreamLogsResponse) Reset() {
 	*x = StreamLogsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[70]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4925,7 +5036,7 @@ func (x *StreamLogsResponse) String() string {
 func (*StreamLogsResponse) ProtoMessage() {}
 
 func (x *StreamLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[70]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4938,7 +5049,7 @@ func (x *StreamLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamLogsResponse.ProtoReflect.Descriptor instead.
 func (*StreamLogsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{70}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StreamLogsResponse) GetLines() []string {
@@ -4969,7 +5080,7 @@ type FollowEventRequest struct {
 
 func (x *FollowEventRequest) Reset() {
 	*x = FollowEventRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[71]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4981,7 +5092,7 @@ func (x *FollowEventRequest) String() string {
 func (*FollowEventRequest) ProtoMessage() {}
 
 func (x *FollowEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[71]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4994,7 +5105,7 @@ func (x *FollowEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowEventRequest.ProtoReflect.Descriptor instead.
 func (*FollowEventRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{71}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *FollowEventRequest) GetEvent() []byte {
@@ -5026,7 +5137,7 @@ type FollowEventResponse struct {
 
 func (x *FollowEventResponse) Reset() {
 	*x = FollowEventResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[72]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5038,7 +5149,7 @@ func (x *FollowEventResponse) String() string {
 func (*FollowEventResponse) ProtoMessage() {}
 
 func (x *FollowEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[72]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5051,7 +5162,7 @@ func (x *FollowEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowEventResponse.ProtoReflect.Descriptor instead.
 func (*FollowEventResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{72}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *FollowEventResponse) GetTargets() []string {
@@ -5087,7 +5198,7 @@ type FollowSummary struct {
 
 func (x *FollowSummary) Reset() {
 	*x = FollowSummary{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[73]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5099,7 +5210,7 @@ func (x *FollowSummary) String() string {
 func (*FollowSummary) ProtoMessage() {}
 
 func (x *FollowSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[73]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5112,7 +5223,7 @@ func (x *FollowSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowSummary.ProtoReflect.Descriptor instead.
 func (*FollowSummary) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{73}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *FollowSummary) GetMissing() []string {
@@ -5141,7 +5252,7 @@ type EpochEvent struct {
 
 func (x *EpochEvent) Reset() {
 	*x = EpochEvent{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[74]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5153,7 +5264,7 @@ func (x *EpochEvent) String() string {
 func (*EpochEvent) ProtoMessage() {}
 
 func (x *EpochEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[74]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5166,7 +5277,7 @@ func (x *EpochEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochEvent.ProtoReflect.Descriptor instead.
 func (*EpochEvent) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{74}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *EpochEvent) GetNumber() uint64 {
@@ -5213,7 +5324,7 @@ type PrepareEventRequest struct {
 
 func (x *PrepareEventRequest) Reset() {
 	*x = PrepareEventRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[75]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5225,7 +5336,7 @@ func (x *PrepareEventRequest) String() string {
 func (*PrepareEventRequest) ProtoMessage() {}
 
 func (x *PrepareEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[75]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5238,7 +5349,7 @@ func (x *PrepareEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareEventRequest.ProtoReflect.Descriptor instead.
 func (*PrepareEventRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{75}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{76}
 }
 
 // PrepareEventResponse holds the parameters for an event that is submitted to this agent.
@@ -5256,7 +5367,7 @@ type PrepareEventResponse struct {
 
 func (x *PrepareEventResponse) Reset() {
 	*x = PrepareEventResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[76]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5268,7 +5379,7 @@ func (x *PrepareEventResponse) String() string {
 func (*PrepareEventResponse) ProtoMessage() {}
 
 func (x *PrepareEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[76]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5281,7 +5392,7 @@ func (x *PrepareEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareEventResponse.ProtoReflect.Descriptor instead.
 func (*PrepareEventResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{76}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PrepareEventResponse) GetLtime() uint64 {
@@ -5309,7 +5420,7 @@ type InviteRequest struct {
 
 func (x *InviteRequest) Reset() {
 	*x = InviteRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[77]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5321,7 +5432,7 @@ func (x *InviteRequest) String() string {
 func (*InviteRequest) ProtoMessage() {}
 
 func (x *InviteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[77]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5334,7 +5445,7 @@ func (x *InviteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviteRequest.ProtoReflect.Descriptor instead.
 func (*InviteRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{77}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *InviteRequest) GetInvitation() []byte {
@@ -5355,7 +5466,7 @@ type InviteResponse struct {
 
 func (x *InviteResponse) Reset() {
 	*x = InviteResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[78]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5367,7 +5478,7 @@ func (x *InviteResponse) String() string {
 func (*InviteResponse) ProtoMessage() {}
 
 func (x *InviteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[78]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5380,7 +5491,7 @@ func (x *InviteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviteResponse.ProtoReflect.Descriptor instead.
 func (*InviteResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{78}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *InviteResponse) GetEndpoints() []string {
@@ -5399,7 +5510,7 @@ type ListInvitationsRequest struct {
 
 func (x *ListInvitationsRequest) Reset() {
 	*x = ListInvitationsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[79]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5411,7 +5522,7 @@ func (x *ListInvitationsRequest) String() string {
 func (*ListInvitationsRequest) ProtoMessage() {}
 
 func (x *ListInvitationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[79]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5424,7 +5535,7 @@ func (x *ListInvitationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInvitationsRequest.ProtoReflect.Descriptor instead.
 func (*ListInvitationsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{79}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{80}
 }
 
 // ListInvitationsResponse lists open invitations.
@@ -5438,7 +5549,7 @@ type ListInvitationsResponse struct {
 
 func (x *ListInvitationsResponse) Reset() {
 	*x = ListInvitationsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[80]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5450,7 +5561,7 @@ func (x *ListInvitationsResponse) String() string {
 func (*ListInvitationsResponse) ProtoMessage() {}
 
 func (x *ListInvitationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[80]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5463,7 +5574,7 @@ func (x *ListInvitationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInvitationsResponse.ProtoReflect.Descriptor instead.
 func (*ListInvitationsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{80}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListInvitationsResponse) GetInvitations() []*OpenInvitation {
@@ -5496,7 +5607,7 @@ type OpenInvitation struct {
 
 func (x *OpenInvitation) Reset() {
 	*x = OpenInvitation{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5508,7 +5619,7 @@ func (x *OpenInvitation) String() string {
 func (*OpenInvitation) ProtoMessage() {}
 
 func (x *OpenInvitation) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5521,7 +5632,7 @@ func (x *OpenInvitation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenInvitation.ProtoReflect.Descriptor instead.
 func (*OpenInvitation) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{81}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *OpenInvitation) GetId() string {
@@ -5584,7 +5695,7 @@ type RenewClientRequest struct {
 
 func (x *RenewClientRequest) Reset() {
 	*x = RenewClientRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5596,7 +5707,7 @@ func (x *RenewClientRequest) String() string {
 func (*RenewClientRequest) ProtoMessage() {}
 
 func (x *RenewClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5609,7 +5720,7 @@ func (x *RenewClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewClientRequest.ProtoReflect.Descriptor instead.
 func (*RenewClientRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{82}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RenewClientRequest) GetRenewal() []byte {
@@ -5630,7 +5741,7 @@ type RenewClientResponse struct {
 
 func (x *RenewClientResponse) Reset() {
 	*x = RenewClientResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5642,7 +5753,7 @@ func (x *RenewClientResponse) String() string {
 func (*RenewClientResponse) ProtoMessage() {}
 
 func (x *RenewClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5655,7 +5766,7 @@ func (x *RenewClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewClientResponse.ProtoReflect.Descriptor instead.
 func (*RenewClientResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{83}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RenewClientResponse) GetAnswer() []byte {
@@ -5676,7 +5787,7 @@ type ReplaceRootRequest struct {
 
 func (x *ReplaceRootRequest) Reset() {
 	*x = ReplaceRootRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5688,7 +5799,7 @@ func (x *ReplaceRootRequest) String() string {
 func (*ReplaceRootRequest) ProtoMessage() {}
 
 func (x *ReplaceRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5701,7 +5812,7 @@ func (x *ReplaceRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRootRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRootRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{84}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ReplaceRootRequest) GetCertificates() [][]byte {
@@ -5720,7 +5831,7 @@ type ReplaceRootResponse struct {
 
 func (x *ReplaceRootResponse) Reset() {
 	*x = ReplaceRootResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5732,7 +5843,7 @@ func (x *ReplaceRootResponse) String() string {
 func (*ReplaceRootResponse) ProtoMessage() {}
 
 func (x *ReplaceRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5745,7 +5856,7 @@ func (x *ReplaceRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRootResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceRootResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{85}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{86}
 }
 
 // ListProblemsRequest has no fields.
@@ -5757,7 +5868,7 @@ type ListProblemsRequest struct {
 
 func (x *ListProblemsRequest) Reset() {
 	*x = ListProblemsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5769,7 +5880,7 @@ func (x *ListProblemsRequest) String() string {
 func (*ListProblemsRequest) ProtoMessage() {}
 
 func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5782,7 +5893,7 @@ func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsRequest.ProtoReflect.Descriptor instead.
 func (*ListProblemsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{86}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{87}
 }
 
 // ListProblemsResponse lists the current problems.
@@ -5796,7 +5907,7 @@ type ListProblemsResponse struct {
 
 func (x *ListProblemsResponse) Reset() {
 	*x = ListProblemsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5808,7 +5919,7 @@ func (x *ListProblemsResponse) String() string {
 func (*ListProblemsResponse) ProtoMessage() {}
 
 func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5821,7 +5932,7 @@ func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsResponse.ProtoReflect.Descriptor instead.
 func (*ListProblemsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{87}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ListProblemsResponse) GetProblems() []*Problem {
@@ -5862,7 +5973,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5874,7 +5985,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5887,7 +5998,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{88}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Problem) GetNodes() []string {
@@ -5962,7 +6073,7 @@ type FetchTrustRequest struct {
 
 func (x *FetchTrustRequest) Reset() {
 	*x = FetchTrustRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5974,7 +6085,7 @@ func (x *FetchTrustRequest) String() string {
 func (*FetchTrustRequest) ProtoMessage() {}
 
 func (x *FetchTrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5987,7 +6098,7 @@ func (x *FetchTrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchTrustRequest.ProtoReflect.Descriptor instead.
 func (*FetchTrustRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{89}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{90}
 }
 
 // FetchTrustResponse holds signed data that the client verifies itself, and the addresses that the
@@ -6007,7 +6118,7 @@ type FetchTrustResponse struct {
 
 func (x *FetchTrustResponse) Reset() {
 	*x = FetchTrustResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6019,7 +6130,7 @@ func (x *FetchTrustResponse) String() string {
 func (*FetchTrustResponse) ProtoMessage() {}
 
 func (x *FetchTrustResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6032,7 +6143,7 @@ func (x *FetchTrustResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchTrustResponse.ProtoReflect.Descriptor instead.
 func (*FetchTrustResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{90}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *FetchTrustResponse) GetRevocations() [][]byte {
@@ -6072,7 +6183,7 @@ type TakeTrustListRequest struct {
 
 func (x *TakeTrustListRequest) Reset() {
 	*x = TakeTrustListRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6084,7 +6195,7 @@ func (x *TakeTrustListRequest) String() string {
 func (*TakeTrustListRequest) ProtoMessage() {}
 
 func (x *TakeTrustListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6097,7 +6208,7 @@ func (x *TakeTrustListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeTrustListRequest.ProtoReflect.Descriptor instead.
 func (*TakeTrustListRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{91}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *TakeTrustListRequest) GetList() []byte {
@@ -6138,7 +6249,7 @@ type TakeTrustListResponse struct {
 
 func (x *TakeTrustListResponse) Reset() {
 	*x = TakeTrustListResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6150,7 +6261,7 @@ func (x *TakeTrustListResponse) String() string {
 func (*TakeTrustListResponse) ProtoMessage() {}
 
 func (x *TakeTrustListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6163,7 +6274,7 @@ func (x *TakeTrustListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeTrustListResponse.ProtoReflect.Descriptor instead.
 func (*TakeTrustListResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{92}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *TakeTrustListResponse) GetConfirmed() []string {
@@ -6213,7 +6324,7 @@ type SetValueRequest struct {
 
 func (x *SetValueRequest) Reset() {
 	*x = SetValueRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6225,7 +6336,7 @@ func (x *SetValueRequest) String() string {
 func (*SetValueRequest) ProtoMessage() {}
 
 func (x *SetValueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6238,7 +6349,7 @@ func (x *SetValueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueRequest.ProtoReflect.Descriptor instead.
 func (*SetValueRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{93}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SetValueRequest) GetSigned() []byte {
@@ -6287,7 +6398,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6299,7 +6410,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6312,7 +6423,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{94}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SetValueResponse) GetAccepted() bool {
@@ -6354,7 +6465,7 @@ type ListValuesRequest struct {
 
 func (x *ListValuesRequest) Reset() {
 	*x = ListValuesRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6366,7 +6477,7 @@ func (x *ListValuesRequest) String() string {
 func (*ListValuesRequest) ProtoMessage() {}
 
 func (x *ListValuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6379,7 +6490,7 @@ func (x *ListValuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListValuesRequest.ProtoReflect.Descriptor instead.
 func (*ListValuesRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{95}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ListValuesRequest) GetName() string {
@@ -6404,7 +6515,7 @@ type ListValuesResponse struct {
 
 func (x *ListValuesResponse) Reset() {
 	*x = ListValuesResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6416,7 +6527,7 @@ func (x *ListValuesResponse) String() string {
 func (*ListValuesResponse) ProtoMessage() {}
 
 func (x *ListValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6429,7 +6540,7 @@ func (x *ListValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListValuesResponse.ProtoReflect.Descriptor instead.
 func (*ListValuesResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{96}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListValuesResponse) GetValues() []*Value {
@@ -6476,7 +6587,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6488,7 +6599,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6501,7 +6612,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{97}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Value) GetName() string {
@@ -6575,7 +6686,7 @@ type ValueProgress struct {
 
 func (x *ValueProgress) Reset() {
 	*x = ValueProgress{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6587,7 +6698,7 @@ func (x *ValueProgress) String() string {
 func (*ValueProgress) ProtoMessage() {}
 
 func (x *ValueProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6600,7 +6711,7 @@ func (x *ValueProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueProgress.ProtoReflect.Descriptor instead.
 func (*ValueProgress) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{98}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ValueProgress) GetName() string {
@@ -6817,9 +6928,20 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x0e\n" +
 	"\x02by\x18\x05 \x01(\tR\x02by\x12\x16\n" +
 	"\x06grants\x18\x06 \x03(\tR\x06grants\"\x18\n" +
-	"\x16ListRevocationsRequest\"U\n" +
+	"\x16ListRevocationsRequest\"\x8d\x01\n" +
 	"\x17ListRevocationsResponse\x12:\n" +
-	"\vrevocations\x18\x01 \x03(\v2\x18.secgossip.v1.RevocationR\vrevocations\"\x89\x02\n" +
+	"\vrevocations\x18\x01 \x03(\v2\x18.secgossip.v1.RevocationR\vrevocations\x126\n" +
+	"\n" +
+	"trust_list\x18\x02 \x01(\v2\x17.secgossip.v1.TrustListR\ttrustList\"\xf3\x01\n" +
+	"\tTrustList\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\x120\n" +
+	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x14\n" +
+	"\x05nodes\x18\x03 \x03(\tR\x05nodes\x12#\n" +
+	"\runnamed_nodes\x18\x04 \x01(\rR\funnamedNodes\x12\x1f\n" +
+	"\vended_nodes\x18\x05 \x03(\tR\n" +
+	"endedNodes\x12#\n" +
+	"\rended_issuers\x18\x06 \x03(\tR\fendedIssuers\x12!\n" +
+	"\funnamed_keys\x18\a \x01(\rR\vunnamedKeys\"\x89\x02\n" +
 	"\n" +
 	"Revocation\x12\x12\n" +
 	"\x04verb\x18\x01 \x01(\tR\x04verb\x12\x16\n" +
@@ -7175,7 +7297,7 @@ func file_secgossip_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_secgossip_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 107)
+var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 108)
 var file_secgossip_v1_agent_proto_goTypes = []any{
 	(RotationStep)(0),                 // 0: secgossip.v1.RotationStep
 	(*FireEventRequest)(nil),          // 1: secgossip.v1.FireEventRequest
@@ -7212,222 +7334,225 @@ var file_secgossip_v1_agent_proto_goTypes = []any{
 	(*Enrollment)(nil),                // 32: secgossip.v1.Enrollment
 	(*ListRevocationsRequest)(nil),    // 33: secgossip.v1.ListRevocationsRequest
 	(*ListRevocationsResponse)(nil),   // 34: secgossip.v1.ListRevocationsResponse
-	(*Revocation)(nil),                // 35: secgossip.v1.Revocation
-	(*Epoch)(nil),                     // 36: secgossip.v1.Epoch
-	(*ListHandlersRequest)(nil),       // 37: secgossip.v1.ListHandlersRequest
-	(*ListHandlersResponse)(nil),      // 38: secgossip.v1.ListHandlersResponse
-	(*Handler)(nil),                   // 39: secgossip.v1.Handler
-	(*Layer)(nil),                     // 40: secgossip.v1.Layer
-	(*ListRunsRequest)(nil),           // 41: secgossip.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),          // 42: secgossip.v1.ListRunsResponse
-	(*Run)(nil),                       // 43: secgossip.v1.Run
-	(*ReloadRequest)(nil),             // 44: secgossip.v1.ReloadRequest
-	(*ReloadResponse)(nil),            // 45: secgossip.v1.ReloadResponse
-	(*EstimateRoundTripRequest)(nil),  // 46: secgossip.v1.EstimateRoundTripRequest
-	(*EstimateRoundTripResponse)(nil), // 47: secgossip.v1.EstimateRoundTripResponse
-	(*ProbeMembersRequest)(nil),       // 48: secgossip.v1.ProbeMembersRequest
-	(*ProbeMembersResponse)(nil),      // 49: secgossip.v1.ProbeMembersResponse
-	(*MemberProbe)(nil),               // 50: secgossip.v1.MemberProbe
-	(*ProbedEndpoint)(nil),            // 51: secgossip.v1.ProbedEndpoint
-	(*Coordinate)(nil),                // 52: secgossip.v1.Coordinate
-	(*PrepareQueryRequest)(nil),       // 53: secgossip.v1.PrepareQueryRequest
-	(*PrepareQueryResponse)(nil),      // 54: secgossip.v1.PrepareQueryResponse
-	(*AskQueryRequest)(nil),           // 55: secgossip.v1.AskQueryRequest
-	(*AskQueryResponse)(nil),          // 56: secgossip.v1.AskQueryResponse
-	(*QueryStart)(nil),                // 57: secgossip.v1.QueryStart
-	(*QueryReply)(nil),                // 58: secgossip.v1.QueryReply
-	(*QuerySummary)(nil),              // 59: secgossip.v1.QuerySummary
-	(*Query)(nil),                     // 60: secgossip.v1.Query
-	(*RespondQueryRequest)(nil),       // 61: secgossip.v1.RespondQueryRequest
-	(*RespondQueryResponse)(nil),      // 62: secgossip.v1.RespondQueryResponse
-	(*JoinRequest)(nil),               // 63: secgossip.v1.JoinRequest
-	(*JoinResponse)(nil),              // 64: secgossip.v1.JoinResponse
-	(*JoinFailure)(nil),               // 65: secgossip.v1.JoinFailure
-	(*UpdateTagsRequest)(nil),         // 66: secgossip.v1.UpdateTagsRequest
-	(*UpdateTagsResponse)(nil),        // 67: secgossip.v1.UpdateTagsResponse
-	(*ForceLeaveRequest)(nil),         // 68: secgossip.v1.ForceLeaveRequest
-	(*ForceLeaveResponse)(nil),        // 69: secgossip.v1.ForceLeaveResponse
-	(*StreamLogsRequest)(nil),         // 70: secgossip.v1.StreamLogsRequest
-	(*StreamLogsResponse)(nil),        // 71: secgossip.v1.StreamLogsResponse
-	(*FollowEventRequest)(nil),        // 72: secgossip.v1.FollowEventRequest
-	(*FollowEventResponse)(nil),       // 73: secgossip.v1.FollowEventResponse
-	(*FollowSummary)(nil),             // 74: secgossip.v1.FollowSummary
-	(*EpochEvent)(nil),                // 75: secgossip.v1.EpochEvent
-	(*PrepareEventRequest)(nil),       // 76: secgossip.v1.PrepareEventRequest
-	(*PrepareEventResponse)(nil),      // 77: secgossip.v1.PrepareEventResponse
-	(*InviteRequest)(nil),             // 78: secgossip.v1.InviteRequest
-	(*InviteResponse)(nil),            // 79: secgossip.v1.InviteResponse
-	(*ListInvitationsRequest)(nil),    // 80: secgossip.v1.ListInvitationsRequest
-	(*ListInvitationsResponse)(nil),   // 81: secgossip.v1.ListInvitationsResponse
-	(*OpenInvitation)(nil),            // 82: secgossip.v1.OpenInvitation
-	(*RenewClientRequest)(nil),        // 83: secgossip.v1.RenewClientRequest
-	(*RenewClientResponse)(nil),       // 84: secgossip.v1.RenewClientResponse
-	(*ReplaceRootRequest)(nil),        // 85: secgossip.v1.ReplaceRootRequest
-	(*ReplaceRootResponse)(nil),       // 86: secgossip.v1.ReplaceRootResponse
-	(*ListProblemsRequest)(nil),       // 87: secgossip.v1.ListProblemsRequest
-	(*ListProblemsResponse)(nil),      // 88: secgossip.v1.ListProblemsResponse
-	(*Problem)(nil),                   // 89: secgossip.v1.Problem
-	(*FetchTrustRequest)(nil),         // 90: secgossip.v1.FetchTrustRequest
-	(*FetchTrustResponse)(nil),        // 91: secgossip.v1.FetchTrustResponse
-	(*TakeTrustListRequest)(nil),      // 92: secgossip.v1.TakeTrustListRequest
-	(*TakeTrustListResponse)(nil),     // 93: secgossip.v1.TakeTrustListResponse
-	(*SetValueRequest)(nil),           // 94: secgossip.v1.SetValueRequest
-	(*SetValueResponse)(nil),          // 95: secgossip.v1.SetValueResponse
-	(*ListValuesRequest)(nil),         // 96: secgossip.v1.ListValuesRequest
-	(*ListValuesResponse)(nil),        // 97: secgossip.v1.ListValuesResponse
-	(*Value)(nil),                     // 98: secgossip.v1.Value
-	(*ValueProgress)(nil),             // 99: secgossip.v1.ValueProgress
-	nil,                               // 100: secgossip.v1.ListMembersRequest.TagsEntry
-	nil,                               // 101: secgossip.v1.Member.TagsEntry
-	nil,                               // 102: secgossip.v1.GetInfoResponse.SectionsEntry
-	nil,                               // 103: secgossip.v1.InfoSection.ValuesEntry
-	nil,                               // 104: secgossip.v1.MemberProbe.WaysEntry
-	nil,                               // 105: secgossip.v1.UpdateTagsRequest.SetEntry
-	nil,                               // 106: secgossip.v1.UpdateTagsResponse.TagsEntry
-	nil,                               // 107: secgossip.v1.Problem.CommandsEntry
-	(*timestamppb.Timestamp)(nil),     // 108: google.protobuf.Timestamp
+	(*TrustList)(nil),                 // 35: secgossip.v1.TrustList
+	(*Revocation)(nil),                // 36: secgossip.v1.Revocation
+	(*Epoch)(nil),                     // 37: secgossip.v1.Epoch
+	(*ListHandlersRequest)(nil),       // 38: secgossip.v1.ListHandlersRequest
+	(*ListHandlersResponse)(nil),      // 39: secgossip.v1.ListHandlersResponse
+	(*Handler)(nil),                   // 40: secgossip.v1.Handler
+	(*Layer)(nil),                     // 41: secgossip.v1.Layer
+	(*ListRunsRequest)(nil),           // 42: secgossip.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),          // 43: secgossip.v1.ListRunsResponse
+	(*Run)(nil),                       // 44: secgossip.v1.Run
+	(*ReloadRequest)(nil),             // 45: secgossip.v1.ReloadRequest
+	(*ReloadResponse)(nil),            // 46: secgossip.v1.ReloadResponse
+	(*EstimateRoundTripRequest)(nil),  // 47: secgossip.v1.EstimateRoundTripRequest
+	(*EstimateRoundTripResponse)(nil), // 48: secgossip.v1.EstimateRoundTripResponse
+	(*ProbeMembersRequest)(nil),       // 49: secgossip.v1.ProbeMembersRequest
+	(*ProbeMembersResponse)(nil),      // 50: secgossip.v1.ProbeMembersResponse
+	(*MemberProbe)(nil),               // 51: secgossip.v1.MemberProbe
+	(*ProbedEndpoint)(nil),            // 52: secgossip.v1.ProbedEndpoint
+	(*Coordinate)(nil),                // 53: secgossip.v1.Coordinate
+	(*PrepareQueryRequest)(nil),       // 54: secgossip.v1.PrepareQueryRequest
+	(*PrepareQueryResponse)(nil),      // 55: secgossip.v1.PrepareQueryResponse
+	(*AskQueryRequest)(nil),           // 56: secgossip.v1.AskQueryRequest
+	(*AskQueryResponse)(nil),          // 57: secgossip.v1.AskQueryResponse
+	(*QueryStart)(nil),                // 58: secgossip.v1.QueryStart
+	(*QueryReply)(nil),                // 59: secgossip.v1.QueryReply
+	(*QuerySummary)(nil),              // 60: secgossip.v1.QuerySummary
+	(*Query)(nil),                     // 61: secgossip.v1.Query
+	(*RespondQueryRequest)(nil),       // 62: secgossip.v1.RespondQueryRequest
+	(*RespondQueryResponse)(nil),      // 63: secgossip.v1.RespondQueryResponse
+	(*JoinRequest)(nil),               // 64: secgossip.v1.JoinRequest
+	(*JoinResponse)(nil),              // 65: secgossip.v1.JoinResponse
+	(*JoinFailure)(nil),               // 66: secgossip.v1.JoinFailure
+	(*UpdateTagsRequest)(nil),         // 67: secgossip.v1.UpdateTagsRequest
+	(*UpdateTagsResponse)(nil),        // 68: secgossip.v1.UpdateTagsResponse
+	(*ForceLeaveRequest)(nil),         // 69: secgossip.v1.ForceLeaveRequest
+	(*ForceLeaveResponse)(nil),        // 70: secgossip.v1.ForceLeaveResponse
+	(*StreamLogsRequest)(nil),         // 71: secgossip.v1.StreamLogsRequest
+	(*StreamLogsResponse)(nil),        // 72: secgossip.v1.StreamLogsResponse
+	(*FollowEventRequest)(nil),        // 73: secgossip.v1.FollowEventRequest
+	(*FollowEventResponse)(nil),       // 74: secgossip.v1.FollowEventResponse
+	(*FollowSummary)(nil),             // 75: secgossip.v1.FollowSummary
+	(*EpochEvent)(nil),                // 76: secgossip.v1.EpochEvent
+	(*PrepareEventRequest)(nil),       // 77: secgossip.v1.PrepareEventRequest
+	(*PrepareEventResponse)(nil),      // 78: secgossip.v1.PrepareEventResponse
+	(*InviteRequest)(nil),             // 79: secgossip.v1.InviteRequest
+	(*InviteResponse)(nil),            // 80: secgossip.v1.InviteResponse
+	(*ListInvitationsRequest)(nil),    // 81: secgossip.v1.ListInvitationsRequest
+	(*ListInvitationsResponse)(nil),   // 82: secgossip.v1.ListInvitationsResponse
+	(*OpenInvitation)(nil),            // 83: secgossip.v1.OpenInvitation
+	(*RenewClientRequest)(nil),        // 84: secgossip.v1.RenewClientRequest
+	(*RenewClientResponse)(nil),       // 85: secgossip.v1.RenewClientResponse
+	(*ReplaceRootRequest)(nil),        // 86: secgossip.v1.ReplaceRootRequest
+	(*ReplaceRootResponse)(nil),       // 87: secgossip.v1.ReplaceRootResponse
+	(*ListProblemsRequest)(nil),       // 88: secgossip.v1.ListProblemsRequest
+	(*ListProblemsResponse)(nil),      // 89: secgossip.v1.ListProblemsResponse
+	(*Problem)(nil),                   // 90: secgossip.v1.Problem
+	(*FetchTrustRequest)(nil),         // 91: secgossip.v1.FetchTrustRequest
+	(*FetchTrustResponse)(nil),        // 92: secgossip.v1.FetchTrustResponse
+	(*TakeTrustListRequest)(nil),      // 93: secgossip.v1.TakeTrustListRequest
+	(*TakeTrustListResponse)(nil),     // 94: secgossip.v1.TakeTrustListResponse
+	(*SetValueRequest)(nil),           // 95: secgossip.v1.SetValueRequest
+	(*SetValueResponse)(nil),          // 96: secgossip.v1.SetValueResponse
+	(*ListValuesRequest)(nil),         // 97: secgossip.v1.ListValuesRequest
+	(*ListValuesResponse)(nil),        // 98: secgossip.v1.ListValuesResponse
+	(*Value)(nil),                     // 99: secgossip.v1.Value
+	(*ValueProgress)(nil),             // 100: secgossip.v1.ValueProgress
+	nil,                               // 101: secgossip.v1.ListMembersRequest.TagsEntry
+	nil,                               // 102: secgossip.v1.Member.TagsEntry
+	nil,                               // 103: secgossip.v1.GetInfoResponse.SectionsEntry
+	nil,                               // 104: secgossip.v1.InfoSection.ValuesEntry
+	nil,                               // 105: secgossip.v1.MemberProbe.WaysEntry
+	nil,                               // 106: secgossip.v1.UpdateTagsRequest.SetEntry
+	nil,                               // 107: secgossip.v1.UpdateTagsResponse.TagsEntry
+	nil,                               // 108: secgossip.v1.Problem.CommandsEntry
+	(*timestamppb.Timestamp)(nil),     // 109: google.protobuf.Timestamp
 }
 var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	5,   // 0: secgossip.v1.FireEventsResponse.answers:type_name -> secgossip.v1.EventAnswer
-	100, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
+	101, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
 	10,  // 2: secgossip.v1.ListMembersResponse.members:type_name -> secgossip.v1.Member
 	9,   // 3: secgossip.v1.ListMembersResponse.authorities:type_name -> secgossip.v1.Authority
-	108, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
-	108, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
+	109, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
+	109, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
 	8,   // 6: secgossip.v1.Authority.certificate:type_name -> secgossip.v1.Certificate
-	101, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
+	102, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
 	8,   // 8: secgossip.v1.Member.certificate:type_name -> secgossip.v1.Certificate
-	52,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
-	108, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
-	102, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
-	103, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
+	53,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
+	109, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
+	103, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
+	104, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
 	16,  // 13: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	108, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	109, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
 	17,  // 15: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
 	18,  // 16: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
-	60,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
-	75,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	108, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	108, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	61,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
+	76,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
+	109, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	109, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
 	10,  // 21: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
 	0,   // 22: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
 	23,  // 23: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
 	24,  // 24: secgossip.v1.RotateKeysResponse.summary:type_name -> secgossip.v1.RotationSummary
-	36,  // 25: secgossip.v1.ListKeysResponse.epochs:type_name -> secgossip.v1.Epoch
+	37,  // 25: secgossip.v1.ListKeysResponse.epochs:type_name -> secgossip.v1.Epoch
 	27,  // 26: secgossip.v1.ListKeysResponse.nodes:type_name -> secgossip.v1.NodeEpoch
-	35,  // 27: secgossip.v1.RevokeResponse.revocations:type_name -> secgossip.v1.Revocation
+	36,  // 27: secgossip.v1.RevokeResponse.revocations:type_name -> secgossip.v1.Revocation
 	29,  // 28: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
 	32,  // 29: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
 	32,  // 30: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	108, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
-	35,  // 32: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
-	108, // 33: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	108, // 34: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	108, // 35: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
-	39,  // 36: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
-	40,  // 37: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	108, // 38: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
-	43,  // 39: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	108, // 40: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
-	52,  // 41: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
-	52,  // 42: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
-	50,  // 43: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
-	51,  // 44: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	104, // 45: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
-	57,  // 46: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
-	58,  // 47: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
-	59,  // 48: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
-	58,  // 49: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	108, // 50: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
-	65,  // 51: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	105, // 52: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	106, // 53: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
-	74,  // 54: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
-	82,  // 55: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
-	108, // 56: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
-	89,  // 57: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	108, // 58: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	107, // 59: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
-	98,  // 60: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
-	98,  // 61: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
-	98,  // 62: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
-	98,  // 63: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
-	108, // 64: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	108, // 65: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
-	13,  // 66: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 67: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 68: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 69: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 70: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	87,  // 71: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 72: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 73: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 74: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 75: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 76: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 77: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 78: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	37,  // 79: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	41,  // 80: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	44,  // 81: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	46,  // 82: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	48,  // 83: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	53,  // 84: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	55,  // 85: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	61,  // 86: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	63,  // 87: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	66,  // 88: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	68,  // 89: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	70,  // 90: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	72,  // 91: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	76,  // 92: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	78,  // 93: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	80,  // 94: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	83,  // 95: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	85,  // 96: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	90,  // 97: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	92,  // 98: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	94,  // 99: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
-	96,  // 100: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	2,   // 101: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 102: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 103: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 104: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	88,  // 105: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 106: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 107: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 108: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 109: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 110: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 111: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 112: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	38,  // 113: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	42,  // 114: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	45,  // 115: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	47,  // 116: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	49,  // 117: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	54,  // 118: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	56,  // 119: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	62,  // 120: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	64,  // 121: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	67,  // 122: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	69,  // 123: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	71,  // 124: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	73,  // 125: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	77,  // 126: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	79,  // 127: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	81,  // 128: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	84,  // 129: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	86,  // 130: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	91,  // 131: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	93,  // 132: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	95,  // 133: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	97,  // 134: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	101, // [101:135] is the sub-list for method output_type
-	67,  // [67:101] is the sub-list for method input_type
-	67,  // [67:67] is the sub-list for extension type_name
-	67,  // [67:67] is the sub-list for extension extendee
-	0,   // [0:67] is the sub-list for field type_name
+	109, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	36,  // 32: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
+	35,  // 33: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
+	109, // 34: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
+	109, // 35: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	109, // 36: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	109, // 37: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	40,  // 38: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
+	41,  // 39: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
+	109, // 40: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	44,  // 41: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
+	109, // 42: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	53,  // 43: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
+	53,  // 44: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
+	51,  // 45: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
+	52,  // 46: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
+	105, // 47: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	58,  // 48: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
+	59,  // 49: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
+	60,  // 50: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
+	59,  // 51: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
+	109, // 52: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	66,  // 53: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
+	106, // 54: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	107, // 55: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	75,  // 56: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
+	83,  // 57: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
+	109, // 58: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	90,  // 59: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
+	109, // 60: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	108, // 61: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	99,  // 62: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
+	99,  // 63: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
+	99,  // 64: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
+	99,  // 65: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
+	109, // 66: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	109, // 67: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	13,  // 68: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 69: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 70: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 71: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 72: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	88,  // 73: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 74: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 75: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 76: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 77: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 78: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 79: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 80: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	38,  // 81: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	42,  // 82: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	45,  // 83: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	47,  // 84: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	49,  // 85: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	54,  // 86: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	56,  // 87: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	62,  // 88: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	64,  // 89: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	67,  // 90: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	69,  // 91: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	71,  // 92: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	73,  // 93: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	77,  // 94: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	79,  // 95: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	81,  // 96: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	84,  // 97: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	86,  // 98: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	91,  // 99: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	93,  // 100: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	95,  // 101: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	97,  // 102: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	2,   // 103: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 104: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 105: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 106: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	89,  // 107: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 108: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 109: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 110: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 111: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 112: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 113: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 114: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 115: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	43,  // 116: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	46,  // 117: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	48,  // 118: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	50,  // 119: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	55,  // 120: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	57,  // 121: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	63,  // 122: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	65,  // 123: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	68,  // 124: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	70,  // 125: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	72,  // 126: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	74,  // 127: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	78,  // 128: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	80,  // 129: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	82,  // 130: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	85,  // 131: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	87,  // 132: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	92,  // 133: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	94,  // 134: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	96,  // 135: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	98,  // 136: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	103, // [103:137] is the sub-list for method output_type
+	69,  // [69:103] is the sub-list for method input_type
+	69,  // [69:69] is the sub-list for extension type_name
+	69,  // [69:69] is the sub-list for extension extendee
+	0,   // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }
@@ -7441,14 +7566,14 @@ func file_secgossip_v1_agent_proto_init() {
 		(*EventRecord_Query)(nil),
 		(*EventRecord_Epoch)(nil),
 	}
-	file_secgossip_v1_agent_proto_msgTypes[40].OneofWrappers = []any{}
+	file_secgossip_v1_agent_proto_msgTypes[41].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_secgossip_v1_agent_proto_rawDesc), len(file_secgossip_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   107,
+			NumMessages:   108,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ var checks = map[string]func(tree) []string{
 	"nothing runs before main":          tree.checkInit,
 	"memberlist decides no security":    tree.checkMemberlist,
 	"one function signs identities":     tree.checkSigning,
+	"one function decides revocations":  tree.checkRevocation,
 	"the top level holds known names":   tree.checkTopLevel,
 	"no file names a machine's folders": tree.checkPaths,
 }

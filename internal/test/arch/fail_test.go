@@ -97,6 +97,11 @@ func TestBrokenTreesAreFound(t *testing.T) {
 			"cmd/secgossip/b.go signs an identity with Mint"},
 		{"a certificate from another package", "cmd/secgossip/b.go", "package main\nvar _, _ = by.Node(request, now)",
 			"cmd/secgossip/b.go signs an identity with Node"},
+		{"a check of evictions alone", "cmd/secgossip/b.go", "package main\nvar _ = trust.CheckRevoked(kind, name, key, begin)",
+			"cmd/secgossip/b.go calls CheckRevoked"},
+		{"a check of trust lists alone", "cmd/secgossip/b.go", "package main\nvar _ = trust.CheckListed(credential)",
+			"cmd/secgossip/b.go calls CheckListed"},
+		{"the whole check of a token", "cmd/secgossip/b.go", "package main\nvar _ = token.CheckRevoked(trust)", ""},
 		{"a socket in the runner", "internal/runner/b.go", "package runner\nimport _ \"net\"",
 			"internal/runner imports net, which the layout does not allow"},
 		{"a program in the runner", "internal/runner/b.go", "package runner\nimport _ \"os/exec\"",
@@ -142,6 +147,7 @@ func TestBrokenTreesAreFound(t *testing.T) {
 			problems = append(problems, tree.checkInit()...)
 			problems = append(problems, tree.checkMemberlist()...)
 			problems = append(problems, tree.checkSigning()...)
+			problems = append(problems, tree.checkRevocation()...)
 			problems = append(problems, tree.checkTopLevel()...)
 			problems = append(problems, tree.checkPaths()...)
 			found := strings.Join(problems, "\n")

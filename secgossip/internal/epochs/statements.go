@@ -51,7 +51,7 @@ func VerifyStatement(trust *pki.Trust, raw, credential []byte, now time.Time) (*
 	if forged {
 		return s, fmt.Errorf("%w: %w", pki.ErrRevoked, err)
 	}
-	if err := trust.CheckRevoked(keeper.Kind, keeper.Name, keeper.SigningKey, keeper.NotBefore); err != nil {
+	if err := trust.CheckIssuance(keeper.Issuance()); err != nil {
 		return s, fmt.Errorf("keeper %q: %w", keeper.Name, err)
 	}
 	return s, nil

@@ -94,8 +94,8 @@ type Trust interface {
 	// IssuerRevoked reports whether the keeper that issued a credential is revoked. It is also true for a keeper's
 	// credential that was issued without the current trust lists.
 	IssuerRevoked(c *pki.Credential) bool
-	// CheckRevoked returns an error if the identity is revoked.
-	CheckRevoked(kind pki.Kind, name pki.Name, key ed25519.PublicKey, notBefore time.Time) error
+	// CheckIssuance returns an error if the identity is revoked, or a trust list has invalidated it.
+	CheckIssuance(pki.Issuance) error
 	// CheckListed returns an error if a trust list has invalidated a credential.
 	CheckListed(c *pki.Credential) error
 	// MarkedSince returns the time of the trust list, or the zero time without a list.

@@ -331,11 +331,9 @@ func TestUnfinishedRootRotationIsReported(t *testing.T) {
 	})
 }
 
-func (n *node) IssuerRevoked(*pki.Credential) bool { return n.issuerRevoked }
-func (n *node) IsRootChanging() bool               { return n.rootChanging }
-func (n *node) CheckRevoked(pki.Kind, pki.Name, ed25519.PublicKey, time.Time) error {
-	return nil
-}
+func (n *node) IssuerRevoked(*pki.Credential) bool           { return n.issuerRevoked }
+func (n *node) IsRootChanging() bool                         { return n.rootChanging }
+func (n *node) CheckIssuance(pki.Issuance) error             { return nil }
 func (n *node) ReadVerified([]byte) (*pki.Credential, error) { return n.ownCredential, nil }
 func (n *node) Authorities() []pki.Description               { return n.authorities }
 func (n *node) Get(pki.Name) *guard.Peer                     { return n.b }

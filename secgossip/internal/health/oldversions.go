@@ -1,6 +1,7 @@
 package health
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,7 +19,8 @@ import (
 func (m *Monitor) FindAcceptedRevokedKeepers() (keepers, by []string) {
 	for _, one := range m.config.Trust.Authorities() {
 		name := string(one.Name)
-		if one.Class == "issuer" && !slices.Contains(keepers, name) && m.config.Trust.CheckRevoked(pki.KindNode, one.Name, nil, one.NotBefore) != nil {
+		err := m.config.Trust.CheckIssuance(pki.Issuance{Kind: pki.KindNode, Name: one.Name, NotBefore: one.NotBefore})
+		if one.Class == "issuer" && !slices.Contains(keepers, name) && errors.Is(err, pki.ErrRevoked) {
 			keepers = append(keepers, name)
 		}
 	}

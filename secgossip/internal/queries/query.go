@@ -29,6 +29,10 @@ type Query struct {
 	TokenID   [16]byte      // id of the client's token
 	Raw       []byte        // the signed query
 
+	// Issuer is the id of the key that signed the client's token, and TokenBegin is the NotBefore of the token.
+	Issuer     [16]byte
+	TokenBegin time.Time
+
 	// Punctuated reports whether the name or a grant of the client contains ':' or '@', which older members
 	// reject.
 	Punctuated bool

@@ -42,6 +42,12 @@ func (t *Transport) readStatements(conn net.Conn) (wanted []wire.SecretRequest, 
 // cannot be stored, for example on a full disk, does not end the sync either. The node continues with the
 // epochs that it has.
 func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) error {
+	// A new epoch confirms an eviction, and the end of a sync confirms a trust list.
+	if t.config.ApplyRevocations != nil {
+		if err := t.config.ApplyRevocations(); err != nil {
+			return fmt.Errorf("applying revocations: %w", err)
+		}
+	}
 	for _, request := range wanted {
 		if err := wire.WriteFrame(conn, wire.FrameSecretRequest, request.Append(nil)); err != nil {
 			return err

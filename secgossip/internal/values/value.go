@@ -10,7 +10,6 @@ package values
 import (
 	"bytes"
 	"cmp"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"time"
@@ -75,12 +74,12 @@ func (v *Value) IsSet() bool { return len(v.Text) > 0 }
 
 // IsClientRevoked reports whether the client that set the value, or its token, was evicted.
 func (v *Value) IsClientRevoked(trust *pki.Trust) bool {
-	return trust.CheckRevoked(pki.KindClient, pki.Name(v.Client), v.ClientKey[:], v.TokenBegin) != nil ||
-		trust.CheckRevoked(pki.KindClient, rpcauth.TokenName(hex.EncodeToString(v.Token[:])), nil, v.TokenBegin) != nil
+	client := rpcauth.TokenIssuance(pki.Name(v.Client), v.ClientKey[:], v.Token, v.TokenSigner, v.TokenBegin)
+	return trust.CheckIssuance(client) != nil
 }
 
 func (v *Value) isKeeperRevoked(trust *pki.Trust) bool {
-	return trust.CheckRevoked(pki.KindNode, v.keeper.Name, v.keeper.SigningKey, v.keeper.NotBefore) != nil
+	return errors.Is(trust.CheckIssuance(v.keeper.Issuance()), pki.ErrRevoked)
 }
 
 // isInvalidatedByTrustList reports whether a trust list has invalidated the client or the keeper of the value. A stolen keeper can

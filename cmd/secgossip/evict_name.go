@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// A keeper signs the revocation of any name, because another keeper may have issued that name. A typing error would
+// leave the intended identity valid, so the result marks an unknown name.
+
+const unknownNodeWarning = "no node %s has been a member here. " +
+	"If it enrolled and was never started, it is locked out now"
+
+// markUnknown records that the name is unknown. format is the warning, with one verb for the name.
+func (view *revokedView) markUnknown(format, name string) {
+	view.IsUnknown, view.unknownWarning = true, fmt.Sprintf(format, safeText(name))
+}
+
+// checkNodeName marks the view if the agent does not know the revoked host. It also checks the member list, because a
+// revocation by the root key may lack the key of a known host.
+func (s *session) checkNodeName(ctx context.Context, view *revokedView, name string) {
+	hasKey := func(r revocationView) bool { return r.Kind == "node" && r.Name == name && r.PrincipalKey != "" }
+	if slices.ContainsFunc(view.Revocations, hasKey) {
+		return
+	}
+	if members := convertAll(s.fetchMembers(ctx), (*secgossipv1.Member).GetName); !slices.Contains(members, name) {
+		view.markUnknown(unknownNodeWarning, name)
+		view.SimilarName = scalar.NearestWord(name, members)
+	}
+}
+
+// checkIssuedClient marks the view if this host has an issuing key, but did not issue the revoked client or token.
+func (e *env) checkIssuedClient(view *revokedView, name string) {
+	at, dir, err := e.homeWithStateDir()
+	if err != nil || !at.HasIssuer() {
+		return
+	}
+	tokens, err := at.IssuedTokens(dir, time.Now())
+	if err == nil && !slices.ContainsFunc(tokens, func(t *rpcauth.Token) bool { return isNameOfToken(name, t) }) {
+		view.markUnknown("%s is not in `secgossip pki list`, "+
+			"which lacks clients of other keepers and of earlier versions", name)
+	}
+}
+
+// hasRootBan reports whether the root key has banned the node. It reports false if the call fails.
+func (s *session) hasRootBan(ctx context.Context, name string) bool {
+	answer, _ := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest)) // the getter accepts nil
+	return slices.ContainsFunc(answer.GetRevocations(), func(r *secgossipv1.Revocation) bool {
+		// The root key signs under the second name if the node itself is named root.
+		isByRoot := r.GetKeeper() == "root" || r.GetKeeper() == "the-root"
+		return isByRoot && r.GetName() == name && !r.GetClient() && r.GetVerb() == "ban"
+	})
+}
+
+// warnOfName prints the warnings about an unknown name, and about a lifted ban of the root key.
+func (e *env) warnOfName(view revokedView, name string) {
+	if view.IsUnknown {
+		e.warn("check the name: " + view.unknownWarning)
+	}
+	switch view.SimilarName {
+	case "":
+	case name:
+		e.warn(fmt.Sprintf("do you mean the other kind? Without node or client before the name, %s means both", safeText(name)))
+	default:
+		e.warn(fmt.Sprintf("do you mean %s?", safeText(view.SimilarName)))
+	}
+	if view.LiftsRootBan {
+		e.warn(fmt.Sprintf("the root key had signed this ban. If the ban must stay, run "+
+			"`secgossip ban node %s --root-file FILE`", safeText(name)))
+	}
+}

@@ -1,0 +1,20 @@
+package handler
+
+// checkClient returns the result of Config.Permit. It returns nil for an event that has no client.
+func (w *worker) checkClient(e Event) error {
+	if w.config.Permit == nil || !e.Kind.carriesNameAndPayload() {
+		return nil
+	}
+	return w.config.Permit(e)
+}
+
+// checkRequesters returns nil if Config.Permit still accepts the client of one of the runs that requested an action.
+// Otherwise it returns one of the refusals.
+func checkRequesters(requesters map[*actionRequests]bool) (refusal error) {
+	for one := range requesters {
+		if refusal = one.checkClient(); refusal == nil {
+			break
+		}
+	}
+	return refusal
+}

@@ -1,0 +1,98 @@
+package handler
+
+import (
+	"errors"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/action"
+)
+
+var errEvicted = errors.New("not run: the client was evicted")
+
+// permitOnly returns a Config.Permit that accepts only its first calls.
+func permitOnly(calls int64) func(Event) error {
+	var count atomic.Int64
+	return func(Event) error {
+		if count.Add(1) > calls {
+			return errEvicted
+		}
+		return nil
+	}
+}
+
+// Threat K22: a run that has begun continues, but gets no work done as root.
+func TestRunOfARevokedClientGetsNoAction(t *testing.T) {
+	skipIfShort(t)
+	ask := installAskProgram(t)
+	// Permit is called before the run, at the request, and when the turn of the action has come.
+	for permitted, want := range map[int64]bool{1: false, 2: false, 3: true} {
+		out := filepath.Join(folder(t), "ran")
+		spec := everyEvent(ask + " restart")
+		spec.Settings.Actions = map[string]string{"restart": "touch " + out}
+		got := runConfig(t, Config{Specs: []Spec{spec}, Permit: permitOnly(permitted)}, Event{Kind: KindUser, Name: "x"})
+		if fileExists(out) != want || strings.Contains(got.Stdout.String(), errEvicted.Error()) == want {
+			t.Errorf("with %d permits: the action ran: %t, output %q, want %t", permitted, fileExists(out), got.Stdout, want)
+		}
+	}
+}
+
+// An action that two runs share must not fail for the client that is still valid.
+func TestSharedActionRunsWhileOneClientIsValid(t *testing.T) {
+	r := launch(t, Config{})
+	c := newSharedAction(action.Action{Name: "restart", Line: "true"})
+	turn := <-c.slot // simulate an active run
+	outcomes := make(chan action.Outcome, 2)
+	for i, permit := range []func(Event) error{permitOnly(1), permitOnly(2)} {
+		by := &actionRequests{checkClient: func() error { return permit(Event{}) }}
+		go func() { outcomes <- c.awaitFreshOutcome(t.Context(), r, by, time.Minute, nil) }()
+		waitUntil(t, "it has asked", func() bool {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return c.nextRun != nil && len(c.nextRun.requesters) == i+1
+		})
+	}
+	c.slot <- turn
+	for range 2 {
+		if got := receive(t, outcomes); got != (action.Outcome{}) {
+			t.Errorf("got %+v, want a successful action", got)
+		}
+	}
+}
+
+func TestFailedValueOfARevokedClientIsNotRetried(t *testing.T) {
+	results, drops := make(chan Result, 10), make(chan error, 10)
+	spec := valueHandler(script(t, "exit 3"))
+	r := launch(t, Config{
+		Specs: []Spec{spec}, Permit: permitOnly(1),
+		OnResult: func(r Result) { results <- r }, OnDrop: func(_ Event, why error) { drops <- why },
+	})
+	r.SetValues([]Event{deployValue("v1", 1)})
+	receive(t, results)
+	reload(t, r, spec) // ends the pause before the retry
+	select {
+	case why := <-drops:
+		if why != errEvicted {
+			t.Errorf("the retry was dropped with %v, want %v", why, errEvicted)
+		}
+	case got := <-results:
+		t.Errorf("the handler ran again with exit code %d, want no run", got.ExitCode)
+	}
+}
+
+// After a restart, Permit needs the same facts about the client as before.
+func TestStoredEventKeepsItsClient(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "event.json")
+	want := Event{Kind: KindUser, Issuer: [16]byte{1}, ClientKey: [32]byte{2}, TokenBegin: time.Unix(3, 0)}
+	if err := storeEvent(path, storedEvent{Event: want}); err != nil {
+		t.Fatal(err)
+	}
+	stored, err := readEventFile(path)
+	got := stored.Event
+	if err != nil || got.Issuer != want.Issuer || got.ClientKey != want.ClientKey || !got.TokenBegin.Equal(want.TokenBegin) {
+		t.Errorf("got %+v and %v, want %+v", got, err, want)
+	}
+}

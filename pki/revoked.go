@@ -1,0 +1,54 @@
+package pki
+
+import (
+	"crypto/ed25519"
+	"slices"
+	"time"
+)
+
+// Issuance holds the facts of a verified certificate, credential or token that decide whether it is revoked.
+type Issuance struct {
+	Kind      Kind
+	Name      Name
+	Key       ed25519.PublicKey // nil if the question is only about the name
+	NotBefore time.Time
+	Signer    [16]byte // id of the key that signed it; zero if unknown
+	Mark      ListMark // identifies the trust lists that the signer had
+	Token     Name     // name under which a keeper revokes this token alone; empty unless it is a token
+
+	credential *Credential // nil unless Credential.Issuance returned the value
+}
+
+// Issuance returns the facts of a verified credential for Trust.CheckIssuance.
+func (c *Credential) Issuance() Issuance {
+	return Issuance{
+		Kind: c.Kind, Name: c.Name, Key: c.SigningKey, NotBefore: c.NotBefore, Signer: c.signer, Mark: c.trustListMark(),
+		credential: c,
+	}
+}
+
+// CheckIssuance decides whether a verified identity is revoked now. It returns ErrRevoked after an eviction or a ban
+// of its name, key or token. Otherwise it returns ErrNotListed if a trust list has invalidated the identity.
+//
+// Call it at each use of an identity, because the result can change at any time. It verifies no signature. It
+// ignores the expiry, because a value outlives the client that set it.
+func (t *Trust) CheckIssuance(i Issuance) error {
+	if err := t.CheckRevoked(i.Kind, i.Name, i.Key, i.NotBefore); err != nil {
+		return err
+	}
+	if i.Token != "" && t.CheckRevoked(KindClient, i.Token, nil, i.NotBefore) != nil {
+		return ErrRevoked
+	}
+	if i.credential != nil {
+		return t.CheckListed(i.credential)
+	}
+	_, err := t.CheckList(i.Kind, i.Name, i.Key, i.Signer, i.Mark)
+	return err
+}
+
+// CombinedTrustList returns the nodes that are on all current trust lists, and the keys that any of them has
+// invalidated. Use it only for display.
+func (t *Trust) CombinedTrustList() TrustList {
+	held := t.storedLists()
+	return TrustList{Nodes: slices.Clone(held.nodes), Ended: slices.Clone(held.endedKeys)}
+}

@@ -1,0 +1,50 @@
+package secgossip
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
+)
+
+// isEventRevoked reports whether the client of an event was revoked while the event waited for the observer. The
+// time of the event replaces a TokenBegin that a custom Verifier has omitted.
+func (n *Node) isEventRevoked(e Event) bool {
+	begin := cmp.Or(e.TokenBegin, e.Issued.Add(-pki.Backdate))
+	client := rpcauth.TokenIssuance(pki.Name(e.Principal), e.ClientKey[:], e.TokenID, e.Issuer, begin)
+	return n.config.Trust.CheckIssuance(client) != nil
+}
+
+// isQueryRevoked is isEventRevoked for a query.
+func (n *Node) isQueryRevoked(q Query) bool {
+	return n.isEventRevoked(Event{
+		Principal: q.Principal, ClientKey: q.ClientKey, TokenID: q.TokenID, Issuer: q.Issuer, TokenBegin: q.TokenBegin,
+		Issued: q.Issued,
+	})
+}
+
+// applyRevocations calls Config.ApplyRevocations, if it is set.
+func (n *Node) applyRevocations() error {
+	if n.config.ApplyRevocations == nil {
+		return nil
+	}
+	return n.config.ApplyRevocations(n.revocations.Revocations())
+}
+
+// confirmLocally moves this node from the confirmed nodes to the missing nodes if it cannot apply the revocations.
+func (n *Node) confirmLocally(confirmed, missing []string) (_, _ []string) {
+	own := slices.Index(confirmed, n.Name())
+	if own < 0 || n.applyRevocations() == nil {
+		return confirmed, missing
+	}
+	return slices.Delete(confirmed, own, own+1), slices.Sorted(slices.Values(append(missing, n.Name())))
+}
+
+// reportRevocations passes new revocations to Config.OnRevocations. news holds pairs of revocation and credential.
+func (n *Node) reportRevocations(news [][]byte) {
+	if n.config.OnRevocations != nil && len(news) > 0 {
+		n.config.OnRevocations(epochs.ExportSigned(news))
+	}
+}

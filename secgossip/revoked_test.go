@@ -1,0 +1,98 @@
+package secgossip
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// Threat K22: an eviction also covers the events and queries that wait for a slow observer.
+func TestWaitingEventsOfAnEvictedClientAreDropped(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a").start(), c.host("b")
+		release := make(chan struct{})
+		b.observations.answer = func(q Query) {
+			if q.Name == "block" {
+				<-release
+			}
+		}
+		b.start().join(a)
+		c.settle()
+		alice, bob := c.client("alice", "admin"), c.client("bob", "admin")
+		bob.ask(a, "block", nil)
+		alice.ask(a, "stolen", nil)
+		if err := errors.Join(alice.fire(a, "stolen", ""), bob.fire(a, "honest", "")); err != nil {
+			t.Error(err)
+		}
+		c.settle()
+		if _, err := a.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Client: true, Name: "alice"}); err != nil {
+			t.Error(err)
+		}
+		c.age = 0
+		if err := c.client("alice", "admin").fire(a, "invited-again", ""); err != nil {
+			t.Error(err)
+		}
+		close(release)
+		c.settle()
+		var got []string
+		for _, q := range b.observations.receivedQueries() {
+			got = append(got, q.Name)
+		}
+		for _, e := range b.observations.receivedEvents() {
+			got = append(got, e.Name)
+		}
+		if want := []string{"block", "honest", "invited-again"}; !slices.Equal(got, want) {
+			t.Errorf("the observer received %q, want %q", got, want)
+		}
+	})
+}
+
+// Threat K23: the handlers of an agent run in another process, which must have the eviction, too.
+func TestNodeConfirmsAnEvictionOnlyAfterItIsApplied(t *testing.T) {
+	for _, stuck := range []string{"a", "b"} { // the keeper that signs, and another member
+		inBubble(t, func(t *testing.T, c *cluster) {
+			a, b, d := c.host("a"), c.host("b"), c.host("d")
+			var isRepaired atomic.Bool
+			c.hosts[stuck].settings = func(config *Config) {
+				config.ApplyRevocations = func(signed [][]byte) error {
+					if len(signed) > 0 && !isRepaired.Load() {
+						return errors.New("no answer")
+					}
+					return nil
+				}
+			}
+			a.start()
+			b.start().join(a)
+			d.start().join(a)
+			c.settle()
+			done, _ := a.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Client: true, Name: "alice"})
+			if len(done.Revocations) != 1 || slices.Contains(done.Confirmed, stuck) || !slices.Contains(done.Missing, stuck) {
+				t.Errorf("got %+v, want an eviction that %s has not confirmed", done, stuck)
+			}
+			isRepaired.Store(true)
+			time.Sleep(time.Minute)
+			done = must(a.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Client: true, Name: "alice"}))(t)
+			if want := []string{"a", "b", "d"}; !slices.Equal(done.Confirmed, want) {
+				t.Errorf("after the repair, %q have confirmed, want %q", done.Confirmed, want)
+			}
+		})
+	}
+}
+
+// The runner repeats interrupted runs at the first event, so it needs the stored revocations before that.
+func TestStoredRevocationsAreAppliedBeforeTheNodeRuns(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		must(a.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Client: true, Name: "alice"}))(t)
+		a.stop()
+		var items atomic.Int64
+		a.settings = func(config *Config) {
+			config.ApplyRevocations = func(signed [][]byte) error { items.Store(int64(len(signed))); return nil }
+		}
+		if a.start(); items.Load() != 2 {
+			t.Errorf("%d items were applied when New returned, want a revocation and its credential", items.Load())
+		}
+	})
+}
