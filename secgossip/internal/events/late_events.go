@@ -4,16 +4,25 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 const (
 	// lateAge is the age from which a repaired event indicates that this node is catching up. A younger event
-	// indicates only a lost packet.
+	// indicates only lost packets.
 	lateAge = 3 * time.Second
 
-	// Late events are delivered after lateEventsQuietPeriod without a new event, and at most maxLateEventsDelay after the first.
-	lateEventsQuietPeriod = time.Second
-	maxLateEventsDelay    = 10 * time.Second
+	// catchUpHold is how long all events are held back after an event that was missed during an outage.
+	catchUpHold = time.Second
+
+	// lossHold is how long all events are held back after a loss that no sequence number has revealed. It allows
+	// two requests for further lost events.
+	lossHold = 2 * gapInterval
+
+	// maxLateEventsDelay limits how long an event is held back, if further late events keep arriving.
+	maxLateEventsDelay = 10 * time.Second
 
 	// maxLateEvents is the maximum number of events that are sorted together.
 	maxLateEvents = 8192
@@ -23,13 +32,30 @@ const (
 // delivers the events origin by origin, so a later deploy could otherwise run before an earlier deploy. Only eventLoop
 // uses it.
 type lateBuffer struct {
-	events                    []Event
-	firstArrival, lastArrival time.Time // when the first and the latest event arrived
+	events       []Event
+	firstArrival time.Time // when the first of the events arrived
+	heldUntil    time.Time // events are held back at least until this time
 }
 
-// isLate reports whether an event that repair has delivered was missed while this node was off or cut off.
-func (b *Bus) isLate(event Event) bool {
-	return event.Issued.Before(b.startTime) || b.config.Now().Sub(event.Issued) > lateAge
+// holdIfBehind holds back all events if a new event indicates that earlier events may still arrive. It then asks the
+// sender for these events. Call it before the store has the event.
+func (b *Bus) holdIfBehind(event Event, isRepair bool, sender pki.Name) {
+	var hold time.Duration
+	switch {
+	case isRepair && (event.Issued.Before(b.startTime) || b.config.Now().Sub(event.Issued) > lateAge):
+		hold = catchUpHold
+	case isRepair && !b.store.hasLaterEvent(event.position),
+		event.position.Sequence == 1 && b.store.isOtherRunWaiting(event.position.Origin):
+		hold = lossHold
+	default:
+		return
+	}
+	now, l := time.Now(), &b.lateEvents
+	if !now.Before(l.heldUntil) && sender != "" {
+		peer, _ := b.config.Members.LivePeer(sender)
+		b.sendSummaries(peer, wire.PacketSummary)
+	}
+	l.heldUntil = laterOf(l.heldUntil, now.Add(hold))
 }
 
 // orderLateEvents returns the events to deliver now. While the node catches up, it holds back all events.
@@ -37,18 +63,15 @@ func (b *Bus) orderLateEvents(events []Event) []Event {
 	now, l := time.Now(), &b.lateEvents
 	// After a start, a new event can arrive before the first member has sent the missed events.
 	isStarting := b.needsCatchUp.Load() && now.Sub(b.openTime) < maxLateEventsDelay
-	hasLate := slices.ContainsFunc(events, func(e Event) bool { return e.isLate })
+	isHolding := isStarting || now.Before(l.heldUntil)
 	if len(l.events) == 0 {
-		if len(events) == 0 || !isStarting && !hasLate {
+		if !isHolding {
 			return events
 		}
-		l.firstArrival, l.lastArrival = now, time.Time{}
+		l.firstArrival = now
 	}
 	l.events = append(l.events, events...)
-	if hasLate {
-		l.lastArrival = now
-	}
-	isComplete := !isStarting && now.Sub(l.lastArrival) >= lateEventsQuietPeriod && !b.store.hasWaitingEvents()
+	isComplete := !isHolding && !b.store.hasWaitingEvents()
 	if !isComplete && len(l.events) < maxLateEvents && now.Sub(l.firstArrival) < maxLateEventsDelay {
 		return nil
 	}
@@ -56,14 +79,15 @@ func (b *Bus) orderLateEvents(events []Event) []Event {
 	return sortByLamportTime(events)
 }
 
-// sortByLamportTime sorts events by Lamport time. The events of one origin keep their order, even if a client has
-// signed a lower time than an earlier client.
+// sortByLamportTime sorts events by Lamport time. The events of one origin keep the order of their sequence numbers,
+// even if a client has signed a lower time than an earlier client.
 func sortByLamportTime(events []Event) []Event {
-	highest := make(map[string]uint64)
+	slices.SortStableFunc(events, func(a, b Event) int { return cmp.Compare(a.position.Sequence, b.position.Sequence) })
+	highest := make(map[wire.Origin]uint64)
 	for i := range events {
 		e := &events[i]
-		e.sortKey = max(e.LTime, highest[e.Origin])
-		highest[e.Origin] = e.sortKey
+		e.sortKey = max(e.LTime, highest[e.position.Origin])
+		highest[e.position.Origin] = e.sortKey
 	}
 	slices.SortStableFunc(events, func(a, b Event) int { return cmp.Compare(a.sortKey, b.sortKey) })
 	return events
@@ -71,12 +95,31 @@ func sortByLamportTime(events []Event) []Event {
 
 // hasWaitingEvents reports whether an event waits for its payload or for an earlier event of its origin.
 func (s *store) hasWaitingEvents() bool {
+	return s.hasOrigin(func(_ wire.Origin, o *originEvents) bool { return len(o.waitingEvents) > 0 })
+}
+
+// isOtherRunWaiting reports whether an event of another run of the same node waits.
+func (s *store) isOtherRunWaiting(run wire.Origin) bool {
+	return s.hasOrigin(func(other wire.Origin, o *originEvents) bool {
+		return other.Node == run.Node && other != run && len(o.waitingEvents) > 0
+	})
+}
+
+func (s *store) hasOrigin(matches func(wire.Origin, *originEvents) bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, o := range s.origins {
-		if len(o.waitingEvents) > 0 {
+	for origin, o := range s.origins {
+		if matches(origin, o) {
 			return true
 		}
 	}
 	return false
+}
+
+// hasLaterEvent reports whether an event with a higher sequence number has arrived from the same origin.
+func (s *store) hasLaterEvent(m wire.OriginSequence) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.origins[m.Origin]
+	return o != nil && (m.Sequence < o.nextSequence || o.laterSequences.findSpan(m.Sequence) < len(o.laterSequences))
 }

@@ -43,6 +43,9 @@ func (s *store) cacheLoggedEvent(m wire.OriginEvent, e loggedEvent) {
 	defer s.mu.Unlock()
 	if _, isCached := s.keys[e.key]; !isCached && m.Sequence <= s.lastUncached[m.Origin] && s.origins[m.Origin] != nil {
 		s.storeLocked(s.origins[m.Origin], m, e.key, e.raw, e.expiresAt)
+		if cached := s.origins[m.Origin].bySequence[m.Sequence]; cached != nil {
+			cached.storedAt = 0 // before the events of this run
+		}
 	}
 }
 

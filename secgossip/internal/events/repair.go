@@ -84,6 +84,7 @@ func (b *Bus) repairLoop() {
 				tidied = now
 				b.verifiedEvents.RotateGenerations()
 				b.store.shrink()
+				b.predecessors.expire(over)
 			}
 			for _, peer := range b.config.Members.RandomPeers(1) {
 				b.sendSummaries(peer, wire.PacketSummary)

@@ -1,8 +1,10 @@
 package events
 
 import (
+	"bytes"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/retry"
@@ -28,6 +30,9 @@ func (b *Bus) loadEvents() error {
 	b.log, content, err = openLog(b.config.State.Path, b.config.State.Cluster, now, func(e loggedEvent) {
 		if marked, err := wire.ParseOriginEvent(e.raw); err == nil {
 			b.store.restoreEvent(marked.OriginSequence, e.expiresAt, now)
+			if now.Before(e.expiresAt) {
+				b.predecessors.restoreEvent(marked.Origin, e)
+			}
 		}
 	}, b.loadLogIndex()...)
 	if b.log == nil {
@@ -41,6 +46,20 @@ func (b *Bus) loadEvents() error {
 	b.undeliveredEvents = content.unacknowledgedEvents
 	b.journal.Remember(content.validEntries) // the node may have crashed between the writes of log and journal
 	return nil
+}
+
+// witnessLoggedEvents advances the Lamport clock past the last events of the earlier run, because a crash may have lost
+// the clock. Members order the runs of a node by Lamport time.
+func (b *Bus) witnessLoggedEvents() {
+	for _, raw := range b.predecessors.lastEvents(b.config.Origin.Node) {
+		marked, err := wire.ParseOriginEvent(raw)
+		if err != nil || slices.ContainsFunc(b.undeliveredEvents, func(e loggedEvent) bool { return bytes.Equal(e.raw, raw) }) {
+			continue // verifyLogged witnesses an undelivered event
+		}
+		if event, err := b.config.VerifyExpired(marked.Event); err == nil {
+			b.witnessEvent(event)
+		}
+	}
 }
 
 // deliverUndelivered delivers the unacknowledged events of earlier runs. A goroutine retries the events that
@@ -121,6 +140,7 @@ func (b *Bus) verifyLogged(e loggedEvent) (Event, error) {
 	if err != nil {
 		return Event{}, err
 	}
+	b.witnessEvent(event)
 	event.originSigned = e.raw
 	event.Origin = b.origins.originName(marked.Origin)
 	return event, nil

@@ -699,8 +699,8 @@ func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 }
 
 // eventsLackedBy returns the stored events that are missing from a member's summary and are at least age old. The
-// events fit the given limit in bytes, and are in sequence order for each origin. lacking reports whether the
-// member has events that this node lacks.
+// events fit the given limit in bytes, and are in sequence order for each origin. The origin with the oldest missing
+// event comes first. lacking reports whether the member has events that this node lacks.
 func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now time.Time) (items [][]byte, lacking bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -709,6 +709,7 @@ func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now 
 	for _, e := range t.Entries {
 		theirs[e.Origin] = e
 	}
+	var byOrigin [][]*storedEvent
 	for origin, o := range s.origins {
 		if !isInRange(origin, t) || len(o.bySequence) == 0 {
 			continue
@@ -717,19 +718,24 @@ func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now 
 		if known && e.NextSequence >= o.nextSequence && len(o.laterSequences) == 0 {
 			continue
 		}
-		for _, sequence := range slices.Sorted(maps.Keys(o.bySequence)) {
-			if known && e.Has(sequence) {
-				continue
+		var missing []*storedEvent
+		for sequence, held := range o.bySequence {
+			isSendable := now.Before(held.expiresAt) && now.UnixMilli()-held.storedAt >= age.Milliseconds()
+			if isSendable && !(known && e.Has(sequence)) {
+				missing = append(missing, held)
 			}
-			held := o.bySequence[sequence]
-			if !now.Before(held.expiresAt) || now.UnixMilli()-held.storedAt < age.Milliseconds() {
-				continue
-			}
-			if most -= len(held.raw); most < 0 {
-				return items, lacking
-			}
-			items = append(items, held.raw)
 		}
+		if len(missing) > 0 {
+			slices.SortFunc(missing, func(a, b *storedEvent) int { return cmp.Compare(a.sequence, b.sequence) })
+			byOrigin = append(byOrigin, missing)
+		}
+	}
+	slices.SortFunc(byOrigin, func(a, b []*storedEvent) int { return cmp.Compare(a[0].storedAt, b[0].storedAt) })
+	for _, held := range slices.Concat(byOrigin...) {
+		if most -= len(held.raw); most < 0 {
+			break
+		}
+		items = append(items, held.raw)
 	}
 	return items, lacking
 }

@@ -25,6 +25,7 @@ type Relay struct {
 	mu         sync.Mutex
 	lossyUntil time.Time                // events use lossyTrees trees until this time
 	queues     map[*guard.Peer][][]byte // unsent events for each member, each encoded as a batch
+	repairs    []packet                 // unsent predecessors; each round sends all of them first
 }
 
 // PeerLister lists the live members except this node.
@@ -61,14 +62,14 @@ type Event struct {
 	Number uint32   // sequence number in the origin signature
 	Origin pki.Name // node that accepted the event from the client
 	Sender pki.Name // member that sent the event to this node; empty if a client did
+
+	// Predecessors are earlier events, with their origin signatures. Each recipient gets them first, as a repair.
+	Predecessors [][]byte
 }
 
 // Add queues an event for this node's children in the trees. Call Flush to send it.
 func (r *Relay) Add(event Event) {
-	batch, err := wire.BatchEvents.Append(nil, [][]byte{event.Raw})
-	if err != nil {
-		panic("internal error: an event larger than its limit: " + err.Error())
-	}
+	batch := encodeBatch(event.Raw)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	count := defaultTreeCount
@@ -81,7 +82,21 @@ func (r *Relay) Add(event Event) {
 	for _, to := range r.findTreeChildren(event, count) {
 		line := append(r.queues[to], batch)
 		r.queues[to] = line[max(0, len(line)-MaxQueued):]
+		for _, raw := range event.Predecessors {
+			if len(r.repairs) < MaxQueued { // otherwise summaries reveal a loss
+				r.repairs = append(r.repairs, packet{to, encodeBatch(raw)})
+			}
+		}
 	}
+}
+
+// encodeBatch returns a batch with one event.
+func encodeBatch(event []byte) []byte {
+	batch, err := wire.BatchEvents.Append(nil, [][]byte{event})
+	if err != nil {
+		panic("internal error: an event larger than its limit: " + err.Error())
+	}
+	return batch
 }
 
 // Flush wakes Run to send the queued events. It does not wait.
@@ -200,8 +215,12 @@ func (r *Relay) sendRound(transport Transport) (left bool) {
 			delete(r.queues, to)
 		}
 	}
-	left = len(r.queues) > 0
+	repairs := r.repairs
+	left, r.repairs = len(r.queues) > 0, nil
 	r.mu.Unlock()
+	for _, p := range repairs {
+		_ = transport.Send(p.receiver, wire.PacketRepair, p.payload)
+	}
 	for _, p := range out {
 		_ = transport.Send(p.receiver, wire.PacketEvents, p.payload) // repair covers a new member that has no session keys yet
 	}
