@@ -2,6 +2,7 @@ package members
 
 import (
 	"crypto/rand"
+	"errors"
 	"io"
 	"time"
 
@@ -91,6 +92,9 @@ func (c *Checker) AddEvidence(evidence [][]byte) {
 	for _, raw := range evidence {
 		if !wire.IsClaim(raw) {
 			_, err := c.config.Roster.Admit(raw, c.config.Now())
+			if errors.Is(err, pki.ErrExpired) {
+				err = c.members.admitExpiredRecord(raw, err)
+			}
 			c.members.transport.CountForged(err)
 		}
 	}

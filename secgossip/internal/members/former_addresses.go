@@ -31,15 +31,19 @@ func isUnverified(err error) bool {
 	return errors.Is(err, pki.ErrUnknownSigner) || errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid)
 }
 
-// admitExpiredRecord accepts the record of a node whose certificate has expired while the node was away. The node can still
-// renew its certificate and return, so it counts as a member that is down. If the certificate expired at least
-// pki.ReturnTime ago, admitExpiredRecord returns the error expired.
-func (f *Finder) admitExpiredRecord(raw []byte, r wire.SignedRecord, expired error) error {
-	credential, err := pki.InspectCredential(r.Credential) // Admit verifies the credential
-	if err != nil || f.config.Now().Sub(credential.NotAfter) >= pki.ReturnTime {
+// admitExpiredRecord accepts the record of a node whose certificate has expired while the node was away. The node can
+// still renew its certificate and return, so it counts as a member that is down. If the certificate expired at least
+// pki.ReturnTime ago, or the roster has a record with that name, admitExpiredRecord returns the error expired.
+func (l *List) admitExpiredRecord(raw []byte, expired error) error {
+	r, err := wire.ParseRecord(raw)
+	if err != nil || l.config.Roster.Get(pki.Name(r.Name)) != nil {
 		return expired
 	}
-	_, err = f.config.Roster.Admit(raw, credential.NotAfter)
+	credential, err := pki.InspectCredential(r.Credential) // Admit verifies the credential
+	if err != nil || l.config.Now().Sub(credential.NotAfter) >= pki.ReturnTime {
+		return expired
+	}
+	_, err = l.config.Roster.Admit(raw, credential.NotAfter)
 	return err
 }
 

@@ -90,6 +90,8 @@ var ErrChoosing = fmt.Errorf("selecting the target members took more than %v: us
 
 // Targets returns the sorted names of the live members that isFor selects. absent holds the selected members
 // that have failed or are away, followed by the other names in named that are not alive.
+//
+// If this node has never received all tags of a member that is down, the member counts as selected by each tag filter.
 func (l *List) Targets(named []string, isFor func(node string, tags map[string]string) bool) (live, absent []string, err error) {
 	alive := make(map[string]bool)
 	begun := time.Now()
@@ -101,13 +103,14 @@ func (l *List) Targets(named []string, isFor func(node string, tags map[string]s
 		if m.Name == string(l.config.Name) {
 			tags = l.OwnTags()
 		}
+		mayMatch := (len(named) == 0 || slices.Contains(named, m.Name)) && l.lacksTagsOfAbsent(m.Name)
 		switch {
 		case m.Status.IsLive():
 			alive[m.Name] = true
-			if isFor(m.Name, tags) {
+			if mayMatch || isFor(m.Name, tags) {
 				live = append(live, m.Name)
 			}
-		case (m.Status == StatusFailed || m.State == StateAway) && isFor(m.Name, tags):
+		case (m.Status == StatusFailed || m.State == StateAway) && (mayMatch || isFor(m.Name, tags)):
 			absent = append(absent, m.Name)
 		}
 	}

@@ -66,7 +66,7 @@ func (f *Finder) Load() error {
 				f.formerAddresses = append(f.formerAddresses, r.Endpoints...)
 			}
 			if errors.Is(err, pki.ErrExpired) {
-				err = f.admitExpiredRecord(raw, r, err)
+				err = f.members.admitExpiredRecord(raw, err)
 			}
 			if isUnverified(err) {
 				f.unverifiedRecords = append(f.unverifiedRecords, raw)

@@ -9,7 +9,7 @@ import (
 )
 
 // TagsFile holds the tags of the members in RecordsFile. Without it a node that restarts does not know the tags of
-// members that are down, and a filter by tag omits them.
+// members that are down. A member without tags has an empty entry, and a member with unknown tags has no entry.
 const TagsFile = "member-tags"
 
 // maxTagsFile is the maximum size of TagsFile: the tags of each member, its name and the CBOR headers.
@@ -44,8 +44,8 @@ func (f *Finder) loadTags() error {
 func (f *Finder) saveTagsLocked(names []pki.Name) {
 	all := []memberTags{}
 	for _, name := range names {
-		if encoded := EncodeTags(f.members.lastTags(name)); len(encoded) > 0 && name != f.config.Name {
-			all = append(all, memberTags{Name: name, Tags: encoded})
+		if tags := f.members.lastTags(name); tags != nil && name != f.config.Name {
+			all = append(all, memberTags{Name: name, Tags: append([]byte{}, EncodeTags(tags)...)})
 		}
 	}
 	if len(all) > 0 || f.config.Files.IsInUse(TagsFile) { // do not create an empty file

@@ -59,10 +59,18 @@ func (s *states) setTags(name string, theirs map[string]string, whole tagsRefere
 	return one.hasPartialTags
 }
 
-// lastTags returns the last known tags of a member, or nil. The caller must not modify them.
+// lastTags returns the last known tags of a member. It returns nil if this node has not received all of them. The
+// caller must not modify them.
 func (l *List) lastTags(name pki.Name) map[string]string {
-	_, last := l.states.statusAndTags(string(name))
-	return last
+	if one := l.states.copyState(string(name)); !one.hasPartialTags {
+		return one.tags
+	}
+	return nil
+}
+
+// lacksTagsOfAbsent reports whether another node is not alive, and this node has not received all of its tags.
+func (l *List) lacksTagsOfAbsent(name string) bool {
+	return pki.Name(name) != l.config.Name && l.Status(pki.Name(name)) != StatusAlive && l.lastTags(pki.Name(name)) == nil
 }
 
 // restoreTags stores the tags that a member had in an earlier run of this node. They are valid until
