@@ -12,6 +12,7 @@ type StatusRequest struct{ returns[Report] }
 type Report struct {
 	Handlers []Handler
 	Values   []*secgossipv1.ValueProgress // progress of the handlers with each value
+	LateRuns []LateRun
 
 	RefusedCount                 uint64 // events and queries that failed the runner's verification
 	Runs, Failures, DroppedCount uint64 // totals since startup, including handlers that a reload has removed

@@ -65,6 +65,7 @@ func (a *agent) localProblems() []secgossip.Problem {
 	for _, h := range status.Handlers {
 		all = append(all, handlerProblems(h, time.Now())...)
 	}
+	all = append(all, lateRunProblems(status)...)
 	all = append(all, valueProblems(status)...)
 	all = append(all, rootAdvice(status)...)
 	all = append(all, settingsProblems(status)...)

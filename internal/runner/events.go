@@ -34,7 +34,12 @@ func (r *Runner) runEvent(m *link.SignedEvent) error {
 	for _, one := range all {
 		event := r.toHandlerEvent(one)
 		event.Origin, event.Number = m.Origin, m.Number
-		r.dispatchEvent(event)
+		r.folder.awaitUpdate()
+		if r.handlers.Matching(event) > 0 && r.progress.mustSkip(one, time.Now()) {
+			r.skipLateEvent(event)
+		} else {
+			r.handlers.Dispatch(event)
+		}
 	}
 	return nil
 }

@@ -19,10 +19,10 @@ import (
 // outcomeFile stores the handler results of events, so that a restart of the agent does not turn a failure
 // into "no handler". The text file has one line per change:
 //
-//	EVENT-ID WAITING RUNS FAILURES DROPPED REMOVED MISSED EXPIRES
+//	EVENT-ID WAITING RUNS FAILURES DROPPED REMOVED MISSED EXPIRES [NAME LTIME IS-LATE]
 //
-// EXPIRES is in Unix seconds. The last line of an event wins. The file survives a kill, but it is not synced,
-// so a power cut loses the latest changes. A failed write is retried later.
+// EXPIRES is in Unix seconds. Earlier releases write and read only the fields up to EXPIRES. The last line of an event
+// wins. A change survives a kill at once, and a power cut after sync. A failed write is retried later.
 type outcomeFile struct {
 	path   string // empty disables the file
 	logger *slog.Logger
@@ -30,6 +30,7 @@ type outcomeFile struct {
 	mu                sync.Mutex
 	file              *os.File // open for writing; nil before the first change
 	lines             int
+	unsyncedOutcomes  []storedOutcome // changes that were written since the last sync
 	unwrittenOutcomes []storedOutcome // latest changes whose write failed, at most maxOutcomeLines
 	retry             *time.Timer     // retries the unwritten changes; nil if there are none, and after close
 }
@@ -39,6 +40,10 @@ type storedOutcome struct {
 	id        outcome.ID
 	value     outcome.Outcome
 	expiresAt time.Time
+
+	name   string // empty if unknown
+	ltime  uint64
+	isLate bool // see eventOrder
 }
 
 const (
@@ -55,15 +60,26 @@ const (
 
 func (s storedOutcome) appendLine(to []byte) []byte {
 	o := s.value
-	return fmt.Appendf(to, "%x %d %d %d %d %d %d %d\n", s.id, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount, s.expiresAt.Unix())
+	to = fmt.Appendf(to, "%x %d %d %d %d %d %d %d",
+		s.id, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount, s.expiresAt.Unix())
+	if s.name != "" {
+		to = fmt.Appendf(to, " %s %d %t", s.name, s.ltime, s.isLate)
+	}
+	return append(to, '\n')
 }
 
 func parseOutcomeLine(line []byte) (s storedOutcome, err error) {
 	var id []byte
 	var expires int64
 	o := &s.value
-	if _, err = fmt.Sscanf(string(line), "%x %d %d %d %d %d %d %d", &id, &o.WaitingCount, &o.Runs, &o.Failures, &o.DroppedCount, &o.RemovedCount, &o.MissedCount, &expires); err != nil {
+	const requiredFields = 8
+	count, err := fmt.Sscanf(string(line), "%x %d %d %d %d %d %d %d %s %d %t", &id, &o.WaitingCount, &o.Runs,
+		&o.Failures, &o.DroppedCount, &o.RemovedCount, &o.MissedCount, &expires, &s.name, &s.ltime, &s.isLate)
+	if count < requiredFields {
 		return s, err
+	}
+	if err != nil {
+		s.name, s.ltime = "", 0
 	}
 	if len(id) != len(s.id) {
 		return s, fmt.Errorf("event id %s", hex.EncodeToString(id))
@@ -99,28 +115,56 @@ func (f *outcomeFile) read() ([]storedOutcome, error) {
 	return all, nil
 }
 
-// appendOutcome appends a change to the file. If the write fails, add keeps the change for a retry.
+// appendOutcome appends a change to the file. If the write fails, it keeps the change for a retry.
 func (f *outcomeFile) appendOutcome(change storedOutcome) {
 	if f.path == "" {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.unwrittenOutcomes) > 0 {
+	if f.retry != nil {
 		f.unwrittenOutcomes = append(f.unwrittenOutcomes[max(0, len(f.unwrittenOutcomes)+1-maxOutcomeLines):], change)
 		return
 	}
 	if err := f.writeLocked(change); err != nil {
-		f.logger.Warn("cannot store the results of handlers: the agent retries", "file", f.path, "error", err)
-		f.unwrittenOutcomes, f.retry = []storedOutcome{change}, time.AfterFunc(outcomeRetryInterval, f.retryUnwritten)
+		f.unwrittenOutcomes = []storedOutcome{change}
+		f.retryLaterLocked(err)
 	}
+}
+
+// retryLaterLocked schedules a rewrite of the file after an error.
+func (f *outcomeFile) retryLaterLocked(err error) {
+	if f.retry == nil {
+		f.logger.Warn("cannot store the results of handlers: the agent retries", "file", f.path, "error", err)
+		f.retry = time.AfterFunc(outcomeRetryInterval, f.retryUnwritten)
+	}
+}
+
+// sync flushes the file to disk, and reports whether all earlier changes are stored. Other goroutines may append
+// changes meanwhile.
+func (f *outcomeFile) sync() (isStored bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if file := f.file; len(f.unsyncedOutcomes) > 0 && f.retry == nil && file != nil {
+		changes := f.unsyncedOutcomes
+		f.unsyncedOutcomes = nil
+		f.mu.Unlock()
+		err := file.Sync()
+		f.mu.Lock()
+		if err != nil && file == f.file { // otherwise a synced file has replaced it
+			// After a failed sync, the kernel may have discarded the lines.
+			f.unwrittenOutcomes = slices.Concat(changes, f.unsyncedOutcomes, f.unwrittenOutcomes)
+			f.retryLaterLocked(err)
+		}
+	}
+	return f.retry == nil
 }
 
 func (f *outcomeFile) writeLocked(change storedOutcome) error {
 	if f.file == nil || f.lines >= maxOutcomeLines {
 		return f.rewriteLocked(change)
 	}
-	f.lines++
+	f.lines, f.unsyncedOutcomes = f.lines+1, append(f.unsyncedOutcomes, change)
 	_, err := f.file.Write(change.appendLine(nil))
 	return err
 }
@@ -154,12 +198,13 @@ func (f *outcomeFile) rewriteLocked(changes ...storedOutcome) error {
 		return err
 	}
 	f.closeLocked()
-	f.file, f.lines = file, len(all)
+	f.file, f.lines, f.unsyncedOutcomes = file, len(all), nil
 	return nil
 }
 
 // close makes a last attempt to write the unwritten changes, and closes the file.
 func (f *outcomeFile) close() {
+	f.sync()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.retry != nil {
@@ -174,7 +219,7 @@ func (f *outcomeFile) close() {
 
 func (f *outcomeFile) closeLocked() {
 	if f.file != nil {
-		f.file.Close() // the file is never synced, so there is no error to report
+		f.file.Close() // sync reports the errors of writes
 		f.file = nil
 	}
 }

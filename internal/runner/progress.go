@@ -19,15 +19,17 @@ const reportPause = 100 * time.Millisecond
 //
 // It also reports when all handlers of an event have begun, so that the network process can discard the
 // event. If that report is lost, the event is delivered again after a restart, and the run journal prevents a
-// second run.
+// second run. The outcomes are on disk before that report, so that a power cut cannot turn a run into "no handler".
 type progress struct {
 	link     func() *link.Link // returns nil before Serve
 	outcomes outcome.Book
+	order    eventOrder
 	reportMu sync.Mutex // held during a report, so that reports keep their order
 
 	mu            sync.Mutex
 	file          outcomeFile
 	interruptions map[outcome.ID]interruption // events whose handlers had not ended at the last stop of the agent
+	endedRuns     map[outcome.ID]uint32       // for events that were delivered again, the runs that have a result
 
 	numbers          []uint64           // unreported numbers of events whose handlers have all begun
 	changedOutcomes  []link.Outcome     // outcomes that changed since the latest report
@@ -89,9 +91,22 @@ func (p *progress) sendReport() {
 		p.changedOutcomes, p.outcomeIndex, p.numbers = nil, nil, nil
 	}
 	p.mu.Unlock()
-	if l != nil {
-		_ = sendProgress(l, outcomes, begun)
+	if l == nil {
+		return
 	}
+	if !p.file.sync() && len(begun) > 0 && len(begun) < maxStoredOutcomes {
+		p.postponeBegun(begun)
+		begun = nil
+	}
+	_ = sendProgress(l, outcomes, begun)
+}
+
+// postponeBegun keeps begun events for a later report, because their outcomes are not on disk.
+func (p *progress) postponeBegun(numbers []uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.numbers = append(numbers, p.numbers...)
+	p.reportSoonLocked()
 }
 
 func sendProgress(l *link.Link, outcomes []link.Outcome, begun []uint64) (err error) {
@@ -116,6 +131,7 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 		p.file.logger.Warn("cannot read the handler results from before the restart", "file", p.file.path, "error", err)
 		return nil
 	}
+	p.order.restore(all)
 	p.interruptions = make(map[outcome.ID]interruption)
 	var outcomes []link.Outcome
 	for _, one := range all {
@@ -156,7 +172,7 @@ func (p *progress) expireInterrupted(now time.Time) {
 	for id, one := range p.interruptions {
 		if now.After(one.expiresAt) {
 			delete(p.interruptions, id)
-			p.changeLocked(id, one.expiresAt, func(o *outcome.Outcome) {
+			p.changeLocked(storedOutcome{id: id, expiresAt: one.expiresAt}, func(o *outcome.Outcome) {
 				o.WaitingCount -= min(o.WaitingCount, one.handlers)
 				o.MissedCount = 1
 			})
@@ -168,7 +184,14 @@ func (p *progress) expireInterrupted(now time.Time) {
 func (p *progress) noteDispatched(e handler.Event, handlers int) {
 	if handlers > 0 {
 		p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
-			o.WaitingCount += uint32(handlers) - p.takeInterrupted(id, uint32(handlers))
+			others := uint32(handlers) - p.takeInterrupted(id, uint32(handlers))
+			if *o != (outcome.Outcome{}) && others > 0 {
+				if p.endedRuns == nil {
+					p.endedRuns = make(map[outcome.ID]uint32)
+				}
+				p.endedRuns[id] += others
+			}
+			o.WaitingCount += others
 		})
 	}
 }
@@ -200,23 +223,23 @@ func (p *progress) noteRunEnded(result handler.Result) {
 	if errors.Is(result.Err, handler.ErrClosed) {
 		return // after the restart, the run is repeated or counted as missed
 	}
-	p.finishHandler(result.Event, func(o *outcome.Outcome) {
-		if errors.Is(result.Err, handler.ErrRepeated) {
-			// A run began before the restart. If its result is lost, the host must not report "no handler".
-			if *o == (outcome.Outcome{}) {
-				o.Runs, o.MissedCount = 1, 1
-			}
-			return
-		}
-		if o.Runs++; !result.Done() {
-			o.Failures++
+	p.finishHandler(result.Event, func(id outcome.ID, o *outcome.Outcome) {
+		switch isRepeated := errors.Is(result.Err, handler.ErrRepeated); {
+		case isRepeated && p.endedRuns[id] > 0:
+			p.endedRuns[id]--
+		case isRepeated: // the run began before the restart, and its result is lost
+			o.Runs, o.MissedCount = o.Runs+1, 1
+		case result.Done():
+			o.Runs++
+		default:
+			o.Runs, o.Failures = o.Runs+1, o.Failures+1
 		}
 	})
 }
 
 // noteHandlerDropped records that a handler will never run for an event.
 func (p *progress) noteHandlerDropped(e handler.Event, why error) {
-	p.finishHandler(e, func(o *outcome.Outcome) {
+	p.finishHandler(e, func(_ outcome.ID, o *outcome.Outcome) {
 		if errors.Is(why, handler.ErrRemoved) {
 			o.RemovedCount++
 		} else {
@@ -226,27 +249,42 @@ func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 }
 
 // finishHandler decrements the waiting handlers of an event and applies f to its outcome.
-func (p *progress) finishHandler(e handler.Event, f func(*outcome.Outcome)) {
-	p.changeOutcome(e, func(_ outcome.ID, o *outcome.Outcome) {
+func (p *progress) finishHandler(e handler.Event, f func(outcome.ID, *outcome.Outcome)) {
+	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
 		o.WaitingCount = max(1, o.WaitingCount) - 1 // WaitingCount is 0 if the Book has evicted the event
-		f(o)
+		if f(id, o); o.WaitingCount == 0 {
+			delete(p.endedRuns, id)
+		}
 	})
 }
 
 // changeOutcome applies f to the outcome of a user event. It ignores other events.
 func (p *progress) changeOutcome(e handler.Event, f func(outcome.ID, *outcome.Outcome)) {
-	id, err := hex.DecodeString(e.EventID)
-	if err != nil || len(id) != len(outcome.ID{}) || e.Kind != handler.KindUser {
+	id, ok := parseEventID(e.EventID)
+	if !ok || e.Kind != handler.KindUser {
 		return
 	}
+	line := storedOutcome{id: id, expiresAt: e.Expires, name: e.Name, ltime: e.LTime, isLate: p.order.isLate(id)}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.changeLocked(outcome.ID(id), e.Expires, func(o *outcome.Outcome) { f(outcome.ID(id), o) })
+	p.changeLocked(line, func(o *outcome.Outcome) { f(id, o) })
 }
 
-func (p *progress) changeLocked(id outcome.ID, expires time.Time, f func(*outcome.Outcome)) {
-	now := p.outcomes.Change(id, f)
-	p.file.appendOutcome(storedOutcome{id, now, expires})
+// parseEventID decodes the id of a user event from hexadecimal digits.
+func parseEventID(text string) (id outcome.ID, ok bool) {
+	raw, err := hex.DecodeString(text)
+	if err != nil || len(raw) != len(id) {
+		return id, false
+	}
+	return outcome.ID(raw), true
+}
+
+// changeLocked applies f to the outcome of the event in line, and stores and reports the result.
+func (p *progress) changeLocked(line storedOutcome, f func(*outcome.Outcome)) {
+	id := line.id
+	line.value = p.outcomes.Change(id, f)
+	p.file.appendOutcome(line)
+	p.order.noteOutcome(line)
 	if p.outcomeIndex == nil {
 		p.outcomeIndex = make(map[outcome.ID]int)
 	}
@@ -254,6 +292,6 @@ func (p *progress) changeLocked(id outcome.ID, expires time.Time, f func(*outcom
 		p.outcomeIndex[id] = len(p.changedOutcomes)
 		p.changedOutcomes = append(p.changedOutcomes, link.Outcome{Event: id})
 	}
-	p.changedOutcomes[p.outcomeIndex[id]].Now = now
+	p.changedOutcomes[p.outcomeIndex[id]].Now = line.value
 	p.reportSoonLocked()
 }

@@ -1,10 +1,14 @@
 package runner
 
 import (
+	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/outcome"
 )
 
@@ -24,4 +28,50 @@ func TestRunThatWasCutShortIsNoSuccessWhenItsEventIsDeliveredAgain(t *testing.T)
 			t.Errorf("the run has left a trace: %t; got %+v, want %+v", hasTrace, got, want)
 		}
 	}
+}
+
+func TestLostResultOfASecondHandlerIsNoSuccess(t *testing.T) {
+	path, e := filepath.Join(t.TempDir(), "outcomes"), eventNumber(1)
+	p := storedProgress(path)
+	p.noteDispatched(e, 2)
+	p.noteRunEnded(handler.Result{Event: e, Started: true})
+
+	p, _ = restartProgress(t, path)
+	p.noteDispatched(e, 2)
+	for range 2 {
+		p.noteRunEnded(handler.Result{Event: e, Err: handler.ErrRepeated})
+	}
+	if got, want := p.outcomes.Lookup(outcomeNumber(1)), (outcome.Outcome{Runs: 2, MissedCount: 1}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// After the report, the network process never delivers the event again. Only the outcome then shows that it had a run.
+func TestEventCountsAsBegunOnlyAfterItsOutcomeIsSynced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path, e := filepath.Join(t.TempDir(), "outcomes"), eventNumber(1)
+		runner, network := newLinks(t)
+		reports := receiveMessages[link.Progress](network)
+		p := storedProgress(path)
+		p.link = func() *link.Link { return runner }
+		defer p.closeFile()
+		p.noteDispatched(e, 1)
+		reader, unsyncable, err := os.Pipe() // accepts writes, and refuses a sync
+		check(t, err)
+		defer reader.Close()
+		check(t, p.file.file.Close())
+		p.file.file = unsyncable
+		p.noteRunEnded(handler.Result{Event: e, Started: true, ExitCode: 1})
+		p.noteHandlersBegun(1)
+
+		begin := time.Now()
+		for len((<-reports).BegunEvents) == 0 {
+		}
+		if waited := time.Since(begin); waited < outcomeRetryInterval {
+			t.Errorf("the event was reported after %v, want it after the rewrite at %v", waited, outcomeRetryInterval)
+		}
+		if _, sent := restartProgress(t, path); sent[outcomeNumber(1)].Failures != 1 {
+			t.Errorf("the file has %+v, want the failure", sent[outcomeNumber(1)])
+		}
+	})
 }
