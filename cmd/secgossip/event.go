@@ -165,6 +165,9 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 	}); printed != nil {
 		return printed
 	}
+	if err == nil && len(confirmed)+len(missing) == 0 {
+		return noTargetError()
+	}
 	if err != nil {
 		return fmt.Errorf("the event was fired, but its result is unknown: %w", err)
 	}

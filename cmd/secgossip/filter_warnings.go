@@ -13,7 +13,7 @@ import (
 )
 
 // warnOfUnmatched warns about each name and tag filter that matches no member, because a typo would otherwise
-// go unnoticed. The exit code stays 0, because the empty result may be intended.
+// go unnoticed.
 func (e *env) warnOfUnmatched(members []*secgossipv1.Member, names []string, tags map[string]*regexp.Regexp) {
 	for _, name := range names {
 		if !slices.Contains(namesOf(members), name) {

@@ -90,6 +90,7 @@ func newQueryCmd(e *env) *cobra.Command {
 // showQuery sends a query and prints the replies as they arrive.
 func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bool) error {
 	view := queryView{Acks: []string{}, Responses: map[string]string{}, MissingNodes: []string{}, UnansweredNodes: []unansweredView{}}
+	hasReply := false
 	missing, err := e.askWithWarnings(ctx, req, client.QueryCallbacks{
 		Began: func(id string, _ *secgossipv1.PrepareQueryResponse) {
 			view.QueryID = id
@@ -97,7 +98,7 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 			e.printText("Query '%s' dispatched", req.Name)
 		},
 		Replied: func(r client.Reply) {
-			switch r.Kind {
+			switch hasReply = true; r.Kind {
 			case client.Ack:
 				view.Acks = append(view.Acks, r.Node)
 				e.printText("Ack from '%s'", safeText(r.Node))
@@ -130,6 +131,9 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 		e.printText("Total Acks: %d", len(view.Acks))
 	}
 	e.printText("Total Responses: %d", len(view.Responses)+len(view.Binary))
+	if !hasReply && len(missing)+len(view.UnansweredNodes) == 0 {
+		return noTargetError()
+	}
 	return queryError(missing, view.UnansweredNodes)
 }
 
