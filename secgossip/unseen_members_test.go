@@ -38,6 +38,7 @@ func TestTagFilterSelectsAnAbsentMemberUnlessItsTagsAreKnown(t *testing.T) {
 
 func TestNewHostListsAMemberWhoseCertificateExpiredWhileItWasOff(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
+		time.Sleep(certificateLifetime) // no certificate may be older than the root
 		a := c.host("a").start()
 		c.age = certificateLifetime - time.Minute
 		off := c.host("off").start().join(a)

@@ -32,7 +32,7 @@ const (
 	// maxOrderEntries limits the names and the ids that an eventOrder stores.
 	maxOrderEntries = maxStoredOutcomes
 
-	// maxReportedLateRuns is the maximum number of late runs in a status report.
+	// maxReportedLateRuns limits the late runs in a status report.
 	maxReportedLateRuns = 16
 
 	lateRunNote = "the event came out of order: a later event of this name had already started"
@@ -63,7 +63,11 @@ func (o *eventOrder) addEvent(e *rpcauth.Event, now time.Time) (isLate bool) {
 	latest := o.latestByName[e.Name]
 	// After a correction of the clocks, new events cannot exceed the Lamport times from before.
 	if e.LTime >= latest.ltime || latest.ltime > uint64(now.Add(pki.Tolerance).UnixMilli()) {
-		o.storeLatestLocked(e.Name, latestEvent{e.LTime, slices.MinFunc([]time.Time{e.Issued, now}, time.Time.Compare), now})
+		latest = latestEvent{ltime: e.LTime, issuedAt: e.Issued, arrivedAt: now}
+		if now.Before(e.Issued) {
+			latest.issuedAt = now
+		}
+		o.storeLatestLocked(e.Name, latest)
 		return false
 	}
 	// Clients reserve Lamport times in advance, so a lower time alone does not prove an earlier event.
@@ -141,7 +145,8 @@ func (o *eventOrder) listLateRuns(now time.Time) []storedOutcome {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	maps.DeleteFunc(o.lateRuns, func(_ string, s storedOutcome) bool { return now.Sub(s.expiresAt) >= lateRunLifetime })
-	return slices.SortedFunc(maps.Values(o.lateRuns), func(a, b storedOutcome) int { return cmp.Compare(a.name, b.name) })
+	byName := func(a, b storedOutcome) int { return cmp.Compare(a.name, b.name) }
+	return slices.SortedFunc(maps.Values(o.lateRuns), byName)
 }
 
 // mustSkip records the arrival of an event that has a handler. It reports whether the event is late and allows
@@ -176,7 +181,8 @@ func (r *Runner) reportLateRuns() (all []link.LateRun) {
 			return v.event.Name == s.name && v.event.LTime > s.ltime && r.handlers.Matching(v.event) > 0
 		})
 		if !hasLaterValue && len(all) < maxReportedLateRuns {
-			all = append(all, link.LateRun{Name: link.TruncateText(s.name, link.MaxName), EventID: hex.EncodeToString(s.id[:])})
+			name := link.TruncateText(s.name, link.MaxName)
+			all = append(all, link.LateRun{Name: name, EventID: hex.EncodeToString(s.id[:])})
 		}
 	}
 	return all

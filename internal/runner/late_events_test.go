@@ -50,7 +50,7 @@ func TestOnlyAnEventFromBeforeTheLatestOfItsNameIsLate(t *testing.T) {
 		"simultaneous and coalescing": {now, deployAt(2, now.Add(-time.Millisecond), true), 0, true},
 		"simultaneous but delayed":    {now, deployAt(2, now.Add(-time.Millisecond), false), time.Minute, true},
 		"only its Lamport time":       {now, reservedTime, time.Second, false},
-		"after a clock that is ahead": {now.Add(time.Minute), deployAt(2, now.Add(time.Second), true), time.Second, false},
+		"after a clock that is ahead": {now.Add(time.Minute), deployAt(2, now.Add(time.Second), true), 0, false},
 		"after all clocks were ahead": {now, deployAt(2, now.Add(-time.Hour), true), -time.Hour, false},
 	} {
 		var order eventOrder
@@ -70,7 +70,8 @@ func TestLateRunIsReportedAcrossRestartsUntilTheNextRun(t *testing.T) {
 
 	r := new(Runner)
 	r.progress.order.restore(readOutcomes(t, p))
-	if got, want := r.reportLateRuns(), []link.LateRun{{Name: "deploy", EventID: late.IDText()}}; !slices.Equal(got, want) {
+	want := []link.LateRun{{Name: "deploy", EventID: late.IDText()}}
+	if got := r.reportLateRuns(); !slices.Equal(got, want) {
 		t.Errorf("the status has %v, want %v", got, want)
 	}
 	if got := r.addLateNote(&secgossipv1.Run{EventId: late.IDText()}).GetNotes(); !slices.Contains(got, lateRunNote) {
@@ -126,7 +127,7 @@ func TestWaitingEventThatIsDeliveredAgainIsNotLate(t *testing.T) {
 	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
 	first := deployAt(1, now.Add(-time.Minute), true)
 	p := storedProgress(path)
-	p.noteDispatched(handler.Event{Kind: handler.KindUser, Name: "deploy", LTime: first.LTime, EventID: first.IDText()}, 1)
+	p.noteDispatched(eventNumber(1), 1)
 	runDeploy(t, p, deployAt(2, now, true))
 
 	if p, _ = restartProgress(t, path); p.mustSkip(first, now) {

@@ -51,6 +51,8 @@ func TestEventCountsAsBegunOnlyAfterItsOutcomeIsSynced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path, e := filepath.Join(t.TempDir(), "outcomes"), eventNumber(1)
 		runner, network := newLinks(t)
+		defer network.Close()
+		defer runner.Close()
 		reports := receiveMessages[link.Progress](network)
 		p := storedProgress(path)
 		p.link = func() *link.Link { return runner }
@@ -70,8 +72,8 @@ func TestEventCountsAsBegunOnlyAfterItsOutcomeIsSynced(t *testing.T) {
 		if waited := time.Since(begin); waited < outcomeRetryInterval {
 			t.Errorf("the event was reported after %v, want it after the rewrite at %v", waited, outcomeRetryInterval)
 		}
-		if _, sent := restartProgress(t, path); sent[outcomeNumber(1)].Failures != 1 {
-			t.Errorf("the file has %+v, want the failure", sent[outcomeNumber(1)])
+		if all := readOutcomes(t, p); len(all) != 1 || all[0].value.Failures != 1 {
+			t.Errorf("the file has %+v, want the failure", all)
 		}
 	})
 }

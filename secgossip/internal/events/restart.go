@@ -53,7 +53,8 @@ func (b *Bus) loadEvents() error {
 func (b *Bus) witnessLoggedEvents() {
 	for _, raw := range b.predecessors.lastEvents(b.config.Origin.Node) {
 		marked, err := wire.ParseOriginEvent(raw)
-		if err != nil || slices.ContainsFunc(b.undeliveredEvents, func(e loggedEvent) bool { return bytes.Equal(e.raw, raw) }) {
+		isSame := func(e loggedEvent) bool { return bytes.Equal(e.raw, raw) }
+		if err != nil || slices.ContainsFunc(b.undeliveredEvents, isSame) {
 			continue // verifyLogged witnesses an undelivered event
 		}
 		if event, err := b.config.VerifyExpired(marked.Event); err == nil {

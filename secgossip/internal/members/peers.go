@@ -103,7 +103,7 @@ func (l *List) Targets(named []string, isFor func(node string, tags map[string]s
 		if m.Name == string(l.config.Name) {
 			tags = l.OwnTags()
 		}
-		mayMatch := (len(named) == 0 || slices.Contains(named, m.Name)) && l.lacksTagsOfAbsent(m.Name)
+		mayMatch := (len(named) == 0 || slices.Contains(named, m.Name)) && l.lacksTagsOfAbsent(pki.Name(m.Name))
 		switch {
 		case m.Status.IsLive():
 			alive[m.Name] = true

@@ -69,8 +69,8 @@ func (l *List) lastTags(name pki.Name) map[string]string {
 }
 
 // lacksTagsOfAbsent reports whether another node is not alive, and this node has not received all of its tags.
-func (l *List) lacksTagsOfAbsent(name string) bool {
-	return pki.Name(name) != l.config.Name && l.Status(pki.Name(name)) != StatusAlive && l.lastTags(pki.Name(name)) == nil
+func (l *List) lacksTagsOfAbsent(name pki.Name) bool {
+	return name != l.config.Name && l.Status(name) != StatusAlive && l.lastTags(name) == nil
 }
 
 // restoreTags stores the tags that a member had in an earlier run of this node. They are valid until
