@@ -16,7 +16,7 @@ import (
 )
 
 func newBackupCmd(e *env) *cobra.Command {
-	var passphraseFile string
+	var passphrase newPassphraseFlags
 	var unlock home.Unlock
 	cmd := &cobra.Command{
 		Use:     "backup FILE",
@@ -28,6 +28,15 @@ func newBackupCmd(e *env) *cobra.Command {
 			if _, err := os.Lstat(out); out != "-" && err == nil {
 				return &home.Problem{Err: fmt.Errorf("%s: %w", out, os.ErrExist), Next: "a backup is never overwritten: name another file"}
 			}
+			if err := passphrase.checkFlags(at); err != nil {
+				return err
+			}
+			if at.HasRoot() && passphrase.fileToCreate != "" {
+				return &home.Problem{
+					Err:  fmt.Errorf("%w: a backup with the root key needs the passphrase of that key", errUsage),
+					Next: "replace --create-passphrase-file with --passphrase-file",
+				}
+			}
 			order := home.BackupOptions{WorkFactor: e.workFactor}
 			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
@@ -35,9 +44,9 @@ func newBackupCmd(e *env) *cobra.Command {
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			if at.HasRoot() {
-				order.Passphrase, err = e.passphrase(ctx, passphraseFile, "Passphrase of the root key: ")
+				order.Passphrase, err = e.passphrase(ctx, passphrase.file, "Passphrase of the root key: ")
 			} else {
-				order.Passphrase, err = e.readNewPassphrase(ctx, passphraseFile, "Passphrase for the backup: ")
+				order.Passphrase, err = e.obtainNewPassphrase(ctx, passphrase, "Passphrase for the backup: ")
 			}
 			if err != nil {
 				return err
@@ -66,7 +75,7 @@ func newBackupCmd(e *env) *cobra.Command {
 		}),
 	}
 	unlockFlags(cmd, &unlock)
-	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "read the passphrase from `FILE`, - for stdin (default: ask)")
+	passphrase.addFlags(cmd.Flags(), "passphrase-file", "read the passphrase from `FILE`, - for stdin (default: ask)")
 	return cmd
 }
 

@@ -13,13 +13,14 @@ import (
 )
 
 func newInitCmd(e *env) *cobra.Command {
-	var cluster, node, passphraseFile string
+	var cluster, node string
+	var passphrase newPassphraseFlags
 	var life time.Duration
 	var agent agentSetup
 	cmd := &cobra.Command{
 		Use:     "init --cluster NAME --node NAME",
 		Short:   "Create a cluster with this host as its first keeper",
-		Example: "  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7",
+		Example: "  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7 --create-passphrase-file root.pass",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) (err error) {
 			req := home.InitRequest{RPCAddr: e.clientRPC(), WorkFactor: e.workFactor, Life: life}
@@ -42,12 +43,12 @@ func newInitCmd(e *env) *cobra.Command {
 			if req.Config, err = first.Marshal(); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
-			if err := cmp.Or(at.CheckVacant(), agent.checkStartable(at)); err != nil {
+			if err := cmp.Or(passphrase.checkFlags(at), at.CheckVacant(), agent.checkStartable(at)); err != nil {
 				return err // fail before the passphrase prompt
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if req.Passphrase, err = e.readNewPassphrase(ctx, passphraseFile, "Passphrase for the root key: "); err != nil {
+			if req.Passphrase, err = e.obtainNewPassphrase(ctx, passphrase, "Passphrase for the root key: "); err != nil {
 				return err
 			}
 			defer clear(req.Passphrase)
@@ -60,6 +61,9 @@ func newInitCmd(e *env) *cobra.Command {
 			}
 			return e.printResult(map[string]string{"cluster": cluster, "node": node, "home": string(at)}, e.withHints(func(w io.Writer) {
 				fmt.Fprintf(w, "Cluster %s is made, and node %s is its first keeper. Everything is in %s.\n\n", cluster, node, at)
+				if passphrase.fileToCreate != "" {
+					fmt.Fprintf(w, "The passphrase of the root key is in %s.\n\n", safeText(passphrase.fileToCreate))
+				}
 				if e.rpcAddr != first.RPCAddr {
 					fmt.Fprintf(w, "Commands will call the agent at %s. This host has no such address, so set rpc-addr in config.yaml to one that it has.\n\n", safeText(e.rpcAddr))
 				}
@@ -77,7 +81,8 @@ func newInitCmd(e *env) *cobra.Command {
 	flags.StringVar(&node, "node", "", "use `NAME` as the name of this node")
 	agent.addFlags(flags)
 	flags.DurationVar(&life, "life", home.NodeLife, "make the certificates of this node and the operator valid for this long")
-	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase, at least 8 characters, from `FILE`; - for stdin (default: ask)")
+	passphrase.addFlags(flags, "passphrase-file",
+		"read the root key's passphrase, at least 8 characters, from `FILE`; - for stdin (default: ask)")
 	return cmd
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -25,7 +26,8 @@ import (
 type rootRotation struct {
 	e                                *env
 	rootFile                         string
-	passphraseFile, newFile          string
+	passphraseFile                   string
+	newPassphrase                    newPassphraseFlags
 	root                             home.Passphrase // passphrase of the old root key
 	isStatusOnly, isDryRun, isRepeat bool
 	skippedNodes                     []string
@@ -39,7 +41,7 @@ func newRotateRootCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "rotate",
 		Short:   "Replace the cluster's root key",
-		Example: "  secgossip pki rotate --passphrase-file root.pass --new-passphrase-file new.pass",
+		Example: "  secgossip pki rotate --passphrase-file root.pass --create-passphrase-file new.pass",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, stop := untilSignal(cmd.Context())
@@ -51,6 +53,9 @@ func newRotateRootCmd(e *env) *cobra.Command {
 			defer s.Close()
 			at, err := e.home()
 			if err != nil {
+				return err
+			}
+			if err := r.checkPassphraseFlags(at); err != nil {
 				return err
 			}
 			file := r.rootFile
@@ -69,7 +74,7 @@ func newRotateRootCmd(e *env) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&r.passphraseFile, "passphrase-file", "", "read the old root key's passphrase from `FILE`, - for stdin")
 	rootFileFlag(cmd, &r.rootFile)
-	cmd.Flags().StringVar(&r.newFile, "new-passphrase-file", "", "read the new root key's passphrase from `FILE`")
+	r.newPassphrase.addFlags(cmd.Flags(), "new-passphrase-file", "read the new root key's passphrase from `FILE`")
 	e.addLongTimeout(cmd)
 	cmd.Flags().BoolVar(&r.isStatusOnly, "status", false, "only show the progress of each member")
 	cmd.Flags().BoolVar(&r.isDryRun, "dry-run", false, "only check the preconditions")
@@ -77,6 +82,20 @@ func newRotateRootCmd(e *env) *cobra.Command {
 	e.completeNodeFlag(cmd, "without")
 	cmd.Flags().BoolVar(&r.isRepeat, "again", false, "start another rotation, or restart an unfinished rotation")
 	return cmd
+}
+
+// checkPassphraseFlags returns a usage error if --create-passphrase-file is invalid or names the old passphrase, which
+// may have leaked.
+func (r *rootRotation) checkPassphraseFlags(at home.Home) error {
+	old, oldErr := os.Stat(r.passphraseFile)
+	next, nextErr := os.Stat(r.newPassphrase.fileToCreate)
+	if oldErr == nil && nextErr == nil && os.SameFile(old, next) {
+		return &home.Problem{
+			Err:  fmt.Errorf("%w: --create-passphrase-file: %q holds the old passphrase", errUsage, r.passphraseFile),
+			Next: "name a new file",
+		}
+	}
+	return r.newPassphrase.checkFlags(at)
 }
 
 // rootMember is the progress of one member in the JSON output of `pki rotate`.
@@ -127,9 +146,9 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 		Trust: trust, IsRepeat: r.isRepeat, WorkFactor: r.e.workFactor, Root: r.root,
 		NewRoot: func() ([]byte, error) {
 			if at.HasNextRoot() || at.IsRootReplacementComplete(trust) && !r.isRepeat {
-				return r.e.passphrase(ctx, r.newFile, "Passphrase of the new root key: ")
+				return r.e.passphrase(ctx, r.newPassphrase.path(), "Passphrase of the new root key: ")
 			}
-			return r.e.readNewPassphrase(ctx, r.newFile, "Passphrase for the new root key: ")
+			return r.e.obtainNewPassphrase(ctx, r.newPassphrase, "Passphrase for the new root key: ")
 		},
 	}
 	if err := errors.Join(at.CheckSuccession(order), r.checkSkippedNodes(members)); err != nil {

@@ -36,12 +36,17 @@ func unlockOf(at home.Home, flags home.Unlock) (home.Unlock, error) {
 func newResealCmd(e *env) *cobra.Command {
 	var from, to home.Unlock
 	var machine bool
+	var passphrase newPassphraseFlags
 	cmd := &cobra.Command{
 		Use:     "reseal --to-machine | --to-passphrase-file FILE | --to-identity-file FILE",
 		Short:   "Encrypt the node's key files with another secret",
-		Example: "  secgossip keys reseal --to-passphrase-file unlock",
+		Example: "  secgossip keys reseal --create-passphrase-file /etc/secgossip.unlock",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) error {
+			if err := passphrase.checkFlags(at); err != nil {
+				return err
+			}
+			to.PassphraseFile = passphrase.path()
 			if err := to.Check(); err != nil || machine == to.Set() {
 				return fmt.Errorf("%w: name one of --to-machine, --to-passphrase-file and --to-identity-file", errUsage)
 			}
@@ -51,6 +56,9 @@ func newResealCmd(e *env) *cobra.Command {
 			}
 			_, stop := untilSignal(cmd.Context()) // block signals, which would leave a new machine key on the disk
 			defer stop()
+			if err := e.createPassphraseFile(passphrase.fileToCreate); err != nil {
+				return err
+			}
 			with, err := at.Reseal(dir, unlock, to)
 			if err != nil {
 				return err
@@ -65,7 +73,7 @@ func newResealCmd(e *env) *cobra.Command {
 	unlockFlags(cmd, &from)
 	f := cmd.Flags()
 	f.BoolVar(&machine, "to-machine", false, "encrypt with a new machine key, node/unlock.key")
-	f.StringVar(&to.PassphraseFile, "to-passphrase-file", "", "encrypt with the passphrase in `FILE`")
+	passphrase.addFlags(f, "to-passphrase-file", "encrypt with the passphrase in `FILE`")
 	f.StringVar(&to.IdentityFile, "to-identity-file", "", "encrypt with the age identity in `FILE`")
 	return cmd
 }

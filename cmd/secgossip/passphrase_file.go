@@ -1,0 +1,123 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/pflag"
+
+	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/home"
+)
+
+// randomPassphraseSize is the number of random bytes in a generated passphrase.
+const randomPassphraseSize = 24
+
+// newPassphraseFlags holds the two flags that select the passphrase for a new key or file. If both are empty, the
+// command asks for the passphrase.
+type newPassphraseFlags struct {
+	fileFlag     string // name of the flag for file
+	file         string
+	fileToCreate string
+}
+
+// addFlags adds --create-passphrase-file, and the flag fileFlag, which names an existing passphrase file.
+func (n *newPassphraseFlags) addFlags(flags *pflag.FlagSet, fileFlag, usage string) {
+	n.fileFlag = fileFlag
+	flags.StringVar(&n.file, fileFlag, "", usage)
+	flags.StringVar(&n.fileToCreate, "create-passphrase-file", "",
+		"like --"+fileFlag+", but first write a random passphrase to `FILE` if it does not exist")
+}
+
+// path returns the passphrase file, or "" if the command must ask.
+func (n *newPassphraseFlags) path() string { return cmp.Or(n.fileToCreate, n.file) }
+
+// checkFlags returns a usage error if the flags conflict, or if the new file would be in the home at. The home and
+// its backups hold the keys that the passphrase protects.
+func (n *newPassphraseFlags) checkFlags(at home.Home) error {
+	switch {
+	case n.fileToCreate == "":
+		return nil
+	case n.file != "":
+		return fmt.Errorf("%w: use only one of --%s and --create-passphrase-file", errUsage, n.fileFlag)
+	case n.fileToCreate == "-":
+		return fmt.Errorf("%w: --create-passphrase-file needs the name of a file", errUsage)
+	case isInFolder(n.fileToCreate, string(at)):
+		return &home.Problem{
+			Err:  fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys", errUsage, n.fileToCreate),
+			Next: "name a file outside " + string(at),
+		}
+	}
+	return nil
+}
+
+// isInFolder reports whether path is folder or is below it. It does not resolve symbolic links.
+func isInFolder(path, folder string) bool {
+	path, pathErr := filepath.Abs(path)
+	folder, folderErr := filepath.Abs(folder)
+	relative, err := filepath.Rel(folder, path)
+	return errors.Join(pathErr, folderErr, err) == nil && filepath.IsLocal(relative)
+}
+
+// obtainNewPassphrase creates the passphrase file if the flags request that, and then reads the passphrase.
+func (e *env) obtainNewPassphrase(ctx context.Context, from newPassphraseFlags, prompt string) ([]byte, error) {
+	if err := e.createPassphraseFile(from.fileToCreate); err != nil {
+		return nil, err
+	}
+	return e.readNewPassphrase(ctx, from.path(), prompt)
+}
+
+// createPassphraseFile writes a random passphrase to a new file, unless path is empty. The file is on the disk
+// before the passphrase encrypts anything.
+//
+// An existing file stays unchanged, because it may hold the only passphrase of a key. It is not an error, so that a
+// failed or interrupted command can be repeated.
+func (e *env) createPassphraseFile(path string) error {
+	if path == "" {
+		return nil
+	}
+	err := fs.ErrExist
+	if _, missing := os.Lstat(path); missing != nil {
+		err = writeRandomPassphrase(path)
+	}
+	switch {
+	case errors.Is(err, fs.ErrExist):
+		e.warn(fmt.Sprintf("%s exists: using the passphrase in it", path))
+	case err != nil:
+		cause := cmp.Or(errors.Unwrap(err), err) // without the name of the temporary file
+		return &home.Problem{
+			Err:  fmt.Errorf("%w: cannot create the passphrase file %q: %w", errUsage, path, cause),
+			Next: "name a file in a folder that exists, is writable and has free space",
+		}
+	}
+	return nil
+}
+
+// writeRandomPassphrase creates a complete passphrase file or no file. It returns fs.ErrExist if path exists.
+func writeRandomPassphrase(path string) error {
+	secret := make([]byte, randomPassphraseSize)
+	defer clear(secret)
+	rand.Read(secret)
+	line := make([]byte, base64.StdEncoding.EncodedLen(len(secret))+1)
+	defer clear(line)
+	base64.StdEncoding.Encode(line, secret)
+	line[len(line)-1] = '\n'
+
+	folder := filepath.Dir(path)
+	staged, err := disk.Stage(path, filepath.Join(folder, ".passphrase-"+rand.Text()), line)
+	if err == nil {
+		err = staged.Create()
+	}
+	staged.Discard()
+	if err != nil {
+		return err
+	}
+	return disk.SyncFolder(folder)
+}
