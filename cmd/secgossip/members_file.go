@@ -16,7 +16,7 @@ import (
 // command of --then. If that command fails, updateListFile restores the previous content.
 //
 // A marker file exists from before the change until the command has succeeded. If this process is killed in
-// between, the next call finds the marker and runs the command.
+// between, the next call finds the marker and runs the command. A folder that is not writable gets no marker.
 func (e *env) updateListFile(path, text, then string) error {
 	path, err := followOwnLinks(path)
 	if err != nil {
@@ -37,8 +37,15 @@ func (e *env) updateListFile(path, text, then string) error {
 		return e.replaceFile(path, []byte(text))
 	}
 	if !isPending {
-		if err := errors.Join(disk.WriteNew(marker, nil, 0o644), disk.SyncFolder(filepath.Dir(path))); err != nil {
+		switch err := disk.WriteNew(marker, nil, 0o644); {
+		case isFolderClosed(err):
+			marker = "" // the file itself may be writable
+		case err != nil:
 			return err
+		default:
+			if err := disk.SyncFolder(filepath.Dir(path)); err != nil {
+				return err
+			}
 		}
 	}
 	if err := e.replaceFile(path, []byte(text)); err != nil {
@@ -64,7 +71,7 @@ func (e *env) updateListFile(path, text, then string) error {
 	return errors.Join(fmt.Errorf("%s is as before, because this failed: %s: %w", path, then, failure), err)
 }
 
-// removeIfExists removes a file, and ignores the error if the file does not exist.
+// removeIfExists removes a file, and ignores the error if the file does not exist or path is empty.
 func removeIfExists(path string) error {
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -103,46 +110,4 @@ func followOwnLinks(path string) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("%s: too many symbolic links", path)
-}
-
-// replaceFile replaces a file atomically, because other programs read it. The new file gets the mode, owner
-// and group of the old file. If the caller may not set the owner or the group, replaceFile prints a warning.
-func (e *env) replaceFile(path string, content []byte) error {
-	draft, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	mode := fs.FileMode(0o644)
-	if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() {
-		mode = info.Mode().Perm()
-		if err := copyOwner(draft, info); err != nil {
-			e.warn(fmt.Sprintf("cannot keep the owner and group of %s: %v", path, err))
-		}
-	}
-	_, err = draft.Write(content)
-	if err = errors.Join(err, draft.Chmod(mode), draft.Sync(), draft.Close()); err == nil {
-		err = os.Rename(draft.Name(), path)
-	}
-	if err != nil {
-		os.Remove(draft.Name())
-		return err
-	}
-	return disk.SyncFolder(filepath.Dir(path))
-}
-
-// copyOwner gives a new file the owner and group of old. It sets them separately, because only root may set the owner.
-func copyOwner(file *os.File, old fs.FileInfo) error {
-	info, err := file.Stat()
-	user, group, ok := disk.Owner(old)
-	if err != nil || !ok {
-		return err
-	}
-	ownUser, ownGroup, _ := disk.Owner(info)
-	if group != ownGroup {
-		err = file.Chown(-1, group)
-	}
-	if user != ownUser {
-		err = errors.Join(err, file.Chown(user, -1))
-	}
-	return err
 }

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package main
+
+import "os"
+
+// copyAttributes does nothing, because only the extended attributes of Linux are supported.
+func copyAttributes(*os.File, string) error { return nil }
