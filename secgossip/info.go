@@ -58,6 +58,7 @@ func (n *Node) Info() map[string]map[string]string {
 			"cluster": string(n.config.Trust.ClusterName()),
 			"id":      n.config.Trust.Cluster().String(),
 			"keeper":  fmt.Sprint(n.rotator.IsKeeper()),
+			"release": n.config.Release,
 
 			"certificate_until": n.health.OwnCredential().NotAfter.UTC().Format(time.RFC3339),
 		},

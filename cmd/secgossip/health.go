@@ -29,6 +29,8 @@ type healthView struct {
 	HeldBack     []doctor.Finding `json:"held_back"` // features that wait for an upgrade of some members
 
 	evictedNames []string
+	release      string            // version of the agent's program; empty for older agents
+	isStopping   bool              // the agent is leaving the cluster or has left
 	isAlone      bool              // no other member's clock was available for comparison
 	sandbox      map[string]string // the "sandbox" section of `info`
 }
@@ -112,6 +114,7 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 		Epoch:   epochs.PrimaryEpoch, AgeSeconds: epochs.AgeSeconds, Keeper: epochs.Keeper,
 		SilentNodes: []string{}, BehindNodes: []string{}, Flapping: []string{}, ClockOffsetS: int64(offset.Seconds()), Warnings: []doctor.Finding{},
 		Advice: []doctor.Finding{}, HeldBack: []doctor.Finding{},
+		release: figure("agent", "release"),
 		isAlone: figure("clock", "compared") == "0",
 		sandbox: a.info.GetSections()["sandbox"].GetValues(),
 	}
@@ -120,6 +123,9 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 	}
 	for _, m := range a.members.GetMembers() {
 		v.Members[m.GetStatus()]++
+		if m.GetName() == v.Node {
+			v.isStopping = m.GetStatus() == "leaving" || m.GetStatus() == "left"
+		}
 		if m.GetFlapping() {
 			v.Flapping = append(v.Flapping, m.GetName())
 		}

@@ -37,16 +37,20 @@ func newStatusCmd(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			deadline := time.Now().Add(e.timeout)
+			if wait == "upgraded" {
+				e.awaitUpgradedAgent(cmd.Context(), deadline)
+			}
 			s, err := e.connectWithSocket()
 			if err != nil {
 				return err
 			}
 			defer s.Close()
-			view, err := s.waitUntil(cmd.Context(), reached)
+			view, err := s.waitUntil(cmd.Context(), deadline, reached)
 			if own := e.socketIfEvicted(err); own != nil {
 				defer own.Close()
 				s = own
-				view, err = s.waitUntil(cmd.Context(), reached)
+				view, err = s.waitUntil(cmd.Context(), deadline, reached)
 			}
 			if err = s.explainCallError(err); errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrRevoked) { // the agent is reachable, but no longer trusted
 				return &home.Problem{Err: fmt.Errorf("%w: %v", errUnhealthy, err), Next: hintOf(err)}
@@ -69,7 +73,7 @@ func newStatusCmd(e *env) *cobra.Command {
 			return nil // the condition of --wait is met
 		},
 	}
-	cmd.Flags().StringVar(&wait, "wait", "", "first wait for `WHAT`: converged, rotated or evicted=NAME")
+	cmd.Flags().StringVar(&wait, "wait", "", "first wait for `WHAT`: converged, upgraded, rotated or evicted=NAME")
 	return cmd
 }
 
@@ -79,9 +83,9 @@ func conditionFor(word string) (func(healthView) bool, error) {
 	case "":
 		return func(healthView) bool { return true }, nil
 	case "converged":
-		return func(v healthView) bool {
-			return v.Epoch > 0 && len(v.BehindNodes) == 0 && len(v.SilentNodes) == v.Members["failed"]
-		}, nil
+		return healthView.isConverged, nil
+	case "upgraded":
+		return func(v healthView) bool { return v.isUpgraded() && v.isConverged() }, nil
 	case "rotated":
 		var first uint64
 		return func(v healthView) bool {
@@ -96,15 +100,41 @@ func conditionFor(word string) (func(healthView) bool, error) {
 			return slices.Contains(v.evictedNames, name) && len(v.BehindNodes) == 0
 		}, nil
 	}
-	return nil, fmt.Errorf("%w: --wait %q: use converged, rotated or evicted=NAME", errUsage, word)
+	return nil, fmt.Errorf("%w: --wait %q: use converged, rotated or evicted=NAME; after an upgrade, use upgraded",
+		errUsage, word)
 }
 
-// waitUntil polls the agent until reached returns true or the timeout has passed. It returns the last view.
-func (s *session) waitUntil(ctx context.Context, reached func(healthView) bool) (healthView, error) {
-	deadline := time.Now().Add(s.timeout)
+// isConverged reports whether the agent is a member, reaches all live members, and shares its epoch with them.
+func (v healthView) isConverged() bool {
+	return !v.isStopping && v.Epoch > 0 && len(v.BehindNodes) == 0 && len(v.SilentNodes) == v.Members["failed"]
+}
+
+// isUpgraded reports whether the agent has the version of this program and is not about to end.
+func (v healthView) isUpgraded() bool { return v.release == release() && !v.isStopping }
+
+// awaitUpgradedAgent waits until an agent with the version of this program answers, or until the deadline. It connects
+// again for each attempt, because the agent restarts meanwhile. The caller's next call reports any error.
+func (e *env) awaitUpgradedAgent(ctx context.Context, deadline time.Time) {
+	for time.Now().Before(deadline) {
+		var view healthView
+		s, err := e.connectWithSocket()
+		if err == nil {
+			view, _, err = s.healthAndMembers(ctx)
+			err = s.explainCallError(err)
+			s.Close()
+		}
+		isHopeless := errors.Is(err, errUsage) || exitCode(err) == exitForbidden
+		if view.isUpgraded() || isHopeless || !retry.Sleep(ctx, pollEvery) {
+			return
+		}
+	}
+}
+
+// waitUntil polls the agent until reached returns true or until the time end. It returns the last view.
+func (s *session) waitUntil(ctx context.Context, end time.Time, reached func(healthView) bool) (healthView, error) {
 	for {
 		view, _, err := s.healthAndMembers(ctx)
-		if err != nil || reached(view) || time.Now().Add(pollEvery).After(deadline) {
+		if err != nil || reached(view) || time.Now().Add(pollEvery).After(end) {
 			return view, err
 		}
 		if !retry.Sleep(ctx, pollEvery) {
@@ -158,7 +188,18 @@ func (v healthView) asError() error {
 
 func (v healthView) timeoutError(wait string, timeout time.Duration) error {
 	err := fmt.Errorf("not %s within %s", wait, timeout)
-	if wait == "converged" {
+	switch {
+	case v.isStopping:
+		return &home.Problem{
+			Err:  fmt.Errorf("%w: the agent is stopping", err),
+			Next: "running handlers delay a stop by up to a minute; use --timeout to wait longer",
+		}
+	case wait == "upgraded" && !v.isUpgraded():
+		return &home.Problem{
+			Err:  fmt.Errorf("%w: the agent runs another version than %s", err, release()),
+			Next: "restart the agent: `systemctl restart secgossip`",
+		}
+	case wait == "converged" || wait == "upgraded":
 		err = fmt.Errorf("%w: not converged within %s: %s", errNotReached, timeout, strings.Join(slices.Concat(v.SilentNodes, v.BehindNodes), ", "))
 	}
 	return &home.Problem{Err: err, Next: "`secgossip keys status` shows each node; use --timeout to wait longer"}
