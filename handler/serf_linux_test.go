@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -134,6 +135,23 @@ func TestRunReadsTheCurrentMembers(t *testing.T) {
 				t.Errorf("%s: the run has read %q, %v, %s, want %q", form, got.Stdout, got.Err, got.Stderr, now)
 			}
 		}
+	}
+}
+
+// Scripts for Serf poll the members until another host has set a tag.
+func TestRunningHandlerSeesChangesOfTheMembers(t *testing.T) {
+	skipIfShort(t)
+	var hasStarted atomic.Bool
+	members := func() []byte {
+		if hasStarted.Swap(true) {
+			return []byte("ready")
+		}
+		return []byte("waiting")
+	}
+	const line = `until grep ready "$SECGOSSIP_MEMBERS"; do sleep 0.1; done`
+	got := runConfig(t, Config{Specs: []Spec{everyEvent(line)}, Members: members}, Event{Kind: KindUser, Name: "x"})
+	if !got.Done() || got.Stdout.String() != "ready\n" {
+		t.Errorf("got %q, %v, %s, want the later content of the file", got.Stdout, got.Err, got.Stderr)
 	}
 }
 

@@ -105,6 +105,7 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	var stdoutErr, stderrErr error
 	copies.Go(func() { _, stdoutErr = io.Copy(&stdout, pipes.stdout.agentEnd) })
 	copies.Go(func() { _, stderrErr = io.Copy(&stderr, pipes.stderr.agentEnd) })
+	copies.Go(func() { s.file.updateUntil(exited) })
 	copies.Go(func() {
 		_, _ = pipes.stdin.agentEnd.Write(s.stdin)
 		pipes.stdin.agentEnd.Close()

@@ -71,8 +71,9 @@ const GraceTime = 3 * time.Second
 type Run struct {
 	Arguments []string // arguments after the program's name
 
-	// File, if not nil, is the content of a file that the program may read.
-	File []byte
+	// File, if not nil, returns the content of a file that the program may read. The file follows changes of
+	// the content while the program runs.
+	File func() []byte
 
 	// Input returns the complete environment and the standard input. home is the run's working directory, and
 	// file is the path of File or empty. Input is called after the program was checked.

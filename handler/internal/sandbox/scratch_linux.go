@@ -90,25 +90,6 @@ func (s *scratch) stageArguments(p *program, shown string) ([]string, error) {
 	return p.shebang.arguments(script), nil
 }
 
-// inputFileName is the file name for Run.File. It is unlikely to collide with the name of a script.
-const inputFileName = ".handed"
-
-// writeInputFile writes Run.File and returns its path, or "" if text is nil. The mode of the folder restricts
-// access to the file.
-func (s *scratch) writeInputFile(text []byte) (path string, err error) {
-	if text == nil {
-		return "", nil
-	}
-	path = filepath.Join(s.program, inputFileName)
-	if err = os.WriteFile(path, text, 0o400); err == nil {
-		err = os.Chmod(path, 0o444) // the agent's umask restricts the mode of WriteFile
-	}
-	if err != nil {
-		return "", fmt.Errorf("file for the program: %w", err)
-	}
-	return path, nil
-}
-
 func (s *scratch) copyScript(from *os.File, to string) error {
 	copied, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

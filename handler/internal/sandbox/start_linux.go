@@ -32,6 +32,7 @@ type shim struct {
 
 	run      Run
 	stdin    []byte
+	file     inputFile
 	program  *program
 	selfTest *os.File // executed instead of the program; nil in a normal run
 
@@ -49,11 +50,10 @@ func (s *shim) prepareRun() (err error) {
 	if s.spec, err = s.c.newSpec(s.dir); err != nil {
 		return err
 	}
-	file, err := s.dir.writeInputFile(s.run.File)
-	if err != nil {
+	if s.file, err = newInputFile(s.dir.program, s.run.File); err != nil {
 		return err
 	}
-	env, stdin, err := s.run.Input(s.dir.work, file)
+	env, stdin, err := s.run.Input(s.dir.work, s.file.path)
 	if err != nil {
 		return err
 	}
