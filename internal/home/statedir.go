@@ -118,8 +118,11 @@ func (d StateDir) readOnlyHint(h Home) string {
 	if d == InstalledStateDir || StateDir(target).hasState() {
 		target = "DIR" // never overwrite the state of another agent
 	}
-	return fmt.Sprintf("mount it writable. Or copy its state to a writable folder, as in `mkdir -p %[1]s && cp -a %[2]s %[1]s/`, and start the agent with --state-dir %[1]s",
+	// The test prevents a second paste from replacing newer state.
+	command := fmt.Sprintf("test ! -e %[1]s/state && mkdir -p %[1]s && cp -a %[2]s %[1]s/",
 		target, strings.Join(sources, " "))
+	return fmt.Sprintf("mount it writable. Or copy its state to a writable folder, as in `%s`, "+
+		"and start the agent with --state-dir %s", command, target)
 }
 
 // Explain adds a hint to an error about a full disk or an exceeded quota. It returns other errors unchanged.
