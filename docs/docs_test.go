@@ -43,7 +43,7 @@ func TestThreatsHaveTheirTests(t *testing.T) {
 func TestSerfPageNamesExistingFlagsAndCalls(t *testing.T) {
 	text := read(t, "serf.md")
 	flags := flagsOf(t, "../cmd/secgossip")
-	ofOthers := regexp.MustCompile(`(?m)^(systemctl|ln) .*`)
+	ofOthers := regexp.MustCompile(`(?m)^ *(systemctl|ln) .*`)
 	for _, name := range allMatches("--([a-z][a-z-]*)", ofOthers.ReplaceAllString(text, "")) {
 		if name != "help" && !slices.Contains(flags, name) {
 			t.Errorf("serf.md names --%s, which is no flag", name)

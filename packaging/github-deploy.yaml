@@ -8,7 +8,7 @@
 name: deploy
 on:
   release:
-    types: [published]
+    types: [released] # "published" would deploy pre-releases too
 permissions: {}
 concurrency:
   group: deploy

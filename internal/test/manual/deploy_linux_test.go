@@ -17,7 +17,7 @@ func TestThreeHostsDeployAfterTwelveCommands(t *testing.T) {
 		return out, err == nil
 	})
 	for _, s := range stepsOf(t, page) {
-		commands += strings.Count(s.script, "\n") * len(s.hosts)
+		commands += s.countCommands() * len(s.hosts)
 		s.script = strings.ReplaceAll(s.script, "https://releases.example.org", site)
 		for _, name := range s.hosts {
 			h.runStep(t, page, s, name)
@@ -32,11 +32,19 @@ func TestThreeHostsDeployAfterTwelveCommands(t *testing.T) {
 		}
 	}
 
+	// A later handler does not inherit the network.
+	h["web-1"].Write("etc/secgossip/handlers/fetch", "#!/bin/sh\ncurl -fsS "+site+"\n", 0o755)
+	h["web-1"].Await("the refusal of the network", func() (string, bool) {
+		h["web-1"].Run("secgossip", "event", "--wait=done", "--node", "web-1", "fetch")
+		runs := h["web-1"].MustRun("secgossip", "handlers", "runs")
+		return runs, strings.Contains(runs, "refused: the network")
+	})
+
 	// The backup is newer than the handler, so a restored host deploys again.
 	loseDisk(h["web-1"])
 	h["web-1"].MustRun("rm", "/srv/app/index.html")
 	out := h["web-1"].MustRun("sh", "-c", "cd; secgossip restore web-1.backup --passphrase-file root.pass")
-	for _, want := range []string{"handlers: handlers/deploy", "systemctl enable --now secgossip"} {
+	for _, want := range []string{"handlers: set:deploy", "systemctl enable --now secgossip"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("restore printed %q, want %q in it", out, want)
 		}

@@ -6,4 +6,7 @@
 //
 // runs on the named hosts. If a text block follows it directly, that block is the expected output. Blocks for
 // terminal-1, terminal-2 and so on all run on one host.
+//
+// Each block that changes something is pasted twice. If it begins with a call of secgossip and has more lines, it also
+// runs once with that call failing. These mistakes must lose nothing and stop no agent.
 package manual

@@ -65,8 +65,13 @@ func TestFirewallAcceptsMembersWithIPv6Addresses(t *testing.T) {
 	if out, err := m.Run("sh", "-c", readAction(t, "firewall")); err != nil {
 		t.Errorf("the action: %v: %s", err, out)
 	}
-	if rules := m.MustRun("nft", "list", "ruleset"); !strings.Contains(rules, address) {
+	rules := m.MustRun("nft", "list", "ruleset")
+	if !strings.Contains(rules, address) {
 		t.Errorf("%s is not in\n%s", address, rules)
+	}
+	m.MustRun("nft", "-f", "/etc/nftables.conf")
+	if again := m.MustRun("nft", "list", "ruleset"); again != rules {
+		t.Errorf("after a second load, the rules are\n%s\nwant\n%s", again, rules)
 	}
 }
 

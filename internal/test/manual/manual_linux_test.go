@@ -26,8 +26,8 @@ var addresses = map[string]string{
 }
 
 // fakePrograms holds replacements for scp and ssh. scp copies between the folders of the hosts, which every
-// host sees in /mnt. ssh sends one line with the command, followed by its standard input. The last line of
-// the response holds the exit code.
+// host sees in /mnt. ssh sends one line with the command, and one line with its standard input in base64. The
+// last line of the response holds the exit code.
 var fakePrograms = map[string]string{
 	"scp": `#!/bin/sh
 # scp -rp FROM TO
@@ -38,15 +38,15 @@ exec cp -rp "$(there "$2")" "$(there "$3")"
 # ssh root@ADDRESS COMMAND...
 exec 3<>"/dev/tcp/${1#root@}/22"
 echo "${*:2}" >&3
-if [ -p /dev/stdin ]; then cat >&3; fi
+{ base64 -w 0; echo; } >&3
 answer=$(cat <&3)
 sed '$d' <<<"$answer"
 exit "${answer##*exit }"
 `,
 	"ssh-command": `#!/bin/sh
 export HOME=/root
-cd && read -r command
-sh -c "$command"
+cd && read -r command && read -r input
+echo "$input" | base64 -d | sh -c "$command"
 echo "exit $?"
 `,
 }
@@ -141,15 +141,15 @@ func (h hosts) runSections(t *testing.T, page string, on []string, sections ...s
 	}
 }
 
-// runStep runs the commands of one block on a host.
+// runStep runs the commands of one block on a host. It also makes two mistakes of a reader: the first command fails
+// at the first attempt, and the block is pasted again after its success.
 func (h hosts) runStep(t *testing.T, page string, s step, name string) {
 	m := h[name]
 	if m == nil {
 		t.Fatalf("%s, %s: no host %q", page, s.section, name)
 	}
-	script := "set -e; cd; " + s.script
 	// Replace the date in the pages, because the test hosts did not exist then.
-	script = strings.ReplaceAll(script, "--since 2026-12-20", "--since 0s")
+	script := strings.ReplaceAll(s.script, "--since 2026-12-20", "--since 0s")
 	switch name {
 	case "laptop":
 		script = "export SECGOSSIP_HOME=$HOME/.config/secgossip; " + script // the default home of a regular user
@@ -157,8 +157,11 @@ func (h hosts) runStep(t *testing.T, page string, s step, name string) {
 		script = "export SECGOSSIP_CLIENT=$(cd /mnt/" + addresses["web-1"] + " && cat root/ci.secret) VERSION=v1.2.5; " + script
 	}
 	where := fmt.Sprintf("%s, %s, on %s:\n%s", page, s.section, name, s.script)
+	if strings.HasPrefix(s.script, "secgossip ") && s.countCommands() > 1 && !s.isReadOnly() {
+		pasteByMistake(t, m, "the first command fails in "+where, failOnce+script)
+	}
 	m.Await(where, func() (string, bool) {
-		out, err := m.Run("sh", "-c", script)
+		out, err := m.Run("sh", "-c", "set -e; cd; "+script)
 		missing := s.firstMissingLine(out)
 		if (err != nil) == s.expectsFailure() && missing == "" {
 			t.Log(where + out)
@@ -171,6 +174,9 @@ func (h hosts) runStep(t *testing.T, page string, s step, name string) {
 		}
 		return got, false
 	})
+	if !s.isReadOnly() {
+		pasteByMistake(t, m, "a second paste of "+where, script)
+	}
 }
 
 // showLogs logs the end of each agent's log.
@@ -210,6 +216,7 @@ func tryOnOneHost(t *testing.T, m *machine.Machine) {
 				log, _ := m.Run("journalctl", "--no-pager", "--output=cat", "--unit="+terminal)
 				return log, strings.Contains(log, "secgossip agent running!")
 			})
+			pasteByMistake(t, m, "a second paste in "+terminal+":\n", s.script)
 		default:
 			m.Await(s.script, func() (string, bool) {
 				out, err := m.Run("sh", "-c", "cd; "+s.script)

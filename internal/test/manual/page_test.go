@@ -63,6 +63,14 @@ func (s step) isReadOnly() bool {
 	return true
 }
 
+// hereDocument matches the text of a here-document with its last line.
+var hereDocument = regexp.MustCompile(`(?ms)<<'END'\n.*?^END$`)
+
+// countCommands returns the number of lines, without the text of here-documents.
+func (s step) countCommands() int {
+	return strings.Count(hereDocument.ReplaceAllString(s.script, ""), "\n")
+}
+
 // firstMissingLine returns the first expected line that is not in output, or "". It ignores IDs and
 // durations, which vary.
 func (s step) firstMissingLine(output string) string {

@@ -39,6 +39,7 @@ func (h hosts) runWorkflow(t *testing.T) {
 		t.Fatal(err)
 	}
 	var workflow struct {
+		On   struct{ Release struct{ Types []string } }
 		Jobs map[string]struct {
 			Steps []struct {
 				Env map[string]string
@@ -48,6 +49,9 @@ func (h hosts) runWorkflow(t *testing.T) {
 	}
 	if err := yaml.Unmarshal(content, &workflow); err != nil {
 		t.Fatal(err)
+	}
+	if got := workflow.On.Release.Types; !slices.Equal(got, []string{"released"}) {
+		t.Errorf("the workflow runs for %q, want only released, which omits pre-releases", got)
 	}
 	m := h["ci"]
 	sum := m.MustRun("sh", "-c", "mkdir -p /srv/job /srv/package/bin && cp /usr/local/bin/secgossip /srv/package/bin && tar -C /srv -czf /srv/package.tar.gz package && sha256sum < /srv/package.tar.gz")
