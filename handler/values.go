@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,7 +47,7 @@ type valueSchedule struct {
 
 // SetValues replaces the current values. Each value is an Event of KindValue, whose LTime is the number of the value
 // and whose EventID identifies the value. Each matching handler runs until it has completed the value, also after a
-// Reload.
+// Reload. A handler whose program is replaced runs again.
 func (r *Runner) SetValues(values []Event) {
 	r.values.currentEvents.Store(&values)
 	r.values.wakeUp()
@@ -56,16 +58,19 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for _, w := range r.matchingLocked(value) {
-		p := w.values.Progress(value.Name)
+		p, wanted := w.values.Progress(value.Name), w.identifyValue(value)
 		sum.Handlers++
-		if p.ID == value.EventID {
+		if p.HasCompleted(wanted) {
 			sum.Completed++
 		} else if problem := w.currentProblem(); problem != "" {
 			sum.Failure, sum.NextRun = "the handler cannot run: "+problem, time.Time{}
-		} else if p.CurrentValue.ID == value.EventID && p.Failure != "" {
+		} else if p.CurrentValue.ID == wanted.ID && p.CurrentValue.Program == wanted.Program && p.Failure != "" {
 			sum.Failure, sum.NextRun = p.Failure, p.NextRun
 		}
-		if sum.Handlers == 1 || p.ID != value.EventID {
+		if p.Program != wanted.Program {
+			p.Text = nil
+		}
+		if sum.Handlers == 1 || !p.HasCompleted(wanted) {
 			sum.Text = p.Text
 		}
 	}
@@ -81,8 +86,8 @@ func (s *valueSchedule) listCurrentValues() []Event {
 	return nil
 }
 
-func identifyValue(e Event) completion.Value {
-	return completion.Value{Name: e.Name, ID: e.EventID, Number: e.LTime}
+func (w *worker) identifyValue(e Event) completion.Value {
+	return completion.Value{Name: e.Name, ID: e.EventID, Number: e.LTime, Program: w.spec.Program}
 }
 
 // scheduleValues queues the runs for values when they are due, until the Runner stops.
@@ -119,7 +124,7 @@ func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
 	for _, e := range r.values.listCurrentValues() {
 		e.sequence = r.lastSequence.Add(1)
 		for _, w := range r.matchingLocked(e) {
-			if isDue, next := w.values.ClaimRun(identifyValue(e), time.Now()); isDue {
+			if isDue, next := w.values.ClaimRun(w.identifyValue(e), time.Now()); isDue {
 				w.queueEvent(e)
 			} else if !next.IsZero() {
 				pauses = append(pauses, time.Until(next))
@@ -179,7 +184,7 @@ func (w *worker) noteValueResult(r *Runner, result Result) {
 
 // endValueRun lets the handler run for the name of a value again. An empty failure means that it completed the value.
 func (w *worker) endValueRun(e Event, failure string) {
-	w.values.EndRun(identifyValue(e), e.Payload, failure, time.Now())
+	w.values.EndRun(w.identifyValue(e), e.Payload, failure, time.Now())
 	w.schedule.wakeUp()
 }
 
@@ -191,15 +196,14 @@ func (r *Runner) saveValues() {
 	}
 	r.values.fileMu.Lock()
 	defer r.values.fileMu.Unlock()
-	byTitle := make(map[string][]completion.Record)
+	byTitle, hasRecords := make(map[string][]completion.Record), false
 	r.mu.RLock()
 	for _, w := range r.handlers {
-		if records := w.values.Records(); len(records) > 0 {
-			byTitle[w.title] = records
-		}
+		byTitle[w.title] = w.values.Records() // also without records, so that loadValues can match all handlers
+		hasRecords = hasRecords || len(byTitle[w.title]) > 0
 	}
 	r.mu.RUnlock()
-	if _, err := os.Lstat(r.config.ValuesFile); len(byTitle) == 0 && errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Lstat(r.config.ValuesFile); !hasRecords && errors.Is(err, fs.ErrNotExist) {
 		r.values.isUnsaved.Store(false)
 		return
 	}
@@ -227,9 +231,28 @@ func (r *Runner) loadValues() {
 		r.logger().Warn("cannot read the completed values: handlers run for them again", "error", err)
 		return
 	}
-	for title, records := range byTitle {
-		if w := r.findWorker(title); w != nil {
-			w.values.Restore(records)
+	var before []*worker
+	for _, title := range slices.Sorted(maps.Keys(byTitle)) {
+		former := &worker{title: title, spec: Spec{Name: title}}
+		if spec, err := ParseSpec(title); err == nil && strings.Contains(title, "=") { // a title without "=" is a name
+			former.spec = spec
 		}
+		before = append(before, former)
+	}
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for number, former := range findPredecessors(before, r.specs, titles(r.specs)) {
+		if former == nil {
+			continue
+		}
+		w, records := r.handlers[number], byTitle[former.title]
+		program := former.spec.Program // for the records of earlier releases, which name no program
+		if former.title == w.title {
+			program = w.spec.Program
+		}
+		for i := range records {
+			records[i].Program = cmp.Or(records[i].Program, program)
+		}
+		w.values.Restore(records)
 	}
 }

@@ -2,6 +2,8 @@ package handler
 
 import (
 	"errors"
+	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 )
@@ -73,5 +75,50 @@ func TestFailedEventHidesTheTextOfTheCompletedValue(t *testing.T) {
 	receive(t, results)
 	if got := r.ValueProgress(deployValue("v1", 1)); got.Completed != 1 || len(got.Text) != 0 {
 		t.Errorf("got %+v, want a completed value without a text", got)
+	}
+}
+
+func TestReplacedProgramRunsForTheValueAgain(t *testing.T) {
+	for _, name := range []string{"", "deploy"} {
+		results := make(chan Result, 10)
+		working, broken := valueHandler(script(t, "cat")), valueHandler(script(t, "exit 3"))
+		working.Name, broken.Name = name, name
+		config := Config{
+			Specs: []Spec{working}, ValuesFile: filepath.Join(t.TempDir(), "values"),
+			OnResult: func(r Result) { results <- r },
+		}
+		r, v1 := launch(t, config), deployValue("v1", 1)
+		r.SetValues([]Event{v1})
+		receive(t, results)
+		config.Specs = []Spec{broken}
+		if got := launch(t, config).ValueProgress(v1); got.Completed != 0 || len(got.Text) != 0 {
+			t.Errorf("name %q, after a restart: got %+v, want nothing completed", name, got)
+		}
+		reload(t, r, broken)
+		receive(t, results)
+		if got := r.ValueProgress(v1); got.Completed != 0 || got.Failure != "exit code 3" {
+			t.Errorf("name %q, after a reload: got %+v, want the failure of the new program", name, got)
+		}
+	}
+}
+
+// The file has the form of earlier releases, whose records name no program.
+func TestRecordOfARemovedHandlerCountsForNoOtherHandler(t *testing.T) {
+	kept, removed := valueHandler(script(t, "exit 3")), valueHandler(script(t, "cat"))
+	file := filepath.Join(t.TempDir(), "values")
+	for _, content := range []string{
+		fmt.Sprintf(`{%q: [{"Name": "deploy", "ID": "v2", "Number": 2}]}`, removed),
+		fmt.Sprintf(`{%q: [{"Name": "deploy", "ID": "v2", "Number": 2}],
+			%q: [{"Name": "deploy", "ID": "v1", "Number": 1}]}`, removed, kept),
+	} {
+		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for want, spec := range []Spec{kept, removed} {
+			r := launch(t, Config{Specs: []Spec{spec}, ValuesFile: file})
+			if got := r.ValueProgress(deployValue("v2", 2)).Completed; got != want {
+				t.Errorf("%s with the file %s: %d handlers have completed v2, want %d", spec, content, got, want)
+			}
+		}
 	}
 }

@@ -31,11 +31,14 @@ const (
 	MaxText = 512
 )
 
-// Value identifies one version of a named value, without its text.
+// Value identifies one version of a named value, without its text, and the program that runs for it. A run of
+// one program completes nothing for another program.
 type Value struct {
 	Name   string
 	ID     string
 	Number uint64 // Lamport time in milliseconds, comparable with the times of events
+
+	Program string `json:",omitempty"` // empty in the records of earlier releases
 }
 
 // Record is the part of a handler's progress that must survive a restart.
@@ -55,6 +58,10 @@ type Progress struct {
 
 	failures int
 }
+
+// HasCompleted reports whether the program of v has succeeded for v. It ignores the number, which a keeper may raise
+// when it signs a value again.
+func (p Progress) HasCompleted(v Value) bool { return p.ID == v.ID && p.Program == v.Program }
 
 // Tracker holds the progress of one handler. The zero value is ready for use. It is safe for concurrent use.
 type Tracker struct {
@@ -96,7 +103,7 @@ func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.
 		p.CurrentValue, p.failures, p.Failure, p.NextRun = present, 0, "", time.Time{}
 	}
 	switch {
-	case p.IsBusy || p.ID == present.ID:
+	case p.IsBusy || p.HasCompleted(present):
 		return false, time.Time{}
 	case isPlausiblyNewer(p.Number, present.Number, now):
 		p.Failure = "this host has completed a later value"
