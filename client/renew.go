@@ -17,8 +17,9 @@ import (
 // months without another call. A failed renewal does not fail the call, and is retried later.
 
 const (
-	// renewalTimeout limits one renewal attempt, and therefore how long Close waits for it.
-	renewalTimeout = 3 * time.Second
+	// renewalTimeout limits one renewal attempt, and therefore how long Close waits for it. The agent may have to open
+	// a stream to a keeper, which takes 8 round trips of up to a second.
+	renewalTimeout = 12 * time.Second
 	// renewPause is the longest pause after a failed renewal, and between two checks for a due renewal.
 	renewPause = time.Hour
 	// memoryRenewalDelay is how long a client must be open before it requests a renewal that it cannot store

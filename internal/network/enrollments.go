@@ -21,16 +21,22 @@ const (
 	// exchangeTimeout limits the wait for other keepers. It is short because client calls wait for the
 	// exchange.
 	exchangeTimeout = 2 * time.Second
+	// backgroundExchangeTimeout applies if no client waits. It is enough for a link with long round trips.
+	backgroundExchangeTimeout = 30 * time.Second
 )
 
 // syncEnrollments merges the enrollment lists of the other keepers into the local list. It returns the merged
 // list and the names of the keepers that did not answer.
 func (a *agent) syncEnrollments(ctx context.Context) (enrollments.List, []string, error) {
+	return a.syncEnrollmentsWithin(ctx, exchangeTimeout)
+}
+
+func (a *agent) syncEnrollmentsWithin(ctx context.Context, limit time.Duration) (enrollments.List, []string, error) {
 	own, err := callIssuer(ctx, a.runner, new(link.EnrollmentList))
 	if err != nil {
 		return nil, nil, err
 	}
-	asking, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	asking, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	lists, silent := a.node.AskEnrollments(asking, sha256.Sum256(own))
 	for _, list := range lists {
@@ -58,7 +64,7 @@ func (a *agent) syncEnrollmentsLoop() {
 		if !a.mayHaveIssuer() {
 			continue // a reload can make this host a keeper
 		}
-		if _, _, err := a.syncEnrollments(a.ctx); err != nil && a.ctx.Err() == nil {
+		if _, _, err := a.syncEnrollmentsWithin(a.ctx, backgroundExchangeTimeout); err != nil && a.ctx.Err() == nil {
 			a.logger.Warn("cannot update the enrollment list from other keepers", "error", err)
 		}
 	}
