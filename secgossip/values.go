@@ -86,6 +86,16 @@ func (n *Node) listNonEmptyValues() []*values.Value {
 	return slices.DeleteFunc(n.valueStore.List(), func(v *values.Value) bool { return !v.IsSet() })
 }
 
+// StrandedValues returns the values that new hosts refuse, because their keeper was evicted before another keeper
+// stored them. A client has to set them again, or to unset them if they have no text. The result includes values that
+// this node has refused, so do not act on them.
+func (n *Node) StrandedValues() (all []Value) {
+	for _, v := range n.valueStore.ListStranded() {
+		all = append(all, exportValue(v, n.config.Trust))
+	}
+	return all
+}
+
 // HasCurrentValues reports whether the node has synced its values with other members in this run, or has given up
 // after 2 minutes. Before that, Values may return a value that was replaced while the node was off.
 func (n *Node) HasCurrentValues() bool { return n.values.IsCurrent() }
@@ -171,10 +181,13 @@ func (n *Node) onValuesChanged(news []*values.Value) {
 	}
 }
 
-// listLocalProblems returns the problems of Config.Problems, and a problem if this node cannot obtain the values.
+// listLocalProblems returns the problems of Config.Problems, and the problems of this node with values.
 func (n *Node) listLocalProblems() (all []Problem) {
 	if n.config.Problems != nil {
 		all = n.config.Problems()
+	}
+	for _, v := range n.valueStore.ListStranded() {
+		all = append(all, describeStranded(v, n.valueStore.Get(v.Name) == v))
 	}
 	if n.values.IsLagging() {
 		all = append(all, Problem{
@@ -185,4 +198,21 @@ func (n *Node) listLocalProblems() (all []Problem) {
 		})
 	}
 	return all
+}
+
+// describeStranded returns the problem for a stranded value. It omits the text, which only some clients may read.
+func describeStranded(v *values.Value, isStored bool) Problem {
+	p := Problem{
+		What:     fmt.Sprintf("new hosts do not receive value %s", v.Name),
+		Cause:    fmt.Sprintf("its keeper %s has ended, and no other keeper has signed the value", v.Keeper),
+		Next:     fmt.Sprintf("let any client run `secgossip set %s VALUE`. `secgossip get` shows the value", v.Name),
+		Severity: SeverityWarning, Kind: KindHandlers,
+	}
+	if !isStored {
+		p.What = "the values of this host differ from those of other members: it lacks the latest value " + v.Name
+	}
+	if !v.IsSet() {
+		p.Next = fmt.Sprintf("let any client run `secgossip unset %s`", v.Name)
+	}
+	return p
 }

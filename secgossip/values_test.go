@@ -180,7 +180,7 @@ func TestValueNeedsTheSignatureOfAValidKeeper(t *testing.T) {
 			"of a node that is no keeper":   verify(b.forgeValue("v1", time.Now())),
 			"with another credential":       verify(raw, a.identity.Credential),
 			"with a changed signature":      verify(append(slices.Clone(raw[:len(raw)-1]), raw[len(raw)-1]^1), credential),
-			"with a number of a later year": verify(k.forgeValue("v1", time.Now().AddDate(1, 0, 0))),
+			"with a number 101 years ahead": verify(k.forgeValue("v1", time.Now().AddDate(101, 0, 0))),
 		} {
 			if err == nil {
 				t.Errorf("a value %s verifies", name)

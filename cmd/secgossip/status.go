@@ -58,6 +58,9 @@ func newStatusCmd(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if len(view.Warnings) > 0 {
+				e.warnOfStrandedValues(cmd.Context(), s, 0)
+			}
 			e.addClientExpiryWarning(s, &view)
 			unhealthy := view.asError() // its hint needs the host labels
 			doctor.FormatHints(e.localizeHint, view.Warnings, view.HeldBack, view.Advice)

@@ -49,6 +49,7 @@ func (e *env) listValues(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
+	e.printStrandedValues(listed.GetStranded())
 	views, rows := []*valueView{}, [][]string{{"NAME", "VALUE", "SET BY", "SET AT"}}
 	for _, v := range listed.GetValues() {
 		view := newValueView(v)

@@ -58,6 +58,11 @@ func (s *service) ListValues(ctx context.Context, req *secgossipv1.ListValuesReq
 	}
 	answer := &secgossipv1.ListValuesResponse{OlderNodes: s.Node.NodesWithoutValues()}
 	answer.Values = s.readableValues(ctx)
+	for _, v := range s.Node.StrandedValues() {
+		if principal.Token.RequireValueRead(v.Name) == nil && (req.GetName() == "" || req.GetName() == v.Name) {
+			answer.Stranded = append(answer.Stranded, valueRecord(v))
+		}
+	}
 	if name := req.GetName(); name != "" {
 		if err := rpcauth.CheckEventName(name); err != nil {
 			return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())

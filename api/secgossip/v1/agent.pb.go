@@ -6508,7 +6508,9 @@ type ListValuesResponse struct {
 	// The members whose version is too old to store values.
 	OlderNodes []string `protobuf:"bytes,2,rep,name=older_nodes,json=olderNodes,proto3" json:"older_nodes,omitempty"`
 	// The members that are expected back and are not alive now.
-	AbsentNodes   []string `protobuf:"bytes,3,rep,name=absent_nodes,json=absentNodes,proto3" json:"absent_nodes,omitempty"`
+	AbsentNodes []string `protobuf:"bytes,3,rep,name=absent_nodes,json=absentNodes,proto3" json:"absent_nodes,omitempty"`
+	// The selected values that new hosts refuse, because their keeper was evicted. A client must set them again.
+	Stranded      []*Value `protobuf:"bytes,4,rep,name=stranded,proto3" json:"stranded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6560,6 +6562,13 @@ func (x *ListValuesResponse) GetOlderNodes() []string {
 func (x *ListValuesResponse) GetAbsentNodes() []string {
 	if x != nil {
 		return x.AbsentNodes
+	}
+	return nil
+}
+
+func (x *ListValuesResponse) GetStranded() []*Value {
+	if x != nil {
+		return x.Stranded
 	}
 	return nil
 }
@@ -7214,12 +7223,13 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\volder_nodes\x18\x04 \x03(\tR\n" +
 	"olderNodes\"'\n" +
 	"\x11ListValuesRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\x85\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xb6\x01\n" +
 	"\x12ListValuesResponse\x12+\n" +
 	"\x06values\x18\x01 \x03(\v2\x13.secgossip.v1.ValueR\x06values\x12\x1f\n" +
 	"\volder_nodes\x18\x02 \x03(\tR\n" +
 	"olderNodes\x12!\n" +
-	"\fabsent_nodes\x18\x03 \x03(\tR\vabsentNodes\"\xbf\x01\n" +
+	"\fabsent_nodes\x18\x03 \x03(\tR\vabsentNodes\x12/\n" +
+	"\bstranded\x18\x04 \x03(\v2\x13.secgossip.v1.ValueR\bstranded\"\xbf\x01\n" +
 	"\x05Value\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\fR\x04text\x12\x16\n" +
@@ -7477,82 +7487,83 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	99,  // 63: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
 	99,  // 64: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
 	99,  // 65: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
-	109, // 66: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	109, // 67: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
-	13,  // 68: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 69: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 70: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 71: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 72: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	88,  // 73: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 74: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 75: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 76: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 77: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 78: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 79: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 80: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	38,  // 81: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	42,  // 82: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	45,  // 83: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	47,  // 84: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	49,  // 85: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	54,  // 86: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	56,  // 87: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	62,  // 88: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	64,  // 89: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	67,  // 90: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	69,  // 91: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	71,  // 92: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	73,  // 93: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	77,  // 94: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	79,  // 95: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	81,  // 96: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	84,  // 97: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	86,  // 98: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	91,  // 99: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	93,  // 100: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	95,  // 101: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
-	97,  // 102: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	2,   // 103: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 104: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 105: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 106: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	89,  // 107: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 108: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 109: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 110: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 111: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 112: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 113: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 114: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	39,  // 115: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	43,  // 116: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	46,  // 117: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	48,  // 118: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	50,  // 119: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	55,  // 120: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	57,  // 121: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	63,  // 122: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	65,  // 123: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	68,  // 124: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	70,  // 125: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	72,  // 126: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	74,  // 127: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	78,  // 128: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	80,  // 129: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	82,  // 130: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	85,  // 131: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	87,  // 132: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	92,  // 133: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	94,  // 134: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	96,  // 135: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	98,  // 136: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	103, // [103:137] is the sub-list for method output_type
-	69,  // [69:103] is the sub-list for method input_type
-	69,  // [69:69] is the sub-list for extension type_name
-	69,  // [69:69] is the sub-list for extension extendee
-	0,   // [0:69] is the sub-list for field type_name
+	99,  // 66: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
+	109, // 67: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	109, // 68: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	13,  // 69: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 70: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 71: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 72: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 73: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	88,  // 74: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 75: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 76: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 77: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 78: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 79: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 80: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 81: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	38,  // 82: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	42,  // 83: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	45,  // 84: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	47,  // 85: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	49,  // 86: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	54,  // 87: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	56,  // 88: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	62,  // 89: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	64,  // 90: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	67,  // 91: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	69,  // 92: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	71,  // 93: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	73,  // 94: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	77,  // 95: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	79,  // 96: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	81,  // 97: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	84,  // 98: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	86,  // 99: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	91,  // 100: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	93,  // 101: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	95,  // 102: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	97,  // 103: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	2,   // 104: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 105: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 106: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 107: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	89,  // 108: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 109: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 110: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 111: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 112: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 113: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 114: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 115: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 116: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	43,  // 117: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	46,  // 118: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	48,  // 119: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	50,  // 120: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	55,  // 121: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	57,  // 122: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	63,  // 123: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	65,  // 124: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	68,  // 125: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	70,  // 126: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	72,  // 127: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	74,  // 128: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	78,  // 129: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	80,  // 130: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	82,  // 131: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	85,  // 132: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	87,  // 133: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	92,  // 134: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	94,  // 135: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	96,  // 136: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	98,  // 137: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	104, // [104:138] is the sub-list for method output_type
+	70,  // [70:104] is the sub-list for method input_type
+	70,  // [70:70] is the sub-list for extension type_name
+	70,  // [70:70] is the sub-list for extension extendee
+	0,   // [0:70] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }

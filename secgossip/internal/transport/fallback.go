@@ -21,7 +21,7 @@ const (
 	// maxFallbackQueue is the maximum number of packets that wait for one peer (76 KB).
 	maxFallbackQueue = 64
 
-	// fallbackTimeout limits the duration of a dial and of a blocked write.
+	// fallbackTimeout limits the duration of a blocked write.
 	fallbackTimeout = 5 * time.Second
 
 	// fallbackRetryDelay is the time between a failed dial and the next dial to the same peer.
@@ -279,7 +279,7 @@ var errTooManyFallbacks = errors.New("too many TCP fallback connections")
 // openFallback dials a peer and starts a goroutine that reads the connection. The goroutine calls ended after
 // the connection is closed.
 func (t *Transport) openFallback(p *session, peer *guard.Peer, ended func()) (*fallbackConn, error) {
-	ctx, cancel := context.WithTimeout(t.ctx, fallbackTimeout)
+	ctx, cancel := context.WithTimeout(t.ctx, streamTimeout)
 	defer cancel()
 	conn, _, _, err := t.dialMember(ctx, memberlist.Address{Name: string(peer.Name)}, wire.PurposeFallback)
 	if err != nil {

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/tls"
 	"net"
 
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
@@ -42,6 +43,17 @@ func (t *Transport) HandleStreams(serve StreamHandler, purpose wire.Purpose) {
 	t.streams[purpose] = serve
 }
 
+// serveRequest passes a stream to the handler for its purpose, after the sync.
+func (t *Transport) serveRequest(conn *tls.Conn, member *guard.Peer, purpose wire.Purpose) error {
+	if purpose == wire.PurposeRenewal {
+		return serveRenewal(conn, t.config.Renew)
+	}
+	if serve := t.streams[purpose]; serve != nil {
+		return serve(conn, member)
+	}
+	return wire.WriteRefusal(conn, wire.RefusedUnknown)
+}
+
 // registerOwnHandlers registers the handlers for the packet types that the transport handles itself.
 func (t *Transport) registerOwnHandlers() {
 	for kind, handle := range map[wire.PacketType]func(from *guard.Peer, payload []byte) error{
@@ -53,6 +65,7 @@ func (t *Transport) registerOwnHandlers() {
 		wire.PacketEcho:          t.handleEcho,
 		wire.PacketReport:        t.handleReport,
 		wire.PacketSighting:      t.handleSighting,
+		wire.PacketReverse:       t.handleReverse,
 	} {
 		t.HandlePackets(func(from *guard.Peer, _ wire.PacketType, payload []byte) error { return handle(from, payload) }, kind)
 	}

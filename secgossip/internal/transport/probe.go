@@ -235,7 +235,7 @@ func (t *Transport) dialBackLimited(ctx context.Context, name pki.Name, at netip
 
 // dialBack opens a stream to one endpoint of a member and classifies the result.
 func (t *Transport) dialBack(ctx context.Context, name pki.Name, at netip.AddrPort) wire.DialResult {
-	conn, _, _, err := t.dialEndpoint(ctx, at, name, wire.PurposeEpoch)
+	conn, _, _, err := t.dialEndpoint(ctx, ctx, at, name, wire.PurposeEpoch)
 	var late net.Error
 	switch {
 	case err == nil:

@@ -35,6 +35,10 @@ type session struct {
 	lastForwardAck  atomic.Int64              // time of the last confirmForwarded, in ns since Transport.startTime; 0: never
 	lastDialFailure atomic.Int64              // in ns since Transport.startTime; 0: the last dial succeeded
 
+	connects        atomic.Uint32     // number of TCP connections that this node has opened to the peer
+	isReversing     atomic.Bool       // this node is dialling the peer at the peer's request
+	reversedStreams chan openedStream // streams that the peer has dialled at this node's request
+
 	// isCutOff is true if the peer's credential is no longer valid, the peer was forgotten, or a newer run
 	// has replaced the session. No packets are then sent or accepted. The keys and replay windows stay until
 	// the session is dropped.

@@ -98,7 +98,10 @@ func (s *sessions) setPeerLocked(peer *guard.Peer) {
 		}
 		return
 	}
-	next := &session{party: party, sharedSecret: shared, senders: make(map[uint64]*seal.Sender)}
+	next := &session{
+		party: party, sharedSecret: shared, senders: make(map[uint64]*seal.Sender),
+		reversedStreams: make(chan openedStream),
+	}
 	next.peer.Store(peer)
 	if old != nil {
 		s.dropLocked(old)

@@ -3,9 +3,8 @@ package values
 import (
 	"context"
 	"crypto"
-	"errors"
 	"log/slog"
-	"net"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,8 +21,10 @@ import (
 )
 
 const (
-	// announceInterval is the time between two digests to a random member while no value changes.
-	announceInterval = 15 * time.Second
+	// announceInterval is the time between two digests to a random member while no value changes. A host without
+	// values waits for emptyAnnounceInterval, because most clusters of such hosts use no values.
+	announceInterval      = 5 * time.Second
+	emptyAnnounceInterval = 15 * time.Second
 
 	// After a change, a host sends its digest to fanout members in each of spreadRounds rounds. The rounds are
 	// spreadPause apart.
@@ -31,17 +32,11 @@ const (
 	spreadRounds = 4
 	spreadPause  = 200 * time.Millisecond
 
-	// syncTimeout limits the stream on which two members send each other their values.
-	syncTimeout = 3 * time.Second
-
-	// syncPause is the pause after a sync that changed no value, so that wrong digests cannot keep a host busy.
+	// syncPause is the time between two syncs that change no value, so that wrong digests cannot keep a host busy.
 	syncPause = time.Second
 
-	// StartWait limits how long handlers wait at startup for the first sync of values with other members.
-	StartWait = 2 * time.Minute
-
-	// lagLimit is how long the digests of members may differ from the local digest before IsLagging reports it.
-	lagLimit = 2 * time.Minute
+	// maxSyncs is the maximum number of concurrent syncs that digests cause.
+	maxSyncs = 8
 )
 
 // Config holds the identity of a node and the dependencies of its Exchange.
@@ -71,16 +66,19 @@ type Exchange struct {
 	ctx      context.Context // ends with the node
 	verifier func() *rpcauth.Verifier
 
-	isCurrent  atomic.Bool               // the first sync of this run has finished or timed out
-	lagBegin   atomic.Pointer[time.Time] // since when digests differ; reset by an equal digest or a changed value
-	changeCh   chan struct{}             // signals that the digest should be sent to members soon
-	candidates chan *guard.Peer          // holds a member whose digest differs
+	isCurrent  atomic.Bool      // the first sync of this run has finished or timed out
+	changeCh   chan struct{}    // signals that the digest should be sent to members soon
+	startupCh  chan struct{}    // signals to syncAtStartup that a member or a value has changed
+	candidates chan *guard.Peer // holds a member whose digest differs
+	syncing    sync.Map         // set of the names of the candidates with a running sync
+	lag        lag
 }
 
 // NewExchange returns an Exchange and registers it with the transport. Call Run when the transport has started.
 func NewExchange(ctx context.Context, config Config) *Exchange {
 	x := &Exchange{
-		config: config, ctx: ctx, changeCh: make(chan struct{}, 1), candidates: make(chan *guard.Peer, 1),
+		config: config, ctx: ctx,
+		changeCh: make(chan struct{}, 1), startupCh: make(chan struct{}, 1), candidates: make(chan *guard.Peer, 1),
 		verifier: sync.OnceValue(func() *rpcauth.Verifier { return rpcauth.NewVerifier(config.Trust) }),
 	}
 	config.Transport.HandlePackets(x.receiveDigest, wire.PacketValuesDigest)
@@ -88,14 +86,9 @@ func NewExchange(ctx context.Context, config Config) *Exchange {
 	return x
 }
 
-// IsCurrent reports whether this host has synced its values with other members in this run, or has given up after
-// StartWait. Until then, a stored value may be outdated, so handlers must not run for it.
-func (x *Exchange) IsCurrent() bool { return x.isCurrent.Load() }
-
 // IsLagging reports whether members have had other values for a while, which this host could not obtain.
 func (x *Exchange) IsLagging() bool {
-	begin := x.lagBegin.Load()
-	return begin != nil && time.Since(*begin) > lagLimit && len(x.config.Members.Peers()) > 0
+	return x.lag.isTooLong(time.Now()) && len(x.config.Members.Peers()) > 0
 }
 
 // Recheck applies new revocations and trust lists to the stored values.
@@ -117,6 +110,8 @@ func (x *Exchange) Run(ctx context.Context) {
 		pause := announceInterval
 		if rounds > 0 {
 			pause = spreadPause
+		} else if x.config.Store.isEmpty() {
+			pause = emptyAnnounceInterval
 		}
 		select {
 		case <-ctx.Done():
@@ -131,75 +126,32 @@ func (x *Exchange) Run(ctx context.Context) {
 			count = fanout
 		}
 		for _, member := range x.pickMembers(count) {
-			_ = x.config.Transport.Send(member, wire.PacketValuesDigest, digest[:]) // the next digest replaces a lost digest
+			// The next digest replaces a lost digest.
+			_ = x.config.Transport.Send(member, wire.PacketValuesDigest, digest[:])
 		}
 	}
-}
-
-// syncAtStartup waits until this host has compared its values with the live keepers and some other hosts. It gives
-// up after StartWait. A host without values only sends its digest, so that a cluster without values opens no stream.
-func (x *Exchange) syncAtStartup(ctx context.Context) {
-	defer x.markStartupSyncDone()
-	isAnnounced := false
-	for deadline := time.Now().Add(StartWait); time.Now().Before(deadline) && !x.IsCurrent(); {
-		hasValues, hasPeers := !x.config.Store.isEmpty(), len(x.config.Members.Peers()) > 0
-		pause := spreadPause
-		switch {
-		case hasValues && hasPeers:
-			if x.syncWithKeepersAndSample(ctx) {
-				return
-			}
-			pause = syncPause
-		case hasValues && len(x.config.Members.ExpectedNames()) == 0 && x.IsKeeper():
-			return // this host is the whole cluster
-		case hasPeers && !isAnnounced:
-			isAnnounced = true
-			x.announceSoon()
-		}
-		if !retry.Sleep(ctx, pause) {
-			return
-		}
-	}
-}
-
-func (x *Exchange) markStartupSyncDone() {
-	if x.ctx.Err() == nil && !x.isCurrent.Swap(true) {
-		x.config.OnChange(nil)
-	}
-}
-
-// syncWithKeepersAndSample syncs with the live keepers and with random members at the same time. It reports whether all answered.
-func (x *Exchange) syncWithKeepersAndSample(ctx context.Context) bool {
-	members := x.liveKeepers()
-	for _, member := range x.pickMembers(fanout) {
-		if !slices.ContainsFunc(members, func(keeper *guard.Peer) bool { return keeper.Name == member.Name }) {
-			members = append(members, member)
-		}
-	}
-	errs := make([]error, len(members))
-	var running sync.WaitGroup
-	for i, member := range members {
-		running.Go(func() { errs[i] = x.syncWith(ctx, member) })
-	}
-	running.Wait()
-	return errors.Join(errs...) == nil
 }
 
 func storesValues(member *guard.Peer) bool { return member.Record.Version().HasFeature(wire.Values) }
 
 // pickMembers returns up to count random live members that store values.
 func (x *Exchange) pickMembers(count int) []*guard.Peer {
+	isTooOld := func(member *guard.Peer) bool { return !storesValues(member) }
 	members := x.config.Members.RandomPeers(count)
-	if slices.ContainsFunc(members, func(member *guard.Peer) bool { return !storesValues(member) }) {
-		members = slices.DeleteFunc(x.config.Members.RandomPeers(wire.MaxRecords), func(member *guard.Peer) bool { return !storesValues(member) })
+	if slices.ContainsFunc(members, isTooOld) {
+		members = slices.DeleteFunc(x.config.Members.RandomPeers(wire.MaxRecords), isTooOld)
 	}
 	return members[:min(count, len(members))]
+}
+
+func (x *Exchange) isKeeper(member *guard.Peer) bool {
+	return x.config.Trust.IsKeeper(member.Credential)
 }
 
 // liveKeepers returns the other live keepers that store values.
 func (x *Exchange) liveKeepers() (keepers []*guard.Peer) {
 	for _, member := range x.config.Members.Peers() {
-		if storesValues(member) && x.config.Trust.IsKeeper(member.Credential) {
+		if storesValues(member) && x.isKeeper(member) {
 			keepers = append(keepers, member)
 		}
 	}
@@ -212,64 +164,63 @@ func (x *Exchange) receiveDigest(from *guard.Peer, _ wire.PacketType, payload []
 		return guard.ErrMalformed
 	}
 	if [32]byte(payload) == x.config.Store.digest() {
-		x.lagBegin.Store(nil)
+		x.lag.noteAgreement(from.Name)
 		return nil
 	}
-	x.lagBegin.CompareAndSwap(nil, new(time.Now()))
-	select {
-	case x.candidates <- from:
-	default:
+	x.lag.noteDifference(from.Name, time.Now())
+	if _, isSyncing := x.syncing.Load(from.Name); !isSyncing {
+		select {
+		case x.candidates <- from:
+		default:
+		}
 	}
 	return nil
 }
 
-// syncCandidates syncs with the members that receiveDigest queues, until ctx ends.
+// syncCandidates syncs with the members that receiveDigest queues, until ctx ends. A member that does not answer
+// delays the next member by only syncPause.
 func (x *Exchange) syncCandidates(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	slots := make(chan struct{}, maxSyncs)
 	for {
+		slots <- struct{}{} // each sync ends with ctx
 		select {
 		case <-ctx.Done():
 			return
 		case member := <-x.candidates:
-			before := x.config.Store.digest()
-			if err := x.syncWith(ctx, member); err != nil {
-				x.config.Logger.Debug("cannot compare values", slog.String("node", string(member.Name)), slog.Any("error", err))
-			}
-			if x.config.Store.digest() == before {
-				retry.Sleep(ctx, syncPause)
-			}
+			pause, endPause := context.WithCancel(ctx)
+			running.Go(func() {
+				defer func() { <-slots }()
+				before := x.config.Store.digest()
+				if x.syncCandidate(ctx, member); x.config.Store.digest() != before {
+					endPause()
+				}
+			})
+			retry.Sleep(pause, syncPause)
+			endPause()
 		}
 	}
 }
 
-// syncWith sends all values to a member, and merges the values of that member.
-func (x *Exchange) syncWith(ctx context.Context, member *guard.Peer) error {
-	return x.config.Transport.WithStream(ctx, member, wire.PurposeValues, syncTimeout, func(conn net.Conn) error {
-		if err := writeValues(conn, x.config.Store.List()...); err != nil {
-			return err
-		}
-		items, err := readValues(conn)
+// syncCandidate syncs with a member whose digest differs. Two hosts behind NAT cannot connect to each other, so it also
+// syncs with a keeper if the member is slow to answer.
+func (x *Exchange) syncCandidate(ctx context.Context, member *guard.Peer) {
+	if _, isSyncing := x.syncing.LoadOrStore(member.Name, true); isSyncing {
+		return
+	}
+	defer x.syncing.Delete(member.Name)
+	sources := []*guard.Peer{member}
+	if keepers := x.liveKeepers(); len(keepers) > 0 && !x.isKeeper(member) {
+		sources = append(sources, keepers[rand.IntN(len(keepers))])
+	}
+	tryInTurn(ctx, sources, func(ctx context.Context, source *guard.Peer) bool {
+		err := x.syncWith(ctx, source)
 		if err == nil {
-			x.publishChanges(x.config.Store.merge(items, x.config.Now())...)
+			x.lag.noteAgreement(member.Name)
 		}
-		return err
+		return err == nil
 	})
-}
-
-// serveStream answers the stream of a member: a sync, or the request of a client.
-func (x *Exchange) serveStream(conn net.Conn, _ *guard.Peer) error {
-	kind, body, err := wire.ReadFrame(conn, wire.FrameValues, wire.FrameValueRequest)
-	if err != nil {
-		return err
-	}
-	if kind == wire.FrameValueRequest {
-		return x.serveRequest(conn, body)
-	}
-	items, err := wire.BatchValues.Parse(body)
-	if err != nil {
-		return err
-	}
-	x.publishChanges(x.config.Store.merge(items, x.config.Now())...)
-	return writeValues(conn, x.config.Store.List()...)
 }
 
 // publishChanges forwards newly stored values to the node and to other members.
@@ -283,25 +234,10 @@ func (x *Exchange) publishChanges(changes ...change) {
 			news = append(news, c.value)
 		}
 	}
-	x.lagBegin.Store(nil)
+	x.lag.reset()
 	x.config.OnChange(news)
+	pace.WakeLoop(x.startupCh)
 	x.announceSoon()
 }
 
 func (x *Exchange) announceSoon() { pace.WakeLoop(x.changeCh) }
-
-func writeValues(conn net.Conn, values ...*Value) error {
-	body, err := wire.BatchValues.Append(nil, EncodeItems(values...))
-	if err != nil {
-		return err
-	}
-	return wire.WriteFrame(conn, wire.FrameValues, body)
-}
-
-func readValues(conn net.Conn) ([][]byte, error) {
-	_, body, err := wire.ReadFrame(conn, wire.FrameValues)
-	if err != nil {
-		return nil, err
-	}
-	return wire.BatchValues.Parse(body)
-}

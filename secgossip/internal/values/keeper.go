@@ -2,129 +2,23 @@ package values
 
 import (
 	"context"
-	"crypto/ed25519"
-	"errors"
 	"fmt"
 	"log/slog"
-	"net"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
-	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 const (
-	// requestTimeout limits the stream that carries a request to a keeper. The keeper syncs before and after it
-	// signs.
-	requestTimeout = 3 * syncTimeout
+	// acceptWait limits how long a keeper waits for other members, before and after it signs a value.
+	acceptWait = 3 * time.Second
 
 	// renewBefore is how long before a keeper's issuer certificate expires another keeper signs that keeper's values
 	// again.
 	renewBefore = 30 * 24 * time.Hour
 )
-
-var (
-	// ErrNotSet is returned if no keeper has accepted a request. Nothing has changed.
-	ErrNotSet = errors.New("nothing was changed")
-
-	// ErrUnconfirmed is returned if a keeper received a request and did not answer. The value may have been set.
-	ErrUnconfirmed = errors.New("the value may have been set")
-)
-
-// Result is the answer of a keeper to a request.
-type Result struct {
-	CurrentValue *Value // the value that is stored after the request
-	FormerValue  *Value // the value that the request has replaced; nil if there was none
-
-	// IsAccepted is false if CurrentValue comes from another request with the same or a higher number. The client
-	// then signs a new request.
-	IsAccepted bool
-}
-
-// Set passes the signed request of a client to this node if it is a keeper, and otherwise to the live keepers in turn.
-// The same request can be sent again: it never creates a second value.
-func (x *Exchange) Set(ctx context.Context, request []byte, client ed25519.PublicKey) (Result, error) {
-	req, err := x.verifier().VerifyValue(request, x.config.Now())
-	if err != nil {
-		return Result{}, err
-	}
-	if !client.Equal(req.Token.Key) {
-		return Result{}, fmt.Errorf("value: %w", persist.ErrNotYours)
-	}
-	if x.IsKeeper() {
-		return x.Accept(ctx, req)
-	}
-	outcome, reasons := ErrNotSet, []string{}
-	for _, keeper := range x.liveKeepers() {
-		result, isSent, err := x.askKeeper(ctx, keeper, request, req)
-		if err == nil {
-			return result, nil
-		}
-		if refusal, ok := errors.AsType[wire.Refusal](err); ok && refusal.Text != "" {
-			err = errors.New(refusal.Text)
-		} else if isSent {
-			outcome = ErrUnconfirmed
-		}
-		reasons = append(reasons, fmt.Sprintf("keeper %s: %v", keeper.Name, err))
-	}
-	if len(reasons) == 0 {
-		return Result{}, fmt.Errorf("no keeper that stores values is alive: %w", ErrNotSet)
-	}
-	return Result{}, fmt.Errorf("%s; %w", strings.Join(reasons, "; "), outcome)
-}
-
-// askKeeper sends a request to a keeper and verifies the answer: the former value, if the request replaced one, and
-// the present value. isSent reports whether the keeper may have received the request.
-func (x *Exchange) askKeeper(ctx context.Context, keeper *guard.Peer, request []byte, req *rpcauth.ValueChange) (result Result, isSent bool, err error) {
-	var items [][]byte
-	err = x.config.Transport.WithStream(ctx, keeper, wire.PurposeValues, requestTimeout, func(conn net.Conn) (err error) {
-		isSent = true
-		if err = wire.WriteFrame(conn, wire.FrameValueRequest, request); err == nil {
-			items, err = readValues(conn)
-		}
-		return err
-	})
-	if err != nil {
-		return Result{}, isSent, err
-	}
-	if len(items) != 2 && len(items) != 4 {
-		return Result{}, true, errors.New("malformed answer")
-	}
-	present := items[len(items)-2:]
-	if result.CurrentValue, err = Verify(x.config.Trust, present[0], present[1], x.config.Now()); err != nil {
-		return Result{}, true, err
-	}
-	if len(items) == 4 {
-		result.FormerValue, _ = Verify(x.config.Trust, items[0], items[1], x.config.Now()) // it is only shown to the client
-	}
-	result.IsAccepted = result.CurrentValue.ID == req.ID
-	x.publishChanges(x.config.Store.merge(present, x.config.Now())...)
-	return result, true, nil
-}
-
-// serveRequest is the keeper's side of askKeeper.
-func (x *Exchange) serveRequest(conn net.Conn, request []byte) error {
-	var result Result
-	req, err := x.verifier().VerifyValue(request, x.config.Now())
-	if err == nil {
-		result, err = x.Accept(x.ctx, req)
-	}
-	if err != nil {
-		text := strings.TrimSuffix(err.Error(), ": "+ErrNotSet.Error())
-		text = strings.ToValidUTF8(text[:min(len(text), wire.MaxRefusalText)], "")
-		body, err := wire.Refusal{Code: wire.RefusedBusy, Text: text}.Append(nil)
-		if err != nil {
-			return err
-		}
-		return wire.WriteFrame(conn, wire.FrameRefusal, body)
-	}
-	return writeValues(conn, slices.DeleteFunc([]*Value{result.FormerValue, result.CurrentValue}, func(v *Value) bool { return v == nil })...)
-}
 
 // IsKeeper reports whether this node may sign values.
 func (x *Exchange) IsKeeper() bool {
@@ -139,8 +33,13 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	if err := x.config.AwaitTrustList(ctx, req.Token); err != nil {
 		return Result{}, fmt.Errorf("%w: %w", err, ErrNotSet)
 	}
-	x.syncWithKeepersAndSample(ctx)
-	now, stored := x.config.Now(), x.config.Store.Get(req.Name)
+	wait := acceptWait
+	if !x.IsCurrent() && !x.config.Store.isEmpty() {
+		wait = keeperWait
+	}
+	x.syncWithKeepersAndSample(ctx, wait)
+	x.renewSignatures()
+	now, stored := x.config.Now(), x.config.Store.getLatest(req.Name)
 	if stored != nil && stored.ID == req.ID {
 		return Result{CurrentValue: stored, IsAccepted: true}, nil
 	}
@@ -168,7 +67,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	}
 	x.publishChanges(change{v, former})
 	x.markStartupSyncDone()
-	x.syncWithKeepersAndSample(ctx)
+	x.syncWithKeepersAndSample(ctx, acceptWait)
 	return Result{CurrentValue: v, FormerValue: former, IsAccepted: true}, nil
 }
 
@@ -184,7 +83,8 @@ func (x *Exchange) signValue(v wire.Value, issued time.Time) (*Value, error) {
 }
 
 // renewSignatures signs stored values again if this node is a keeper and a new host would refuse them now or soon.
-// That happens if their keeper was evicted, or if the keeper's issuer was evicted, was replaced or expires.
+// That happens if their keeper was evicted, or if the keeper's issuer was evicted, was replaced or expires. It also
+// happens if the keeper's clock was far ahead.
 func (x *Exchange) renewSignatures() {
 	stored := x.config.Store.List()
 	if len(stored) == 0 {
@@ -198,14 +98,19 @@ func (x *Exchange) renewSignatures() {
 	for _, v := range stored {
 		end := trust.SignerEnd(v.keeper)
 		isEnding := end.Before(now.Add(renewBefore)) && trust.SignerEnd(own).After(end)
-		if !isEnding && !v.isKeeperRevoked(trust) && !trust.IssuerRevoked(v.keeper) {
+		isAhead := v.IssuedAt.After(now.Add(maxAhead))
+		hasEnded := v.isKeeperRevoked(trust) || !trust.IsKeeper(v.keeper) || trust.IssuerRevoked(v.keeper)
+		if !isEnding && !isAhead && !hasEnded {
 			continue
 		}
-		issued := now
-		if !issued.After(v.IssuedAt) {
-			issued = v.IssuedAt.Add(time.Millisecond) // only a later signature replaces the stored signature
+		// Only a later signature or a higher number replaces the stored signature.
+		content, issued := v.Value, now
+		if v.IssuedAt.After(now.Add(pki.Tolerance)) {
+			content.Number++
+		} else if now.Sub(v.IssuedAt) < time.Millisecond {
+			issued = v.IssuedAt.Add(time.Millisecond)
 		}
-		renewed, err := x.signValue(v.Value, issued)
+		renewed, err := x.signValue(content, issued)
 		isStored := false
 		if err == nil {
 			_, isStored, err = x.config.Store.addOwnValue(renewed)

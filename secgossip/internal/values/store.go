@@ -3,7 +3,6 @@ package values
 import (
 	"cmp"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -15,9 +14,6 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
-
-// File is the name of the state file that holds the values, as a wire.BatchValues.
-const File = "values"
 
 // MaxNamesWithText is the maximum number of names that have a text. Keepers refuse a further name.
 const MaxNamesWithText = 64
@@ -31,13 +27,14 @@ type Store struct {
 	trust *pki.Trust
 	files *persist.Files
 
-	mu     sync.Mutex
-	byName map[string]*Value
+	mu      sync.Mutex
+	byName  map[string]*Value
+	refused map[string]*Value // stranded values that members have sent
 }
 
 // NewStore returns an empty store that writes its values to files.
 func NewStore(trust *pki.Trust, files *persist.Files) *Store {
-	return &Store{trust: trust, files: files, byName: make(map[string]*Value)}
+	return &Store{trust: trust, files: files, byName: make(map[string]*Value), refused: make(map[string]*Value)}
 }
 
 // Get returns the value of a name, which may be an unset value. It returns nil if the name is unknown.
@@ -45,6 +42,20 @@ func (s *Store) Get(name string) *Value {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.byName[name]
+}
+
+// getLatest is like Get, but also searches the archive.
+func (s *Store) getLatest(name string) *Value {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.getLatestLocked(name)
+}
+
+func (s *Store) getLatestLocked(name string) *Value {
+	if v := s.byName[name]; v != nil {
+		return v
+	}
+	return s.findArchivedLocked(name)
 }
 
 // List returns all values, ordered by name. It includes unset values.
@@ -80,9 +91,16 @@ type change struct {
 	formerValue *Value // nil if the name was unknown
 }
 
+// mergeResult is the result of Store.merge.
+type mergeResult struct {
+	changes     []change
+	corrections []*Value // archived values that replace texts of the other host
+	err         error    // errRefused if a value does not verify and is not stranded
+}
+
 // merge verifies the values of another host, and stores each value that replaces the stored value of its name. If the
 // write fails, the values still take effect, and Save writes them later.
-func (s *Store) merge(items [][]byte, now time.Time) (changes []change) {
+func (s *Store) merge(items [][]byte, now time.Time) (result mergeResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for pair := range slices.Chunk(items[:len(items)&^1], 2) {
@@ -91,19 +109,32 @@ func (s *Store) merge(items [][]byte, now time.Time) (changes []change) {
 		if err != nil || former != nil && compareValues(signed, former.SignedValue) <= 0 {
 			continue
 		}
-		v, err := Verify(s.trust, pair[0], pair[1], now)
-		if err != nil {
+		v, err := verifyOrStrand(s.trust, pair[0], pair[1], now)
+		if v == nil {
 			s.files.Folder.Logger.Debug("value refused", slog.String("value", signed.Name), slog.Any("error", err))
+			result.err = errRefused
 			continue
 		}
-		if putValue(s.byName, v) {
-			changes = append(changes, change{v, former})
+		if latest := s.getLatestLocked(v.Name); latest != nil && latest.isNewerThan(v) {
+			if v.IsSet() {
+				result.corrections = append(result.corrections, latest)
+			}
+			continue
+		}
+		if err != nil {
+			s.noteStrandedLocked(v)
+			continue
+		}
+		removed := putValue(s.byName, v)
+		s.archiveLocked(removed)
+		if removed != v || former != nil {
+			result.changes = append(result.changes, change{v, former})
 		}
 	}
-	if len(changes) > 0 {
+	if len(result.changes) > 0 {
 		_ = s.writeLocked(s.byName)
 	}
-	return changes
+	return result
 }
 
 // addOwnValue stores a value that this keeper has signed, and writes it to disk. It changes nothing if the write fails, or
@@ -112,14 +143,15 @@ func (s *Store) addOwnValue(v *Value) (former *Value, isStored bool, err error) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	former = s.byName[v.Name]
-	if former != nil && compareValues(v.SignedValue, former.SignedValue) <= 0 {
+	if !v.isNewerThan(former) {
 		return former, false, nil
 	}
 	next := maps.Clone(s.byName)
 	isNewName := v.IsSet() && (former == nil || !former.IsSet())
-	if isNewName && countSet(s.byName) >= MaxNamesWithText || !putValue(next, v) {
+	if isNewName && countSet(s.byName) >= MaxNamesWithText {
 		return former, false, ErrFull
 	}
+	s.archiveLocked(putValue(next, v))
 	if err := s.writeLocked(next); err != nil {
 		return former, false, fmt.Errorf("writing the value: %w", err)
 	}
@@ -137,17 +169,17 @@ func countSet(byName map[string]*Value) (count int) {
 }
 
 // putValue adds v to the map. Above wire.MaxValues names it removes the oldest unset value, or the oldest value if all
-// are set. It reports whether v stays.
-func putValue(byName map[string]*Value, v *Value) bool {
+// are set. It returns the removed value, which may be v, or nil.
+func putValue(byName map[string]*Value, v *Value) (removed *Value) {
 	byName[v.Name] = v
 	if len(byName) <= wire.MaxValues {
-		return true
+		return nil
 	}
 	oldest := slices.MinFunc(sortByName(byName), func(a, b *Value) int {
 		return cmp.Or(cmp.Compare(min(len(a.Text), 1), min(len(b.Text), 1)), compareValues(a.SignedValue, b.SignedValue))
 	})
 	delete(byName, oldest.Name)
-	return oldest != v
+	return oldest
 }
 
 // removeInvalidated removes the values that a trust list has invalidated. An attacker who has stolen a keeper may have set
@@ -161,54 +193,4 @@ func (s *Store) removeInvalidated() {
 		s.files.Folder.Logger.Warn("values removed: a trust list has ended their clients", slog.Int("count", count))
 		_ = s.writeLocked(s.byName)
 	}
-}
-
-// Save retries writing the file after a failed write.
-func (s *Store) Save() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_ = s.writeLocked(s.byName)
-}
-
-// writeLocked writes the file. After an error, persist.Files.Run calls Save.
-func (s *Store) writeLocked(byName map[string]*Value) error {
-	body, err := wire.BatchValues.Append(nil, EncodeItems(sortByName(byName)...))
-	return s.files.Save(File, body, err)
-}
-
-// Load reads the values of an earlier run. The trust lists must be loaded already. The errors are those of
-// persist.Folder.Load.
-func (s *Store) Load() error {
-	defer s.removeInvalidated()
-	return s.files.Load(File, wire.MaxValuesBody, func(body []byte) error {
-		items, err := wire.BatchValues.Parse(body)
-		if err != nil || len(items)%2 != 0 {
-			return cmp.Or(err, errors.New("a value has no credential"))
-		}
-		byName := make(map[string]*Value)
-		for pair := range slices.Chunk(items, 2) {
-			v, err := s.parseStored(pair[0], pair[1])
-			if err != nil {
-				return err
-			}
-			byName[v.Name] = v
-		}
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.byName = byName
-		return nil
-	})
-}
-
-// parseStored parses a value that this host has verified earlier. The issuer of its keeper may have expired since.
-func (s *Store) parseStored(raw, credential []byte) (*Value, error) {
-	signed, err := wire.ParseValue(raw)
-	if err != nil {
-		return nil, err
-	}
-	keeper, err := s.trust.ReadVerified(credential)
-	if err != nil {
-		return nil, err
-	}
-	return verifySignature(s.trust, signed, credential, keeper)
 }

@@ -3,8 +3,8 @@
 //
 // A keeper, a node that may sign for the cluster, signs each value after it has verified the request of a client
 // (keeper.go). Each host stores the value with the highest number for each name (store.go). The Exchange sends a
-// digest of the stored values to random members, and a member with another digest opens a stream on which both
-// send all their values (exchange.go).
+// digest of the stored values to random members, and a member with another digest opens a stream (exchange.go). On
+// that stream, both send the values that the other lacks (sync.go).
 package values
 
 import (
@@ -19,9 +19,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// maxAhead is how far the number and the time of a value may be ahead of the cluster's time. Without a limit, one
-// value could use up all numbers. The limit is wide, because all clocks of a cluster may have been ahead.
-const maxAhead = 10 * 24 * time.Hour
+const (
+	// maxAhead is how far the time of a signature may be ahead of the cluster's time.
+	maxAhead = 10 * 24 * time.Hour
+
+	// maxNumberAhead is how far the number of a value may be ahead of the cluster's time. Without a limit, one value
+	// could use up all numbers. The limit is wide, because the numbers of a name never decrease after a wrong clock.
+	maxNumberAhead = 100 * 365 * 24 * time.Hour
+)
 
 // Value is a value whose signature was verified, with the credential of the keeper that signed it.
 type Value struct {
@@ -33,27 +38,42 @@ type Value struct {
 // Verify verifies a value and the credential of its keeper. It refuses the value if the keeper was evicted, or if a
 // trust list has invalidated the keeper or the client. It accepts the value of an evicted client: see IsClientRevoked.
 func Verify(trust *pki.Trust, raw, credential []byte, now time.Time) (*Value, error) {
+	v, err := verifyOrStrand(trust, raw, credential, now)
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// verifyOrStrand implements Verify. If the signatures are correct, and only an eviction or a new root key has ended
+// the signer, it returns the value with the error.
+func verifyOrStrand(trust *pki.Trust, raw, credential []byte, now time.Time) (*Value, error) {
 	signed, err := wire.ParseValue(raw)
 	if err != nil {
 		return nil, err
 	}
-	if latest := now.Add(maxAhead); signed.IssuedAt.After(latest) || signed.Number > uint64(latest.UnixMilli()) {
-		return nil, fmt.Errorf("the time or the number of the value is more than %v ahead", maxAhead)
+	if signed.IssuedAt.After(now.Add(maxAhead)) || signed.Number > uint64(now.Add(maxNumberAhead).UnixMilli()) {
+		return nil, errors.New("the time or the number of the value is too far ahead")
 	}
-	keeper, err := trust.VerifyFormer(credential, signed.IssuedAt)
-	if err != nil {
-		return nil, fmt.Errorf("keeper of the value: %w", err)
+	keeper, signerErr := trust.VerifyFormer(credential, signed.IssuedAt)
+	if signerErr != nil {
+		signerErr = fmt.Errorf("keeper of the value: %w", signerErr)
+	}
+	if keeper == nil || errors.Is(signerErr, pki.ErrNotListed) {
+		return nil, signerErr
 	}
 	v, err := verifySignature(trust, signed, credential, keeper)
 	switch {
 	case err != nil:
 		return nil, err
-	case v.isKeeperRevoked(trust):
-		return nil, fmt.Errorf("keeper %q of the value: %w", v.Keeper, pki.ErrRevoked)
 	case v.isInvalidatedByTrustList(trust):
 		return nil, fmt.Errorf("value: %w", pki.ErrNotListed)
+	case v.isKeeperRevoked(trust):
+		return v, fmt.Errorf("keeper %q of the value: %w", v.Keeper, pki.ErrRevoked)
+	case !trust.IsKeeper(keeper): // an ended key can write the role into the credential of a node that stays
+		return nil, fmt.Errorf("role of keeper %q of the value: %w", v.Keeper, pki.ErrNotListed)
 	}
-	return v, nil
+	return v, signerErr
 }
 
 // verifySignature checks that the credential belongs to a keeper and that this keeper signed the value.
@@ -87,6 +107,11 @@ func (v *Value) isKeeperRevoked(trust *pki.Trust) bool {
 func (v *Value) isInvalidatedByTrustList(trust *pki.Trust) bool {
 	_, err := trust.CheckList(pki.KindClient, pki.Name(v.Client), v.ClientKey[:], v.TokenSigner, rpcauth.TokenMark(v.Token))
 	return err != nil || trust.CheckListed(v.keeper) != nil
+}
+
+// isNewerThan reports whether v replaces other, which has the same name or is nil.
+func (v *Value) isNewerThan(other *Value) bool {
+	return other == nil || compareValues(v.SignedValue, other.SignedValue) > 0
 }
 
 // compareValues returns a positive number if a replaces b, which has the same name. The higher number wins, then the

@@ -51,11 +51,13 @@ const (
 	PacketSighting PacketType = 30 // a Sighting: a stream in the receiver's name from an unknown address
 
 	PacketValuesDigest PacketType = 31 // the digest of the values that the sender stores
+
+	PacketReverse PacketType = 32 // empty; asks the receiver to open a stream to the sender
 )
 
 // IsKnown reports whether t is a defined packet type.
 func (t PacketType) IsKnown() bool {
-	return t >= PacketGossip && t <= PacketSummaryReply || t >= PacketQueries && t <= PacketValuesDigest
+	return t >= PacketGossip && t <= PacketSummaryReply || t >= PacketQueries && t <= PacketReverse
 }
 
 // A Header is the decrypted first block of a datagram. It contains the values that the receiver needs to

@@ -25,10 +25,18 @@ const (
 	PurposeEnrollments Purpose = 9 // ask a keeper for its list of enrolled identities
 
 	PurposeValues Purpose = 10 // exchange values, or pass a request for a value to a keeper
+
+	PurposeReverse Purpose = 11 // answer a PacketReverse; the listener then names the purpose
 )
 
 func (p Purpose) isKnownPurpose() bool {
-	return p >= PurposeGossip && p <= PurposeValues
+	return p >= PurposeGossip && p <= PurposeReverse
+}
+
+// IsReversible reports whether a node may ask a member to dial such a stream. Replies and payloads use packets
+// instead.
+func (p Purpose) IsReversible() bool {
+	return p == PurposeRenewal || p == PurposeHistory || p == PurposeEnrollments || p == PurposeValues
 }
 
 // IncludesRepair reports whether the sync of such a stream also exchanges missing events.

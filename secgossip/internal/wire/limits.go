@@ -239,6 +239,9 @@ const (
 	// ValuesDigestSize is the length of the digest of a host's values, a SHA-256.
 	ValuesDigestSize = 32
 
+	// ValueIndexEntrySize is the length of an entry in FrameValueIndex: the first bytes of the digest of a value.
+	ValueIndexEntrySize = 16
+
 	// MaxRevocations is the maximum number of revoked subjects in a cluster. Their revocations and
 	// credentials take up to 922 KB in a stream.
 	MaxRevocations = 1024

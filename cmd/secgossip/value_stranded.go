@@ -1,0 +1,41 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// signAgainWait is how long evict waits for another keeper to sign the values of an evicted keeper.
+const signAgainWait = 2 * time.Second
+
+// warnOfStrandedValues prints the commands that set the values again whose keeper was evicted. If there are such
+// values, it first waits at most for the given time, because another keeper may sign them.
+func (e *env) warnOfStrandedValues(ctx context.Context, s *session, wait time.Duration) {
+	if !s.isGranted(rpcauth.FireEvent) && !s.isGranted(rpcauth.Monitor) {
+		return
+	}
+	for deadline := time.Now().Add(wait); ; {
+		listed, _ := s.ListValues(ctx, new(secgossipv1.ListValuesRequest)) // an older agent has no values
+		if len(listed.GetStranded()) == 0 || !time.Now().Before(deadline) || !retry.Sleep(ctx, wait/10) {
+			e.printStrandedValues(listed.GetStranded())
+			return
+		}
+	}
+}
+
+func (e *env) printStrandedValues(stranded []*secgossipv1.Value) {
+	for _, v := range stranded {
+		command := newValueView(v).setCommand()
+		if len(v.GetText()) == 0 {
+			command = "secgossip unset " + safeText(v.GetName())
+		}
+		e.warn(fmt.Sprintf("new hosts refuse the latest change of %s by %s, because its keeper was evicted. "+
+			"If it is right, repeat it while a keeper is alive: `%s`",
+			safeText(v.GetName()), safeText(v.GetPrincipal()), command))
+	}
+}

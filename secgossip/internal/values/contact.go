@@ -1,0 +1,90 @@
+package values
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+)
+
+// A live member may be unreachable, for example if both hosts are behind NAT. Another member may need 10 seconds to
+// answer, on a link with long round trips. So each stream has a long time limit, and no caller waits for all streams.
+
+const (
+	// turnDelay is the time after which tryInTurn also tries the next member.
+	turnDelay = 2 * time.Second
+
+	// minStragglerWait is the shortest wait for the other members after a sufficient answer.
+	minStragglerWait = 500 * time.Millisecond
+)
+
+// tryInTurn calls try for one member after the other, until a call returns true. The next call begins when a call has
+// failed, or after turnDelay. tryInTurn cancels the remaining calls, and waits for them.
+func tryInTurn(ctx context.Context, members []*guard.Peer, try func(context.Context, *guard.Peer) bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var running sync.WaitGroup
+	defer running.Wait()
+	for _, member := range members {
+		failed := make(chan struct{})
+		running.Go(func() {
+			if try(ctx, member) {
+				cancel()
+			} else {
+				close(failed)
+			}
+		})
+		select {
+		case <-failed:
+		case <-time.After(turnDelay):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// syncWithKeepersAndSample syncs with the live keepers and with random members at the same time. It reports whether a
+// member has answered, or no member stores values.
+//
+// The answer of a keeper is sufficient, and so is any answer if no keeper can answer. After a sufficient answer, the
+// other members get as much time again. The call takes at most limit. Unfinished syncs continue in the background.
+func (x *Exchange) syncWithKeepersAndSample(ctx context.Context, limit time.Duration) bool {
+	keepers := x.liveKeepers()
+	members := append(slices.DeleteFunc(x.pickMembers(fanout), x.isKeeper), keepers...)
+	type answer struct{ isKeeper, isComplete bool }
+	answers := make(chan answer, len(members))
+	for _, member := range members {
+		isKeeper := slices.Contains(keepers, member)
+		isStarted := x.config.Transport.RunInBackground(func(ctx context.Context) {
+			err := x.syncWith(ctx, member)
+			answers <- answer{isKeeper, err == nil || errors.Is(err, errRefused)}
+		})
+		if !isStarted {
+			return false
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	begin, awaitedKeepers, hasAnswer := time.Now(), len(keepers), len(members) == 0
+	var enough <-chan time.Time
+	for range members {
+		select {
+		case a := <-answers:
+			if a.isKeeper {
+				awaitedKeepers--
+			}
+			hasAnswer = hasAnswer || a.isComplete
+			if enough == nil && (a.isKeeper && a.isComplete || hasAnswer && awaitedKeepers == 0) {
+				enough = time.After(max(minStragglerWait, time.Since(begin)))
+			}
+		case <-enough:
+			return true
+		case <-ctx.Done():
+			return hasAnswer
+		}
+	}
+	return hasAnswer
+}

@@ -1,0 +1,141 @@
+package values
+
+import (
+	"context"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// requestTimeout limits the time in which a keeper must answer a request. It is below the 30 seconds that a client
+// waits by default, so that the client receives the reason.
+const requestTimeout = 28 * time.Second
+
+var (
+	// ErrNotSet is returned if no keeper has accepted a request. Nothing has changed.
+	ErrNotSet = errors.New("nothing was changed")
+
+	// ErrUnconfirmed is returned if a keeper received a request and did not answer. The value may have been set.
+	ErrUnconfirmed = errors.New("the value may have been set")
+)
+
+// Result is the answer of a keeper to a request.
+type Result struct {
+	CurrentValue *Value // the value that is stored after the request
+	FormerValue  *Value // the value that the request has replaced; nil if there was none
+
+	// IsAccepted is false if CurrentValue comes from another request with the same or a higher number. The client
+	// then signs a new request.
+	IsAccepted bool
+}
+
+// Set passes the signed request of a client to this node if it is a keeper, and otherwise to the live keepers in turn.
+// The same request can be sent again: it never creates a second value.
+func (x *Exchange) Set(ctx context.Context, request []byte, client ed25519.PublicKey) (Result, error) {
+	req, err := x.verifier().VerifyValue(request, x.config.Now())
+	if err != nil {
+		return Result{}, err
+	}
+	if !client.Equal(req.Token.Key) {
+		return Result{}, fmt.Errorf("value: %w", persist.ErrNotYours)
+	}
+	if x.IsKeeper() {
+		return x.Accept(ctx, req)
+	}
+	return x.askKeepers(ctx, request, req)
+}
+
+// askKeepers returns the answer of the first live keeper that serves a request.
+func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.ValueChange) (Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var answers []Result
+	outcome, reasons := ErrNotSet, []string{}
+	tryInTurn(ctx, x.liveKeepers(), func(ctx context.Context, keeper *guard.Peer) bool {
+		result, isSent, err := x.askKeeper(ctx, keeper, request, req)
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			answers = append(answers, result)
+			return true
+		}
+		if refusal, ok := errors.AsType[wire.Refusal](err); ok && refusal.Text != "" {
+			err = errors.New(refusal.Text)
+		} else if isSent {
+			outcome = ErrUnconfirmed
+		}
+		reasons = append(reasons, fmt.Sprintf("keeper %s: %v", keeper.Name, err))
+		return false
+	})
+	switch {
+	case len(answers) > 0:
+		return answers[0], nil
+	case len(reasons) == 0:
+		return Result{}, fmt.Errorf("no keeper that stores values is alive: %w", ErrNotSet)
+	}
+	return Result{}, fmt.Errorf("%s; %w", strings.Join(reasons, "; "), outcome)
+}
+
+// askKeeper sends a request to a keeper and verifies the answer: the former value, if the request replaced one, and
+// the present value. isSent reports whether the keeper may have received the request.
+func (x *Exchange) askKeeper(
+	ctx context.Context, keeper *guard.Peer, request []byte, req *rpcauth.ValueChange,
+) (result Result, isSent bool, err error) {
+	var items [][]byte
+	err = x.config.Transport.WithStream(ctx, keeper, wire.PurposeValues, requestTimeout, func(conn net.Conn) error {
+		isSent = true
+		err := wire.WriteFrame(conn, wire.FrameValueRequest, request)
+		if err == nil {
+			items, err = readValues(conn)
+		}
+		return err
+	})
+	if err != nil {
+		return Result{}, isSent, err
+	}
+	if len(items) != 2 && len(items) != 4 {
+		return Result{}, true, errors.New("malformed answer")
+	}
+	present := items[len(items)-2:]
+	if result.CurrentValue, err = Verify(x.config.Trust, present[0], present[1], x.config.Now()); err != nil {
+		return Result{}, true, err
+	}
+	if len(items) == 4 {
+		result.FormerValue, _ = Verify(x.config.Trust, items[0], items[1], x.config.Now()) // only for display
+	}
+	result.IsAccepted = result.CurrentValue.ID == req.ID
+	x.mergeValues(present)
+	return result, true, nil
+}
+
+// serveRequest is the keeper's side of askKeeper.
+func (x *Exchange) serveRequest(conn net.Conn, request []byte) error {
+	var result Result
+	req, err := x.verifier().VerifyValue(request, x.config.Now())
+	if err == nil {
+		result, err = x.Accept(x.ctx, req)
+	}
+	if err != nil {
+		text := strings.TrimSuffix(err.Error(), ": "+ErrNotSet.Error())
+		text = strings.ToValidUTF8(text[:min(len(text), wire.MaxRefusalText)], "")
+		body, err := wire.Refusal{Code: wire.RefusedBusy, Text: text}.Append(nil)
+		if err != nil {
+			return err
+		}
+		return wire.WriteFrame(conn, wire.FrameRefusal, body)
+	}
+	if result.FormerValue == nil {
+		return writeValues(conn, result.CurrentValue)
+	}
+	return writeValues(conn, result.FormerValue, result.CurrentValue)
+}

@@ -1,0 +1,59 @@
+package values
+
+import (
+	"context"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/pace"
+)
+
+const (
+	// StartWait limits how long handlers wait at startup for the first sync of values with other members.
+	StartWait = 2 * time.Minute
+
+	// keeperWait limits how long a host that has just started waits for a keeper. Afterwards any member is enough.
+	keeperWait = 15 * time.Second
+)
+
+// IsCurrent reports whether this host has synced its values with other members in this run, or has given up after
+// StartWait. Until then, a stored value may be outdated, so handlers must not run for it.
+func (x *Exchange) IsCurrent() bool { return x.isCurrent.Load() }
+
+// NoteMemberChange must be called after the state of a member has changed. It does not block.
+func (x *Exchange) NoteMemberChange() { pace.WakeLoop(x.startupCh) }
+
+// syncAtStartup waits until this host has compared its values with other hosts. It gives up after StartWait. A host
+// without values only sends its digest, so that a cluster without values opens no stream.
+func (x *Exchange) syncAtStartup(ctx context.Context) {
+	defer x.markStartupSyncDone()
+	ctx, cancel := context.WithTimeout(ctx, StartWait)
+	defer cancel()
+	for isAnnounced := false; !x.IsCurrent(); {
+		hasValues, hasPeers := !x.config.Store.isEmpty(), len(x.config.Members.Peers()) > 0
+		var again <-chan time.Time
+		switch {
+		case hasValues && hasPeers:
+			if x.syncWithKeepersAndSample(ctx, keeperWait) {
+				return
+			}
+			again = time.After(syncPause)
+		case hasValues && len(x.config.Members.ExpectedNames()) == 0 && x.IsKeeper():
+			return // this host is the whole cluster
+		case hasPeers && !isAnnounced:
+			isAnnounced = true
+			x.announceSoon()
+		}
+		select {
+		case <-again:
+		case <-x.startupCh:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (x *Exchange) markStartupSyncDone() {
+	if x.ctx.Err() == nil && !x.isCurrent.Swap(true) {
+		x.config.OnChange(nil)
+	}
+}

@@ -1,0 +1,201 @@
+package secgossip
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// behindNAT makes the dials of other hosts to h time out. Call it before these hosts start.
+func (h *host) behindNAT(others ...*host) {
+	closed := new(atomic.Bool)
+	closed.Store(true)
+	for _, other := range others {
+		before := other.settings
+		other.settings = func(config *Config) {
+			if before != nil {
+				before(config)
+			}
+			config.Network = firewalledNetwork{config.Network, h.addr, closed}
+		}
+	}
+}
+
+// awaitCurrentValue fails the test unless the handlers of a host may run for deploy=text within the limit.
+func (h *host) awaitCurrentValue(text string, limit time.Duration) {
+	h.c.t.Helper()
+	for end := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
+		v, _ := h.node.Value("deploy")
+		if string(v.Text) == text && h.node.HasCurrentValues() {
+			return
+		}
+		if time.Now().After(end) {
+			h.c.t.Fatalf("after %v, %s has %q (current: %v), want %q",
+				limit, h.name, v.Text, h.node.HasCurrentValues(), text)
+		}
+	}
+}
+
+func TestUnreachableMemberDelaysNeitherSetNorANewHost(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, old, n := c.host("a"), c.host("b"), c.host("old"), c.host("new")
+		old.setVersion(wire.Values.MinMinor) // never dials on request
+		old.behindNAT(a, b, n)
+		a.start()
+		b.start().join(a)
+		old.start().join(a)
+		c.settle()
+		begin := time.Now()
+		c.client("alice", "event:*").setValue(a, "deploy", "v1")
+		if took := time.Since(begin); took > 1500*time.Millisecond {
+			t.Errorf("set took %v, want at most 1.5s", took)
+		}
+		old.awaitCurrentValue("v1", 3*time.Second)
+		n.start().join(a)
+		n.awaitCurrentValue("v1", 3*time.Second)
+	})
+}
+
+func TestKeeperBehindNATSetsAndSpreadsValues(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.host("a"), c.host("b"), c.host("d")
+		a.behindNAT(b, d)
+		d.behindNAT(a, b)
+		b.start()
+		a.start().join(b)
+		c.settle()
+		c.client("alice", "event:*").setValue(b, "deploy", "v1")
+		b.awaitCurrentValue("v1", 2*time.Second)
+		d.start().join(b) // has no stream to the keeper in either direction
+		d.awaitCurrentValue("v1", 25*time.Second)
+	})
+}
+
+func TestSilentKeeperDoesNotDelayARequestToAnotherKeeper(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, k, b := c.host("a"), c.host("k", pki.RoleKeeper), c.host("b")
+		a.behindNAT(b)
+		b.behindNAT(a)
+		k.start()
+		a.start().join(k)
+		b.start().join(k)
+		c.settle()
+		begin := time.Now()
+		c.client("alice", "event:*").setValue(b, "deploy", "v1")
+		if took := time.Since(begin); took > 4*time.Second {
+			t.Errorf("set took %v, want at most 4s", took)
+		}
+	})
+}
+
+func TestValuesCrossALinkWithLongRoundTripsAndLoss(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, d := c.startThree()
+		alice := c.client("alice", "event:*")
+		c.net.SetDelay(500*time.Millisecond, 500*time.Millisecond)
+		c.net.SetLossRate(0.05)
+		alice.setValue(b, "deploy", "v1")
+		d.awaitCurrentValue("v1", 30*time.Second)
+		d.stop()
+		alice.setValue(a, "deploy", "v2")
+		d.start()
+		d.awaitCurrentValue("v2", 30*time.Second)
+	})
+}
+
+func TestPacketsCrossASlowLinkWithoutUDP(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		b := c.host("b").start().join(a)
+		c.settle()
+		c.net.SetDelay(550*time.Millisecond, 550*time.Millisecond)
+		c.net.BlockUDP(a.addr.Addr(), b.addr.Addr())
+		c.net.BlockUDP(b.addr.Addr(), a.addr.Addr())
+		time.Sleep(time.Minute)
+		if got := a.node.transport.Counters()["packets_carried"]; got == 0 {
+			t.Errorf("%d packets used TCP, want some", got)
+		}
+	})
+}
+
+func TestChangeOfOneValueTransfersOnlyThatValue(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		const count = 30
+		a := c.host("a").start()
+		alice, text := c.client("alice", "event:*"), strings.Repeat("x", wire.MaxValueText)
+		for i := range count {
+			alice.setValue(a, fmt.Sprint("name-", i), text)
+		}
+		b := c.host("b").start().join(a)
+		c.settle()
+		measure := func() uint64 {
+			before := c.net.Traffic().Bytes
+			alice.setValue(a, "deploy", "v1")
+			return c.net.Traffic().Bytes - before
+		}
+		if got, all := measure(), uint64(2*count*len(text)); got > all {
+			t.Errorf("set has transferred %d bytes, want less than %d, twice the size of all texts", got, all)
+		}
+		b.awaitCurrentValue("v1", time.Second)
+	})
+}
+
+// A CI job sets and unsets one name for each preview environment, while a host is off.
+func TestUnsetValueDoesNotReturnAfterManyOtherNames(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b, old := c.host("a").start(), c.host("b"), c.host("old")
+		old.setVersion(wire.Values.MinMinor)
+		alice := c.client("alice", "event:*")
+		b.start().join(a)
+		old.start().join(a)
+		alice.setValue(a, "maintenance", "on")
+		c.settle()
+		b.crash()
+		old.crash()
+		time.Sleep(time.Minute)
+		alice.setValue(a, "maintenance", "")
+		for i := range wire.MaxValues + 10 {
+			time.Sleep(10 * time.Millisecond)
+			alice.setValue(a, fmt.Sprint("preview-", i), "")
+		}
+		alice.setValue(a, "deploy", "v1")
+		a.crash()
+		a.start()
+		for _, h := range []*host{b, old} {
+			h.start().join(a)
+			h.awaitCurrentValue("v1", 10*time.Second)
+			c.wantValues("when its handlers may run", "deploy=v1", h)
+		}
+		time.Sleep(3 * time.Minute)
+		c.wantValues("later", "deploy=v1", a, b, old)
+		if a.node.values.IsLagging() {
+			t.Error("the digests still differ")
+		}
+		alice.setValue(a, "maintenance", "again")
+		c.settle()
+		c.wantValues("after a new set", "deploy=v1 maintenance=again", a, b, old)
+	})
+}
+
+func TestValueFromAClockFarAheadDoesNotBlockItsName(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		const ahead = 20 * 24 * time.Hour
+		a, alice := c.host("a"), c.client("alice", "event:*")
+		a.settings = func(config *Config) { config.now = func() time.Time { return time.Now().Add(ahead) } }
+		must(alice.trySet(a.start(), "deploy", "v1", ahead))(t)
+		a.stop()
+		a.settings = nil
+		a.start()
+		b := c.host("b").start().join(a)
+		b.awaitCurrentValue("v1", 10*time.Second)
+		alice.setValue(b, "deploy", "v2")
+		c.settle()
+		c.wantValues("at the end", "deploy=v2", a, b)
+	})
+}
