@@ -34,8 +34,8 @@ func TestRunOfARevokedClientGetsNoAction(t *testing.T) {
 		spec := everyEvent(ask + " restart")
 		spec.Settings.Actions = map[string]string{"restart": "touch " + out}
 		got := runConfig(t, Config{Specs: []Spec{spec}, Permit: permitOnly(permitted)}, Event{Kind: KindUser, Name: "x"})
-		if fileExists(out) != want || strings.Contains(got.Stdout.String(), errEvicted.Error()) == want {
-			t.Errorf("with %d permits: the action ran: %t, output %q, want %t", permitted, fileExists(out), got.Stdout, want)
+		if ran := fileExists(out); ran != want || strings.Contains(got.Stdout.String(), errEvicted.Error()) == want {
+			t.Errorf("with %d permits: the action ran: %t, output %q, want %t", permitted, ran, got.Stdout, want)
 		}
 	}
 }
@@ -92,7 +92,8 @@ func TestStoredEventKeepsItsClient(t *testing.T) {
 	}
 	stored, err := readEventFile(path)
 	got := stored.Event
-	if err != nil || got.Issuer != want.Issuer || got.ClientKey != want.ClientKey || !got.TokenBegin.Equal(want.TokenBegin) {
+	if err != nil || got.Issuer != want.Issuer || got.ClientKey != want.ClientKey ||
+		!got.TokenBegin.Equal(want.TokenBegin) {
 		t.Errorf("got %+v and %v, want %+v", got, err, want)
 	}
 }

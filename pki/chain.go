@@ -60,14 +60,14 @@ func (t *Trust) verifyChain(certs []*x509.Certificate, now time.Time) (Identity,
 	}
 	// Revocation is checked last. So ErrRevoked implies a valid certificate, and the peer may learn the
 	// reason.
-	if err := t.CheckRevoked(id.Kind, id.Name, id.Key, path[0].NotBefore); err != nil {
-		return Identity{}, fmt.Errorf("certificate of %s %q %w", id.Kind, id.Name, err)
+	switch err = t.CheckIssuance(t.chainIssuance(chain, id)); {
+	case id.Kind == KindNode && err == nil:
+		err = t.checkChainSigner(chain, id)
+	case id.Kind == KindClient && errors.Is(err, ErrNotListed):
+		err = nil // the signer of the token is checked instead, and the certificate is useless without a token
 	}
-	// For a client, the signer of the token is checked instead. The certificate is useless without a token.
-	if id.Kind == KindNode {
-		if err := t.checkChainSigner(chain, id); err != nil {
-			return Identity{}, fmt.Errorf("certificate of %s %q %w", id.Kind, id.Name, err)
-		}
+	if err != nil {
+		return Identity{}, fmt.Errorf("certificate of %s %q %w", id.Kind, id.Name, err)
 	}
 	return id, nil
 }

@@ -208,7 +208,7 @@ func (t *Trust) Recheck(c *Credential, now time.Time) error {
 		_, err = t.lookupSignerKey(c.signer, now)
 	}
 	if err == nil {
-		err = t.CheckRevoked(c.Kind, c.Name, c.SigningKey, c.NotBefore)
+		err = t.CheckIssuance(c.Issuance())
 	}
 	if err == nil {
 		err = t.checkSigner(c, now)

@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto/ed25519"
+	"crypto/x509"
 	"slices"
 	"time"
 )
@@ -16,7 +17,9 @@ type Issuance struct {
 	Mark      ListMark // identifies the trust lists that the signer had
 	Token     Name     // name under which a keeper revokes this token alone; empty unless it is a token
 
-	credential *Credential // nil unless Credential.Issuance returned the value
+	// The trust lists need more facts about a node. At most one of these fields is set.
+	credential *Credential
+	claim      *nodeClaim
 }
 
 // Issuance returns the facts of a verified credential for Trust.CheckIssuance.
@@ -25,6 +28,18 @@ func (c *Credential) Issuance() Issuance {
 		Kind: c.Kind, Name: c.Name, Key: c.SigningKey, NotBefore: c.NotBefore, Signer: c.signer, Mark: c.trustListMark(),
 		credential: c,
 	}
+}
+
+// chainIssuance returns the facts of a verified certificate chain without its root.
+func (t *Trust) chainIssuance(chain []*x509.Certificate, id Identity) Issuance {
+	claim := t.chainClaim(chain, id)
+	i := Issuance{
+		Kind: id.Kind, Name: id.Name, Key: id.Key, NotBefore: claim.notBefore, Signer: claim.signer, Mark: claim.mark,
+	}
+	if id.Kind == KindNode {
+		i.claim = &claim
+	}
+	return i
 }
 
 // CheckIssuance decides whether a verified identity is revoked now. It returns ErrRevoked after an eviction or a ban
@@ -39,10 +54,15 @@ func (t *Trust) CheckIssuance(i Issuance) error {
 	if i.Token != "" && t.CheckRevoked(KindClient, i.Token, nil, i.NotBefore) != nil {
 		return ErrRevoked
 	}
-	if i.credential != nil {
-		return t.CheckListed(i.credential)
+	var err error
+	switch {
+	case i.credential != nil:
+		err = t.CheckListed(i.credential)
+	case i.claim != nil:
+		_, err = t.checkNodeList(*i.claim)
+	default:
+		_, err = t.CheckList(i.Kind, i.Name, i.Key, i.Signer, i.Mark)
 	}
-	_, err := t.CheckList(i.Kind, i.Name, i.Key, i.Signer, i.Mark)
 	return err
 }
 

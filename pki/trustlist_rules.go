@@ -1,7 +1,6 @@
 package pki
 
 import (
-	"cmp"
 	"crypto/ed25519"
 	"crypto/x509"
 	"fmt"
@@ -50,12 +49,7 @@ func (t *Trust) CheckMember(leaf *x509.Certificate) error {
 	if err != nil {
 		return err
 	}
-	if id.Kind == KindNode {
-		_, err = t.checkNodeList(t.chainClaim([]*x509.Certificate{leaf}, id))
-	} else {
-		_, err = t.CheckList(id.Kind, id.Name, id.Key, cose.KeyID(leaf.AuthorityKeyId), trustListMarkOf(leaf))
-	}
-	return cmp.Or(t.CheckRevoked(id.Kind, id.Name, id.Key, leaf.NotBefore), err)
+	return t.CheckIssuance(t.chainIssuance([]*x509.Certificate{leaf}, id))
 }
 
 // HasEnded reports whether a trust list has invalidated an issuing key or the key of a node.

@@ -97,7 +97,9 @@ func (g *Gate) authenticate(r *http.Request, now time.Time) (*Principal, pki.Nam
 	if token.Subject != caller.Name {
 		return nil, caller.Name, errOtherName
 	}
-	principal := &Principal{Name: caller.Name, Key: caller.Key, Token: token, gate: g, certificate: r.TLS.PeerCertificates[0]}
+	principal := &Principal{
+		Name: caller.Name, Key: caller.Key, Token: token, gate: g, certificate: r.TLS.PeerCertificates[0],
+	}
 	if tokenErr == nil {
 		g.callers.put(key, principal, now)
 	}

@@ -45,6 +45,6 @@ func (n *Node) confirmLocally(confirmed, missing []string) (_, _ []string) {
 // reportRevocations passes new revocations to Config.OnRevocations. news holds pairs of revocation and credential.
 func (n *Node) reportRevocations(news [][]byte) {
 	if n.config.OnRevocations != nil && len(news) > 0 {
-		n.config.OnRevocations(epochs.ExportSigned(news))
+		n.config.OnRevocations(epochs.ExportNews(news))
 	}
 }

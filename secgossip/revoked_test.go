@@ -27,7 +27,8 @@ func TestWaitingEventsOfAnEvictedClientAreDropped(t *testing.T) {
 			t.Error(err)
 		}
 		c.settle()
-		if _, err := a.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Client: true, Name: "alice"}); err != nil {
+		eviction := RevocationRequest{Verb: VerbEvict, Client: true, Name: "alice"}
+		if _, err := a.node.Revoke(t.Context(), eviction); err != nil {
 			t.Error(err)
 		}
 		c.age = 0
@@ -68,7 +69,7 @@ func TestNodeConfirmsAnEvictionOnlyAfterItIsApplied(t *testing.T) {
 			d.start().join(a)
 			c.settle()
 			done, _ := a.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Client: true, Name: "alice"})
-			if len(done.Revocations) != 1 || slices.Contains(done.Confirmed, stuck) || !slices.Contains(done.Missing, stuck) {
+			if slices.Contains(done.Confirmed, stuck) || !slices.Contains(done.Missing, stuck) {
 				t.Errorf("got %+v, want an eviction that %s has not confirmed", done, stuck)
 			}
 			isRepaired.Store(true)

@@ -66,7 +66,7 @@ func (e *env) warnOfName(view revokedView, name string) {
 	switch view.SimilarName {
 	case "":
 	case name:
-		e.warn(fmt.Sprintf("do you mean the other kind? Without node or client before the name, %s means both", safeText(name)))
+		e.warn("do you mean the other kind? A name without node or client before it means both")
 	default:
 		e.warn(fmt.Sprintf("do you mean %s?", safeText(view.SimilarName)))
 	}

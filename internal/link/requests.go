@@ -68,7 +68,7 @@ type DiscoverResult struct {
 	Runs, Failures uint64 // totals of the provider
 }
 
-// ConfirmTrust follows new revocations and trust lists. When it returns, no run begins for an identity that they revoke.
+// ConfirmTrust follows new revocations and trust lists. When it returns, the runner applies them.
 type ConfirmTrust struct{ returns[struct{}] }
 
 // Invite carries an invitation that a client has signed. The runner verifies and stores it.

@@ -29,7 +29,8 @@ func (a *agent) handleNewTrustList() {
 	list := trust.CombinedTrustList()
 	detail := fmt.Sprintf("nodes that stay: %d, keys that ended: %d", len(list.Nodes), len(list.Ended))
 	for _, id := range trust.TrustListIDs() {
-		a.audits.addRecord(audit.Record{Action: "trust-list", Actor: "root", Name: fmt.Sprintf("%x", id), Detail: detail})
+		name := fmt.Sprintf("%x", id)
+		a.audits.addRecord(audit.Record{Action: "trust-list", Actor: "root", Name: name, Detail: detail})
 	}
 	a.runInBackground(func() {
 		a.forwardTrust()

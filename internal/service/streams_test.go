@@ -85,7 +85,8 @@ func TestStreamSendsNothingAfterTheEndOfItsClient(t *testing.T) {
 				logger.Info("late line")
 			})
 			got := c.streamLogs(hub, strings.NewReader(emptyStreamRequest), time.Minute)
-			if !strings.Contains(got, "early line") || strings.Contains(got, "late line") || !strings.Contains(got, "unauthenticated") {
+			if !strings.Contains(got, "early line") || strings.Contains(got, "late line") ||
+				!strings.Contains(got, "unauthenticated") {
 				t.Errorf("%s: got %q, want only the early line, and then a refusal", name, got)
 			}
 		})

@@ -56,7 +56,9 @@ func (s *service) awaitTrustList(ctx context.Context, caller *rpcauth.Principal)
 
 // trustListMessage describes the trust list in force, or returns nil. A list holds only hashes, so the names come from
 // the members, the issuers and the revocations.
-func trustListMessage(trust *pki.Trust, members []secgossip.Member, revoked []secgossip.Revocation) *secgossipv1.TrustList {
+func trustListMessage(
+	trust *pki.Trust, members []secgossip.Member, revoked []secgossip.Revocation,
+) *secgossipv1.TrustList {
 	ids, list := trust.TrustListIDs(), trust.CombinedTrustList()
 	if len(ids) == 0 {
 		return nil

@@ -10,14 +10,17 @@ import (
 // partialCheck is a method of pki.Trust that answers only a part of the question whether an identity is revoked.
 type partialCheck struct {
 	arguments int      // distinguishes the method from other methods of that name
-	callers   []string // paths outside pki that may call it
+	callers   []string // further paths that may call it
 }
 
+// revocationRules are the files that implement pki.Trust.CheckIssuance and the rules for signers.
+var revocationRules = []string{"pki/revoked.go", "pki/trustlist_rules.go", "pki/ended.go", "pki/accepted.go"}
+
 // mayAskLists are the paths that ask only about trust lists. They plan a list, explain its effect, or delete the data
-// that it has ended. They grant nothing.
+// that it has ended. A renewal asks about the lists again after issue.Issue has signed.
 var mayAskLists = []string{
 	"secgossip/internal/recovery/", "secgossip/internal/firstseen/", "secgossip/internal/health/",
-	"secgossip/internal/values/value.go",
+	"secgossip/internal/values/value.go", "pki/term.go",
 }
 
 var partialChecks = map[string]partialCheck{
@@ -32,7 +35,7 @@ var partialChecks = map[string]partialCheck{
 func (t tree) checkRevocation() (problems []string) {
 	for file := range t.handwrittenFiles() {
 		contains := func(path string) bool { return strings.HasPrefix(file.path, path) }
-		if file.test || contains("pki/") {
+		if file.test || slices.ContainsFunc(revocationRules, contains) {
 			continue
 		}
 		ast.Inspect(file.syntax, func(node ast.Node) bool {
@@ -40,7 +43,7 @@ func (t tree) checkRevocation() (problems []string) {
 				name := nameOf(call.Fun)
 				check, isPartial := partialChecks[name]
 				if isPartial && len(call.Args) == check.arguments && !slices.ContainsFunc(check.callers, contains) {
-					problems = append(problems, fmt.Sprintf("%s calls %s: call pki.Trust.CheckIssuance", file.path, name))
+					problems = append(problems, fmt.Sprintf("%s calls %s: call CheckIssuance", file.path, name))
 				}
 			}
 			return true

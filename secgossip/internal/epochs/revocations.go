@@ -275,7 +275,7 @@ func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now t
 // revocations that are older than evictionDroppableAfter, and to revocations of a node name without a key. It never applies to
 // a ban, a revocation by the root key, or an identity that a keeper could still renew.
 func (r *Revocations) isDroppable(one *VerifiedRevocation, now time.Time) bool {
-	isOfRootKey := one.isByRoot && (one.Keeper == RootKeeper || one.Keeper == FallbackRootKeeperName)
+	isOfRootKey := one.isByRoot && isRootKeeper(one.Keeper)
 	isUnused := one.Kind == wire.KindNode && one.Key == [32]byte{}
 	if one.Verb == wire.VerbBan || isOfRootKey || !isUnused && now.Sub(one.IssuedBefore) < evictionDroppableAfter {
 		return false

@@ -151,8 +151,9 @@ func (c *copyDetector) copyProblems(roster Roster) []problem {
 			summary: fmt.Sprintf("two hosts run as node %s, %s: one is a copy of the other", name, where),
 			cause:   "a home, or the disk of a host, was copied with its identity, by mistake or by theft",
 			hint: fmt.Sprintf("if you did not make the copy, the keys are stolen: run `secgossip evict node %s`, "+
-				"for a keeper with `--root-file FILE --since TIME`. If the copy is yours, stop its agent, remove its home, "+
-				"and run `secgossip enroll` there with an invitation for another name from `secgossip invite NAME`", name),
+				"for a keeper with `--root-file FILE --since TIME`. If the copy is yours, stop its agent, "+
+				"remove its home, and run `secgossip enroll` there with an invitation for another name from "+
+				"`secgossip invite NAME`", name),
 		})
 	}
 	slices.SortFunc(all, func(a, b problem) int { return strings.Compare(a.key, b.key) })

@@ -94,7 +94,8 @@ func (m *Monitor) endedEvictions(records firstseen.Records) (names []string) {
 				return false
 			}
 			c, err := m.config.Trust.ReadVerified(node.Credential)
-			return err == nil && one.RevokesIdentity(&node, issuedAt(c)) && m.config.Trust.CheckIssuance(c.Issuance()) == nil
+			return err == nil && one.RevokesIdentity(&node, issuedAt(c)) &&
+				m.config.Trust.CheckIssuance(c.Issuance()) == nil
 		})
 		if name := "the eviction of " + string(one.Name); isBack && one.Verb != wire.VerbUnban && !slices.Contains(names, name) {
 			names = append(names, name)
