@@ -156,6 +156,17 @@ var defences = map[string]string{
 		"TestInvitationOfRevokedClientIsRefused TestMergeDoesNotDependOnOrder",
 	"K21": "TestClientNameIsNotIssuedTwice TestNameOfCommandIssuedClientIsNotIssuedAgain TestInvitedHostCannotTakeANameInUse " +
 		"TestNameIsFreeWhenItsNodeIsGoneForGood",
+	"K22": "TestQueuedEventRunsUnlessItsClientWasRevoked TestWaitingEventsOfAnEvictedClientAreDropped " +
+		"TestRunOfARevokedClientGetsNoAction TestFailedValueOfARevokedClientIsNotRetried TestStoredEventKeepsItsClient " +
+		"TestStreamSendsNothingAfterTheEndOfItsClient TestRequestThatArrivesAfterTheEvictionIsRefused",
+	"K23": "TestNodeConfirmsAnEvictionOnlyAfterItIsApplied TestStoredRevocationsAreAppliedBeforeTheNodeRuns " +
+		"TestRevocationsCountAsAppliedOnlyAfterTheRunnerAnswers",
+	"K24": "TestTrustListEndsUnlistedNodes TestOnlyTheRootKeySignsTrustLists TestCorrectedTrustListEndsRenewedNodes " +
+		"TestTrustListRestoresControlAfterATheft TestRandomThefts",
+	"K25": "TestEndedKeyCannotUndoAnEviction TestEndedKeyCannotBringBackAnEvictedKey TestEndedKeyGivesNoRole " +
+		"TestRenewalCopiesNothingThatAnEndedKeyHasForged TestStoredEvictionDoesNotCountWithAnEndedKey " +
+		"TestCertificateOfAnEndedKeyDoesNotExtendAClient",
+	"K26": "TestTrustListEndsAllValues",
 	"C01": "TestNobodyChangesTheTagsOfAnother TestDeadMemberStaysDead TestClaimHoldsForItsSignerAndClusterOnly " +
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +
 		"TestRecordAndStatementDoNotPassForEachOther TestCredentialAndCertificateMustAgree " +
@@ -262,6 +273,8 @@ var defences = map[string]string{
 		"TestRevokedNodeReceivesOnlyTheProof TestRevokedNodeCannotHoldASlot " +
 		"TestOnlyTheLocalNodeAdmitsItsRevokedRecord",
 	"C23": "TestNobodyElseLowersTheVersionOfAPeer TestBootNonceWithoutTheMagicMeansTheFirstVersion TestOlderRecordIsRefused",
+	"C24": "TestValueNeedsTheSignatureOfAValidKeeper TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack " +
+		"TestOnlyAClientWithTheGrantSetsAValue",
 	"L01": "TestCallWithoutTLSIsRefused TestGateOverTLS TestContextWithoutGateHasNoPrincipal " +
 		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths",
 	"L02": "TestSecretFileMustBePrivateToItsOwner TestEveryReaderRefusesUnsafeFiles TestNothingPrintsASecret " +

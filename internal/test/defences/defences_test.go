@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -29,7 +30,7 @@ func TestEachRemovalFailsItsTest(t *testing.T) {
 		t.Run(r.id, func(t *testing.T) {
 			dir := r.packageDir()
 			if originals[dir] == "" {
-				originals[dir] = compileTests(t, dir, filepath.Join(programDir, r.id+".test"))
+				originals[dir] = compileTests(t, dir, filepath.Join(programDir, strconv.Itoa(len(originals))+".test"))
 			}
 			switch verdict, output := runTest(originals[dir], dir, r.test); verdict {
 			case "PASS":
@@ -58,11 +59,11 @@ func chooseRemovals(t *testing.T) (chosen []removal) {
 		return removals
 	}
 	for id := range strings.FieldsSeq(strings.ReplaceAll(*ids, ",", " ")) {
-		i := slices.IndexFunc(removals, func(r removal) bool { return r.id == id })
-		if i < 0 {
+		ofID := slices.DeleteFunc(slices.Clone(removals), func(r removal) bool { return r.id != id })
+		if len(ofID) == 0 {
 			t.Fatalf("-ids names %q, want an id from docs/threats.md", id)
 		}
-		chosen = append(chosen, removals[i])
+		chosen = append(chosen, ofID...)
 	}
 	return chosen
 }

@@ -1,5 +1,7 @@
 package defences
 
+import "slices"
+
 // A removal is a change to the source that disables the defence against one threat of docs/threats.md.
 type removal struct {
 	id       string
@@ -10,7 +12,9 @@ type removal struct {
 	testDir  string // folder of the test, if it is not the folder of file
 }
 
-var removals = []removal{
+var removals = slices.Concat(generalRemovals, evictionRemovals)
+
+var generalRemovals = []removal{
 	{
 		id: "N02", effect: "packet numbers are not remembered",
 		file: "secgossip/internal/seal/window.go", test: "TestReplayIsDropped",

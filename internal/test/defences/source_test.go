@@ -10,12 +10,12 @@ import (
 	"testing"
 )
 
-func TestEachThreatHasOneRemoval(t *testing.T) {
+func TestEachThreatHasARemoval(t *testing.T) {
 	var got []string
 	for _, r := range removals {
 		got = append(got, r.id)
 	}
-	slices.Sort(got)
+	got = slices.Compact(slices.Sorted(slices.Values(got)))
 	if want := slices.Sorted(maps.Keys(readEvidence(t))); !slices.Equal(got, want) {
 		t.Errorf("removals exist for %v, want %v", got, want)
 	}

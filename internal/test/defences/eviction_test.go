@@ -1,0 +1,137 @@
+package defences
+
+// evictionRemovals are the removals for evictions, trust lists and values.
+var evictionRemovals = []removal{
+	{
+		id: "K22", effect: "a queued run does not check its client",
+		file: "internal/runner/verifier.go", test: "TestQueuedEventRunsUnlessItsClientWasRevoked",
+		old: "j.trust.CheckIssuance(client); err != nil",
+		new: "j.trust.CheckIssuance(client); false",
+	},
+	{
+		id: "K22", effect: "a waiting action does not check its clients",
+		file: "handler/actions.go", test: "TestRunOfARevokedClientGetsNoAction",
+		old: "checkRequesters(run.requesters); err != nil",
+		new: "checkRequesters(run.requesters); false",
+	},
+	{
+		id: "K22", effect: "the messages of a stream are not checked",
+		file: "internal/rpc/recheck.go", test: "TestStreamSendsNothingAfterTheEndOfItsClient",
+		testDir: "internal/service",
+		old:     "checkedStream{request}",
+		new:     "request",
+	},
+	{
+		id: "K22", effect: "a call is checked only before its body arrives",
+		file: "internal/rpc/recheck.go", test: "TestRequestThatArrivesAfterTheEvictionIsRefused",
+		testDir: "internal/service",
+		old:     "return checkCaller(r.caller)",
+		new:     "return nil",
+	},
+	{
+		id: "K22", effect: "events that wait for the observer are not checked",
+		file: "secgossip/revoked.go", test: "TestWaitingEventsOfAnEvictedClientAreDropped",
+		old: "CheckIssuance(client) != nil",
+		new: "CheckIssuance(client) != nil && false",
+	},
+	{
+		id: "K23", effect: "a sync does not wait for the runner",
+		file: "secgossip/internal/transport/catchup.go", test: "TestNodeConfirmsAnEvictionOnlyAfterItIsApplied",
+		testDir: "secgossip",
+		old:     "t.config.ApplyRevocations != nil",
+		new:     "false",
+	},
+	{
+		id: "K24", effect: "a trust list ends no unlisted identity",
+		file: "pki/trustlist_rules.go", test: "TestTrustListEndsUnlistedNodes",
+		old: "case mark != held.mark, hasEntry",
+		new: "case hasEntry",
+	},
+	{
+		id: "K24", effect: "a trust list needs no signature of the root key",
+		file: "pki/trustlist_store.go", test: "TestOnlyTheRootKeySignsTrustLists",
+		old: "err = list.message.Verify(",
+		new: "_ = list.message.Verify(",
+	},
+	{
+		id: "K25", effect: "a later time from an ended key undoes an eviction",
+		file: "pki/ended.go", test: "TestEndedKeyCannotUndoAnEviction",
+		old: "if isListed && t.CheckRevoked(",
+		new: "if false && t.CheckRevoked(",
+	},
+	{
+		id: "K25", effect: "an ended key brings back an evicted key",
+		file: "pki/ended.go", test: "TestEndedKeyCannotBringBackAnEvictedKey",
+		old: "if isKeyRevoked ||",
+		new: "if isKeyRevoked && false ||",
+	},
+	{
+		id: "K25", effect: "a time after the trust list counts",
+		file: "pki/ended.go", test: "TestEndedKeyCannotUndoAnEviction",
+		old: "issued.After(t.MarkedSince())",
+		new: "false",
+	},
+	{
+		id: "K25", effect: "a time after the keeper's eviction counts",
+		file: "pki/ended.go", test: "TestEndedKeyCannotUndoAnEviction",
+		old: "t.isKeeperRevoked(n.issuer) && (",
+		new: "false && (",
+	},
+	{
+		id: "K25", effect: "a time after the replacement of the root key counts",
+		file: "pki/ended.go", test: "TestEndedKeyCannotUndoAnEviction",
+		old: "return !known.isRootKeyReplaced(root) ||",
+		new: "return true ||",
+	},
+	{
+		id: "K25", effect: "an ended issuing key gives the role keeper",
+		file: "pki/ended.go", test: "TestEndedKeyGivesNoRole",
+		old: "isByOwnIssuer && t.isGenuine(claim) || t.HasIssuingKey(c.Name)",
+		new: "isByOwnIssuer || true",
+	},
+	{
+		id: "K25", effect: "a replaced root key gives the role keeper",
+		file: "pki/ended.go", test: "TestEndedKeyGivesNoRole",
+		old: "return t.isGenuine(claim)",
+		new: "return true",
+	},
+	{
+		id: "K25", effect: "a renewal copies a forged time",
+		file: "pki/ended.go", test: "TestRenewalCopiesNothingThatAnEndedKeyHasForged",
+		old: "content.NotBefore = a.trust.countedBegin(claim)",
+		new: "",
+	},
+	{
+		id: "K25", effect: "a renewal copies a forged role",
+		file: "pki/ended.go", test: "TestRenewalCopiesNothingThatAnEndedKeyHasForged",
+		old: "content.Roles = nil",
+		new: "",
+	},
+	{
+		id: "K25", effect: "an eviction counts if an ended key made its keeper",
+		file: "pki/trustlist_rules.go", test: "TestStoredEvictionDoesNotCountWithAnEndedKey",
+		old: " && !t.isKeyInvalidated(keeper.signer)",
+		new: "",
+	},
+	{
+		id: "K26", effect: "a trust list ends no value",
+		file: "secgossip/internal/values/value.go", test: "TestTrustListEndsAllValues",
+		testDir: "secgossip",
+		old:     "return err != nil || trust.CheckListed(v.keeper) != nil",
+		new:     "return err != nil && false",
+	},
+	{
+		id: "C24", effect: "a value needs no keeper's signature",
+		file: "secgossip/internal/values/value.go", test: "TestValueNeedsTheSignatureOfAValidKeeper",
+		testDir: "secgossip",
+		old:     "signed.Verify(keeper.SigningKey, trust.Cluster())",
+		new:     "error(nil)",
+	},
+	{
+		id: "C24", effect: "the number of a value does not decide",
+		file: "secgossip/internal/values/value.go", test: "TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack",
+		testDir: "secgossip",
+		old:     "cmp.Compare(a.Number, b.Number)",
+		new:     "a.IssuedAt.Compare(b.IssuedAt)",
+	},
+}
