@@ -61,7 +61,7 @@ func filesAt(path string) ([]string, error) {
 func parseFirstValue(content []byte) (Config, error) {
 	var fields map[string]json.RawMessage
 	if err := json.NewDecoder(bytes.NewReader(content)).Decode(&fields); err != nil {
-		return Config{}, err
+		return Config{}, addLineNumber(err, content)
 	}
 	c := Config{values: make(map[string]any)}
 	var problems []error

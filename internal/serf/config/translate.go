@@ -101,7 +101,7 @@ func (t *translation) addImpliedTags(host Host) {
 	if path := t.settingText("tags_file"); path != "" {
 		content, err := host.Open(path)
 		if err == nil {
-			err = json.Unmarshal(content, &tags)
+			err = addLineNumber(json.Unmarshal(content, &tags), content)
 		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
