@@ -119,7 +119,8 @@ func (v *Verifier) VerifyInvitation(raw []byte, now time.Time) (*Invitation, err
 	}
 	ends := fromMillis(body.Ends)
 	if !now.Before(ends) {
-		return nil, fmt.Errorf("invitation of %q: valid until %s: %w", body.Name, ends.Format(time.RFC3339), ErrExpired)
+		return nil, fmt.Errorf("invitation of %q: valid until %s: %w; the clock of the agent shows %s",
+			body.Name, ends.Format(time.RFC3339), ErrExpired, now.UTC().Format(time.RFC3339))
 	}
 	invites := Grant(EnrollMint)
 	if pki.Kind(body.Kind) == pki.KindClient && anyAllows(token.Grants, Grant(TokenMint)) {

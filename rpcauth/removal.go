@@ -77,9 +77,11 @@ func (v *Verifier) VerifyRemoval(raw []byte, now time.Time) (*Removal, error) {
 	issued := time.UnixMilli(int64(body.IssuedAt)).UTC()
 	switch {
 	case issued.After(now.Add(pki.Tolerance)):
-		return nil, fmt.Errorf("removal of %q: issued at %s: %w", body.Node, issued.Format(time.RFC3339Nano), ErrNotYetValid)
+		return nil, fmt.Errorf("removal of %q: issued at %s: %w", body.Node, issued.Format(time.RFC3339Nano),
+			compareClocks(ErrNotYetValid, issued, now))
 	case !now.Before(issued.Add(RemovalLife)):
-		return nil, fmt.Errorf("removal of %q: issued at %s: %w", body.Node, issued.Format(time.RFC3339Nano), ErrExpired)
+		return nil, fmt.Errorf("removal of %q: issued at %s: %w", body.Node, issued.Format(time.RFC3339Nano),
+			compareClocks(ErrExpired, issued, now))
 	}
 	if err := token.Require(Grant(NodeLeave)); err != nil {
 		return nil, err

@@ -169,13 +169,27 @@ func (k *requestKind) checkRequestBody(body signedBody) error {
 // checkTimes returns an error unless the request is valid at now. It tolerates a client clock that is ahead.
 // A slow client clock shortens the lifetime, because running an event late is worse than not running it.
 func (k *requestKind) checkTimes(b *requestBody, now time.Time) error {
-	if issued := fromMillis(b.IssuedAt); issued.After(now.Add(pki.Tolerance)) {
-		return fmt.Errorf("%s %q: issued at %s: %w", k.noun, b.Name, issued.Format(time.RFC3339Nano), ErrNotYetValid)
+	issued := fromMillis(b.IssuedAt)
+	if issued.After(now.Add(pki.Tolerance)) {
+		return fmt.Errorf("%s %q: issued at %s: %w", k.noun, b.Name, issued.Format(time.RFC3339Nano),
+			compareClocks(ErrNotYetValid, issued, now))
 	}
 	if expires := fromMillis(b.ExpiresAt); !now.Before(expires) {
-		return fmt.Errorf("%s %q: ended at %s: %w", k.noun, b.Name, expires.Format(time.RFC3339Nano), ErrExpired)
+		return fmt.Errorf("%s %q: ended at %s: %w", k.noun, b.Name, expires.Format(time.RFC3339Nano),
+			compareClocks(ErrExpired, issued, now))
 	}
 	return nil
+}
+
+// compareClocks adds the likely cause to the error for a request that is not valid now. Clients send a request as
+// soon as they have signed it, so one of the clocks is usually wrong.
+func compareClocks(err error, issued, now time.Time) error {
+	direction := "behind"
+	if issued.After(now) {
+		direction = "ahead of"
+	}
+	return fmt.Errorf("%w; if it was just signed, the clock of the client is %v %s the clock of the agent: "+
+		"run `timedatectl set-ntp true` on both hosts", err, now.Sub(issued).Abs().Round(time.Second), direction)
 }
 
 func fromMillis(ms uint64) time.Time { return time.UnixMilli(int64(ms)).UTC() }
