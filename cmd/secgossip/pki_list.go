@@ -93,7 +93,7 @@ func identitiesOf(members *secgossipv1.ListMembersResponse, tokens []*rpcauth.To
 	for _, t := range tokens {
 		v := tokenView(t, now)
 		if isRevoked(t, v.Fingerprint, revoked) {
-			v.Status = "evicted"
+			v.Status, v.IsOverdue = "evicted", false
 		}
 		views = append(views, v)
 	}
@@ -112,7 +112,9 @@ func markRevokedKeys(views []identityView, ended []ed25519.PublicKey) {
 // tokenView returns the client identity that a token describes.
 func tokenView(t *rpcauth.Token, now time.Time) identityView {
 	signed := t.NotBefore.Add(pki.Backdate)
-	overdue := !t.IsFinal() && pki.Term{Signed: signed, Life: t.NotAfter.Sub(signed)}.Overdue(t.NotAfter, now)
+	// A renewal keeps NotBefore, so the period of a renewed token is longer than its lifetime.
+	term := pki.Term{Signed: signed, Life: min(t.NotAfter.Sub(signed), pki.ClientLife)}
+	overdue := !t.IsFinal() && term.Overdue(t.NotAfter, now)
 	return identityView{
 		Kind: "client", Name: string(t.Subject), Grants: t.Grants, Token: t.IDText(), SignedAt: signed, ExpiresAt: t.NotAfter,
 		SecondsLeft: int64(t.NotAfter.Sub(now).Seconds()), IsOverdue: overdue,
