@@ -48,7 +48,7 @@ func (e *env) connect() (*session, error) {
 	}
 	operator, err := at.LoadClient(time.Now())
 	if err != nil {
-		return nil, err
+		return nil, e.explainMissingClient(at, err)
 	}
 	addr, from, err := e.agentAddress(at, operator.RPCAddr)
 	if err != nil {
@@ -244,7 +244,8 @@ func (s *session) explainCallError(err error) error {
 		return s.stoppedError()
 	case errors.Is(err, context.DeadlineExceeded):
 		err = fmt.Errorf("%w: no answer from %s within %s", errUnreachable, s.addr, s.timeout)
-	case errors.As(err, &transport), errors.As(err, &broken), answer.Code() == connect.CodeUnavailable:
+	case errors.As(err, &transport), errors.As(err, &broken), errors.Is(err, rpc.ErrConnectionLost),
+		answer.Code() == connect.CodeUnavailable:
 		err = fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err))
 	default:
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"sync/atomic"
@@ -68,21 +69,29 @@ func (l switchingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 	}
 	if err == nil {
-		response.Body = responseBody{response.Body, &l.client.connections}
+		response.Body = responseBody{response.Body, r.Context(), &l.client.connections}
 	}
 	return response, err
 }
 
+// ErrConnectionLost is returned if the connection breaks while the agent sends a response.
+var ErrConnectionLost = errors.New("the connection was lost")
+
 // responseBody is the body of a response. Its reads fail with ErrClosed if Client.Close has interrupted them.
 type responseBody struct {
 	io.ReadCloser
+	ctx         context.Context
 	connections *connectionSet
 }
 
 func (b responseBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
-	if err != nil && err != io.EOF && b.connections.isClosed() {
+	switch {
+	case err == nil, err == io.EOF:
+	case b.connections.isClosed():
 		err = ErrClosed
+	case b.ctx.Err() == nil && err != io.ErrUnexpectedEOF:
+		err = fmt.Errorf("%w: %w", ErrConnectionLost, err) // net/http has no type for a ping without an answer
 	}
 	return n, err
 }

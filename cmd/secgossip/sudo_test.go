@@ -1,0 +1,26 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/home"
+)
+
+func TestMissingClientOfRootNamesTheUserOfSudo(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	t.Setenv("SECGOSSIP_HOME", "")
+	t.Setenv("SUDO_USER", "alice")
+	at := home.Home(t.TempDir())
+	_, err := at.LoadClient(time.Now())
+	for chosen, want := range map[string]bool{"": true, string(at): false} {
+		hint := hintOf((&env{homeDir: chosen}).explainMissingClient(at, err))
+		if got := strings.Contains(hint, "alice") && strings.Contains(hint, "without sudo"); got != want {
+			t.Errorf("--home %q: got the hint %q, want a hint about sudo: %t", chosen, hint, want)
+		}
+	}
+}
