@@ -152,6 +152,7 @@ func (w *eventWait) askHosts(ctx context.Context, id outcome.ID) (isDoubtful boo
 		Timeout: min(w.client.timeout(), progressTimeout),
 	}
 	var reachedPrograms []string
+	vanished := make(map[string]bool)
 	_, err = w.client.Ask(ctx, query, QueryCallbacks{Replied: func(r Reply) {
 		before, isTarget := w.hosts[r.Node]
 		if !isTarget || before.State == StateNotReceived {
@@ -164,6 +165,10 @@ func (w *eventWait) askHosts(ctx context.Context, id outcome.ID) (isDoubtful boo
 			}
 			return
 		}
+		if resultOf(r.Node, counts[0]).hasVanished(before) {
+			vanished[r.Node], isDoubtful = true, true
+			return
+		}
 		now := resultOf(r.Node, counts[0]).mergeEarlier(before)
 		isDoubtful = isDoubtful || now.State != before.State && (now.State == StateNoHandler || now.State == StateRestarted)
 		w.setResult(now)
@@ -172,6 +177,9 @@ func (w *eventWait) askHosts(ctx context.Context, id outcome.ID) (isDoubtful boo
 		if err == nil && w.hosts[node].State == StateUnknown {
 			w.setResult(HostResult{Node: node, State: StateNoHandler})
 		}
+	}
+	if err == nil {
+		err = w.resolveVanished(ctx, vanished)
 	}
 	return isDoubtful, err
 }

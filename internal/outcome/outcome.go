@@ -55,9 +55,16 @@ type entry struct {
 	isInRing bool // the event is in finishedRing
 }
 
+// StorageID returns the id that asks whether a host keeps its outcomes across restarts. Such a host answers with one
+// run. Earlier versions answer with zeros.
+func StorageID() ID { return ID([]byte("outcomes stored?")) }
+
 // Lookup returns the outcome of an event. The outcome is zero if no handler of this host matched the event,
 // or if the event is too old.
 func (b *Book) Lookup(id ID) Outcome {
+	if id == StorageID() {
+		return Outcome{Runs: 1}
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.entries[id].Outcome
