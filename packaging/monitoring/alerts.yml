@@ -10,9 +10,9 @@ groups:
     annotations:
       summary: "Cluster {{ $labels.job }} has {{ $value }} problems with {{ $labels.kind }}"
       action: "`secgossip status`, on any host, names each with its next step"
-  # The alert lasts while Prometheus has a sample of an agent, for 30 days at most. Silence it if you remove a cluster.
+  # The alert lasts for 30 days at most. It ends an hour after Prometheus has lost the last target of the job.
   - alert: SecgossipNoAgent
-    expr: count by (job) (last_over_time(secgossip_build_info[30d])) unless count by (job) (secgossip_build_info)
+    expr: count by (job) (last_over_time(secgossip_build_info[30d])) unless count by (job) (secgossip_build_info) unless (count by (job) (last_over_time(up[30d])) unless count by (job) (last_over_time(up[1h])))
     for: 5m
     labels: {severity: critical}
     annotations:

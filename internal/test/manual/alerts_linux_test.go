@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// All agents of a cluster stop after an hour, and stay stopped for a day.
+// All agents of a cluster stop after an hour, and stay stopped for a day. Another cluster is removed from Prometheus.
 func TestNoAgentAlertLastsThroughTheOutage(t *testing.T) {
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
@@ -24,6 +24,9 @@ tests:
 - interval: 1m
   input_series:
   - {series: 'secgossip_build_info{job="demo", instance="web-1"}', values: '1x60 _x1500'}
+  - {series: 'up{job="demo", instance="web-1"}', values: '1x60 0x1500'}
+  - {series: 'secgossip_build_info{job="removed", instance="web-1"}', values: '1x5'}
+  - {series: 'up{job="removed", instance="web-1"}', values: '1x5'}
   promql_expr_test:
 `, alerts)
 	for _, minutes := range []int{20, 55, 70, 1400} {

@@ -127,6 +127,7 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 				cause:   "a root lasts for ten years",
 				hint:    "on the host with the root key, replace it: `root: secgossip pki rotate`",
 			})
+		case m.isGone(one.Name):
 		default:
 			issuers = append(issuers, fmt.Sprintf("that of %s %s", one.Name, formatExpiry(one.NotAfter, now)))
 		}
@@ -140,6 +141,14 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 		})
 	}
 	return all
+}
+
+// isGone reports whether a member has left for good or was evicted. Such a member needs no repair.
+func (m *Monitor) isGone(name pki.Name) bool {
+	return slices.ContainsFunc(m.config.Members.All(), func(member members.Member) bool {
+		isGone := member.State == members.StateGone || member.Status == members.StatusEvicted
+		return isGone && member.Name == string(name)
+	})
 }
 
 func formatExpiry(end, now time.Time) string {

@@ -116,7 +116,10 @@ func (m *Monitor) clusterProblems() (all []problem) {
 			hint:    "on a keeper, find the cause in the agent's log, and run `keeper: secgossip keys rotate`",
 		})
 	}
-	if caught := slices.Sorted(maps.Keys(m.config.Members.ListQuarantined())); len(caught) > 0 {
+	caught := slices.DeleteFunc(slices.Sorted(maps.Keys(m.config.Members.ListQuarantined())), func(name string) bool {
+		return m.config.Members.Status(pki.Name(name)) == members.StatusEvicted
+	})
+	if len(caught) > 0 {
 		all = append(all, problem{
 			key: "quarantine", kind: problems.Security, isDerived: true,
 			summary: "in quarantine for false reports or invalid data: " + strings.Join(caught, ", "),

@@ -27,7 +27,8 @@ func (m *Monitor) missedEventProblems() (all []problem) {
 			key: "expired events", severity: problems.Warning, isShared: true,
 			summary: fmt.Sprintf("%s expired while this host was down or cut off: %s", missedEventsText(expiredCount), joinLatestFirst(expired)),
 			cause:   "an event expires after 5 minutes unless the client sets another lifetime",
-			hint:    "fire them again if they still matter. This warning ends then, or after 3 days. `event --ttl` gives hosts more time",
+			hint: "fire them again if they still matter. This warning ends then, with a later value of that name, " +
+				"or after 3 days. `event --ttl` gives hosts more time",
 		})
 	}
 	if len(lost) > 0 {
