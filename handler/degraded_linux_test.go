@@ -103,7 +103,9 @@ func TestDegradedStateIsLoggedOncePerChange(t *testing.T) {
 		hung   bool
 		logged int
 	}{{false, 0}, {true, 1}, {true, 1}, {false, 2}, {false, 2}, {true, 3}} {
-		w.hasTimedOut = step.hung
+		if w.timedOutRun = nil; step.hung {
+			w.timedOutRun = &Result{Begin: time.Now(), version: w.spec.readVersion()}
+		}
 		w.updateHealth()
 		if got := log.count("handler is degraded") + log.count("handler recovered"); got != step.logged {
 			t.Errorf("hung %t: %d lines so far, want %d", step.hung, got, step.logged)

@@ -14,6 +14,11 @@ type Failure struct {
 	Event string // kind and name, as in user:deploy
 	At    time.Time
 	Why   string // empty if the run was cut short, or exited with 0 despite a refusal
+
+	// IsOutdated reports whether the program or the settings of the handler have changed since the run.
+	IsOutdated bool `json:"-"`
+
+	version string // result of Spec.readVersion for the run; empty if it is not known
 }
 
 // failures holds the failures of one handler by event. The zero value is ready for use.
@@ -72,11 +77,11 @@ func (f *failures) noteResult(r Result) (changed bool) {
 	case r.Done():
 		why = ""
 	}
-	f.byEvent[event] = Failure{Event: event, At: r.Begin, Why: why}
+	f.byEvent[event] = Failure{Event: event, At: r.Begin, Why: why, version: r.version}
 	if len(f.byEvent) > maxFailures {
 		delete(f.byEvent, f.listLocked()[0].Event)
 	}
-	if failed && before.Why == why && r.Begin.Sub(f.savedAt) < failureSaveInterval {
+	if failed && before.Why == why && before.version == r.version && r.Begin.Sub(f.savedAt) < failureSaveInterval {
 		return false
 	}
 	f.savedAt = r.Begin
@@ -118,6 +123,15 @@ func (f *failures) restoreFailures(all []Failure) {
 		}
 		f.byEvent[one.Event] = one
 	}
+}
+
+// listFailures returns the failures of the handler, and marks the failures of its earlier versions.
+func (w *worker) listFailures() []Failure {
+	all := w.recentFailures.listFailures()
+	for i, one := range all {
+		all[i].IsOutdated = one.version != "" && one.version != w.spec.readVersion()
+	}
+	return all
 }
 
 // listFailures returns the failures that are younger than failureLifetime, oldest first.

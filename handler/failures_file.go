@@ -25,6 +25,7 @@ type failuresFile struct {
 type savedFailure struct {
 	Failure
 	DroppedCount uint64 `json:"Dropped,omitempty"`
+	Version      string `json:",omitempty"`
 }
 
 const (
@@ -67,11 +68,12 @@ func (r *Runner) saveFailures() {
 	r.mu.RLock()
 	for _, w := range r.handlers {
 		for _, one := range w.recentFailures.listFailures() {
-			all[w.title] = append(all[w.title], savedFailure{Failure: one})
+			all[w.title] = append(all[w.title], savedFailure{Failure: one, Version: one.version})
 		}
 		if at := w.queue.lastDropped(); time.Since(at) < dropCountLifetime {
 			_, count, _ := w.queue.counts()
-			all[w.title] = append(all[w.title], savedFailure{Failure{Event: "dropped events", At: at}, count})
+			drops := savedFailure{Failure: Failure{Event: "dropped events", At: at}, DroppedCount: count}
+			all[w.title] = append(all[w.title], drops)
 		}
 	}
 	r.mu.RUnlock()
@@ -131,6 +133,7 @@ func (w *worker) restoreFailuresAndDrops(saved []savedFailure) {
 	var failing []Failure
 	for _, one := range saved {
 		if one.DroppedCount == 0 {
+			one.version = one.Version
 			failing = append(failing, one.Failure)
 		} else if time.Since(one.At).Abs() < dropCountLifetime {
 			w.queue.restoreDropped(one.DroppedCount, one.At)

@@ -2,6 +2,8 @@ package handler
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 
@@ -64,6 +66,26 @@ func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string)
 	if groups := omittedGroups(); len(groups) > 0 {
 		notes = append(notes, fmt.Sprintf("without the groups of its user (%s): if the access depends on such a group, "+
 			"set groups: yes in its entry of handlers, or handler-groups: yes for all", quoteList(groups)))
+	}
+	return notes
+}
+
+// replacementNotes returns a note for each writable file that a run could not replace. Programs such as `sed -i` write
+// a new file into the same folder, and then rename it.
+func replacementNotes(stderr Output, writable []string) (notes []string) {
+	refused := refusedPaths(stderr)
+	if len(refused) == 0 {
+		return nil
+	}
+	for _, path := range slices.Compact(slices.Sorted(slices.Values(writable))) {
+		isInSameFolder := func(other string) bool { return filepath.Dir(other) == filepath.Dir(path) }
+		if !slices.ContainsFunc(refused, isInSameFolder) || slices.Contains(writable, filepath.Dir(path)) {
+			continue
+		}
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			notes = append(notes, fmt.Sprintf("only the file %q is writable; to replace it, as sed -i and mv do, "+
+				"name its folder in writable (handler-writable), and make the handler's user its owner", path))
+		}
 	}
 	return notes
 }

@@ -1,0 +1,26 @@
+package handler
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// readVersion returns a text that changes with the settings of the handler and with its program file. A failure of an
+// earlier version is no evidence that the handler is still broken.
+func (s Spec) readVersion() string {
+	hash := sha256.New()
+	_ = json.NewEncoder(hash).Encode(s) // a Spec holds only texts and numbers
+	path := s.Program
+	if s.Shell {
+		path, _, _ = strings.Cut(path, " ")
+	}
+	if info, err := os.Stat(path); err == nil && filepath.IsAbs(path) {
+		fmt.Fprint(hash, info.Size(), info.ModTime().UnixNano())
+	}
+	return hex.EncodeToString(hash.Sum(nil)[:8])
+}
