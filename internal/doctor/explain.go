@@ -131,7 +131,9 @@ func setClockHint(*host) string {
 func (h *host) newIdentityHint() string {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
-		next = fmt.Sprintf("on the host with the root key, run `root: %s`, and copy %s/node to this host as %s/node.new. Here, run `cd %[3]s && mv node node.old && mv node.new node && rm -r node.old`",
+		next = fmt.Sprintf("on the host with the root key, run `root: %s`, "+
+			"and copy %s/node to this host as %s/node.new. "+
+			"Here, run `cd %[3]s && test -d node.new && mv -T node node.old && mv node.new node && rm -r node.old`",
 			h.issueHomeHint(), h.nodeName(), h.quotedHomePath())
 	}
 	return next + ", and start the agent. If the date is wrong, set the clock instead"
@@ -146,7 +148,7 @@ func (h *host) enrollAgainHint() string {
 // replaceHomeHint returns a shell command that moves the home away, runs the command by to create a new home,
 // and restores config.yaml.
 func (h *host) replaceHomeHint(by string) string {
-	steps := fmt.Sprintf("mv %[1]s %[1]s.old && %[2]s", h.quotedHomePath(), by)
+	steps := fmt.Sprintf("mv -T %[1]s %[1]s.old && %[2]s", h.quotedHomePath(), by)
 	if _, err := os.Stat(h.homeDir.Config()); err == nil {
 		steps += fmt.Sprintf(" && cp -p %[1]s.old/config.yaml %[1]s/", h.quotedHomePath())
 	}
@@ -170,7 +172,8 @@ func (h *host) missingHomeHint() string {
 func (h *host) newHomeHint() string {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
-		next = fmt.Sprintf("on the host with the root key, run `root: %s`, and copy %s to this host as %s.new. Here, run `%s`",
+		next = fmt.Sprintf("on the host with the root key, run `root: %s`, and copy %s to this host as %[3]s.new. "+
+			"Here, run `test -d %[3]s.new && %[4]s`",
 			h.issueHomeHint(), h.nodeName(), h.quotedHomePath(), h.replaceHomeHint(fmt.Sprintf("mv %[1]s.new %[1]s", h.quotedHomePath())))
 	}
 	return "copy one whole home here. Or, " + next
