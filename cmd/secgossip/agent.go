@@ -49,8 +49,10 @@ func newAgentCmd(e *env) *cobra.Command {
 			mistakes := errors.Join(badFile, doubts, badTags, badTheirs, badValues)
 			if check && (badFile == nil || isPartial) {
 				_, ignored := all.WithFolderHandlers(settings.ListFolder(at))
-				for _, warning := range ignored {
-					e.warn(warning)
+				for _, file := range ignored {
+					if !file.MayBeIntended {
+						e.warn(safeText(file.String()))
+					}
 				}
 				if err := agent.Check(at, all, mistakes); err != nil {
 					return err
@@ -71,7 +73,7 @@ func newAgentCmd(e *env) *cobra.Command {
 				all, badValues := inFile.Merge(flags).Parse()
 				return all, errors.Join(err, inFile.CheckFilters(), badValues)
 			}
-			return e.runAgent(at, all, agent.Source{Reread: again, Check: file.Watch(flags).Check})
+			return e.runAgent(at, all, agent.Source{Reread: again, Inspect: file.Watch(flags).Inspect})
 		}),
 	}
 	f := cmd.Flags()

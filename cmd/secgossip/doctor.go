@@ -98,10 +98,13 @@ func (e *env) examine(ctx context.Context) (doctorView, error) {
 	return view, nil
 }
 
-// checkHomeAccess returns an error if the home belongs to another user, or if only the installed home exists.
+// checkHomeAccess returns an error if the home belongs to another user, or if the user has added or forgotten sudo.
 func (e *env) checkHomeAccess(at home.Home) error {
 	_, err := at.ReadFiles(at.DefaultStateDir())
+	sudoUser, theirs := e.findSudoUser()
 	switch {
+	case errors.Is(err, home.ErrMissing) && at.IsEmpty() && theirs != "":
+		return &home.Problem{Err: err, Next: describeClientOfUser(sudoUser, theirs)}
 	case errors.Is(err, fs.ErrPermission):
 		return &home.Problem{
 			Err:  fmt.Errorf("%w: %s is another user's", errForbidden, at),
@@ -180,15 +183,22 @@ func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView
 		if probed && strings.Contains(warning.Description, " this host at ") {
 			continue // the probes above give a newer result
 		}
-		if slices.ContainsFunc(view.Findings, func(f doctor.Finding) bool { return f.Description == warning.Description }) {
-			continue // the check of the home found the same problem
+		if view.hasFinding(warning) {
+			continue
 		}
 		view.hasOnlySilentNodes = view.hasOnlySilentNodes && warning.IsUnanswered
 		view.Findings = append(view.Findings, doctor.ClusterFinding(warning))
 	}
 	for _, advice := range health.Advice {
-		view.Notes = append(view.Notes, doctor.ClusterFinding(advice))
+		if !view.hasFinding(advice) {
+			view.Notes = append(view.Notes, doctor.ClusterFinding(advice))
+		}
 	}
+}
+
+// hasFinding reports whether the check of the home has found a problem that the agent reports, too.
+func (v doctorView) hasFinding(problem doctor.Finding) bool {
+	return slices.ContainsFunc(v.Findings, func(f doctor.Finding) bool { return f.Description == problem.Description })
 }
 
 // connectToExamine returns a session with the home's agent. On the agent's host, it uses the socket, which

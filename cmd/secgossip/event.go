@@ -172,7 +172,8 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 		return fmt.Errorf("the event was fired, but its result is unknown: %w", err)
 	}
 	if wait.isForHandlers {
-		e.warnOfMissingHandler(req.Name, len(hosts), namesWhere(hosts, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateNoHandler }))
+		hasNoHandler := func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateNoHandler }
+		e.explainMissingHandlers(ctx, s, req.Name, len(hosts), namesWhere(hosts, hasNoHandler))
 		return resultError(event.ID, hosts)
 	}
 	return silentNodesError(missing, "`secgossip members` shows their status; a host that is back before the event expires receives it then")

@@ -38,6 +38,17 @@ type handlerView struct {
 	WaitsFor       []uint32   `json:"waits_for,omitempty"` // numbers of the handlers that must finish earlier events first
 }
 
+// unusedFileView is a file without effect in the JSON output of `handlers`.
+type unusedFileView struct {
+	Path   string `json:"path,omitempty"`
+	Reason string `json:"reason"`
+	Fix    string `json:"fix"`
+}
+
+func viewOfUnusedFile(f *secgossipv1.UnusedFile) unusedFileView {
+	return unusedFileView{f.GetPath(), f.GetReason(), f.GetFix()}
+}
+
 func newHandlersCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "handlers",
@@ -51,7 +62,17 @@ func newHandlersCmd(e *env) *cobra.Command {
 					return err
 				}
 				views := convertAll(answer.GetHandlers(), viewOfHandler)
-				return e.printResult(map[string]any{"handlers": recordsOf(answer.GetHandlers(), viewOfHandler, lastHandlerField)}, e.withHints(func(w io.Writer) { showHandlers(w, views, e.outputWidth()) }))
+				result := map[string]any{"handlers": recordsOf(answer.GetHandlers(), viewOfHandler, lastHandlerField)}
+				unused := convertAll(answer.GetUnusedFiles(), viewOfUnusedFile)
+				if len(unused) > 0 {
+					result["unused_files"] = unused
+				}
+				return e.printResult(result, e.withHints(func(w io.Writer) {
+					showHandlers(w, views, e.outputWidth())
+					for _, file := range unused {
+						fmt.Fprintf(w, "%s; fix: %s\n", safeText(file.Reason), safeText(file.Fix))
+					}
+				}))
 			})
 		},
 	}

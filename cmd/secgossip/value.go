@@ -156,6 +156,9 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 	if wait > 0 {
 		return e.awaitValue(ctx, s, answer.GetValue(), view, wait)
 	}
+	if !req.Unset {
+		e.warnOfUnhandledValue(ctx, s, req.Name)
+	}
 	if err := e.printJSON(view); err != nil || len(view.OlderNodes) == 0 || req.Unset {
 		return err
 	}

@@ -116,7 +116,8 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 	if err := e.printResult(view, func(w io.Writer) { writeTable(w, view.hostRows()) }); err != nil {
 		return err
 	}
-	e.warnOfMissingHandler(view.Name, len(hosts), namesWhere(hosts, func(h client.HostProgress) (string, bool) { return h.Node, h.State == completion.StateNoHandler }))
+	hasNoHandler := func(h client.HostProgress) (string, bool) { return h.Node, h.State == completion.StateNoHandler }
+	e.explainMissingHandlers(ctx, s, view.Name, len(hosts), namesWhere(hosts, hasNoHandler))
 	if isReplaced {
 		return &home.Problem{
 			Err:  errors.New("another client has replaced the value before all hosts completed it"),

@@ -36,8 +36,8 @@ func RunIfChildProcess() {
 
 // Source gives a running agent access to its settings files. With the zero value, the settings never change.
 type Source struct {
-	Reread func() (settings.Settings, error) // returns the settings for a reload
-	Check  func() error                      // returns the mistakes that would prevent the next start
+	Reread  func() (settings.Settings, error) // returns the settings for a reload
+	Inspect func() settings.Inspection        // returns the present content of the files, and changes nothing
 }
 
 // Run runs an agent until a signal, a client or an error stops it. This process becomes the runner and starts
@@ -55,7 +55,7 @@ func Run(release string, at home.Home, settings settings.Settings, source Source
 			return network, err
 		},
 		CheckDescriptors: checkDescriptors,
-		CheckSettings:    source.Check,
+		InspectSettings:  source.Inspect,
 		Release:          release,
 	}, at, settings, source.Reread, log, signals)
 }

@@ -60,6 +60,7 @@ func CheckHost(ctx context.Context, at home.Home, now time.Time) (found, notes [
 	if all.Home == nil {
 		h.checkExpiry(now)
 	}
+	h.checkHandlerFolder()
 	h.checkSpace(dir)
 	h.resolveJoinNames(ctx, chosen)
 	return h.findings, slices.Concat(clockNote(), h.addressNote(chosen))
@@ -98,6 +99,19 @@ func (h *host) checkExpiry(now time.Time) {
 		f.NextStep = fmt.Sprintf("start the agent and make sure that a keeper runs: until %s, the certificate is renewed automatically", formatDate(h.credential.NotAfter.Add(pki.ReturnTime)))
 	}
 	h.findings = append(h.findings, f)
+}
+
+// checkHandlerFolder adds a finding for each file in the folder of handlers that looks like a handler and does not run.
+func (h *host) checkHandlerFolder() {
+	_, skipped := h.settings.WithFolderHandlers(settings.ListFolder(h.homeDir))
+	for _, file := range skipped {
+		if !file.MayBeIntended {
+			h.findings = append(h.findings, Finding{
+				Check: Handlers, Description: file.Reason, Cause: "the agent skips this file",
+				NextStep: file.Fix + "; if the file should not run, add .disabled to its name",
+			})
+		}
+	}
 }
 
 // minFreeSpace is the free disk space in bytes that an agent needs. Its journal alone can take 14 MiB.

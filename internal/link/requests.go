@@ -17,10 +17,20 @@ type Report struct {
 	RefusedCount                 uint64 // events and queries that failed the runner's verification
 	Runs, Failures, DroppedCount uint64 // totals since startup, including handlers that a reload has removed
 
-	HasRoot         bool     // the cluster's root key is in the home
-	HasRootCopies   bool     // the root key was moved to a file that is still on this host
-	Restart         []string // changed settings that need a restart
-	SettingsProblem string   // mistake in the settings files, or cause of a refused reload
+	HasRoot       bool     // the cluster's root key is in the home
+	HasRootCopies bool     // the root key was moved to a file that is still on this host
+	Restart       []string // changed settings that need a restart
+	NestedHome    string   // name of a home that was copied into this home; usually empty
+
+	UnusedFiles []UnusedFile
+}
+
+// UnusedFile is a program or a settings file that has no effect.
+type UnusedFile struct {
+	Record        *secgossipv1.UnusedFile
+	Filters       []string // filters of the handlers that the file would add
+	IsUnapplied   bool     // the file holds changed settings
+	MayBeIntended bool     // files like this one are usually no handlers
 }
 
 // Handler is the status of one handler.
@@ -36,6 +46,8 @@ type Failure struct {
 	Event  string
 	Time   int64  // Unix microseconds
 	Reason string // empty if the run was cut short or exited with 0
+
+	IsOutdated bool // the handler has changed since the run
 }
 
 // RunsRequest asks for the latest runs, newest first.

@@ -111,7 +111,7 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 		}
 	case enroll.Used:
 		record.Result = "the invitation was used already, " + answer.Detail
-		a.warnInvitationReused(guest.Name, source)
+		a.warnInvitationReused(guest.Name, source, a.node.Revocations)
 	case enroll.Full:
 		record.Result = "the invitation has served all its hosts"
 		a.warnInvitationExhausted(guest, source)
@@ -139,22 +139,41 @@ func (a *agent) rpcAddressesFor(local net.Addr) []string {
 // enrolled hosts may belong to an attacker.
 func (a *agent) warnInvitationExhausted(guest link.Invitation, source net.Addr) {
 	id := rpcauth.InvitationName(guest.Host)
-	a.warnOfInvitation(string(id),
+	// The host chooses its name, so a name that a member already has must not end the warning.
+	_, isTaken := a.node.Member(guest.Name)
+	hasJoined := func() bool {
+		_, isMember := a.node.Member(guest.Name)
+		return isMember && !isTaken
+	}
+	a.warnOfInvitation(string(id), hasJoined,
 		fmt.Sprintf("%s has served all its hosts, %d, and %s at %s got nothing", id, guest.Hosts, guest.Name, source),
-		"check `secgossip members`, and evict the hosts that are not yours. Then invite this host. This warning ends after a day")
+		"check `secgossip members`, and evict the hosts that are not yours. "+
+			"Then invite this host. This warning ends then, or after a day")
 }
 
 // warnInvitationReused reports that a second host has presented a single-use invitation, which means that the
-// invitation has leaked.
-func (a *agent) warnInvitationReused(name string, source net.Addr) {
+// invitation has leaked. The warning ends with a new revocation of the name.
+func (a *agent) warnInvitationReused(name string, source net.Addr, revocations func() []secgossip.Revocation) {
 	what := fmt.Sprintf("the invitation of %s was used by a second host, %s, which got nothing", name, source)
 	next := fmt.Sprintf("if %s is not the host that you invited, `secgossip evict %s`, and invite it again. If it is, do nothing: this warning ends after a day", name, name)
-	a.warnOfInvitation(name, what, next)
+	earlier := latestRevocationOf(name, revocations())
+	a.warnOfInvitation(name, func() bool { return latestRevocationOf(name, revocations()).After(earlier) }, what, next)
 }
 
-func (a *agent) warnOfInvitation(name, what, next string) {
+// latestRevocationOf returns when a keeper last revoked the name, or the zero time.
+func latestRevocationOf(name string, all []secgossip.Revocation) (latest time.Time) {
+	for _, r := range all {
+		if r.Name == name && r.Issued.After(latest) {
+			latest = r.Issued
+		}
+	}
+	return latest
+}
+
+// warnOfInvitation reports a problem until isSolved returns true, but at most for a day.
+func (a *agent) warnOfInvitation(name string, isSolved func() bool, what, next string) {
 	const saidFor = 24 * time.Hour
 	a.logger.Error(what, "next", next)
 	end := time.Now().Add(saidFor)
-	a.problems.SetWhile(func() bool { return time.Now().Before(end) }, "invitation "+name, what, next)
+	a.problems.SetWhile(func() bool { return time.Now().Before(end) && !isSolved() }, "invitation "+name, what, next)
 }

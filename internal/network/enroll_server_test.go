@@ -12,6 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/enroll"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // An enrolling client receives the RPC address only if that address is reachable from other hosts.
@@ -33,20 +34,26 @@ func TestInvitedClientReceivesReachableRPCAddress(t *testing.T) {
 	}
 }
 
-// Each reuse of an invitation restarts the 24-hour warning.
+// Each reuse of an invitation restarts the 24-hour warning. An eviction ends the warning.
 func TestWarningOfASecondHostLastsADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := &agent{logger: slog.New(slog.DiscardHandler)}
 		warned := func() bool { return len(a.problems.listActive()) > 0 }
+		revoked := []secgossip.Revocation{{Name: "web-2", Issued: time.Now().Add(-time.Hour)}} // an earlier host
+		revocations := func() []secgossip.Revocation { return revoked }
 		second := &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}
-		a.warnInvitationReused("web-2", second)
+		a.warnInvitationReused("web-2", second, revocations)
 		time.Sleep(23 * time.Hour)
-		a.warnInvitationReused("web-2", second)
+		a.warnInvitationReused("web-2", second, revocations)
 		if time.Sleep(23 * time.Hour); !warned() {
 			t.Error("the second warning ended with the first")
 		}
 		if time.Sleep(time.Hour); warned() {
 			t.Error("there is a warning after a day")
+		}
+		a.warnInvitationReused("web-2", second, revocations)
+		if revoked = append(revoked, secgossip.Revocation{Name: "web-2", Issued: time.Now()}); warned() {
+			t.Error("there is a warning after the eviction")
 		}
 	})
 }

@@ -68,7 +68,8 @@ func (a *agent) localProblems() []secgossip.Problem {
 	all = append(all, lateRunProblems(status)...)
 	all = append(all, valueProblems(status)...)
 	all = append(all, rootAdvice(status)...)
-	all = append(all, settingsProblems(status)...)
+	all = append(all, unusedFileProblems(status)...)
+	all = append(all, nestedHomeProblems(status)...)
 	all = append(all, restartAdvice(status)...)
 	for i, p := range all {
 		all[i].What, all[i].Next = a.options.paths.rewrite(p.What), a.options.paths.rewrite(p.Next)
@@ -93,26 +94,27 @@ func rootAdvice(report *link.Report) []secgossip.Problem {
 	return []secgossip.Problem{advice}
 }
 
-// settingsProblems returns a problem if the settings files have a mistake, or if a reload has refused them.
-func settingsProblems(report *link.Report) []secgossip.Problem {
-	if report.SettingsProblem == "" {
+// nestedHomeProblems returns a problem while the home contains another home.
+func nestedHomeProblems(report *link.Report) []secgossip.Problem {
+	if report.NestedHome == "" {
 		return nil
 	}
 	return []secgossip.Problem{{
-		What: report.SettingsProblem, Severity: secgossip.SeverityWarning,
-		Cause: "the settings were changed, and the agent still uses the old settings",
-		Next:  "`secgossip agent --check` explains each mistake; correct it, and run `secgossip reload`",
+		What: fmt.Sprintf("another home was copied into this one, as %s, and is not used", report.NestedHome),
+		Next: "if it should replace this home, stop the agent and swap the two; " +
+			"otherwise remove it, because it contains keys",
+		Severity: secgossip.SeverityWarning,
 	}}
 }
 
-// restartAdvice returns advice that lists the changed settings that a reload could not apply.
+// restartAdvice returns advice that lists the changed settings that a reload cannot apply.
 func restartAdvice(report *link.Report) []secgossip.Problem {
 	if len(report.Restart) == 0 {
 		return nil
 	}
 	return []secgossip.Problem{{
 		What: "changed settings need a restart: " + strings.Join(report.Restart, ", "), Severity: secgossip.SeverityAdvice,
-		Cause: "they were changed and read again, and a reload cannot apply them",
+		Cause: "they were changed, and a reload cannot apply them",
 		Next:  "`systemctl restart secgossip`",
 	}}
 }
@@ -153,7 +155,7 @@ func handlerProblems(h link.Handler, now time.Time) (all []secgossip.Problem) {
 		all = append(all, secgossip.Problem{
 			What:     fmt.Sprintf("%s dropped %d events unhandled, the last at %s", name, shown.GetDropped(), lost.UTC().Format(time.RFC3339)),
 			Cause:    "more events came than it could handle",
-			Next:     slowHandlerHint,
+			Next:     slowHandlerHint + ". This warning ends an hour after the last drop",
 			Severity: secgossip.SeverityWarning,
 		})
 	}
@@ -163,15 +165,19 @@ func handlerProblems(h link.Handler, now time.Time) (all []secgossip.Problem) {
 	return all
 }
 
-// failedRunProblems returns one problem for the failed runs of a handler, and one for the runs that may have left
-// work undone. The problems contain no program output, because other hosts receive them too.
+// failedRunProblems returns a warning for the failed runs of a handler. It returns advice for the failed runs of its
+// earlier versions, and for the runs that may have left work undone. The problems contain no program output, because
+// other hosts receive them too.
 func failedRunProblems(handler string, failing []link.Failure) (all []secgossip.Problem) {
-	var failed, undone []string
+	var failed, outdated, undone []string
 	for _, one := range failing {
 		event := fmt.Sprintf("%s at %s", one.Event, time.UnixMicro(one.Time).UTC().Format(time.RFC3339))
-		if one.Reason == "" {
+		switch {
+		case one.Reason == "":
 			undone = append(undone, event)
-		} else {
+		case one.IsOutdated:
+			outdated = append(outdated, fmt.Sprintf("%s (%s)", event, one.Reason))
+		default:
 			failed = append(failed, fmt.Sprintf("%s (%s)", event, one.Reason))
 		}
 	}
@@ -180,6 +186,14 @@ func failedRunProblems(handler string, failing []link.Failure) (all []secgossip.
 			What: fmt.Sprintf("%s failed for %s", handler, strings.Join(failed, ", ")), Severity: secgossip.SeverityCritical,
 			Cause: "its program or an action ended with an exit code other than 0, or was killed",
 			Next:  "`secgossip handlers runs` shows its output; fire the event again after you have fixed the cause; that ends this warning, which otherwise lasts a day",
+		})
+	}
+	if len(outdated) > 0 {
+		all = append(all, secgossip.Problem{
+			What:     fmt.Sprintf("%s was changed after it failed for %s", handler, strings.Join(outdated, ", ")),
+			Cause:    "the handler may work now, but it has not run for these events again",
+			Next:     "fire them again if they still matter. This advice ends then, or a day after the failure",
+			Severity: secgossip.SeverityAdvice,
 		})
 	}
 	if len(undone) > 0 {

@@ -141,9 +141,10 @@ func (r *runnerClient) answerValueQuery(name []byte) ([]byte, error) {
 	progress := &secgossipv1.ValueProgress{Name: string(name)}
 	for _, one := range status.Values {
 		if one.GetName() == string(name) {
-			progress = one
+			progress = proto.CloneOf(one) // other goroutines read the status
 		}
 	}
+	explainMissingHandler(progress, status)
 	return proto.Marshal(progress)
 }
 

@@ -3,6 +3,7 @@ package runner
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/home"
@@ -16,6 +17,7 @@ type handlerFolder struct {
 	changeCh   chan struct{}          // signals that the folder may have changed
 	files      []settings.FolderEntry // content at the latest update; only serveReloads uses it
 	hasUpdated bool                   // updateFolder has run
+	failure    atomic.Pointer[error]  // result of the latest update; nil after a reload
 
 	// updateMu is held during an update. Events wait for it, so that an event finds a program that was just copied.
 	updateMu sync.Mutex
@@ -35,6 +37,18 @@ func withFolderHandlers(at home.Home, chosen settings.Settings) settings.Setting
 }
 
 func (f *handlerFolder) noteChange() { pace.WakeLoop(f.changeCh) }
+
+// describeFailure returns the folder as an unused file if the latest update has failed.
+func (f *handlerFolder) describeFailure(at home.Home) []settings.UnusedFile {
+	err := f.failure.Load()
+	if err == nil || *err == nil {
+		return nil
+	}
+	return []settings.UnusedFile{{
+		Path: at.Handlers(), Reason: "the changes in the folder of handlers have no effect: " + summarizeMistakes(*err),
+		Fix: "correct this, and run `secgossip reload`", Filters: settings.FiltersForAllNames(),
+	}}
+}
 
 // awaitUpdate waits for the end of an update that is in progress.
 func (f *handlerFolder) awaitUpdate() {
@@ -73,11 +87,14 @@ func (r *Runner) updateFolder(l *link.Link) error {
 }
 
 // applyFolderHandlers replaces the handlers of the folder with the programs in files.
-func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry) error {
+func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry) (err error) {
 	r.folder.files = files
-	chosen, warnings := r.currentSettings.Load().WithFolderHandlers(files)
-	for _, warning := range warnings {
-		r.logger.Warn("file in the folder of handlers ignored", "reason", warning)
+	defer func() { r.folder.failure.Store(&err) }()
+	chosen, skipped := r.currentSettings.Load().WithFolderHandlers(files)
+	for _, file := range skipped {
+		if !file.MayBeIntended {
+			r.logger.Warn("file in the folder of handlers ignored", "reason", file.String())
+		}
 	}
 	if err := r.host.CheckDescriptors(chosen.MaxConcurrentRuns()); err != nil {
 		return err

@@ -43,8 +43,8 @@ type Host struct {
 	// handler and provider runs.
 	CheckDescriptors func(runs int) error
 
-	// CheckSettings returns the mistakes in the settings files that would prevent the next start. It may be nil.
-	CheckSettings func() error
+	// InspectSettings returns the present content of the settings files. It may be nil.
+	InspectSettings func() settings.Inspection
 
 	Release string // the version of the program
 }

@@ -32,6 +32,11 @@ func (s *service) ListHandlers(context.Context, *secgossipv1.ListHandlersRequest
 	for _, h := range answer.Handlers {
 		out.Handlers = append(out.Handlers, h.Record)
 	}
+	for _, file := range answer.UnusedFiles {
+		if !file.MayBeIntended {
+			out.UnusedFiles = append(out.UnusedFiles, file.Record)
+		}
+	}
 	return out, nil
 }
 

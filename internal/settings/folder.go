@@ -24,50 +24,89 @@ type FolderEntry struct {
 	ModifiedAt int64 // in Unix nanoseconds
 }
 
-// maxFolderEntries limits the files that ListFolder returns, because each handler needs descriptors and a self-test.
-const maxFolderEntries = 256
+// maxFolderHandlers limits the handlers of the folder, because each handler needs descriptors and a self-test.
+const maxFolderHandlers = 256
 
 // programNamePattern matches the names of the programs that run. As in cron.daily, a name has no dot and no tilde. So
 // the copies that editors and package managers leave never run.
 var programNamePattern = pattern.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
 
-// ListFolder returns up to maxFolderEntries files in the folder of handlers, sorted by name. It follows links. It omits
-// empty files, because a file is empty when a copy begins. An empty script would succeed, so a changed cluster value
-// would count as handled.
+// ListFolder returns the entries in the folder of handlers, sorted by name. It follows links, and returns a broken link
+// with the mode fs.ModeSymlink.
 func ListFolder(at home.Home) (files []FolderEntry) {
 	folder, _ := filepath.Abs(at.Handlers()) // if Abs fails, ReadDir fails too
 	entries, _ := os.ReadDir(folder)         // the folder is optional
-	for _, entry := range entries {
-		path := filepath.Join(folder, entry.Name())
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() > 0 && len(files) < maxFolderEntries {
-			files = append(files, FolderEntry{path, info.Mode(), info.Size(), info.ModTime().UnixNano()})
+	for _, entry := range entries[:min(len(entries), maxFiles)] {
+		file := FolderEntry{Path: filepath.Join(folder, entry.Name()), Mode: entry.Type()}
+		if info, err := os.Stat(file.Path); err == nil && info.Mode().IsRegular() {
+			file.Mode, file.Size, file.ModifiedAt = info.Mode(), info.Size(), info.ModTime().UnixNano()
+		} else if err == nil {
+			file.Mode = info.Mode()
+		} else if file.Mode.IsRegular() {
+			continue // the file was just removed
 		}
+		files = append(files, file)
 	}
 	return files
 }
 
 // WithFolderHandlers returns s with a handler for each program in files, except for programs that the settings name. These
-// handlers replace the handlers of an earlier call. WithFolderHandlers also returns a warning for each file that looks like a
-// handler and does not run.
-func (s Settings) WithFolderHandlers(files []FolderEntry) (_ Settings, warnings []string) {
+// handlers replace the handlers of an earlier call. WithFolderHandlers also returns the files that do not run, except
+// for backup copies.
+func (s Settings) WithFolderHandlers(files []FolderEntry) (_ Settings, skipped []UnusedFile) {
 	var specs []handler.Spec
 	for _, file := range files {
 		name := filepath.Base(file.Path)
-		stem, isExecutable := strings.TrimSuffix(name, filepath.Ext(name)), file.Mode&0o111 != 0
-		switch {
-		case s.referencesProgram(name):
-		case programNamePattern().MatchString(name) && isExecutable:
+		if isIgnoredName(name) || s.referencesProgram(name) {
+			continue
+		}
+		stem, _, _ := strings.Cut(name, ".")
+		reason, fix := file.findObstacle(stem)
+		if reason == "" && len(specs) == maxFolderHandlers {
+			reason = fmt.Sprintf("the folder has more than %d programs", maxFolderHandlers)
+			fix = "name it in the settings"
+		}
+		if reason == "" {
 			specs = append(specs, handler.Spec{
 				Name: "handlers/" + name, Program: file.Path, Filters: filtersForName(name), Settings: s.handlerRights,
 			})
-		case programNamePattern().MatchString(name):
-			warnings = append(warnings, fmt.Sprintf("%q does not run, because it is not executable; fix: chmod +x %s", file.Path, shell.Quote(file.Path)))
-		case isExecutable && !isIgnoredName(name) && programNamePattern().MatchString(stem):
-			warnings = append(warnings, fmt.Sprintf("%q does not run, because its name has a dot; fix: rename it to %s", file.Path, stem))
+			continue
 		}
+		hasDataName := !programNamePattern().MatchString(name) || documentNamePattern().MatchString(name)
+		skipped = append(skipped, UnusedFile{
+			Path: file.Path, Reason: fmt.Sprintf("%q does not run, because %s", file.Path, reason), Fix: fix,
+			Filters: filtersForName(stem), MayBeIntended: hasDataName && file.Mode&0o111 == 0 || file.Mode.IsDir(),
+		})
 	}
 	s.Handlers, s.folderHandlers = slices.Concat(s.Handlers[:len(s.Handlers)-s.folderHandlers], specs), len(specs)
-	return s, warnings
+	return s, skipped
+}
+
+// documentNamePattern matches the names of files such as README, which a folder of scripts often has.
+var documentNamePattern = pattern.New(`^([A-Z]+|Makefile)$`)
+
+// findObstacle returns why the file does not run, and the fix. The reason is empty if the file runs. stem is the name
+// of the file before its first dot.
+func (f FolderEntry) findObstacle(stem string) (reason, fix string) {
+	isExecutable := f.Mode&0o111 != 0
+	switch {
+	case f.Mode&fs.ModeSymlink != 0:
+		return "it is a link to a missing file", "correct the link"
+	case !f.Mode.IsRegular():
+		return "it is not a regular file", "put the program itself there"
+	case !programNamePattern().MatchString(stem):
+		return "of its name", "use up to 64 letters, digits, dashes and underscores, or name the file in the settings"
+	case stem != filepath.Base(f.Path) && isExecutable:
+		return "its name has a dot", "rename it to " + stem
+	case stem != filepath.Base(f.Path):
+		return "its name has a dot, and it is not executable", "rename it to " + stem + ", and run chmod +x on it"
+	case !isExecutable:
+		return "it is not executable", "chmod +x " + shell.Quote(f.Path)
+	case f.Size == 0:
+		// A file is empty when a copy begins. An empty script would succeed, so a value would count as completed.
+		return "it is empty", "copy the program again"
+	}
+	return "", ""
 }
 
 // filtersForName returns the filters of the program with this name. A program for queries needs a prefix, because a

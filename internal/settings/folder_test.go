@@ -26,6 +26,8 @@ func TestOnlyProgramsWithPlainNamesInTheFolderAreHandlers(t *testing.T) {
 	write("true\n", 0o755, "deploy~ deploy.bak .deploy.swp #deploy# deploy.dpkg-old deploy.rpmsave deploy.orig")
 	write("true\n", 0o644, "forgotten lib.sh")
 	write("", 0o755, "being-copied")
+	write("text\n", 0o644, "README")
+	requireNoError(t, os.Symlink("missing", filepath.Join(at.Handlers(), "broken")))
 	chosen := mustParse(t, `
 event-handler: ["user:x=/etc/secgossip/handlers/named --now", "user:y=/etc/secgossip/handlers/deploy-2"]
 handlers: [{run: handlers/named-too}]
@@ -35,7 +37,7 @@ handler-home: yes
 handler-network: yes
 `)
 	chosen, _ = chosen.WithFolderHandlers(ListFolder(at)) // the next call replaces these handlers
-	chosen, warnings := chosen.WithFolderHandlers(ListFolder(at))
+	chosen, skipped := chosen.WithFolderHandlers(ListFolder(at))
 	var got []string
 	for _, spec := range chosen.Handlers[3:] {
 		if own := spec.Settings; !own.Groups || !own.Home || !own.Network {
@@ -46,7 +48,14 @@ handler-network: yes
 	if want := []string{"user:deploy,set:deploy=deploy", "member-failed=member-failed", "query:load=query-load"}; !slices.Equal(got, want) {
 		t.Errorf("got the handlers %q, want %q", got, want)
 	}
-	if len(warnings) != 2 || !strings.Contains(warnings[0], "chmod +x") || !strings.HasSuffix(warnings[1], "rename it to restart") {
-		t.Errorf("got the warnings %q, want one for forgotten and one for restart.sh", warnings)
+	got = nil
+	for _, file := range skipped {
+		if !file.MayBeIntended {
+			got = append(got, filepath.Base(file.Path)+": "+strings.Fields(file.Fix)[0])
+		}
+	}
+	want := []string{"being-copied: copy", "broken: correct", "forgotten: chmod", "restart.sh: rename"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got the skipped files and fixes %q, want %q", got, want)
 	}
 }

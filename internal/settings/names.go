@@ -2,7 +2,6 @@ package settings
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -68,12 +67,22 @@ func isConfig(name string) bool {
 // skips copies; see ListIgnoredCopies.
 func (f *Files) CheckMisnamedFiles() error {
 	var problems []error
-	for _, path := range f.listUnread() {
-		if name := filepath.Base(path); !isCopyName(name) {
-			problems = append(problems, fmt.Errorf("%s holds settings and is not read, because of its name; fix: rename it to %s", path, f.suggestName(filepath.Dir(path), name)))
-		}
+	for _, file := range f.listMisnamedFiles() {
+		problems = append(problems, errors.New(file.String()))
 	}
 	return errors.Join(problems...)
+}
+
+func (f *Files) listMisnamedFiles() (files []UnusedFile) {
+	for _, path := range f.listUnread() {
+		if name := filepath.Base(path); !isCopyName(name) {
+			files = append(files, UnusedFile{
+				Path: path, Reason: path + " holds settings and is not read, because of its name",
+				Fix: "rename it to " + f.suggestName(filepath.Dir(path), name), Filters: FiltersForAllNames(),
+			})
+		}
+	}
+	return files
 }
 
 // ListIgnoredCopies returns the files with settings that are not read, and whose names look like copies. They cause only a

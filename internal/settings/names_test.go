@@ -120,7 +120,7 @@ func TestWatcherNamesFileAndLineOfAMistakeWithoutItsValue(t *testing.T) {
 		requireNoError(t, os.WriteFile(at.Config(), []byte(step.text), 0o600))
 		for range 2 { // the second result comes from the cache
 			got := ""
-			if err := w.Check(); err != nil {
+			if err := w.Inspect().Mistakes; err != nil {
 				got = strings.TrimPrefix(StripValueFromError(err.Error()), at.Config()+": ")
 			}
 			if got != step.want {

@@ -160,6 +160,9 @@ func (f *Files) merge(all []file) (Values, error) {
 				mistakes = append(mistakes, err.Error())
 			}
 		}
+		for i := range values {
+			values[i].file = one.path
+		}
 		merged = merged.Merge(values)
 		said[one.key] = !onlyCommentsPattern().Match(one.content)
 	}

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
-	"reflect"
 	"slices"
 	"time"
 
@@ -115,13 +114,7 @@ const (
 
 // KeysNeedingRestart returns the keys of the settings that differ from before and that a reload cannot apply.
 func (s Settings) KeysNeedingRestart(before Settings) (names []string) {
-	earlier := before.keys()
-	for i, k := range s.keys() {
-		if k.applies == atRestart && !reflect.DeepEqual(k.pointer, earlier[i].pointer) {
-			names = append(names, k.name)
-		}
-	}
-	return names
+	return s.changedKeys(before, atRestart)
 }
 
 // Providers returns the distinct exec: targets in join and retry-join, which are programs that print addresses. The

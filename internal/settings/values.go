@@ -21,6 +21,7 @@ type Value struct {
 	key   string // name of a setting, a tag or an action; empty for other items
 	text  string
 	place string // "FILE: line N: " for error messages; empty for a flag
+	file  string // path of the settings file; empty for a flag and for an item
 	items Values // a setting with a single value has one item
 }
 

@@ -3,17 +3,26 @@ package settings
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/secgossip/secgossip/internal/pattern"
 )
 
-// Watcher finds mistakes in the settings files of a running agent, so that they are known before the next
-// restart. It is not safe for concurrent use.
+// Watcher reads the settings files of a running agent, so that mistakes and changes are known before the next
+// reload or restart.
 type Watcher struct {
+	mu           sync.Mutex
 	files        Files
 	flags        Values
-	checkedFiles []file // content at the last check
-	result       error  // result of the last check
+	checkedFiles []file     // content at the last check
+	result       Inspection // result of the last check
+}
+
+// Inspection holds the present content of the settings files.
+type Inspection struct {
+	Settings      Settings // incomplete if there are mistakes
+	Mistakes      error    // the mistakes for which an agent would refuse to start
+	MisnamedFiles []UnusedFile
 }
 
 // Watch returns a Watcher for the same files. flags override their settings.
@@ -21,20 +30,22 @@ func (f *Files) Watch(flags Values) *Watcher {
 	return &Watcher{files: Files{paths: f.paths, home: f.home}, flags: flags}
 }
 
-// Check returns the mistakes for which an agent would refuse to start. It parses the files only if their
-// content has changed.
-func (w *Watcher) Check() error {
+// Inspect returns the present content of the files. It parses the files only if their content has changed.
+func (w *Watcher) Inspect() Inspection {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	all, err := w.files.readAllFiles()
 	if err != nil {
-		return err
+		return Inspection{Mistakes: err}
 	}
-	if !slices.EqualFunc(all, w.checkedFiles, file.equal) {
+	if w.checkedFiles == nil || !slices.EqualFunc(all, w.checkedFiles, file.equal) {
 		var inFiles Values
-		if inFiles, w.result = w.files.merge(all); w.result == nil {
-			_, w.result = inFiles.Merge(w.flags).Parse()
+		if inFiles, w.result.Mistakes = w.files.merge(all); w.result.Mistakes == nil {
+			w.result.Settings, w.result.Mistakes = inFiles.Merge(w.flags).Parse()
 		}
 		w.checkedFiles = all
 	}
+	w.result.MisnamedFiles = w.files.listMisnamedFiles()
 	return w.result
 }
 

@@ -2823,7 +2823,9 @@ func (*ListHandlersRequest) Descriptor() ([]byte, []int) {
 type ListHandlersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The handlers, sorted by number.
-	Handlers      []*Handler `protobuf:"bytes,1,rep,name=handlers,proto3" json:"handlers,omitempty"`
+	Handlers []*Handler `protobuf:"bytes,1,rep,name=handlers,proto3" json:"handlers,omitempty"`
+	// The files that may be meant to add or change a handler, and that have no effect.
+	UnusedFiles   []*UnusedFile `protobuf:"bytes,2,rep,name=unused_files,json=unusedFiles,proto3" json:"unused_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2863,6 +2865,77 @@ func (x *ListHandlersResponse) GetHandlers() []*Handler {
 		return x.Handlers
 	}
 	return nil
+}
+
+func (x *ListHandlersResponse) GetUnusedFiles() []*UnusedFile {
+	if x != nil {
+		return x.UnusedFiles
+	}
+	return nil
+}
+
+// UnusedFile describes a program or a settings file that has no effect on the running agent.
+type UnusedFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The path on the agent's host; empty if only the reason names the file.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// One line that names the file, and why it has no effect.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The next step on that host.
+	Fix           string `protobuf:"bytes,3,opt,name=fix,proto3" json:"fix,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnusedFile) Reset() {
+	*x = UnusedFile{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnusedFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnusedFile) ProtoMessage() {}
+
+func (x *UnusedFile) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnusedFile.ProtoReflect.Descriptor instead.
+func (*UnusedFile) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *UnusedFile) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *UnusedFile) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *UnusedFile) GetFix() string {
+	if x != nil {
+		return x.Fix
+	}
+	return ""
 }
 
 // Handler describes a program that the agent runs on events.
@@ -2905,7 +2978,7 @@ type Handler struct {
 
 func (x *Handler) Reset() {
 	*x = Handler{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[39]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2917,7 +2990,7 @@ func (x *Handler) String() string {
 func (*Handler) ProtoMessage() {}
 
 func (x *Handler) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[39]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2930,7 +3003,7 @@ func (x *Handler) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Handler.ProtoReflect.Descriptor instead.
 func (*Handler) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{39}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Handler) GetNumber() uint32 {
@@ -3053,7 +3126,7 @@ type Layer struct {
 
 func (x *Layer) Reset() {
 	*x = Layer{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[40]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3138,7 @@ func (x *Layer) String() string {
 func (*Layer) ProtoMessage() {}
 
 func (x *Layer) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[40]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3151,7 @@ func (x *Layer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Layer.ProtoReflect.Descriptor instead.
 func (*Layer) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{40}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Layer) GetName() string {
@@ -3120,7 +3193,7 @@ type ListRunsRequest struct {
 
 func (x *ListRunsRequest) Reset() {
 	*x = ListRunsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[41]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3132,7 +3205,7 @@ func (x *ListRunsRequest) String() string {
 func (*ListRunsRequest) ProtoMessage() {}
 
 func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[41]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3145,7 +3218,7 @@ func (x *ListRunsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsRequest.ProtoReflect.Descriptor instead.
 func (*ListRunsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{41}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListRunsRequest) GetEventId() string {
@@ -3187,7 +3260,7 @@ type ListRunsResponse struct {
 
 func (x *ListRunsResponse) Reset() {
 	*x = ListRunsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[42]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3199,7 +3272,7 @@ func (x *ListRunsResponse) String() string {
 func (*ListRunsResponse) ProtoMessage() {}
 
 func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[42]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3212,7 +3285,7 @@ func (x *ListRunsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRunsResponse.ProtoReflect.Descriptor instead.
 func (*ListRunsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{42}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListRunsResponse) GetRuns() []*Run {
@@ -3264,7 +3337,7 @@ type Run struct {
 
 func (x *Run) Reset() {
 	*x = Run{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[43]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3276,7 +3349,7 @@ func (x *Run) String() string {
 func (*Run) ProtoMessage() {}
 
 func (x *Run) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[43]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3289,7 +3362,7 @@ func (x *Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Run.ProtoReflect.Descriptor instead.
 func (*Run) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{43}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Run) GetBegin() *timestamppb.Timestamp {
@@ -3413,7 +3486,7 @@ type ReloadRequest struct {
 
 func (x *ReloadRequest) Reset() {
 	*x = ReloadRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[44]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3425,7 +3498,7 @@ func (x *ReloadRequest) String() string {
 func (*ReloadRequest) ProtoMessage() {}
 
 func (x *ReloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[44]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3438,7 +3511,7 @@ func (x *ReloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadRequest.ProtoReflect.Descriptor instead.
 func (*ReloadRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{44}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{45}
 }
 
 // ReloadResponse lists the changes.
@@ -3460,7 +3533,7 @@ type ReloadResponse struct {
 
 func (x *ReloadResponse) Reset() {
 	*x = ReloadResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[45]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3472,7 +3545,7 @@ func (x *ReloadResponse) String() string {
 func (*ReloadResponse) ProtoMessage() {}
 
 func (x *ReloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[45]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3485,7 +3558,7 @@ func (x *ReloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReloadResponse.ProtoReflect.Descriptor instead.
 func (*ReloadResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{45}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReloadResponse) GetAdded() []string {
@@ -3536,7 +3609,7 @@ type EstimateRoundTripRequest struct {
 
 func (x *EstimateRoundTripRequest) Reset() {
 	*x = EstimateRoundTripRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[46]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3548,7 +3621,7 @@ func (x *EstimateRoundTripRequest) String() string {
 func (*EstimateRoundTripRequest) ProtoMessage() {}
 
 func (x *EstimateRoundTripRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[46]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3561,7 +3634,7 @@ func (x *EstimateRoundTripRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EstimateRoundTripRequest.ProtoReflect.Descriptor instead.
 func (*EstimateRoundTripRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{46}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EstimateRoundTripRequest) GetFrom() string {
@@ -3597,7 +3670,7 @@ type EstimateRoundTripResponse struct {
 
 func (x *EstimateRoundTripResponse) Reset() {
 	*x = EstimateRoundTripResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[47]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3609,7 +3682,7 @@ func (x *EstimateRoundTripResponse) String() string {
 func (*EstimateRoundTripResponse) ProtoMessage() {}
 
 func (x *EstimateRoundTripResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[47]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3622,7 +3695,7 @@ func (x *EstimateRoundTripResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EstimateRoundTripResponse.ProtoReflect.Descriptor instead.
 func (*EstimateRoundTripResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{47}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *EstimateRoundTripResponse) GetFrom() string {
@@ -3669,7 +3742,7 @@ type ProbeMembersRequest struct {
 
 func (x *ProbeMembersRequest) Reset() {
 	*x = ProbeMembersRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[48]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3681,7 +3754,7 @@ func (x *ProbeMembersRequest) String() string {
 func (*ProbeMembersRequest) ProtoMessage() {}
 
 func (x *ProbeMembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[48]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3694,7 +3767,7 @@ func (x *ProbeMembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeMembersRequest.ProtoReflect.Descriptor instead.
 func (*ProbeMembersRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{48}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{49}
 }
 
 // ProbeMembersResponse holds the reports of the live members, at most 12.
@@ -3709,7 +3782,7 @@ type ProbeMembersResponse struct {
 
 func (x *ProbeMembersResponse) Reset() {
 	*x = ProbeMembersResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[49]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3721,7 +3794,7 @@ func (x *ProbeMembersResponse) String() string {
 func (*ProbeMembersResponse) ProtoMessage() {}
 
 func (x *ProbeMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[49]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3734,7 +3807,7 @@ func (x *ProbeMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbeMembersResponse.ProtoReflect.Descriptor instead.
 func (*ProbeMembersResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{49}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ProbeMembersResponse) GetProbes() []*MemberProbe {
@@ -3764,7 +3837,7 @@ type MemberProbe struct {
 
 func (x *MemberProbe) Reset() {
 	*x = MemberProbe{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[50]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3776,7 +3849,7 @@ func (x *MemberProbe) String() string {
 func (*MemberProbe) ProtoMessage() {}
 
 func (x *MemberProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[50]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3789,7 +3862,7 @@ func (x *MemberProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberProbe.ProtoReflect.Descriptor instead.
 func (*MemberProbe) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{50}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *MemberProbe) GetNode() string {
@@ -3845,7 +3918,7 @@ type ProbedEndpoint struct {
 
 func (x *ProbedEndpoint) Reset() {
 	*x = ProbedEndpoint{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[51]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3857,7 +3930,7 @@ func (x *ProbedEndpoint) String() string {
 func (*ProbedEndpoint) ProtoMessage() {}
 
 func (x *ProbedEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[51]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3870,7 +3943,7 @@ func (x *ProbedEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProbedEndpoint.ProtoReflect.Descriptor instead.
 func (*ProbedEndpoint) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{51}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ProbedEndpoint) GetEndpoint() string {
@@ -3917,7 +3990,7 @@ type Coordinate struct {
 
 func (x *Coordinate) Reset() {
 	*x = Coordinate{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[52]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3929,7 +4002,7 @@ func (x *Coordinate) String() string {
 func (*Coordinate) ProtoMessage() {}
 
 func (x *Coordinate) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[52]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3942,7 +4015,7 @@ func (x *Coordinate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coordinate.ProtoReflect.Descriptor instead.
 func (*Coordinate) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{52}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Coordinate) GetVector() []float64 {
@@ -3975,7 +4048,7 @@ type PrepareQueryRequest struct {
 
 func (x *PrepareQueryRequest) Reset() {
 	*x = PrepareQueryRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[53]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3987,7 +4060,7 @@ func (x *PrepareQueryRequest) String() string {
 func (*PrepareQueryRequest) ProtoMessage() {}
 
 func (x *PrepareQueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[53]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4000,7 +4073,7 @@ func (x *PrepareQueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareQueryRequest.ProtoReflect.Descriptor instead.
 func (*PrepareQueryRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{53}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{54}
 }
 
 // PrepareQueryResponse holds the parameters for a query that is submitted to this agent.
@@ -4022,7 +4095,7 @@ type PrepareQueryResponse struct {
 
 func (x *PrepareQueryResponse) Reset() {
 	*x = PrepareQueryResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[54]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4034,7 +4107,7 @@ func (x *PrepareQueryResponse) String() string {
 func (*PrepareQueryResponse) ProtoMessage() {}
 
 func (x *PrepareQueryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[54]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4047,7 +4120,7 @@ func (x *PrepareQueryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareQueryResponse.ProtoReflect.Descriptor instead.
 func (*PrepareQueryResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{54}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PrepareQueryResponse) GetNode() string {
@@ -4096,7 +4169,7 @@ type AskQueryRequest struct {
 
 func (x *AskQueryRequest) Reset() {
 	*x = AskQueryRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[55]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4108,7 +4181,7 @@ func (x *AskQueryRequest) String() string {
 func (*AskQueryRequest) ProtoMessage() {}
 
 func (x *AskQueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[55]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4121,7 +4194,7 @@ func (x *AskQueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskQueryRequest.ProtoReflect.Descriptor instead.
 func (*AskQueryRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{55}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *AskQueryRequest) GetQuery() []byte {
@@ -4146,7 +4219,7 @@ type AskQueryResponse struct {
 
 func (x *AskQueryResponse) Reset() {
 	*x = AskQueryResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[56]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4158,7 +4231,7 @@ func (x *AskQueryResponse) String() string {
 func (*AskQueryResponse) ProtoMessage() {}
 
 func (x *AskQueryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[56]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4171,7 +4244,7 @@ func (x *AskQueryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskQueryResponse.ProtoReflect.Descriptor instead.
 func (*AskQueryResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{56}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AskQueryResponse) GetStart() *QueryStart {
@@ -4211,7 +4284,7 @@ type QueryStart struct {
 
 func (x *QueryStart) Reset() {
 	*x = QueryStart{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[57]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4223,7 +4296,7 @@ func (x *QueryStart) String() string {
 func (*QueryStart) ProtoMessage() {}
 
 func (x *QueryStart) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[57]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4236,7 +4309,7 @@ func (x *QueryStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryStart.ProtoReflect.Descriptor instead.
 func (*QueryStart) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{57}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *QueryStart) GetQueryId() string {
@@ -4281,7 +4354,7 @@ type QueryReply struct {
 
 func (x *QueryReply) Reset() {
 	*x = QueryReply{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[58]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4293,7 +4366,7 @@ func (x *QueryReply) String() string {
 func (*QueryReply) ProtoMessage() {}
 
 func (x *QueryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[58]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4306,7 +4379,7 @@ func (x *QueryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueryReply.ProtoReflect.Descriptor instead.
 func (*QueryReply) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{58}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *QueryReply) GetNode() string {
@@ -4362,7 +4435,7 @@ type QuerySummary struct {
 
 func (x *QuerySummary) Reset() {
 	*x = QuerySummary{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[59]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4447,7 @@ func (x *QuerySummary) String() string {
 func (*QuerySummary) ProtoMessage() {}
 
 func (x *QuerySummary) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[59]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4460,7 @@ func (x *QuerySummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuerySummary.ProtoReflect.Descriptor instead.
 func (*QuerySummary) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{59}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *QuerySummary) GetMissing() []string {
@@ -4431,7 +4504,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[60]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4443,7 +4516,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[60]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4456,7 +4529,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{60}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Query) GetQueryId() string {
@@ -4535,7 +4608,7 @@ type RespondQueryRequest struct {
 
 func (x *RespondQueryRequest) Reset() {
 	*x = RespondQueryRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[61]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4547,7 +4620,7 @@ func (x *RespondQueryRequest) String() string {
 func (*RespondQueryRequest) ProtoMessage() {}
 
 func (x *RespondQueryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[61]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4560,7 +4633,7 @@ func (x *RespondQueryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RespondQueryRequest.ProtoReflect.Descriptor instead.
 func (*RespondQueryRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{61}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RespondQueryRequest) GetQueryId() string {
@@ -4586,7 +4659,7 @@ type RespondQueryResponse struct {
 
 func (x *RespondQueryResponse) Reset() {
 	*x = RespondQueryResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[62]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4598,7 +4671,7 @@ func (x *RespondQueryResponse) String() string {
 func (*RespondQueryResponse) ProtoMessage() {}
 
 func (x *RespondQueryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[62]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4611,7 +4684,7 @@ func (x *RespondQueryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RespondQueryResponse.ProtoReflect.Descriptor instead.
 func (*RespondQueryResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{62}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{63}
 }
 
 // JoinRequest lists the addresses to contact.
@@ -4625,7 +4698,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[63]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4637,7 +4710,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[63]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4650,7 +4723,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{63}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *JoinRequest) GetAddresses() []string {
@@ -4673,7 +4746,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[64]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4685,7 +4758,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[64]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4698,7 +4771,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{64}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *JoinResponse) GetContacted() uint32 {
@@ -4728,7 +4801,7 @@ type JoinFailure struct {
 
 func (x *JoinFailure) Reset() {
 	*x = JoinFailure{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[65]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4740,7 +4813,7 @@ func (x *JoinFailure) String() string {
 func (*JoinFailure) ProtoMessage() {}
 
 func (x *JoinFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[65]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4753,7 +4826,7 @@ func (x *JoinFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinFailure.ProtoReflect.Descriptor instead.
 func (*JoinFailure) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{65}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *JoinFailure) GetAddress() string {
@@ -4783,7 +4856,7 @@ type UpdateTagsRequest struct {
 
 func (x *UpdateTagsRequest) Reset() {
 	*x = UpdateTagsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[66]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4795,7 +4868,7 @@ func (x *UpdateTagsRequest) String() string {
 func (*UpdateTagsRequest) ProtoMessage() {}
 
 func (x *UpdateTagsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[66]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4808,7 +4881,7 @@ func (x *UpdateTagsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTagsRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTagsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{66}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *UpdateTagsRequest) GetSet() map[string]string {
@@ -4836,7 +4909,7 @@ type UpdateTagsResponse struct {
 
 func (x *UpdateTagsResponse) Reset() {
 	*x = UpdateTagsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[67]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4848,7 +4921,7 @@ func (x *UpdateTagsResponse) String() string {
 func (*UpdateTagsResponse) ProtoMessage() {}
 
 func (x *UpdateTagsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[67]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4861,7 +4934,7 @@ func (x *UpdateTagsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTagsResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTagsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{67}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *UpdateTagsResponse) GetTags() map[string]string {
@@ -4882,7 +4955,7 @@ type ForceLeaveRequest struct {
 
 func (x *ForceLeaveRequest) Reset() {
 	*x = ForceLeaveRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[68]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4894,7 +4967,7 @@ func (x *ForceLeaveRequest) String() string {
 func (*ForceLeaveRequest) ProtoMessage() {}
 
 func (x *ForceLeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[68]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4907,7 +4980,7 @@ func (x *ForceLeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLeaveRequest.ProtoReflect.Descriptor instead.
 func (*ForceLeaveRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{68}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ForceLeaveRequest) GetRemoval() []byte {
@@ -4929,7 +5002,7 @@ type ForceLeaveResponse struct {
 
 func (x *ForceLeaveResponse) Reset() {
 	*x = ForceLeaveResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[69]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4941,7 +5014,7 @@ func (x *ForceLeaveResponse) String() string {
 func (*ForceLeaveResponse) ProtoMessage() {}
 
 func (x *ForceLeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[69]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4954,7 +5027,7 @@ func (x *ForceLeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceLeaveResponse.ProtoReflect.Descriptor instead.
 func (*ForceLeaveResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{69}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ForceLeaveResponse) GetStatus() string {
@@ -4976,7 +5049,7 @@ type StreamLogsRequest struct {
 
 func (x *StreamLogsRequest) Reset() {
 	*x = StreamLogsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[70]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4988,7 +5061,7 @@ func (x *StreamLogsRequest) String() string {
 func (*StreamLogsRequest) ProtoMessage() {}
 
 func (x *StreamLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[70]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5001,7 +5074,7 @@ func (x *StreamLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamLogsRequest.ProtoReflect.Descriptor instead.
 func (*StreamLogsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{70}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *StreamLogsRequest) GetLevel() string {
@@ -5024,7 +5097,7 @@ type StreamLogsResponse struct {
 
 func (x *StreamLogsResponse) Reset() {
 	*x = StreamLogsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[71]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5036,7 +5109,7 @@ func (x *StreamLogsResponse) String() string {
 func (*StreamLogsResponse) ProtoMessage() {}
 
 func (x *StreamLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[71]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5049,7 +5122,7 @@ func (x *StreamLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamLogsResponse.ProtoReflect.Descriptor instead.
 func (*StreamLogsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{71}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *StreamLogsResponse) GetLines() []string {
@@ -5080,7 +5153,7 @@ type FollowEventRequest struct {
 
 func (x *FollowEventRequest) Reset() {
 	*x = FollowEventRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[72]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5092,7 +5165,7 @@ func (x *FollowEventRequest) String() string {
 func (*FollowEventRequest) ProtoMessage() {}
 
 func (x *FollowEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[72]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5105,7 +5178,7 @@ func (x *FollowEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowEventRequest.ProtoReflect.Descriptor instead.
 func (*FollowEventRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{72}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *FollowEventRequest) GetEvent() []byte {
@@ -5137,7 +5210,7 @@ type FollowEventResponse struct {
 
 func (x *FollowEventResponse) Reset() {
 	*x = FollowEventResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[73]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5149,7 +5222,7 @@ func (x *FollowEventResponse) String() string {
 func (*FollowEventResponse) ProtoMessage() {}
 
 func (x *FollowEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[73]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5162,7 +5235,7 @@ func (x *FollowEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowEventResponse.ProtoReflect.Descriptor instead.
 func (*FollowEventResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{73}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *FollowEventResponse) GetTargets() []string {
@@ -5198,7 +5271,7 @@ type FollowSummary struct {
 
 func (x *FollowSummary) Reset() {
 	*x = FollowSummary{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[74]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5210,7 +5283,7 @@ func (x *FollowSummary) String() string {
 func (*FollowSummary) ProtoMessage() {}
 
 func (x *FollowSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[74]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5223,7 +5296,7 @@ func (x *FollowSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowSummary.ProtoReflect.Descriptor instead.
 func (*FollowSummary) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{74}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *FollowSummary) GetMissing() []string {
@@ -5252,7 +5325,7 @@ type EpochEvent struct {
 
 func (x *EpochEvent) Reset() {
 	*x = EpochEvent{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[75]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5264,7 +5337,7 @@ func (x *EpochEvent) String() string {
 func (*EpochEvent) ProtoMessage() {}
 
 func (x *EpochEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[75]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5277,7 +5350,7 @@ func (x *EpochEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpochEvent.ProtoReflect.Descriptor instead.
 func (*EpochEvent) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{75}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *EpochEvent) GetNumber() uint64 {
@@ -5324,7 +5397,7 @@ type PrepareEventRequest struct {
 
 func (x *PrepareEventRequest) Reset() {
 	*x = PrepareEventRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[76]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5336,7 +5409,7 @@ func (x *PrepareEventRequest) String() string {
 func (*PrepareEventRequest) ProtoMessage() {}
 
 func (x *PrepareEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[76]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5349,7 +5422,7 @@ func (x *PrepareEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareEventRequest.ProtoReflect.Descriptor instead.
 func (*PrepareEventRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{76}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{77}
 }
 
 // PrepareEventResponse holds the parameters for an event that is submitted to this agent.
@@ -5367,7 +5440,7 @@ type PrepareEventResponse struct {
 
 func (x *PrepareEventResponse) Reset() {
 	*x = PrepareEventResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[77]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5379,7 +5452,7 @@ func (x *PrepareEventResponse) String() string {
 func (*PrepareEventResponse) ProtoMessage() {}
 
 func (x *PrepareEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[77]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5392,7 +5465,7 @@ func (x *PrepareEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareEventResponse.ProtoReflect.Descriptor instead.
 func (*PrepareEventResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{77}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *PrepareEventResponse) GetLtime() uint64 {
@@ -5420,7 +5493,7 @@ type InviteRequest struct {
 
 func (x *InviteRequest) Reset() {
 	*x = InviteRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[78]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5432,7 +5505,7 @@ func (x *InviteRequest) String() string {
 func (*InviteRequest) ProtoMessage() {}
 
 func (x *InviteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[78]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5445,7 +5518,7 @@ func (x *InviteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviteRequest.ProtoReflect.Descriptor instead.
 func (*InviteRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{78}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *InviteRequest) GetInvitation() []byte {
@@ -5466,7 +5539,7 @@ type InviteResponse struct {
 
 func (x *InviteResponse) Reset() {
 	*x = InviteResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[79]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5478,7 +5551,7 @@ func (x *InviteResponse) String() string {
 func (*InviteResponse) ProtoMessage() {}
 
 func (x *InviteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[79]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5491,7 +5564,7 @@ func (x *InviteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InviteResponse.ProtoReflect.Descriptor instead.
 func (*InviteResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{79}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *InviteResponse) GetEndpoints() []string {
@@ -5510,7 +5583,7 @@ type ListInvitationsRequest struct {
 
 func (x *ListInvitationsRequest) Reset() {
 	*x = ListInvitationsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[80]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5522,7 +5595,7 @@ func (x *ListInvitationsRequest) String() string {
 func (*ListInvitationsRequest) ProtoMessage() {}
 
 func (x *ListInvitationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[80]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5535,7 +5608,7 @@ func (x *ListInvitationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInvitationsRequest.ProtoReflect.Descriptor instead.
 func (*ListInvitationsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{80}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{81}
 }
 
 // ListInvitationsResponse lists open invitations.
@@ -5549,7 +5622,7 @@ type ListInvitationsResponse struct {
 
 func (x *ListInvitationsResponse) Reset() {
 	*x = ListInvitationsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5561,7 +5634,7 @@ func (x *ListInvitationsResponse) String() string {
 func (*ListInvitationsResponse) ProtoMessage() {}
 
 func (x *ListInvitationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[81]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5574,7 +5647,7 @@ func (x *ListInvitationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInvitationsResponse.ProtoReflect.Descriptor instead.
 func (*ListInvitationsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{81}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ListInvitationsResponse) GetInvitations() []*OpenInvitation {
@@ -5607,7 +5680,7 @@ type OpenInvitation struct {
 
 func (x *OpenInvitation) Reset() {
 	*x = OpenInvitation{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5619,7 +5692,7 @@ func (x *OpenInvitation) String() string {
 func (*OpenInvitation) ProtoMessage() {}
 
 func (x *OpenInvitation) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[82]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5632,7 +5705,7 @@ func (x *OpenInvitation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenInvitation.ProtoReflect.Descriptor instead.
 func (*OpenInvitation) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{82}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *OpenInvitation) GetId() string {
@@ -5695,7 +5768,7 @@ type RenewClientRequest struct {
 
 func (x *RenewClientRequest) Reset() {
 	*x = RenewClientRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5707,7 +5780,7 @@ func (x *RenewClientRequest) String() string {
 func (*RenewClientRequest) ProtoMessage() {}
 
 func (x *RenewClientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[83]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5720,7 +5793,7 @@ func (x *RenewClientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewClientRequest.ProtoReflect.Descriptor instead.
 func (*RenewClientRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{83}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RenewClientRequest) GetRenewal() []byte {
@@ -5741,7 +5814,7 @@ type RenewClientResponse struct {
 
 func (x *RenewClientResponse) Reset() {
 	*x = RenewClientResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5753,7 +5826,7 @@ func (x *RenewClientResponse) String() string {
 func (*RenewClientResponse) ProtoMessage() {}
 
 func (x *RenewClientResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[84]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5766,7 +5839,7 @@ func (x *RenewClientResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewClientResponse.ProtoReflect.Descriptor instead.
 func (*RenewClientResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{84}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RenewClientResponse) GetAnswer() []byte {
@@ -5787,7 +5860,7 @@ type ReplaceRootRequest struct {
 
 func (x *ReplaceRootRequest) Reset() {
 	*x = ReplaceRootRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5799,7 +5872,7 @@ func (x *ReplaceRootRequest) String() string {
 func (*ReplaceRootRequest) ProtoMessage() {}
 
 func (x *ReplaceRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[85]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +5885,7 @@ func (x *ReplaceRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRootRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRootRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{85}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ReplaceRootRequest) GetCertificates() [][]byte {
@@ -5831,7 +5904,7 @@ type ReplaceRootResponse struct {
 
 func (x *ReplaceRootResponse) Reset() {
 	*x = ReplaceRootResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5843,7 +5916,7 @@ func (x *ReplaceRootResponse) String() string {
 func (*ReplaceRootResponse) ProtoMessage() {}
 
 func (x *ReplaceRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[86]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5856,7 +5929,7 @@ func (x *ReplaceRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRootResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceRootResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{86}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{87}
 }
 
 // ListProblemsRequest has no fields.
@@ -5868,7 +5941,7 @@ type ListProblemsRequest struct {
 
 func (x *ListProblemsRequest) Reset() {
 	*x = ListProblemsRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5880,7 +5953,7 @@ func (x *ListProblemsRequest) String() string {
 func (*ListProblemsRequest) ProtoMessage() {}
 
 func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[87]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5893,7 +5966,7 @@ func (x *ListProblemsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsRequest.ProtoReflect.Descriptor instead.
 func (*ListProblemsRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{87}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{88}
 }
 
 // ListProblemsResponse lists the current problems.
@@ -5907,7 +5980,7 @@ type ListProblemsResponse struct {
 
 func (x *ListProblemsResponse) Reset() {
 	*x = ListProblemsResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5919,7 +5992,7 @@ func (x *ListProblemsResponse) String() string {
 func (*ListProblemsResponse) ProtoMessage() {}
 
 func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[88]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5932,7 +6005,7 @@ func (x *ListProblemsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListProblemsResponse.ProtoReflect.Descriptor instead.
 func (*ListProblemsResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{88}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ListProblemsResponse) GetProblems() []*Problem {
@@ -5973,7 +6046,7 @@ type Problem struct {
 
 func (x *Problem) Reset() {
 	*x = Problem{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5985,7 +6058,7 @@ func (x *Problem) String() string {
 func (*Problem) ProtoMessage() {}
 
 func (x *Problem) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[89]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5998,7 +6071,7 @@ func (x *Problem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Problem.ProtoReflect.Descriptor instead.
 func (*Problem) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{89}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Problem) GetNodes() []string {
@@ -6073,7 +6146,7 @@ type FetchTrustRequest struct {
 
 func (x *FetchTrustRequest) Reset() {
 	*x = FetchTrustRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6085,7 +6158,7 @@ func (x *FetchTrustRequest) String() string {
 func (*FetchTrustRequest) ProtoMessage() {}
 
 func (x *FetchTrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[90]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6098,7 +6171,7 @@ func (x *FetchTrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchTrustRequest.ProtoReflect.Descriptor instead.
 func (*FetchTrustRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{90}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{91}
 }
 
 // FetchTrustResponse holds signed data that the client verifies itself, and the addresses that the
@@ -6118,7 +6191,7 @@ type FetchTrustResponse struct {
 
 func (x *FetchTrustResponse) Reset() {
 	*x = FetchTrustResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6130,7 +6203,7 @@ func (x *FetchTrustResponse) String() string {
 func (*FetchTrustResponse) ProtoMessage() {}
 
 func (x *FetchTrustResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[91]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6143,7 +6216,7 @@ func (x *FetchTrustResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchTrustResponse.ProtoReflect.Descriptor instead.
 func (*FetchTrustResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{91}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *FetchTrustResponse) GetRevocations() [][]byte {
@@ -6183,7 +6256,7 @@ type TakeTrustListRequest struct {
 
 func (x *TakeTrustListRequest) Reset() {
 	*x = TakeTrustListRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6195,7 +6268,7 @@ func (x *TakeTrustListRequest) String() string {
 func (*TakeTrustListRequest) ProtoMessage() {}
 
 func (x *TakeTrustListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[92]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6208,7 +6281,7 @@ func (x *TakeTrustListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeTrustListRequest.ProtoReflect.Descriptor instead.
 func (*TakeTrustListRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{92}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *TakeTrustListRequest) GetList() []byte {
@@ -6249,7 +6322,7 @@ type TakeTrustListResponse struct {
 
 func (x *TakeTrustListResponse) Reset() {
 	*x = TakeTrustListResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6261,7 +6334,7 @@ func (x *TakeTrustListResponse) String() string {
 func (*TakeTrustListResponse) ProtoMessage() {}
 
 func (x *TakeTrustListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[93]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6274,7 +6347,7 @@ func (x *TakeTrustListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeTrustListResponse.ProtoReflect.Descriptor instead.
 func (*TakeTrustListResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{93}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *TakeTrustListResponse) GetConfirmed() []string {
@@ -6324,7 +6397,7 @@ type SetValueRequest struct {
 
 func (x *SetValueRequest) Reset() {
 	*x = SetValueRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6336,7 +6409,7 @@ func (x *SetValueRequest) String() string {
 func (*SetValueRequest) ProtoMessage() {}
 
 func (x *SetValueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[94]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6349,7 +6422,7 @@ func (x *SetValueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueRequest.ProtoReflect.Descriptor instead.
 func (*SetValueRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{94}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SetValueRequest) GetSigned() []byte {
@@ -6398,7 +6471,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6410,7 +6483,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[95]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6423,7 +6496,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{95}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SetValueResponse) GetAccepted() bool {
@@ -6465,7 +6538,7 @@ type ListValuesRequest struct {
 
 func (x *ListValuesRequest) Reset() {
 	*x = ListValuesRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6477,7 +6550,7 @@ func (x *ListValuesRequest) String() string {
 func (*ListValuesRequest) ProtoMessage() {}
 
 func (x *ListValuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[96]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6490,7 +6563,7 @@ func (x *ListValuesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListValuesRequest.ProtoReflect.Descriptor instead.
 func (*ListValuesRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{96}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ListValuesRequest) GetName() string {
@@ -6517,7 +6590,7 @@ type ListValuesResponse struct {
 
 func (x *ListValuesResponse) Reset() {
 	*x = ListValuesResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6529,7 +6602,7 @@ func (x *ListValuesResponse) String() string {
 func (*ListValuesResponse) ProtoMessage() {}
 
 func (x *ListValuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[97]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6542,7 +6615,7 @@ func (x *ListValuesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListValuesResponse.ProtoReflect.Descriptor instead.
 func (*ListValuesResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{97}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListValuesResponse) GetValues() []*Value {
@@ -6596,7 +6669,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6608,7 +6681,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[98]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6621,7 +6694,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{98}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Value) GetName() string {
@@ -6689,13 +6762,17 @@ type ValueProgress struct {
 	NextRun *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=next_run,json=nextRun,proto3" json:"next_run,omitempty"`
 	// The input of the latest successful run for this name, of a value or an event.
 	CompletedText []byte `protobuf:"bytes,6,opt,name=completed_text,json=completedText,proto3" json:"completed_text,omitempty"`
+	// The files that may hold a handler for events or values of this name, and that have no effect.
+	UnusedFiles []*UnusedFile `protobuf:"bytes,7,rep,name=unused_files,json=unusedFiles,proto3" json:"unused_files,omitempty"`
+	// Another name that resembles this name, and for which the host has a handler; empty if there is none.
+	SimilarName   string `protobuf:"bytes,8,opt,name=similar_name,json=similarName,proto3" json:"similar_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ValueProgress) Reset() {
 	*x = ValueProgress{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6707,7 +6784,7 @@ func (x *ValueProgress) String() string {
 func (*ValueProgress) ProtoMessage() {}
 
 func (x *ValueProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[99]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6720,7 +6797,7 @@ func (x *ValueProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueProgress.ProtoReflect.Descriptor instead.
 func (*ValueProgress) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{99}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ValueProgress) GetName() string {
@@ -6763,6 +6840,20 @@ func (x *ValueProgress) GetCompletedText() []byte {
 		return x.CompletedText
 	}
 	return nil
+}
+
+func (x *ValueProgress) GetUnusedFiles() []*UnusedFile {
+	if x != nil {
+		return x.UnusedFiles
+	}
+	return nil
+}
+
+func (x *ValueProgress) GetSimilarName() string {
+	if x != nil {
+		return x.SimilarName
+	}
+	return ""
 }
 
 var File_secgossip_v1_agent_proto protoreflect.FileDescriptor
@@ -6969,9 +7060,15 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\vfingerprint\x18\x05 \x01(\tR\vfingerprint\x12\x17\n" +
 	"\aheld_by\x18\x06 \x01(\rR\x06heldBy\x12\x16\n" +
 	"\x06sealed\x18\a \x01(\x04R\x06sealed\"\x15\n" +
-	"\x13ListHandlersRequest\"I\n" +
+	"\x13ListHandlersRequest\"\x86\x01\n" +
 	"\x14ListHandlersResponse\x121\n" +
-	"\bhandlers\x18\x01 \x03(\v2\x15.secgossip.v1.HandlerR\bhandlers\"\xb3\x03\n" +
+	"\bhandlers\x18\x01 \x03(\v2\x15.secgossip.v1.HandlerR\bhandlers\x12;\n" +
+	"\funused_files\x18\x02 \x03(\v2\x18.secgossip.v1.UnusedFileR\vunusedFiles\"J\n" +
+	"\n" +
+	"UnusedFile\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x10\n" +
+	"\x03fix\x18\x03 \x01(\tR\x03fix\"\xb3\x03\n" +
 	"\aHandler\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -7237,14 +7334,16 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\tR\x02id\x12\x1c\n" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12.\n" +
 	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
-	"\arevoked\x18\a \x01(\bR\arevoked\"\xbf\x01\n" +
+	"\arevoked\x18\a \x01(\bR\arevoked\"\x9f\x02\n" +
 	"\rValueProgress\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x125\n" +
 	"\bnext_run\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\anextRun\x12%\n" +
-	"\x0ecompleted_text\x18\x06 \x01(\fR\rcompletedText*y\n" +
+	"\x0ecompleted_text\x18\x06 \x01(\fR\rcompletedText\x12;\n" +
+	"\funused_files\x18\a \x03(\v2\x18.secgossip.v1.UnusedFileR\vunusedFiles\x12!\n" +
+	"\fsimilar_name\x18\b \x01(\tR\vsimilarName*y\n" +
 	"\fRotationStep\x12\x1d\n" +
 	"\x19ROTATION_STEP_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ROTATION_STEP_INSTALL\x10\x01\x12\x15\n" +
@@ -7307,7 +7406,7 @@ func file_secgossip_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_secgossip_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 108)
+var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 109)
 var file_secgossip_v1_agent_proto_goTypes = []any{
 	(RotationStep)(0),                 // 0: secgossip.v1.RotationStep
 	(*FireEventRequest)(nil),          // 1: secgossip.v1.FireEventRequest
@@ -7349,99 +7448,100 @@ var file_secgossip_v1_agent_proto_goTypes = []any{
 	(*Epoch)(nil),                     // 37: secgossip.v1.Epoch
 	(*ListHandlersRequest)(nil),       // 38: secgossip.v1.ListHandlersRequest
 	(*ListHandlersResponse)(nil),      // 39: secgossip.v1.ListHandlersResponse
-	(*Handler)(nil),                   // 40: secgossip.v1.Handler
-	(*Layer)(nil),                     // 41: secgossip.v1.Layer
-	(*ListRunsRequest)(nil),           // 42: secgossip.v1.ListRunsRequest
-	(*ListRunsResponse)(nil),          // 43: secgossip.v1.ListRunsResponse
-	(*Run)(nil),                       // 44: secgossip.v1.Run
-	(*ReloadRequest)(nil),             // 45: secgossip.v1.ReloadRequest
-	(*ReloadResponse)(nil),            // 46: secgossip.v1.ReloadResponse
-	(*EstimateRoundTripRequest)(nil),  // 47: secgossip.v1.EstimateRoundTripRequest
-	(*EstimateRoundTripResponse)(nil), // 48: secgossip.v1.EstimateRoundTripResponse
-	(*ProbeMembersRequest)(nil),       // 49: secgossip.v1.ProbeMembersRequest
-	(*ProbeMembersResponse)(nil),      // 50: secgossip.v1.ProbeMembersResponse
-	(*MemberProbe)(nil),               // 51: secgossip.v1.MemberProbe
-	(*ProbedEndpoint)(nil),            // 52: secgossip.v1.ProbedEndpoint
-	(*Coordinate)(nil),                // 53: secgossip.v1.Coordinate
-	(*PrepareQueryRequest)(nil),       // 54: secgossip.v1.PrepareQueryRequest
-	(*PrepareQueryResponse)(nil),      // 55: secgossip.v1.PrepareQueryResponse
-	(*AskQueryRequest)(nil),           // 56: secgossip.v1.AskQueryRequest
-	(*AskQueryResponse)(nil),          // 57: secgossip.v1.AskQueryResponse
-	(*QueryStart)(nil),                // 58: secgossip.v1.QueryStart
-	(*QueryReply)(nil),                // 59: secgossip.v1.QueryReply
-	(*QuerySummary)(nil),              // 60: secgossip.v1.QuerySummary
-	(*Query)(nil),                     // 61: secgossip.v1.Query
-	(*RespondQueryRequest)(nil),       // 62: secgossip.v1.RespondQueryRequest
-	(*RespondQueryResponse)(nil),      // 63: secgossip.v1.RespondQueryResponse
-	(*JoinRequest)(nil),               // 64: secgossip.v1.JoinRequest
-	(*JoinResponse)(nil),              // 65: secgossip.v1.JoinResponse
-	(*JoinFailure)(nil),               // 66: secgossip.v1.JoinFailure
-	(*UpdateTagsRequest)(nil),         // 67: secgossip.v1.UpdateTagsRequest
-	(*UpdateTagsResponse)(nil),        // 68: secgossip.v1.UpdateTagsResponse
-	(*ForceLeaveRequest)(nil),         // 69: secgossip.v1.ForceLeaveRequest
-	(*ForceLeaveResponse)(nil),        // 70: secgossip.v1.ForceLeaveResponse
-	(*StreamLogsRequest)(nil),         // 71: secgossip.v1.StreamLogsRequest
-	(*StreamLogsResponse)(nil),        // 72: secgossip.v1.StreamLogsResponse
-	(*FollowEventRequest)(nil),        // 73: secgossip.v1.FollowEventRequest
-	(*FollowEventResponse)(nil),       // 74: secgossip.v1.FollowEventResponse
-	(*FollowSummary)(nil),             // 75: secgossip.v1.FollowSummary
-	(*EpochEvent)(nil),                // 76: secgossip.v1.EpochEvent
-	(*PrepareEventRequest)(nil),       // 77: secgossip.v1.PrepareEventRequest
-	(*PrepareEventResponse)(nil),      // 78: secgossip.v1.PrepareEventResponse
-	(*InviteRequest)(nil),             // 79: secgossip.v1.InviteRequest
-	(*InviteResponse)(nil),            // 80: secgossip.v1.InviteResponse
-	(*ListInvitationsRequest)(nil),    // 81: secgossip.v1.ListInvitationsRequest
-	(*ListInvitationsResponse)(nil),   // 82: secgossip.v1.ListInvitationsResponse
-	(*OpenInvitation)(nil),            // 83: secgossip.v1.OpenInvitation
-	(*RenewClientRequest)(nil),        // 84: secgossip.v1.RenewClientRequest
-	(*RenewClientResponse)(nil),       // 85: secgossip.v1.RenewClientResponse
-	(*ReplaceRootRequest)(nil),        // 86: secgossip.v1.ReplaceRootRequest
-	(*ReplaceRootResponse)(nil),       // 87: secgossip.v1.ReplaceRootResponse
-	(*ListProblemsRequest)(nil),       // 88: secgossip.v1.ListProblemsRequest
-	(*ListProblemsResponse)(nil),      // 89: secgossip.v1.ListProblemsResponse
-	(*Problem)(nil),                   // 90: secgossip.v1.Problem
-	(*FetchTrustRequest)(nil),         // 91: secgossip.v1.FetchTrustRequest
-	(*FetchTrustResponse)(nil),        // 92: secgossip.v1.FetchTrustResponse
-	(*TakeTrustListRequest)(nil),      // 93: secgossip.v1.TakeTrustListRequest
-	(*TakeTrustListResponse)(nil),     // 94: secgossip.v1.TakeTrustListResponse
-	(*SetValueRequest)(nil),           // 95: secgossip.v1.SetValueRequest
-	(*SetValueResponse)(nil),          // 96: secgossip.v1.SetValueResponse
-	(*ListValuesRequest)(nil),         // 97: secgossip.v1.ListValuesRequest
-	(*ListValuesResponse)(nil),        // 98: secgossip.v1.ListValuesResponse
-	(*Value)(nil),                     // 99: secgossip.v1.Value
-	(*ValueProgress)(nil),             // 100: secgossip.v1.ValueProgress
-	nil,                               // 101: secgossip.v1.ListMembersRequest.TagsEntry
-	nil,                               // 102: secgossip.v1.Member.TagsEntry
-	nil,                               // 103: secgossip.v1.GetInfoResponse.SectionsEntry
-	nil,                               // 104: secgossip.v1.InfoSection.ValuesEntry
-	nil,                               // 105: secgossip.v1.MemberProbe.WaysEntry
-	nil,                               // 106: secgossip.v1.UpdateTagsRequest.SetEntry
-	nil,                               // 107: secgossip.v1.UpdateTagsResponse.TagsEntry
-	nil,                               // 108: secgossip.v1.Problem.CommandsEntry
-	(*timestamppb.Timestamp)(nil),     // 109: google.protobuf.Timestamp
+	(*UnusedFile)(nil),                // 40: secgossip.v1.UnusedFile
+	(*Handler)(nil),                   // 41: secgossip.v1.Handler
+	(*Layer)(nil),                     // 42: secgossip.v1.Layer
+	(*ListRunsRequest)(nil),           // 43: secgossip.v1.ListRunsRequest
+	(*ListRunsResponse)(nil),          // 44: secgossip.v1.ListRunsResponse
+	(*Run)(nil),                       // 45: secgossip.v1.Run
+	(*ReloadRequest)(nil),             // 46: secgossip.v1.ReloadRequest
+	(*ReloadResponse)(nil),            // 47: secgossip.v1.ReloadResponse
+	(*EstimateRoundTripRequest)(nil),  // 48: secgossip.v1.EstimateRoundTripRequest
+	(*EstimateRoundTripResponse)(nil), // 49: secgossip.v1.EstimateRoundTripResponse
+	(*ProbeMembersRequest)(nil),       // 50: secgossip.v1.ProbeMembersRequest
+	(*ProbeMembersResponse)(nil),      // 51: secgossip.v1.ProbeMembersResponse
+	(*MemberProbe)(nil),               // 52: secgossip.v1.MemberProbe
+	(*ProbedEndpoint)(nil),            // 53: secgossip.v1.ProbedEndpoint
+	(*Coordinate)(nil),                // 54: secgossip.v1.Coordinate
+	(*PrepareQueryRequest)(nil),       // 55: secgossip.v1.PrepareQueryRequest
+	(*PrepareQueryResponse)(nil),      // 56: secgossip.v1.PrepareQueryResponse
+	(*AskQueryRequest)(nil),           // 57: secgossip.v1.AskQueryRequest
+	(*AskQueryResponse)(nil),          // 58: secgossip.v1.AskQueryResponse
+	(*QueryStart)(nil),                // 59: secgossip.v1.QueryStart
+	(*QueryReply)(nil),                // 60: secgossip.v1.QueryReply
+	(*QuerySummary)(nil),              // 61: secgossip.v1.QuerySummary
+	(*Query)(nil),                     // 62: secgossip.v1.Query
+	(*RespondQueryRequest)(nil),       // 63: secgossip.v1.RespondQueryRequest
+	(*RespondQueryResponse)(nil),      // 64: secgossip.v1.RespondQueryResponse
+	(*JoinRequest)(nil),               // 65: secgossip.v1.JoinRequest
+	(*JoinResponse)(nil),              // 66: secgossip.v1.JoinResponse
+	(*JoinFailure)(nil),               // 67: secgossip.v1.JoinFailure
+	(*UpdateTagsRequest)(nil),         // 68: secgossip.v1.UpdateTagsRequest
+	(*UpdateTagsResponse)(nil),        // 69: secgossip.v1.UpdateTagsResponse
+	(*ForceLeaveRequest)(nil),         // 70: secgossip.v1.ForceLeaveRequest
+	(*ForceLeaveResponse)(nil),        // 71: secgossip.v1.ForceLeaveResponse
+	(*StreamLogsRequest)(nil),         // 72: secgossip.v1.StreamLogsRequest
+	(*StreamLogsResponse)(nil),        // 73: secgossip.v1.StreamLogsResponse
+	(*FollowEventRequest)(nil),        // 74: secgossip.v1.FollowEventRequest
+	(*FollowEventResponse)(nil),       // 75: secgossip.v1.FollowEventResponse
+	(*FollowSummary)(nil),             // 76: secgossip.v1.FollowSummary
+	(*EpochEvent)(nil),                // 77: secgossip.v1.EpochEvent
+	(*PrepareEventRequest)(nil),       // 78: secgossip.v1.PrepareEventRequest
+	(*PrepareEventResponse)(nil),      // 79: secgossip.v1.PrepareEventResponse
+	(*InviteRequest)(nil),             // 80: secgossip.v1.InviteRequest
+	(*InviteResponse)(nil),            // 81: secgossip.v1.InviteResponse
+	(*ListInvitationsRequest)(nil),    // 82: secgossip.v1.ListInvitationsRequest
+	(*ListInvitationsResponse)(nil),   // 83: secgossip.v1.ListInvitationsResponse
+	(*OpenInvitation)(nil),            // 84: secgossip.v1.OpenInvitation
+	(*RenewClientRequest)(nil),        // 85: secgossip.v1.RenewClientRequest
+	(*RenewClientResponse)(nil),       // 86: secgossip.v1.RenewClientResponse
+	(*ReplaceRootRequest)(nil),        // 87: secgossip.v1.ReplaceRootRequest
+	(*ReplaceRootResponse)(nil),       // 88: secgossip.v1.ReplaceRootResponse
+	(*ListProblemsRequest)(nil),       // 89: secgossip.v1.ListProblemsRequest
+	(*ListProblemsResponse)(nil),      // 90: secgossip.v1.ListProblemsResponse
+	(*Problem)(nil),                   // 91: secgossip.v1.Problem
+	(*FetchTrustRequest)(nil),         // 92: secgossip.v1.FetchTrustRequest
+	(*FetchTrustResponse)(nil),        // 93: secgossip.v1.FetchTrustResponse
+	(*TakeTrustListRequest)(nil),      // 94: secgossip.v1.TakeTrustListRequest
+	(*TakeTrustListResponse)(nil),     // 95: secgossip.v1.TakeTrustListResponse
+	(*SetValueRequest)(nil),           // 96: secgossip.v1.SetValueRequest
+	(*SetValueResponse)(nil),          // 97: secgossip.v1.SetValueResponse
+	(*ListValuesRequest)(nil),         // 98: secgossip.v1.ListValuesRequest
+	(*ListValuesResponse)(nil),        // 99: secgossip.v1.ListValuesResponse
+	(*Value)(nil),                     // 100: secgossip.v1.Value
+	(*ValueProgress)(nil),             // 101: secgossip.v1.ValueProgress
+	nil,                               // 102: secgossip.v1.ListMembersRequest.TagsEntry
+	nil,                               // 103: secgossip.v1.Member.TagsEntry
+	nil,                               // 104: secgossip.v1.GetInfoResponse.SectionsEntry
+	nil,                               // 105: secgossip.v1.InfoSection.ValuesEntry
+	nil,                               // 106: secgossip.v1.MemberProbe.WaysEntry
+	nil,                               // 107: secgossip.v1.UpdateTagsRequest.SetEntry
+	nil,                               // 108: secgossip.v1.UpdateTagsResponse.TagsEntry
+	nil,                               // 109: secgossip.v1.Problem.CommandsEntry
+	(*timestamppb.Timestamp)(nil),     // 110: google.protobuf.Timestamp
 }
 var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	5,   // 0: secgossip.v1.FireEventsResponse.answers:type_name -> secgossip.v1.EventAnswer
-	101, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
+	102, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
 	10,  // 2: secgossip.v1.ListMembersResponse.members:type_name -> secgossip.v1.Member
 	9,   // 3: secgossip.v1.ListMembersResponse.authorities:type_name -> secgossip.v1.Authority
-	109, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
-	109, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
+	110, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
+	110, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
 	8,   // 6: secgossip.v1.Authority.certificate:type_name -> secgossip.v1.Certificate
-	102, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
+	103, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
 	8,   // 8: secgossip.v1.Member.certificate:type_name -> secgossip.v1.Certificate
-	53,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
-	109, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
-	103, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
-	104, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
+	54,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
+	110, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
+	104, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
+	105, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
 	16,  // 13: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	109, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	110, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
 	17,  // 15: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
 	18,  // 16: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
-	61,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
-	76,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	109, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	109, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	62,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
+	77,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
+	110, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	110, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
 	10,  // 21: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
 	0,   // 22: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
 	23,  // 23: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
@@ -7452,118 +7552,120 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	29,  // 28: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
 	32,  // 29: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
 	32,  // 30: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	109, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	110, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
 	36,  // 32: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
 	35,  // 33: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
-	109, // 34: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
-	109, // 35: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	109, // 36: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	109, // 37: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
-	40,  // 38: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
-	41,  // 39: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	109, // 40: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
-	44,  // 41: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	109, // 42: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
-	53,  // 43: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
-	53,  // 44: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
-	51,  // 45: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
-	52,  // 46: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	105, // 47: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
-	58,  // 48: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
-	59,  // 49: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
-	60,  // 50: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
-	59,  // 51: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	109, // 52: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
-	66,  // 53: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	106, // 54: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	107, // 55: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
-	75,  // 56: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
-	83,  // 57: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
-	109, // 58: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
-	90,  // 59: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	109, // 60: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	108, // 61: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
-	99,  // 62: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
-	99,  // 63: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
-	99,  // 64: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
-	99,  // 65: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
-	99,  // 66: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
-	109, // 67: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	109, // 68: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
-	13,  // 69: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 70: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 71: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 72: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 73: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	88,  // 74: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 75: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 76: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 77: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 78: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 79: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 80: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 81: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	38,  // 82: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	42,  // 83: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	45,  // 84: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	47,  // 85: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	49,  // 86: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	54,  // 87: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	56,  // 88: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	62,  // 89: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	64,  // 90: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	67,  // 91: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	69,  // 92: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	71,  // 93: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	73,  // 94: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	77,  // 95: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	79,  // 96: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	81,  // 97: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	84,  // 98: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	86,  // 99: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	91,  // 100: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	93,  // 101: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	95,  // 102: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
-	97,  // 103: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	2,   // 104: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 105: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 106: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 107: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	89,  // 108: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 109: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 110: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 111: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 112: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 113: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 114: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 115: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	39,  // 116: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	43,  // 117: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	46,  // 118: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	48,  // 119: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	50,  // 120: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	55,  // 121: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	57,  // 122: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	63,  // 123: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	65,  // 124: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	68,  // 125: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	70,  // 126: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	72,  // 127: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	74,  // 128: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	78,  // 129: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	80,  // 130: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	82,  // 131: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	85,  // 132: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	87,  // 133: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	92,  // 134: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	94,  // 135: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	96,  // 136: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	98,  // 137: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	104, // [104:138] is the sub-list for method output_type
-	70,  // [70:104] is the sub-list for method input_type
-	70,  // [70:70] is the sub-list for extension type_name
-	70,  // [70:70] is the sub-list for extension extendee
-	0,   // [0:70] is the sub-list for field type_name
+	110, // 34: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
+	110, // 35: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	110, // 36: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	110, // 37: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	41,  // 38: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
+	40,  // 39: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
+	42,  // 40: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
+	110, // 41: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	45,  // 42: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
+	110, // 43: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	54,  // 44: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
+	54,  // 45: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
+	52,  // 46: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
+	53,  // 47: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
+	106, // 48: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	59,  // 49: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
+	60,  // 50: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
+	61,  // 51: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
+	60,  // 52: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
+	110, // 53: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	67,  // 54: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
+	107, // 55: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	108, // 56: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	76,  // 57: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
+	84,  // 58: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
+	110, // 59: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	91,  // 60: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
+	110, // 61: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	109, // 62: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	100, // 63: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
+	100, // 64: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
+	100, // 65: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
+	100, // 66: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
+	100, // 67: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
+	110, // 68: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	110, // 69: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	40,  // 70: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
+	13,  // 71: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 72: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 73: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 74: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 75: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	89,  // 76: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 77: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 78: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 79: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 80: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 81: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 82: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 83: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	38,  // 84: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	43,  // 85: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	46,  // 86: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	48,  // 87: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	50,  // 88: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	55,  // 89: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	57,  // 90: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	63,  // 91: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	65,  // 92: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	68,  // 93: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	70,  // 94: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	72,  // 95: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	74,  // 96: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	78,  // 97: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	80,  // 98: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	82,  // 99: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	85,  // 100: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	87,  // 101: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	92,  // 102: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	94,  // 103: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	96,  // 104: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	98,  // 105: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	2,   // 106: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 107: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 108: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 109: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	90,  // 110: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 111: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 112: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 113: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 114: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 115: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 116: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 117: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 118: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	44,  // 119: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	47,  // 120: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	49,  // 121: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	51,  // 122: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	56,  // 123: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	58,  // 124: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	64,  // 125: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	66,  // 126: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	69,  // 127: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	71,  // 128: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	73,  // 129: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	75,  // 130: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	79,  // 131: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	81,  // 132: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	83,  // 133: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	86,  // 134: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	88,  // 135: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	93,  // 136: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	95,  // 137: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	97,  // 138: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	99,  // 139: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	106, // [106:140] is the sub-list for method output_type
+	72,  // [72:106] is the sub-list for method input_type
+	72,  // [72:72] is the sub-list for extension type_name
+	72,  // [72:72] is the sub-list for extension extendee
+	0,   // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }
@@ -7577,14 +7679,14 @@ func file_secgossip_v1_agent_proto_init() {
 		(*EventRecord_Query)(nil),
 		(*EventRecord_Epoch)(nil),
 	}
-	file_secgossip_v1_agent_proto_msgTypes[41].OneofWrappers = []any{}
+	file_secgossip_v1_agent_proto_msgTypes[42].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_secgossip_v1_agent_proto_rawDesc), len(file_secgossip_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   108,
+			NumMessages:   109,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+const (
+	// explanationTimeout is how long hosts have to explain a missing handler. A healthy host needs milliseconds.
+	explanationTimeout = time.Second
+
+	// maxExplanations limits the reasons that a command prints, because each host may have other reasons.
+	maxExplanations = 8
+)
+
+// handlerSearch holds the answers of the hosts that have no handler for a name, keyed by host.
+type handlerSearch map[string]*secgossipv1.ValueProgress
+
+// askAboutName passes the answers to rpcauth.ValueQuery to take, until take returns false. The grant for an event
+// allows this query. It ignores errors, because the answers only improve a message.
+func (s *session) askAboutName(ctx context.Context, name string, take func(string, *secgossipv1.ValueProgress) bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	query := rpcauth.QueryRequest{Name: rpcauth.ValueQuery, Payload: []byte(name), Timeout: explanationTimeout}
+	_, _ = s.Ask(ctx, query, client.QueryCallbacks{Replied: func(r client.Reply) {
+		answer := new(secgossipv1.ValueProgress)
+		if r.Kind == client.Answer && proto.Unmarshal(r.Payload, answer) == nil && !take(r.Node, answer) {
+			cancel()
+		}
+	}})
+}
+
+// explainMissingHandlers prints why some of the hosts that a command has awaited had no handler for name.
+func (e *env) explainMissingHandlers(ctx context.Context, s *session, name string, hosts int, without []string) {
+	if len(without) == 0 {
+		return
+	}
+	search := make(handlerSearch)
+	s.askAboutName(ctx, name, func(node string, answer *secgossipv1.ValueProgress) bool {
+		if slices.Contains(without, node) {
+			search[node] = answer
+		}
+		return len(search) < len(without)
+	})
+	if !e.warnOfUnusedFiles(search) {
+		e.warnOfMissingHandler(name, hosts, without)
+	}
+	if similar := search.findSimilarName(); similar != "" && len(without) == hosts {
+		e.warn(fmt.Sprintf("no host has a handler for %s. Do you mean %s?", safeText(name), safeText(similar)))
+	}
+}
+
+// warnOfUnhandledValue prints a warning if no host has a handler for a value, and a mistake is the likely reason.
+func (e *env) warnOfUnhandledValue(ctx context.Context, s *session, name string) {
+	search, isHandled := make(handlerSearch), false
+	s.askAboutName(ctx, name, func(node string, answer *secgossipv1.ValueProgress) bool {
+		search[node], isHandled = answer, isHandled || answer.GetState() != completion.StateNoHandler
+		return !isHandled
+	})
+	if isHandled {
+		return
+	}
+	e.warnOfUnusedFiles(search)
+	if similar := search.findSimilarName(); similar != "" {
+		e.warn(fmt.Sprintf("no host has a handler for %s. Do you mean %s? `secgossip unset %[1]s` removes this value",
+			name, safeText(similar)))
+	}
+}
+
+// warnOfUnusedFiles prints each unused file with its hosts and its fix. It reports whether there was such a file.
+func (e *env) warnOfUnusedFiles(search handlerSearch) bool {
+	hostsByText := make(map[string][]string)
+	for _, node := range slices.Sorted(maps.Keys(search)) {
+		for _, file := range search[node].GetUnusedFiles() {
+			fix := shell.AddHostLabels(safeText(file.GetFix()), nil) // the flags of this command do not apply there
+			text := safeText(file.GetReason()) + "; fix there: " + fix
+			hostsByText[text] = append(hostsByText[text], safeText(node))
+		}
+	}
+	texts := slices.Sorted(maps.Keys(hostsByText))
+	for _, text := range texts[:min(len(texts), maxExplanations)] {
+		e.warn(fmt.Sprintf("on %s, %s", strings.Join(hostsByText[text], ", "), text))
+	}
+	return len(texts) > 0
+}
+
+// findSimilarName returns a name that has a handler and resembles the name in question, or "" if there is none.
+func (search handlerSearch) findSimilarName() string {
+	for _, node := range slices.Sorted(maps.Keys(search)) {
+		if similar := search[node].GetSimilarName(); similar != "" {
+			return similar
+		}
+	}
+	return ""
+}
