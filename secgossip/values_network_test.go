@@ -1,6 +1,7 @@
 package secgossip
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -89,6 +90,32 @@ func TestSilentKeeperDoesNotDelayARequestToAnotherKeeper(t *testing.T) {
 		c.client("alice", "event:*").setValue(b, "deploy", "v1")
 		if took := time.Since(begin); took > 4*time.Second {
 			t.Errorf("set took %v, want at most 4s", took)
+		}
+	})
+}
+
+func TestUnreachableKeeperDelaysNoValueOfAnotherKeeper(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, k, b := c.host("a"), c.host("k", pki.RoleKeeper), c.host("b")
+		a.behindNAT(k)
+		k.behindNAT(a)
+		b.start()
+		a.start().join(b)
+		k.start().join(b)
+		c.settle()
+		alice := c.client("alice", "event:*")
+		alice.setValue(a, "deploy", "v1")
+		begin := time.Now()
+		if alice.setValue(a, "deploy", "v2"); time.Since(begin) > 1500*time.Millisecond {
+			t.Errorf("set took %v, want at most 1.5s", time.Since(begin))
+		}
+		k.awaitCurrentValue("v2", 20*time.Second)
+
+		c.isolate(b)
+		begin = time.Now()
+		_, err := alice.trySet(b, "deploy", "v3", 0)
+		if !errors.Is(err, ErrValueNotSet) || time.Since(begin) > 20*time.Second {
+			t.Errorf("without a connection: got %v after %v, want ErrValueNotSet within 20s", err, time.Since(begin))
 		}
 	})
 }

@@ -49,7 +49,7 @@ func tryInTurn(ctx context.Context, members []*guard.Peer, try func(context.Cont
 // syncWithKeepersAndSample syncs with the live keepers and with random members at the same time. It reports whether a
 // member has answered, or no member stores values.
 //
-// The answer of a keeper is sufficient, and so is any answer if no keeper can answer. After a sufficient answer, the
+// Any answer is sufficient, but at startup the call prefers the answer of a keeper. After a sufficient answer, the
 // other members get as much time again. The call takes at most limit. Unfinished syncs continue in the background.
 func (x *Exchange) syncWithKeepersAndSample(ctx context.Context, limit time.Duration) bool {
 	keepers := x.liveKeepers()
@@ -77,7 +77,8 @@ func (x *Exchange) syncWithKeepersAndSample(ctx context.Context, limit time.Dura
 				awaitedKeepers--
 			}
 			hasAnswer = hasAnswer || a.isComplete
-			if enough == nil && (a.isKeeper && a.isComplete || hasAnswer && awaitedKeepers == 0) {
+			isSufficient := a.isKeeper && a.isComplete || hasAnswer && (awaitedKeepers == 0 || x.IsCurrent())
+			if isSufficient && enough == nil {
 				enough = time.After(max(minStragglerWait, time.Since(begin)))
 			}
 		case <-enough:

@@ -16,9 +16,14 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// requestTimeout limits the time in which a keeper must answer a request. It is below the 30 seconds that a client
-// waits by default, so that the client receives the reason.
-const requestTimeout = 28 * time.Second
+const (
+	// requestTimeout limits the time in which a keeper must answer a request. It is below the 30 seconds that a client
+	// waits by default, so that the client receives the reason.
+	requestTimeout = 28 * time.Second
+
+	// openTimeout limits the time to open the stream for a request, so that a client waits less for a lost keeper.
+	openTimeout = 15 * time.Second
+)
 
 var (
 	// ErrNotSet is returned if no keeper has accepted a request. Nothing has changed.
@@ -91,8 +96,13 @@ func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.
 func (x *Exchange) askKeeper(
 	ctx context.Context, keeper *guard.Peer, request []byte, req *rpcauth.ValueChange,
 ) (result Result, isSent bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	opening := time.AfterFunc(openTimeout, cancel)
+	defer opening.Stop()
 	var items [][]byte
 	err = x.config.Transport.WithStream(ctx, keeper, wire.PurposeValues, requestTimeout, func(conn net.Conn) error {
+		opening.Stop()
 		isSent = true
 		err := wire.WriteFrame(conn, wire.FrameValueRequest, request)
 		if err == nil {
@@ -100,6 +110,9 @@ func (x *Exchange) askKeeper(
 		}
 		return err
 	})
+	if err != nil && !isSent && ctx.Err() != nil {
+		err = errors.New("no connection")
+	}
 	if err != nil {
 		return Result{}, isSent, err
 	}
