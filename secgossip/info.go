@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -15,8 +16,12 @@ import (
 func (n *Node) Info() map[string]map[string]string {
 	count := make(map[Status]int)
 	all := n.members.All()
+	crashed := 0 // failed members whose hosts are reachable
 	for _, m := range all {
 		count[m.Status]++
+		if p := n.roster.Get(pki.Name(m.Name)); m.Status == StatusFailed && p != nil && n.transport.HasCrashed(p) {
+			crashed++
+		}
 	}
 	versions := n.members.Versions()
 	quarantine := n.members.ListQuarantined()
@@ -32,6 +37,7 @@ func (n *Node) Info() map[string]map[string]string {
 	}
 	gossip := map[string]string{
 		"members":      strconv.Itoa(len(all)),
+		"crashed":      strconv.Itoa(crashed),
 		"revocations":  strconv.Itoa(len(n.revocations.List())),
 		"health_score": strconv.Itoa(n.detector.Health()),
 		"query_queue":  strconv.Itoa(n.queries.QueueLen()),

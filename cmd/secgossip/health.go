@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -29,6 +30,7 @@ type healthView struct {
 	HeldBack     []doctor.Finding `json:"held_back"` // features that wait for an upgrade of some members
 
 	evictedNames []string
+	crashedCount int               // failed members whose hosts are reachable
 	release      string            // version of the agent's program; empty for older agents
 	isStopping   bool              // the agent is leaving the cluster or has left
 	isAlone      bool              // no other member's clock was available for comparison
@@ -118,6 +120,7 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 		isAlone: figure("clock", "compared") == "0",
 		sandbox: a.info.GetSections()["sandbox"].GetValues(),
 	}
+	v.crashedCount, _ = strconv.Atoi(figure("gossip", "crashed")) // 0 for an older agent
 	for _, status := range statuses {
 		v.Members[status] = 0
 	}

@@ -100,7 +100,7 @@ func conditionFor(word string) (func(healthView) bool, error) {
 	}
 	if name, ok := strings.CutPrefix(word, "evicted="); ok && name != "" {
 		return func(v healthView) bool {
-			return slices.Contains(v.evictedNames, name) && len(v.BehindNodes) == 0
+			return slices.Contains(v.evictedNames, name) && len(v.BehindNodes) == 0 && !v.mayBeCutOff()
 		}, nil
 	}
 	return nil, fmt.Errorf("%w: --wait %q: use converged, rotated or evicted=NAME; after an upgrade, use upgraded",
@@ -109,7 +109,8 @@ func conditionFor(word string) (func(healthView) bool, error) {
 
 // isConverged reports whether the agent is a member, reaches all live members, and shares its epoch with them.
 func (v healthView) isConverged() bool {
-	return !v.isStopping && v.Epoch > 0 && len(v.BehindNodes) == 0 && len(v.SilentNodes) == v.Members["failed"]
+	return !v.isStopping && !v.mayBeCutOff() &&
+		v.Epoch > 0 && len(v.BehindNodes) == 0 && len(v.SilentNodes) == v.Members["failed"]
 }
 
 // isUpgraded reports whether the agent has the version of this program and is not about to end.
@@ -201,6 +202,13 @@ func (v healthView) timeoutError(wait string, timeout time.Duration) error {
 		return &home.Problem{
 			Err:  fmt.Errorf("%w: the agent runs another version than %s", err, release()),
 			Next: "restart the agent: `systemctl restart secgossip`",
+		}
+	case wait != "rotated" && v.mayBeCutOff():
+		silent := strings.Join(v.SilentNodes, ", ")
+		return &home.Problem{
+			Err: fmt.Errorf("%w: %w: this host may be cut off from %s", errNotReached, err, silent),
+			Next: "`secgossip doctor` tests the network of this host; " +
+				"if those hosts are gone for good, remove each with `secgossip force-leave NAME`",
 		}
 	case wait == "converged" || wait == "upgraded":
 		err = fmt.Errorf("%w: not converged within %s: %s", errNotReached, timeout, strings.Join(slices.Concat(v.SilentNodes, v.BehindNodes), ", "))

@@ -83,6 +83,12 @@ func (t *Transport) checkPort(p *session, at netip.AddrPort) {
 	_, _ = conn.Write(wire.NewPreamble(t.config.PreambleMAC, t.config.Trust.Cluster(), target, t.config.Clock(), [8]byte{}).Append(nil))
 }
 
+// HasCrashed reports whether the host of a member has refused connections, and the member has been silent since then.
+func (t *Transport) HasCrashed(member *guard.Peer) bool {
+	p := t.sessions.get(member.Name)
+	return p != nil && p.port.refusedAt.Load() != 0 && p.isPortOpen()
+}
+
 // RefusesConnections reports whether every endpoint of a member refuses connections, although the member
 // accepted them before. It makes no TLS handshake, because a suspected member may be short of CPU time.
 func (t *Transport) RefusesConnections(ctx context.Context, member *guard.Peer) bool {
