@@ -4,16 +4,43 @@ import (
 	"fmt"
 
 	"github.com/landlock-lsm/go-landlock/landlock"
+	llsyscall "github.com/landlock-lsm/go-landlock/landlock/syscall"
 	"golang.org/x/sys/unix"
 )
 
-// LandlockABI returns the Landlock ABI version of this kernel, or 0 without Landlock.
+// signalErratum is the bit with which a kernel reports that Landlock allows signals between the threads of a process.
+const signalErratum = 1 << 1
+
+// LandlockABI returns the Landlock ABI version that this process can use, or 0 without Landlock. Like go-landlock, it
+// limits a kernel without signalErratum to ABI 5. Such kernels are RHEL 9.7 and early releases of Linux 6.12 to 6.14.
 func LandlockABI() int {
-	version, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
-	if errno != 0 {
+	version, err := llsyscall.LandlockGetABIVersion()
+	if err != nil || isLandlockRefused() {
 		return 0
 	}
-	return int(version)
+	if errata, err := llsyscall.LandlockGetErrata(); err != nil || errata&signalErratum == 0 {
+		return min(version, SignalABI-1)
+	}
+	return version
+}
+
+// isLandlockRefused reports whether a filter of the service or container refuses one of the calls of Landlock.
+func isLandlockRefused() bool {
+	if IsCallRefused(unix.SYS_LANDLOCK_CREATE_RULESET) || IsCallRefused(unix.SYS_LANDLOCK_ADD_RULE) {
+		return true
+	}
+	// The kernel itself refuses the last call to a thread that has neither no_new_privs nor CAP_SYS_ADMIN.
+	noNewPrivs, _ := unix.PrctlRetInt(unix.PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0)
+	held, _ := Capabilities()
+	canRestrict := noNewPrivs == 1 || held[0].Effective&(1<<unix.CAP_SYS_ADMIN) != 0
+	return canRestrict && IsCallRefused(unix.SYS_LANDLOCK_RESTRICT_SELF)
+}
+
+// IsCallRefused reports whether the kernel lacks a system call, or a filter refuses it. It makes the call with -1 as
+// the first argument, which must be an invalid descriptor or address for that call.
+func IsCallRefused(number uintptr) bool {
+	_, _, errno := unix.Syscall6(number, ^uintptr(0), 0, 0, 0, 0, 0)
+	return errno == unix.ENOSYS || errno == unix.EPERM || errno == unix.EACCES || errno == unix.EOPNOTSUPP
 }
 
 // landlockConfig returns a configuration that handles exactly the access rights of the policy's ABI, even on a newer

@@ -13,8 +13,12 @@ import (
 // NoCapabilities is an empty set of capabilities in /proc/PID/status.
 const NoCapabilities = "0000000000000000"
 
+// ErrNotReported is returned if /proc/PID/status lacks a field, as with an emulated kernel.
+var ErrNotReported = errors.New("the kernel does not report it")
+
 // VerifyThreads checks that every thread has no capabilities and cannot gain privileges. If hasFilter is true, every
-// thread must have a seccomp filter. more holds further fields of /proc/PID/status with their expected values.
+// thread must have a seccomp filter. more holds further fields of /proc/PID/status with their expected values. It
+// returns ErrNotReported only if all reported fields are as expected.
 func VerifyThreads(hasFilter bool, more map[string]string) error {
 	want := map[string]string{"NoNewPrivs": "1", "CapInh": NoCapabilities, "CapPrm": NoCapabilities, "CapEff": NoCapabilities, "CapAmb": NoCapabilities}
 	if hasFilter {
@@ -26,6 +30,7 @@ func VerifyThreads(hasFilter bool, more map[string]string) error {
 		return err
 	}
 	buffer := make([]byte, 0, 2<<10)
+	var notReported error
 	for _, thread := range threads {
 		status, err := readAll("/proc/self/task/"+thread+"/status", unix.Read, buffer)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) {
@@ -38,10 +43,12 @@ func VerifyThreads(hasFilter bool, more map[string]string) error {
 		for field, value := range want {
 			_, rest, isThere := strings.Cut(text, "\n"+field+":")
 			line, _, _ := strings.Cut(rest, "\n")
-			if !isThere || strings.Join(strings.Fields(line), " ") != value {
+			if !isThere {
+				notReported = fmt.Errorf("%s: %w", field, ErrNotReported)
+			} else if strings.Join(strings.Fields(line), " ") != value {
 				return fmt.Errorf("thread %s is not confined: %s is %q, not %q", thread, field, line, value)
 			}
 		}
 	}
-	return nil
+	return notReported
 }

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,8 +18,9 @@ import (
 
 // newConfineFunc returns a function that drops privileges on all threads of this process. The function
 // switches to another user if order.SwitchUser is set. It drops all capabilities, forbids new privileges, and
-// protects the memory from other processes. It restricts files and system calls as far as the kernel allows.
-// Finally it reads the state back from the kernel and fails on any difference.
+// protects the memory from other processes. It restricts files and system calls. If the kernel lacks or refuses a
+// layer, the function reports that layer as missing. Finally it reads the state back from the kernel, and fails if
+// a call has succeeded without effect.
 //
 // The function must run on a thread that lives as long as the process.
 func newConfineFunc(order *link.StartConfig) confineFunc {
@@ -47,9 +49,7 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 			}
 		}
 		// An unprivileged user has capabilities only if a service manager has granted them.
-		if err := errors.Join(confine.ForbidNewPrivileges(), confine.ClearCapabilities()); err != nil {
-			return nil, err
-		}
+		privileges := errors.Join(confine.ForbidNewPrivileges(), confine.ClearCapabilities())
 		// A change of user resets the parent death signal and the settings of keyring.Harden.
 		if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
 			return nil, fmt.Errorf("parent death signal: %w", err)
@@ -58,20 +58,20 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 			return nil, err
 		}
 		if abi > 0 {
-			if err := restrictFiles(policy, order, socketFolder); err != nil {
-				return nil, err
-			}
-			files = fileLayer{mechanism: "Landlock"}
+			files = fileLayer{"Landlock", restrictFiles(policy, order, socketFolder)}
 		}
 		_, calls := policy.InstallSeccompFilter()
 		if abi > 0 && abi < confine.TruncateABI {
-			files = fileLayer{mechanism: "Landlock and seccomp", problem: calls}
+			files = fileLayer{"Landlock and seccomp", cmp.Or(files.problem, calls)}
 		}
-		if err := verifyConfinement(order, calls == nil); err != nil {
-			return nil, fmt.Errorf("cannot verify that privileges were dropped: %w", err)
+		if privileges == nil {
+			privileges = verifyConfinement(order, calls == nil)
+			if privileges != nil && !errors.Is(privileges, confine.ErrNotReported) {
+				return nil, fmt.Errorf("cannot verify that privileges were dropped: %w", privileges)
+			}
 		}
 		bounding := confine.VerifyThreads(false, map[string]string{"CapBnd": confine.NoCapabilities}) == nil
-		return describeSandboxLayers(order, bounding, files, calls), nil
+		return describeSandboxLayers(order, bounding, files, privileges, calls), nil
 	}
 }
 
@@ -118,9 +118,6 @@ func verifyConfinement(order *link.StartConfig, filtered bool) error {
 		want["Gid"] = fmt.Sprintf("%d %[1]d %[1]d %[1]d", order.GID)
 		want["Groups"] = ""
 	}
-	if err := confine.VerifyThreads(filtered, want); err != nil {
-		return err
-	}
 	if dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0); err != nil || dumpable != 0 {
 		return fmt.Errorf("dumpable is %d (%v)", dumpable, err)
 	}
@@ -128,11 +125,13 @@ func verifyConfinement(order *link.StartConfig, filtered bool) error {
 	if err := unix.Getrlimit(unix.RLIMIT_CORE, &core); err != nil || core.Max != 0 {
 		return fmt.Errorf("core dumps of %d bytes are allowed (%v)", core.Max, err)
 	}
-	return nil
+	return confine.VerifyThreads(filtered, want)
 }
 
 // describeSandboxLayers returns the status of each sandbox mechanism of this process, for `secgossip info`.
-func describeSandboxLayers(order *link.StartConfig, bounding bool, files fileLayer, calls error) []handler.Layer {
+func describeSandboxLayers(
+	order *link.StartConfig, bounding bool, files fileLayer, privileges, calls error,
+) []handler.Layer {
 	layer := func(name string, enforced bool, yes, no string) handler.Layer {
 		if enforced {
 			return handler.Layer{Name: name, Enforced: true, Detail: yes}
@@ -142,7 +141,7 @@ func describeSandboxLayers(order *link.StartConfig, bounding bool, files fileLay
 	return []handler.Layer{
 		layer("user", order.SwitchUser, fmt.Sprintf("user %d, group %d, no other groups", order.UID, order.GID),
 			"the user that started the agent, because that is not root"),
-		layer("privileges", true, "no new privileges, no capabilities", ""),
+		layer("privileges", privileges == nil, "no new privileges, no capabilities", fmt.Sprint(privileges)),
 		layer("bounding set", bounding, "empty", "left as it was"),
 		layer("memory", true, "not traceable, no core dumps", ""),
 		layer("files", files.isEnforced(), files.mechanism+": the keyring, state/ and what names need", files.notEnforcedReason()),

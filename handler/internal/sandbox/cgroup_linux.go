@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/confine"
 )
 
 // cgroups is a cgroup v2 subtree that systemd has delegated to the agent. Each run gets its own group in the
@@ -41,6 +43,9 @@ func EnterCgroup() {
 // It uses only a group that systemd has delegated to the agent (Delegate=yes). Root can write to every group,
 // but other groups have another manager.
 func delegatedCgroup() (*cgroups, error) {
+	if confine.IsCallRefused(unix.SYS_CLONE3) {
+		return nil, errors.New("this host refuses the system call clone3, which starts a run in its cgroup")
+	}
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return nil, err
