@@ -81,7 +81,7 @@ OWN = $(shell $(GO) env GOARCH)
 
 .PHONY: package
 package: build ## Make deb, rpm, tar and image for amd64 and arm64, in bin/packages
-	@set -e; rm -rf bin/packages; for arch in $(ARCHITECTURES); do (export GOARCH=$$arch; $(call build,bin/$$arch)); done
+	@set -e; rm -rf bin/packages; for arch in $(ARCHITECTURES); do (export GOOS=linux GOARCH=$$arch; $(call build,bin/$$arch)); done
 	@cd tools/package && $(GO) run . -version $(VERSION) -date $(DATE) -out ../../bin/packages \
 		-runs ../../bin/secgossip $(ARCHITECTURES:%=../../bin/%/secgossip)
 

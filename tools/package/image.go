@@ -3,8 +3,10 @@ package main
 import (
 	"archive/tar"
 	"bytes"
+	"encoding/json"
 	"io"
 	"os"
+	"path/filepath"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
@@ -74,6 +76,9 @@ func (r release) writeLayout(image v1.Image, path string) error {
 	if err := at.AppendImage(image, name); err != nil {
 		return err
 	}
+	if err := writeDockerManifest(dir, image, "localhost/secgossip:"+r.version); err != nil {
+		return err
+	}
 	if err := r.normalize(dir); err != nil {
 		return err
 	}
@@ -84,4 +89,22 @@ func (r release) writeLayout(image v1.Image, path string) error {
 		}
 		return archive.Close()
 	})
+}
+
+// writeDockerManifest adds manifest.json to an OCI layout. Docker's classic image store reads only that file.
+func writeDockerManifest(dir string, image v1.Image, name string) error {
+	manifest, err := image.Manifest()
+	if err != nil {
+		return err
+	}
+	blob := func(d v1.Descriptor) string { return "blobs/" + d.Digest.Algorithm + "/" + d.Digest.Hex }
+	entry := tarball.Descriptor{Config: blob(manifest.Config), RepoTags: []string{name}}
+	for _, layer := range manifest.Layers {
+		entry.Layers = append(entry.Layers, blob(layer))
+	}
+	text, err := json.Marshal(tarball.Manifest{entry})
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "manifest.json"), text, 0o644)
 }

@@ -33,8 +33,11 @@ func readProgramInfo(source, program string) (*programInfo, error) {
 	}
 	p := new(programInfo)
 	for _, setting := range info.Settings {
-		if setting.Key == "GOARCH" {
+		switch {
+		case setting.Key == "GOARCH":
 			p.arch = setting.Value
+		case setting.Key == "GOOS" && setting.Value != "linux":
+			return nil, fmt.Errorf("the program is for %s: build it with GOOS=linux", setting.Value)
 		}
 	}
 	p.modules = []module{{path: info.Main.Path}, {path: "stdlib", version: strings.TrimPrefix(info.GoVersion, "go")}}

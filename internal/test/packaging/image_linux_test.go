@@ -38,6 +38,16 @@ func TestImageRunsItsProgram(t *testing.T) {
 		Layers []part
 	}
 	read(t, blob(index.Manifests[0].Digest), &manifest)
+	// Docker's classic image store reads only manifest.json.
+	var docker []struct {
+		Config           string
+		RepoTags, Layers []string
+	}
+	read(t, filepath.Join(dir, "manifest.json"), &docker)
+	if got := docker[0]; len(got.RepoTags) != 1 || filepath.Join(dir, got.Config) != blob(manifest.Config.Digest) ||
+		len(got.Layers) != 1 || filepath.Join(dir, got.Layers[0]) != blob(manifest.Layers[0].Digest) {
+		t.Errorf("manifest.json has %+v, want a name and the blobs of %+v", got, manifest)
+	}
 	var image struct {
 		Config struct{ Entrypoint, Env []string }
 	}
