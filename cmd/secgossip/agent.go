@@ -54,6 +54,7 @@ func newAgentCmd(e *env) *cobra.Command {
 						e.warn(safeText(file.String()))
 					}
 				}
+				e.warnOfReadOnlyPaths(cmd.Context(), at, all)
 				if err := agent.Check(at, all, mistakes); err != nil {
 					return err
 				}

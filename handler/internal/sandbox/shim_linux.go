@@ -201,7 +201,12 @@ func checkAccess(spec *spec, program, script int) error {
 		}
 	}
 	for _, path := range spec.WritablePaths {
-		if err := unix.Access(path, unix.W_OK); err != nil {
+		switch err := unix.Access(path, unix.W_OK); {
+		case errors.Is(err, unix.EROFS):
+			return fmt.Errorf("%q is read-only for the agent; fix: add %s under [Service] with "+
+				"`systemctl edit secgossip`, and restart the agent; without systemd, mount the path writable",
+				path, shell.Quote("ReadWritePaths="+path))
+		case err != nil:
 			return fmt.Errorf("uid %d may not write to %q: %w; fix: chown -R %d %s", spec.UID, path, err, spec.UID, shell.Quote(path))
 		}
 	}
