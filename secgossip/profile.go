@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
+	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -85,6 +86,7 @@ func (p Profile) memberlistConfig() *memberlist.Config {
 const memberlistHeaderSize = 5
 
 // effectiveProfile returns the configured profile, or else the default profile for the node's addresses.
+// Detected addresses include those of the previous run, because at boot the node may start before DHCP has answered.
 func (c *Config) effectiveProfile() Profile {
 	if c.Profile != "" {
 		return c.Profile
@@ -95,6 +97,9 @@ func (c *Config) effectiveProfile() Profile {
 	}
 	if len(c.Advertise) == 0 && c.Bind.Addr().IsUnspecified() {
 		addrs = c.addresses(c.Bind.Addr().Is4())
+		if c.StateDir != "" {
+			addrs = slices.Concat(addrs, members.PreviousAddresses(c.stateFolder(), c.Identity.Name))
+		}
 		// Prefer IPv4 addresses, because most IPv6 addresses are public even in local networks.
 		isOther := func(a netip.Addr) bool { return !a.Is4() || a.IsLoopback() }
 		if only4 := slices.DeleteFunc(slices.Clone(addrs), isOther); c.IPv4First && len(only4) > 0 {

@@ -16,7 +16,7 @@ type StartConfig struct {
 	UID, GID   int
 
 	OwnMounts        bool // the network process has its own mount namespace
-	SendsNameServers bool // Servers messages replace /etc/resolv.conf
+	SendsNameServers bool // the runner sends NameServers messages
 }
 
 func (m *StartConfig) isValid() bool { return !m.SwitchUser || m.UID > 0 && m.GID > 0 }
@@ -54,6 +54,9 @@ type QueryDelay struct {
 
 // NameServers carries the current name servers as HOST:PORT.
 type NameServers struct{ Addresses []string }
+
+// LocalGroupAdmitted reports that the group of the setting local-group has access to the agent's socket.
+type LocalGroupAdmitted struct{}
 
 // Progress reports how far the handlers are with the events of clients.
 type Progress struct {

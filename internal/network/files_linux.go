@@ -29,7 +29,7 @@ func (l fileLayer) notEnforcedReason() string {
 	if l.problem != nil {
 		return fmt.Sprintf("%s: %v", modes, l.problem)
 	}
-	return modes + ": this kernel has no Landlock (Linux 5.13), and an agent that is not root, or lacks CAP_SYS_ADMIN, no mounts of its own"
+	return modes + ": this host lacks or refuses Landlock (Linux 5.13), and private mounts need root with CAP_SYS_ADMIN"
 }
 
 // WantsOwnMounts reports whether the network process should start in a new mount namespace, where it can hide
@@ -75,15 +75,15 @@ func restrictFiles(policy confine.Policy, order *link.StartConfig, socketFolder 
 
 // systemPaths returns the system folders and files that must stay readable. The process needs them for name
 // resolution, the time zone and the CPU limit. They include all of /etc and the folder of resolv.conf,
-// because files there may be replaced while the agent runs.
+// because files there may appear or be replaced while the agent runs.
 //
 // If the home is in /etc and the process has not switched users, access to /etc would expose the home's
-// files. In that case systemPaths lists single files, and the runner sends changes of the name servers.
+// files. In that case systemPaths lists single files.
 func systemPaths(at home.Home, switched bool) (dirs, files []string) {
 	dirs = []string{"/usr/share/zoneinfo", "/sys/fs/cgroup"}
-	resolv, err := filepath.EvalSymlinks("/etc/resolv.conf")
-	if err == nil && !strings.HasPrefix(resolv, "/etc/") {
-		dirs = append(dirs, filepath.Dir(resolv))
+	folder := linkTargetFolder("/etc/resolv.conf")
+	if len(folder) > len("/") && !strings.HasPrefix(folder+"/", "/etc/") {
+		dirs = append(dirs, folder)
 	}
 	if switched || !at.InEtc() {
 		return append(dirs, "/etc"), nil
@@ -92,4 +92,23 @@ func systemPaths(at home.Home, switched bool) (dirs, files []string) {
 		files = append(files, filepath.Join("/etc", name))
 	}
 	return dirs, files
+}
+
+// linkTargetFolder follows the symlinks of path, and returns the folder of the target. The target need not exist.
+// The result is empty if the folder does not exist.
+func linkTargetFolder(path string) string {
+	const maxLinks = 40 // as in path_resolution(7)
+	for range maxLinks {
+		folder, err := filepath.EvalSymlinks(filepath.Dir(path))
+		if err != nil {
+			break
+		}
+		if path, err = os.Readlink(path); err != nil {
+			return folder
+		}
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(folder, path)
+		}
+	}
+	return ""
 }

@@ -18,7 +18,9 @@ func (a *agent) listenHostSocket() {
 	gid, err := groupID(a.settings.LocalGroup)
 	if err != nil {
 		a.logger.Warn("local-group has no access to this agent", "error", err)
-		a.problems.Set(key, fmt.Sprintf("local-group: %v", err), "name a group that this host has, and restart the agent")
+		isMissing := func() bool { return a.options.isGroupAdmitted == nil || !a.options.isGroupAdmitted() }
+		a.problems.SetWhile(isMissing, key, fmt.Sprintf("local-group: %v", err),
+			"create the group; or name a group that this host has, and restart the agent")
 	}
 	if a.hostPort.Listener, err = rpc.ListenHost(a.stateDir.Socket(), gid); err != nil {
 		a.logger.Warn("commands on this host need a client: the socket for them cannot be opened", "error", err)

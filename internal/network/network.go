@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/internal/link"
@@ -20,6 +21,8 @@ type process struct {
 	servers nameServers
 	orders  chan *link.StartConfig // closed when the link has ended
 	stops   chan *link.Stop        // holds the first two stop commands; closed when the link has ended
+
+	isGroupAdmitted atomic.Bool // the runner has given local-group access to the socket
 
 	startup       context.Context // cancelled by a stop command or the end of the link
 	cancelStartup context.CancelFunc
@@ -57,6 +60,7 @@ func serveRunner(l *link.Link, lost func()) *process {
 			link.OnMessage(func(m *link.StartConfig) error { offerCommand(p.orders, m); return nil }),
 			link.OnMessage(func(m *link.Stop) error { p.cancelStartup(); offerCommand(p.stops, m); return nil }),
 			link.OnMessage(func(m *link.NameServers) error { p.servers.addresses.Store(&m.Addresses); return nil }),
+			link.OnMessage(func(*link.LocalGroupAdmitted) error { p.isGroupAdmitted.Store(true); return nil }),
 			// New tags wait for other members, so a reload must not delay the runner's other messages.
 			link.OnCall(link.NewPool(1, "the previous reload has not ended"), p.reloadAgent),
 		)...)
@@ -130,10 +134,11 @@ func (p *process) runAgent(order *link.StartConfig, paths pathRewriter, log io.W
 	}
 	at, stateDir := homeAndStatePaths(order)
 	if order.SendsNameServers {
-		net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: p.servers.dialNameServer}
+		net.DefaultResolver = &net.Resolver{Dial: p.servers.dialNameServer}
 	}
 	a, err := startAgent(at, settings, p.runner, startOptions{
 		ctx: p.startup, portTimeout: link.InUseTimeout, confine: newConfineFunc(order), handlers: order.Handlers, stateDir: stateDir, release: order.Release, paths: paths,
+		isGroupAdmitted: p.isGroupAdmitted.Load,
 	}, log)
 	if errors.Is(err, link.ErrStartCanceled) {
 		return nil

@@ -3,6 +3,7 @@ package network
 import (
 	"context"
 	"net"
+	"slices"
 	"sync/atomic"
 )
 
@@ -13,10 +14,10 @@ type nameServers struct {
 	nextIndex atomic.Uint32
 }
 
-// dialNameServer is a Dial function for net.Resolver. It ignores address and connects to the runner's name
-// servers in round-robin order, if there are any.
+// dialNameServer is a Dial function for net.Resolver. If address is not among the runner's name servers, this
+// process cannot read the current resolv.conf. It then connects to the runner's servers in round-robin order.
 func (s *nameServers) dialNameServer(ctx context.Context, network, address string) (net.Conn, error) {
-	if told := s.addresses.Load(); told != nil && len(*told) > 0 {
+	if told := s.addresses.Load(); told != nil && len(*told) > 0 && !slices.Contains(*told, address) {
 		address = (*told)[int(s.nextIndex.Add(1)-1)%len(*told)]
 	}
 	return new(net.Dialer).DialContext(ctx, network, address)

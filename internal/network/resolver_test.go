@@ -24,4 +24,13 @@ func TestResolverUsesNameServersFromRunner(t *testing.T) {
 		check(t, conn.Close())
 		servers.addresses.Store(&addresses)
 	}
+	// If the resolver can read resolv.conf, the order of that file applies.
+	for range 2 {
+		conn, err := servers.dialNameServer(t.Context(), "udp", addresses[0])
+		check(t, err)
+		if got := conn.RemoteAddr().String(); got != addresses[0] {
+			t.Errorf("got %s, want %s", got, addresses[0])
+		}
+		check(t, conn.Close())
+	}
 }

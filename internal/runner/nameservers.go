@@ -30,11 +30,9 @@ const (
 // resolvConfInterval is how often resolvConf is checked for changes. Go's resolver uses the same interval.
 const resolvConfInterval = 5 * time.Second
 
-// mustSendNameServers reports whether the runner must send the name servers. That is necessary if the network
-// process cannot read a file that replaces /etc/resolv.conf after startup.
-func (r *Runner) mustSendNameServers() bool {
-	return runtime.GOOS == "linux" && !r.account.isOtherUser && r.home.InEtc()
-}
+// mustSendNameServers reports whether the runner must send the name servers. On Linux the network process is confined,
+// and may be unable to read a file that appears or replaces /etc/resolv.conf after startup.
+const mustSendNameServers = runtime.GOOS == "linux"
 
 // sendNameServers sends the name servers in path to the network process, at first and after every change,
 // until ctx ends.

@@ -119,7 +119,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	l := network.link
 	err = l.Send(&link.StartConfig{
 		Home: string(at), Settings: text, Handlers: link.TruncateText(settings.HandlersText()+r.degradedText(), link.MaxText/2),
-		SwitchUser: who.isOtherUser, UID: who.uid, GID: who.gid, StateDir: string(r.stateDir), OwnMounts: network.OwnMounts, SendsNameServers: r.mustSendNameServers(),
+		SwitchUser: who.isOtherUser, UID: who.uid, GID: who.gid, StateDir: string(r.stateDir), OwnMounts: network.OwnMounts, SendsNameServers: mustSendNameServers,
 		Release: host.Release,
 	})
 	if err == nil {

@@ -60,6 +60,7 @@ func newFakeNetworkAt(t *testing.T, at home.Home) *fakeNetwork {
 	var l *link.Link
 	l, h.Link = newLinks(t)
 	go h.Serve(ignoreMessages[link.EventFilter](), ignoreMessages[link.Progress](), ignoreMessages[link.Answer](), ignoreMessages[link.QueryDelay](),
+		ignoreMessages[link.NameServers](),
 		link.OnMessage(func(m *link.Invitations) error { h.invitations.Store(m); return nil }),
 		link.OnCall(link.NewPool(1, "busy"), func(ctx context.Context, m *link.Reconfigure) (link.SettingKeys, error) { return h.reconfigure(ctx, m) }))
 	hasEnded := make(chan struct{})

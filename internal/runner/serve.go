@@ -27,7 +27,10 @@ func (r *Runner) Serve(l *link.Link, releaseLog func()) error {
 	if os.Getpid() == 1 {
 		serving.Go(func() { reapOrphans(ctx, orphansPause) })
 	}
-	if r.mustSendNameServers() {
+	if r.settings.LocalGroup != "" {
+		serving.Go(func() { r.admitLocalGroup(ctx, l) })
+	}
+	if mustSendNameServers {
 		serving.Go(func() { sendNameServers(ctx, l, resolvConf, resolvConfInterval, r.logger) })
 	}
 	defer serving.Wait()

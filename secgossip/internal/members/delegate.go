@@ -84,6 +84,17 @@ func (l *List) UpdateRecord(now *guard.Peer) {
 	}
 }
 
+// ReportMove notifies the observer if a live member has a new preferred address. memberlist cannot report that,
+// because it sees only virtual addresses. before is nil for the first record of a node.
+func (l *List) ReportMove(before, now *guard.Peer) {
+	if before == nil || before.Record.Endpoints[0] == now.Record.Endpoints[0] {
+		return
+	}
+	if l.Status(now.Name) == StatusAlive && !now.Record.IsLeaving && !l.config.Roster.IsRevoked(now) {
+		l.queueMemberEvent("member-update", StatusAlive, string(now.Name))
+	}
+}
+
 // ReportEvictions notifies the observer of the members that were revoked since the last call.
 func (l *List) ReportEvictions() {
 	l.states.changes.Add(1)

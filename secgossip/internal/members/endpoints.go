@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -15,6 +17,18 @@ import (
 // with a new DHCP lease. Peers that receive packets from this node notice a move immediately, and other peers
 // need a new record.
 const addressCheckInterval = 30 * time.Second
+
+// RefreshAddresses signs a new record at once if the addresses of this host have changed. The transport calls it
+// before each sync, so that a host whose network came up after the start never presents its loopback address.
+func (r *LocalRecord) RefreshAddresses() {
+	r.checkAddresses()
+	r.mu.Lock()
+	hasMoved := !slices.Equal(r.record.Endpoints, r.endpoints)
+	r.mu.Unlock()
+	if hasMoved {
+		r.Refute(0)
+	}
+}
 
 // checkAddresses stores the current addresses of this host for the next record, if they have changed.
 func (r *LocalRecord) checkAddresses() {
@@ -132,4 +146,18 @@ func HostAddresses(only4 bool) []netip.Addr {
 		all = append(all, unstable...)
 	}
 	return all
+}
+
+// PreviousAddresses returns the addresses that a node has advertised in its previous run, or nil if they are unknown.
+func PreviousAddresses(state persist.Folder, name pki.Name) (addrs []netip.Addr) {
+	body, _ := state.Read(RecordsFile, wire.MaxRoster) // Finder.Load reports a damaged file
+	records, _ := wire.BatchRoster.Parse(body)
+	for _, raw := range records {
+		if r, err := wire.ParseRecord(raw); err == nil && r.Name == string(name) {
+			for _, at := range r.Endpoints {
+				addrs = append(addrs, at.Addr())
+			}
+		}
+	}
+	return addrs
 }
