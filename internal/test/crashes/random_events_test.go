@@ -55,7 +55,7 @@ func (w *world) fireEvent(at *host) {
 		if strings.Contains(wait[0], "done") {
 			w.checkDone(e, report, end)
 		} else {
-			w.checkExitCode("event --wait", end, silentIf(len(report.Missing)), report)
+			w.checkExitCode("event --wait", end, exitCodeOfTargets(len(report.Confirmed), len(report.Missing)), report)
 		}
 	}
 }

@@ -43,10 +43,18 @@ func (w *world) checkTargets(command string, at *host, f filter, names ...[]stri
 		switch isNamed := slices.Contains(named, h.Name); {
 		case !isNamed && isKnown && always:
 			w.failf(command+" %q on %s names %q and omits %s", f.flags(), at.Name, named, h.Name)
-		case isNamed && !ever:
+		case isNamed && !ever && (isKnown || command == "members"): // unknown tags may match
 			w.failf(command+" %q on %s names %s, which the filter has never selected", f.flags(), at.Name, h.Name)
 		}
 	}
+}
+
+// exitCodeOfTargets returns the exit code of a command that has reached some hosts and missed others.
+func exitCodeOfTargets(reached, missed int) int {
+	if reached+missed == 0 {
+		return exitFailed
+	}
+	return silentIf(missed)
 }
 
 // checkReachable checks that a command claims answers only from hosts that its agent could reach.

@@ -41,7 +41,8 @@ func (w *world) askQuery(at *host) {
 	}
 	w.checkTargets("query", at, f, answered, report.Missing)
 	w.checkReachable("query", at, reachable, slices.Concat(answered, report.Acks))
-	w.checkExitCode("query", end, silentIf(len(report.Missing)+len(report.Unanswered)), report)
+	want := exitCodeOfTargets(len(answered)+len(report.Acks), len(report.Missing)+len(report.Unanswered))
+	w.checkExitCode("query", end, want, report)
 }
 
 // verifyQuery returns an error unless each reachable host with disk space answers a query.
