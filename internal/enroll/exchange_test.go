@@ -124,7 +124,7 @@ func (k *keeper) dial(t testing.TB) func(context.Context, netip.AddrPort) (net.C
 			if conn.Handshake() != nil {
 				return
 			}
-			err := Serve(conn, k.v, k.authority.Trust().Root(), k.now(), func(r *Request) (*Answer, error) {
+			err := Serve(conn, k.v, k.authority.Trust(), k.now(), func(r *Request) (*Answer, error) {
 				answer, err := k.issue(r)
 				if k.requests.Add(1) <= k.answersToDrop {
 					return nil, errors.New("killed")

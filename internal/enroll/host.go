@@ -43,6 +43,8 @@ type Admission struct {
 	Identity pki.Identity // new identity of this host
 	Keeper   string       // name of the keeper that answered
 	Bundle   []byte       // root certificates, in PEM
+
+	TrustLists [][]byte // signed trust lists of the cluster; empty if there was no theft
 }
 
 const (
@@ -144,12 +146,21 @@ func (e *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, w
 			return nil, true, err
 		}
 	}
+	lists, err := readTrustLists(conn)
+	if err != nil {
+		return nil, true, fmt.Errorf("%w: the answer of %s is incomplete: %w", ErrUnreachable, at, err)
+	}
+	if err := addTrustLists(trust, lists); err != nil {
+		return nil, true, notKeeperError(at, err)
+	}
 	identity, err := verifyIssued(trust, answer, want, e.Now())
 	if err != nil {
 		return nil, true, notKeeperError(at, err)
 	}
 	keeper := conn.ConnectionState().PeerCertificates[0].Subject.CommonName // verified by verifyKeeper
-	return &Admission{Answer: *answer, Identity: identity, Keeper: keeper, Bundle: trust.Bundle()}, true, nil
+	return &Admission{
+		Answer: *answer, Identity: identity, Keeper: keeper, Bundle: trust.Bundle(), TrustLists: trust.TrustLists(),
+	}, true, nil
 }
 
 // verifyIssued verifies the identity in the answer, and checks that it has the requested keys and name.

@@ -6,21 +6,25 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/pki"
 )
 
 // errChannel is returned if a request was signed for another connection.
 var errChannel = errors.New("request: made for another connection")
 
-// Serve runs the keeper's side of an enrollment on a connection whose preamble matched v. root is the root
-// certificate in DER. issue must verify the signatures of the request and return the answer. knock returns
-// the cluster's knock secret, the key of connection preambles, which Serve sends to an enrolled node and then
-// wipes.
-func Serve(conn Conn, v Verifier, root []byte, now time.Time, issue func(*Request) (*Answer, error), knock func() ([]byte, error)) error {
+// Serve runs the keeper's side of an enrollment on a connection whose preamble matched v. trust has the root
+// certificate and the trust lists for the host. issue must verify the signatures of the request and return the
+// answer. knock returns the cluster's knock secret, the key of connection preambles, which Serve sends to an enrolled
+// node and then wipes.
+func Serve(conn Conn, v Verifier, trust *pki.Trust, now time.Time, issue func(*Request) (*Answer, error),
+	knock func() ([]byte, error),
+) error {
 	channel, err := channelBindingOf(conn)
 	if err != nil {
 		return err
 	}
-	hello, err := cose.Marshal(welcome{Proof: [32]byte(computeProof(v.KeeperKey, channel[:])), Root: root, Millis: uint64(now.UnixMilli())})
+	proof := [32]byte(computeProof(v.KeeperKey, channel[:]))
+	hello, err := cose.Marshal(welcome{Proof: proof, Root: trust.Root(), Millis: uint64(now.UnixMilli())})
 	if err != nil {
 		return err
 	}
@@ -55,5 +59,15 @@ func Serve(conn Conn, v Verifier, root []byte, now time.Time, issue func(*Reques
 	if err != nil {
 		return err
 	}
-	return writeMessage(conn, reply)
+	if answer.Refusal != Granted {
+		return writeMessage(conn, reply)
+	}
+	// One write puts the end of the answer and the begin of the lists into one TLS record. So an attacker who cuts
+	// the connection there cannot hide the lists from the host.
+	message := appendMessage(nil, reply)
+	written, err := conn.Write(appendTrustLists(message, trust.TrustLists()))
+	if written >= len(message) {
+		return nil // an earlier release does not read the lists, and a later release repeats its request
+	}
+	return err
 }

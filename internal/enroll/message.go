@@ -207,7 +207,7 @@ func writeMessage(to io.Writer, message []byte) error {
 	if len(message) > maxMessage {
 		return fmt.Errorf("a message of %d bytes: the limit is %d", len(message), maxMessage)
 	}
-	_, err := to.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(message))), message...))
+	_, err := to.Write(appendMessage(nil, message))
 	return err
 }
 

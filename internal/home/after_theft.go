@@ -28,6 +28,9 @@ func (h Home) ReplaceClient(root *pki.Authority, now time.Time) error {
 		if err != nil {
 			return err
 		}
+		if err := draft.writeClientTrustLists(root.Trust().Bundle(), root.Trust().TrustLists()); err != nil {
+			return err
+		}
 		if err := errors.Join(syncFolders(string(draft)), h.issuedTokens().Add(token)); err != nil {
 			return err
 		}

@@ -29,6 +29,8 @@ type IssuedIdentity struct {
 	Bundle []byte   // root certificates in PEM
 	Chain  [][]byte // certificate and issuer certificate in DER
 
+	TrustLists [][]byte // verified trust lists of the keeper
+
 	// Credential, PreambleSecret and Config are set for a node.
 	Credential     []byte
 	PreambleSecret []byte // secret for connection preambles; Enroll wipes it
@@ -99,6 +101,7 @@ func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki
 			return nil, err
 		}
 		issued := &IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, PreambleSecret: got.KnockSecret, Token: got.Token}
+		issued.TrustLists = got.TrustLists
 		return issued, complete(got, issued)
 	})
 	return got, err
@@ -153,7 +156,7 @@ func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, er
 	})
 }
 
-// reservedSpace is an upper bound on the size of a new home in bytes.
+// reservedSpace is an upper bound on the size of a new home in bytes, with a trust list of 4,096 nodes.
 const reservedSpace = 256 << 10
 
 // fillNode writes the files of a new node. The keyring has no epoch keys yet, because the node fetches them
@@ -179,7 +182,7 @@ func (h Home) fillNode(signing *keyring.SigningKey, agreement *keyring.Agreement
 	if err := h.writeNode(locker, signing, agreement, &pki.Issued{Chain: got.Chain, Credential: got.Credential}); err != nil {
 		return err
 	}
-	return h.writeCommonFiles(got.Bundle, got.Config)
+	return errors.Join(h.writeNodeTrustLists(got.TrustLists), h.writeCommonFiles(got.Bundle, got.Config))
 }
 
 // fillClient writes the files of a client.
@@ -187,6 +190,7 @@ func (h Home) fillClient(signing *keyring.SigningKey, got *IssuedIdentity) error
 	return errors.Join(
 		h.writeClient(signing, got.Chain, rpcauth.TokenText(got.Token), got.RPCAddr),
 		h.writeFile(fileBundle, got.Bundle, 0o644),
+		h.writeClientTrustLists(got.Bundle, got.TrustLists),
 	)
 }
 

@@ -3,6 +3,7 @@ package home
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -100,8 +101,11 @@ func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask P
 			if token, err = draft.createClient(client, "", by, now); err != nil {
 				return fmt.Errorf("making client %q: %w", order.Name, err)
 			}
+			if err := draft.writeClientTrustLists(bundle, trust.TrustLists()); err != nil {
+				return err
+			}
 		}
-		return draft.writeCommonFiles(bundle, order.Config)
+		return errors.Join(draft.writeNodeTrustLists(trust.TrustLists()), draft.writeCommonFiles(bundle, order.Config))
 	})
 	if err == nil && token != nil {
 		h.recordToken(token, order.OnUnlisted)
@@ -137,6 +141,9 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 		client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life, Final: order.IsFinal}
 		if token, err = draft.createClient(client, order.RPCAddr, by, now); err != nil {
 			return fmt.Errorf("making client %q: %w", order.Name, err)
+		}
+		if err := draft.writeClientTrustLists(bundle, trust.TrustLists()); err != nil {
+			return err
 		}
 		return draft.writeFile(fileBundle, bundle, 0o644)
 	})

@@ -73,6 +73,7 @@ func (h Home) LoadNodeAndConfine(dir StateDir, unlock Unlock, inMemory bool, con
 		return nil, err
 	}
 	issuer := h.addCurrentIssuer(trust, now)
+	h.addNodeTrustLists(trust)
 	if inMemory {
 		if err = refuseMemoryOnlyKeeper(credential); err != nil {
 			return nil, err

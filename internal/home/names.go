@@ -13,6 +13,7 @@ import (
 // readKnownCluster returns the members and revocations that this home's agent has stored. The result is empty
 // if no agent has run here.
 func (h Home) readKnownCluster(dir StateDir, trust *pki.Trust, now time.Time) *secgossip.SavedState {
+	h.addNodeTrustLists(trust)
 	return secgossip.ReadSavedState(cmp.Or(dir, h.DefaultStateDir()).State(), trust, now)
 }
 

@@ -109,6 +109,7 @@ func (h Home) LoadPublic(dir StateDir, now time.Time) (*PublicIdentity, error) {
 	if err != nil {
 		return nil, err
 	}
+	h.addNodeTrustLists(trust)
 	return &PublicIdentity{Trust: trust, Name: credential.Name}, nil
 }
 

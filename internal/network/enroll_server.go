@@ -59,7 +59,7 @@ func (g *enrollServer) recordPreamble(knock [enroll.PreambleSize]byte) bool {
 
 func (g *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Invitation, v enroll.Verifier) error {
 	source, local := conn.RemoteAddr(), conn.LocalAddr()
-	return enroll.Serve(conn, v, g.agent.identity.Trust.Root(), time.Now(), func(request *enroll.Request) (*enroll.Answer, error) {
+	return enroll.Serve(conn, v, g.agent.identity.Trust, time.Now(), func(request *enroll.Request) (*enroll.Answer, error) {
 		return g.answerRequest(request, guest, source, local)
 	}, g.preambleSecret)
 }
