@@ -29,7 +29,8 @@ type endedFixture struct {
 
 // forEachEnd runs a test for each way in which a signing key ends.
 func forEachEnd(t *testing.T, test func(*testing.T, *endedFixture)) {
-	for _, how := range []string{"trust list", "retired keeper", "banned keeper", "replaced root", "issuer of a replaced root"} {
+	ways := []string{"trust list", "retired keeper", "banned keeper", "replaced root", "issuer of a replaced root"}
+	for _, how := range ways {
 		t.Run(how, func(t *testing.T) { test(t, newEndedFixture(t, how)) })
 	}
 }
@@ -108,9 +109,10 @@ func (f *endedFixture) wantMember(what string, issued *Issued, want bool) {
 	chain, c := mustParseAll(f.t, issued.Chain), f.read(issued)
 	_, credentialErr := f.trust.VerifyCredential(issued.Credential, forgedAt)
 	_, chainErr := f.trust.VerifyChain(chain, forgedAt, KindNode)
+	revoked := f.trust.CheckRevoked(c.Kind, c.Name, c.SigningKey, c.NotBefore)
 	for check, err := range map[string]error{
 		"VerifyCredential": credentialErr, "VerifyChain": chainErr, "CheckMember": f.trust.CheckMember(chain[0]),
-		"CheckListed": errors.Join(f.trust.CheckListed(c), f.trust.CheckRevoked(c.Kind, c.Name, c.SigningKey, c.NotBefore)),
+		"CheckListed": errors.Join(f.trust.CheckListed(c), revoked),
 	} {
 		if (err == nil) != want {
 			f.t.Errorf("%s, %s: got error %v, want a member: %t", what, check, err, want)

@@ -172,6 +172,7 @@ func (n *Node) onValuesChanged(news []*values.Value) {
 	var exported []Value
 	for _, v := range news {
 		n.clocks.WitnessEvent(v.Number) // an event that is fired later must have a higher number than the value
+		n.firstSeen.AddValue(v.Name, v.Text, v.Client)
 		n.config.Logger.Info("value changed", slog.String("value", v.Name),
 			slog.String("principal", v.Client), slog.String("event_id", fmt.Sprintf("%x", v.ID)))
 		exported = append(exported, exportValue(v, n.config.Trust))

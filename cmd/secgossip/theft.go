@@ -26,6 +26,7 @@ type theftCommand struct {
 	root      rootFlags
 	sinceFlag string
 	keptNodes []string
+	leftOut   []string
 	isDryRun  bool
 
 	home   home.Home
@@ -36,13 +37,14 @@ type theftCommand struct {
 
 func (c *theftCommand) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.sinceFlag, "since", "", "recover from the theft of a keeper that was safe until `TIME`")
-	cmd.Flags().StringSliceVar(&c.keptNodes, "stay", nil, "keep only the hosts with these `NAMES`, instead of --since")
+	cmd.Flags().StringSliceVar(&c.keptNodes, "stay", nil, "keep these `NAMES` too, or only these without --since")
+	cmd.Flags().StringSliceVar(&c.leftOut, "without", nil, "keep the hosts with these `NAMES` off the trust list")
 	cmd.Flags().BoolVar(&c.isDryRun, "dry-run", false, "preview the result of --since or --stay, and sign nothing")
 }
 
 // isRequested reports whether the command line has a flag for trust lists.
 func (c *theftCommand) isRequested(cmd *cobra.Command) bool {
-	return cmd.Flags().Changed("since") || cmd.Flags().Changed("stay") || c.isDryRun
+	return cmd.Flags().Changed("since") || cmd.Flags().Changed("stay") || cmd.Flags().Changed("without") || c.isDryRun
 }
 
 // parseTheft validates the command line and converts it to a home.Theft.
@@ -55,7 +57,7 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 	if c.isDryRun && c.sinceFlag == "" && len(c.keptNodes) == 0 {
 		return theft, fmt.Errorf("%w: --dry-run shows a trust list, and needs --since TIME or --stay NAMES", errUsage)
 	}
-	if (c.sinceFlag == "") == (len(c.keptNodes) == 0) {
+	if c.sinceFlag == "" && len(c.keptNodes) == 0 {
 		return theft, fmt.Errorf("%w: a trust list needs either --since TIME or --stay NAMES", errUsage)
 	}
 	if len(c.req.GetReason()) > maxReason {
@@ -66,6 +68,13 @@ func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home
 	}
 	for _, name := range c.keptNodes {
 		theft.Stay = append(theft.Stay, strings.ToLower(scalar.Trim(name)))
+	}
+	for _, text := range c.leftOut {
+		name, err := pki.ParseName(strings.ToLower(scalar.Trim(text)))
+		if err != nil {
+			return theft, fmt.Errorf("%w: --without %.64q: %w", errUsage, text, err)
+		}
+		theft.Without = append(theft.Without, name)
 	}
 	if c.sinceFlag != "" {
 		if theft.Since, err = scalar.ParsePastTime(c.sinceFlag, time.Now()); err != nil {
@@ -97,10 +106,15 @@ func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error
 		return err
 	}
 	view := newTheftView(theft.Name, plan, c.isDryRun)
+	view.hasSince = !theft.Since.IsZero()
+	view.addCancellations(plan, c.root.file)
 	if plan.EndsClients {
 		view.Values = convertAll(c.values, newValueView)
 	}
 	if !c.isDryRun {
+		if err := view.undecidedError(); err != nil {
+			return err
+		}
 		c.e.warn(fmt.Sprintf("if %s could log in to this host, as by ssh, press Ctrl-C and use another host: the attacker could read the root key", theft.Name))
 		err = c.signAndSpread(ctx, plan, view)
 		if c.e.change == "" && ctx.Err() != nil {

@@ -27,6 +27,9 @@ type theftView struct {
 	InvalidatedIdentities []recoveryIdentityView `json:"ended"`
 	Bans                  []bannedView           `json:"bans_ended"`
 	Values                []*valueView           `json:"values_ended,omitempty"`
+	SafeValues            []safeValueView        `json:"values_before,omitempty"`
+	Cancelled             []cancelledView        `json:"cancelled,omitempty"`
+	Undecided             []string               `json:"undecided,omitempty"`
 	NewClient             bool                   `json:"new_client"`
 	NewKeeper             bool                   `json:"new_keeper"`
 	ConfirmedNodes        []string               `json:"confirmed"`
@@ -35,6 +38,7 @@ type theftView struct {
 
 	node      pki.Name
 	hadClient bool
+	hasSince  bool
 }
 
 type recoveryIdentityView struct {
@@ -89,7 +93,9 @@ func (view *theftView) show(w io.Writer) {
 		showIdentities(w, "STAYS", view.KeptNodes, len(view.KeptNodes))
 	}
 	showIdentities(w, "ENDED", view.InvalidatedIdentities, maxTheftRows)
-	view.showNextSteps(w)
+	view.showInvitations(w)
+	view.showValues(w)
+	view.showCancellations(w)
 	if view.DryRun {
 		return
 	}
@@ -154,9 +160,8 @@ func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit
 	}
 }
 
-// showNextSteps prints the commands that restore the identities, values and bans that the trust list has
-// invalidated.
-func (view *theftView) showNextSteps(w io.Writer) {
+// showInvitations prints the commands that invite the invalidated identities again.
+func (view *theftView) showInvitations(w io.Writer) {
 	var invitations []string
 	for _, one := range view.InvalidatedIdentities[:min(len(view.InvalidatedIdentities), maxTheftRows)] {
 		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", safeText(one.Name))
@@ -174,17 +179,5 @@ func (view *theftView) showNextSteps(w io.Writer) {
 	}
 	if view.ClientsEnded {
 		fmt.Fprintln(w, "Clients that this host has not seen end too. They are in no table.")
-	}
-	if len(view.Values) > 0 {
-		fmt.Fprintln(w, "The trust list ends all values. The attacker may have set these, so check each before you renew it:")
-	}
-	for _, v := range view.Values {
-		fmt.Fprintf(w, "  %s\n", v.setCommand())
-	}
-	if len(view.Bans) > 0 {
-		fmt.Fprintln(w, "The trust list ends earlier bans. Renew those that you have ordered, on a keeper:")
-	}
-	for _, one := range view.Bans {
-		fmt.Fprintf(w, "  secgossip ban %s %s\n", one.Kind, safeText(one.Name))
 	}
 }

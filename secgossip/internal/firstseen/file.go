@@ -2,6 +2,7 @@ package firstseen
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -27,6 +28,7 @@ type Records struct {
 	StartedAt   time.Time // when this host began to record
 	Identities  []Identity
 	Revocations []Revocation
+	Values      []Value
 }
 
 // IsRepetition reports whether a revocation only repeats an earlier revocation of another keeper. Keepers and the
@@ -54,7 +56,7 @@ func (s *Store) Records() Records {
 }
 
 func (s *Store) recordsLocked() Records {
-	r := Records{StartedAt: s.firstObservation.FirstSeenAt()}
+	r := Records{StartedAt: s.firstObservation.FirstSeenAt(), Values: slices.Clone(s.values)}
 	for _, one := range s.identities {
 		r.Identities = append(r.Identities, *one)
 	}
@@ -72,7 +74,7 @@ func (s *Store) Save() {
 	defer s.saveMu.Unlock()
 	s.mu.Lock()
 	s.applyClockCorrectionLocked()
-	if !s.isChanged && !s.files.WriteFailures.Has(File) {
+	if !s.isChanged && !s.files.WriteFailures.Has(File) && !s.files.WriteFailures.Has(detailsFile) {
 		s.mu.Unlock()
 		return
 	}
@@ -86,28 +88,35 @@ func (s *Store) Save() {
 		Revocations: slices.Collect(slices.Chunk(records.Revocations, pageSize)),
 	})
 	_ = s.files.Save(File, body, err) // the next call repeats a failed write
+	s.saveDetails(records)
 }
 
 // Load reads the records of earlier runs. It returns the errors of persist.Folder.Load. Without a file, or with a
 // damaged file, the store begins to record now.
 func (s *Store) Load() error {
-	return s.files.Load(File, maxFileSize, func(body []byte) error {
-		records, err := parseRecords(body, s.now())
-		if err != nil {
+	records := s.Records()
+	err := errors.Join(
+		s.files.Load(File, maxFileSize, func(body []byte) error {
+			parsed, err := parseRecords(body, s.now())
+			if err == nil {
+				records = parsed
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				s.firstObservation, s.isChanged = observation{Milli: records.StartedAt.UnixMilli()}, false
+			}
 			return err
-		}
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.firstObservation = observation{Milli: records.StartedAt.UnixMilli()}
-		for _, one := range records.Identities {
-			s.identities[identityKey{one.Kind, one.Name, one.Key}] = &one
-		}
-		for _, one := range records.Revocations {
-			s.revocations[revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.IssuedAt}] = &one
-		}
-		s.isChanged = false
-		return nil
-	})
+		}),
+		s.files.Load(detailsFile, maxDetailsSize, func(body []byte) error { return records.addDetails(body, s.now()) }))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, one := range records.Identities {
+		s.identities[identityKey{one.Kind, one.Name, one.Key}] = &one
+	}
+	for _, one := range records.Revocations {
+		s.revocations[revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.IssuedAt}] = &one
+	}
+	s.values = records.Values
+	return err
 }
 
 // Read returns the records in a state folder without modifying the folder. Errors are those of
@@ -117,7 +126,11 @@ func Read(state persist.Folder, now time.Time) (Records, error) {
 	if err != nil {
 		return Records{}, err
 	}
-	return parseRecords(body, now)
+	records, err := parseRecords(body, now)
+	if details, missing := state.Read(detailsFile, maxDetailsSize); err == nil && missing == nil {
+		_ = records.addDetails(details, now) // a recovery must work without the details
+	}
+	return records, err
 }
 
 // parseRecords decodes the file that Save has written. It caps all times at now, because the host's clock may have

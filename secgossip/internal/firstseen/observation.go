@@ -70,6 +70,9 @@ func (s *Store) applyClockCorrectionLocked() {
 	for _, one := range s.revocations {
 		one.shiftTime(moved)
 	}
+	for i := range s.values {
+		s.values[i].shiftTime(moved)
+	}
 }
 
 func (s *observation) shiftTime(moved time.Duration) {

@@ -1,4 +1,4 @@
-// Package firstseen records when this host first verified each identity, and when it first learned of each revocation.
+// Package firstseen records when this host first verified each identity, revocation and value.
 //
 // After the theft of a keeper, the operator names a time at which the keeper was safe. Only these records show
 // which identities existed by then, because an attacker with an issuing key chooses all dates inside identities and
@@ -44,6 +44,7 @@ type Revocation struct {
 	Keeper       pki.Name
 	KeeperKey    [32]byte
 	Signer       cose.KeyID // the key that signed the credential of the keeper
+	Reason       string     `cbor:"-"` // stored in detailsFile
 	observation
 }
 
@@ -81,6 +82,7 @@ type Store struct {
 	firstObservation observation // when this host began to record
 	identities       map[identityKey]*Identity
 	revocations      map[revocationKey]*Revocation
+	values           []Value // oldest first
 	isChanged        bool
 	wallAtOpen       time.Time // host's clock at openedAt, including all later corrections
 
@@ -220,9 +222,11 @@ func (s *Store) addRevocation(r wire.Revocation, keeper *pki.Credential) {
 	one := &Revocation{
 		Verb: r.Verb, Kind: pki.Kind(r.Kind), Name: pki.Name(r.Name), Key: r.Key, IssuedBefore: r.IssuedBefore.UnixMilli(), IssuedAt: r.IssuedAt.UnixMilli(),
 		Keeper: keeper.Name, KeeperKey: [32]byte(keeper.SigningKey), Signer: keeper.Signer(), observation: s.newObservation(),
+		Reason: r.Reason,
 	}
 	key := revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.IssuedAt}
-	if s.revocations[key] != nil {
+	if known := s.revocations[key]; known != nil {
+		known.Reason, s.isChanged = r.Reason, s.isChanged || known.Reason != r.Reason // earlier releases lack the reason
 		return
 	}
 	s.revocations[key] = one

@@ -6,59 +6,97 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// chooseByTime keeps the nodes that were members at Theft.Since, unless an honest keeper has evicted them or a trust
-// list has invalidated their keys. If the plan corrects a trust list, it also keeps the nodes invited after that list.
-func (p *planner) chooseByTime() error {
+// chooseNodes decides which nodes stay. These are the nodes that the operator names, and the members at Theft.Since
+// that no honest keeper has evicted. If the plan corrects a trust list, the nodes invited after that list stay, too.
+func (p *planner) chooseNodes() error {
 	members := make(map[pki.Name]*node)
 	for _, n := range p.nodes {
-		counts := p.trust.CheckListed(n.credential) == nil || n.EndedBy != pki.ListMark{} && p.isRecordRelevant(n.EndedBy)
-		wasKnown := !n.FirstSeenAt().After(p.Since) && n.End.Add(pki.ReturnTime).After(p.Since) && n.Name != p.Name
-		if counts && !p.trust.HasEnded(n.credential.SigningKey) && (wasKnown || p.isInvitedAfterList(n)) {
+		if p.wasMember(n) || p.isInvitedAfterList(n) {
 			members[n.Name] = n // a later node replaces an earlier node with the same name
 		}
 	}
-	p.addLocalNode(members)
+	for _, text := range p.Theft.Stay {
+		n, err := p.findNamed(text, members)
+		if err != nil {
+			return err
+		}
+		n.isNamed, members[n.Name] = true, n
+	}
+	own := p.addLocalNode(members)
+	for _, name := range p.Without {
+		if err := p.exclude(name, members); err != nil {
+			return err
+		}
+	}
 	p.findEvictions(members)
 	for _, n := range members {
-		n.wasMember, n.isStaying = true, n.eviction == nil
+		// A corrected list does not cancel an eviction from after the first list.
+		canReturn := n.isNamed || n == own && p.Since.IsZero()
+		n.wasMember = !p.Since.IsZero()
+		n.isStaying = n.eviction == nil || canReturn && !(p.IsCorrection && n.isRevokedSinceList(p.records))
 	}
-	if own := members[p.LocalCredential.Name]; !own.isStaying {
+	if !own.isStaying {
 		return fmt.Errorf("%w: keeper %s has evicted this host, so it would not stay", ErrNoRecords, own.eviction.Keeper)
 	}
 	return nil
 }
 
-// chooseByName keeps the nodes that the operator names. If the plan corrects a trust list, it also keeps the
-// nodes that were invited after that list.
-func (p *planner) chooseByName() error {
-	members, named := make(map[pki.Name]*node), make(map[pki.Name]*node)
-	for _, text := range p.Theft.Stay {
-		n, err := p.findNamed(text)
-		if err != nil {
-			return err
-		}
-		named[n.Name] = n
+// wasMember reports whether a node was a member at Theft.Since, and no trust list has invalidated its key.
+func (p *planner) wasMember(n *node) bool {
+	counts := p.trust.CheckListed(n.credential) == nil || n.EndedBy != pki.ListMark{} && p.isRecordRelevant(n.EndedBy)
+	wasKnown := !n.FirstSeenAt().After(p.Since) && n.End.Add(pki.ReturnTime).After(p.Since) && n.Name != p.Name
+	return counts && wasKnown && !p.trust.HasEnded(n.credential.SigningKey)
+}
+
+// exclude keeps the nodes with a name of Theft.Without out. The root key also evicts the name, so that a later
+// correction of the list does not readmit it.
+func (p *planner) exclude(name pki.Name, members map[pki.Name]*node) error {
+	chosen := members[name]
+	switch {
+	case name == p.LocalCredential.Name:
+		return fmt.Errorf("%w: this host is %s; run the command on a host that stays", ErrTheft, name)
+	case chosen != nil && chosen.isNamed:
+		return fmt.Errorf("%w: %s cannot both stay and be left out", ErrTheft, name)
+	case name == p.Name:
+		return nil
 	}
-	p.addLocalNode(named)
-	for _, n := range p.nodes {
-		if named[n.Name] == n || named[n.Name] == nil && p.isInvitedAfterList(n) {
-			members[n.Name] = n
-		}
+	nodes := slices.DeleteFunc(slices.Clone(p.nodes), func(n *node) bool { return n.Name != name })
+	if len(nodes) == 0 {
+		return fmt.Errorf("%w: this host knows no node %s to leave out", ErrTheft, name)
 	}
-	p.findEvictions(members)
-	for _, n := range members {
-		n.isStaying = named[n.Name] == n || n.eviction == nil
+	eviction := wire.Revocation{
+		Subject: wire.Subject{Kind: wire.KindNode, Name: string(name)}, Verb: wire.VerbEvict, IssuedBefore: p.now,
 	}
+	if former := slices.DeleteFunc(slices.Clone(nodes), p.isInvitedAfterList); p.IsCorrection && len(former) > 0 {
+		// The operator repeats the command, and may have set up another host with this name in the meantime.
+		nodes, eviction.IssuedBefore = former, p.trust.MarkedSince()
+	}
+	for _, n := range nodes {
+		n.isExcluded = true
+	}
+	subject := nodes[len(nodes)-1]
+	if chosen != nil && chosen.isExcluded {
+		subject = chosen
+		delete(members, name)
+	}
+	eviction.Key = subject.Key
+	if issued := subject.issueTime(); p.isInvitedAfterList(subject) && !issued.Before(p.now) {
+		eviction.IssuedBefore = issued.Add(time.Second)
+	}
+	p.Evictions = append(p.Evictions, eviction)
 	return nil
 }
 
-// findNamed returns the node for NAME or NAME=KEY.
-func (p *planner) findNamed(text string) (*node, error) {
+// findNamed returns the node for NAME or NAME=KEY. If several nodes have that name, it prefers the member at
+// Theft.Since.
+func (p *planner) findNamed(text string, members map[pki.Name]*node) (*node, error) {
 	name, prefix, _ := strings.Cut(strings.ToLower(strings.TrimSpace(text)), "=")
 	if pki.Name(name) == p.Name && !p.IsCorrection {
 		return nil, fmt.Errorf("%w: %s was stolen, and cannot stay", ErrTheft, p.Name)
@@ -71,7 +109,7 @@ func (p *planner) findNamed(text string) (*node, error) {
 		if string(n.Name) != name || !strings.HasPrefix(key, prefix) || p.trust.HasEnded(n.credential.SigningKey) {
 			continue
 		}
-		if p.isLocalNode(n) {
+		if p.isLocalNode(n) || members[n.Name] == n && !p.Since.IsZero() {
 			return n, nil
 		}
 		found = append(found, n)
@@ -88,7 +126,7 @@ func (p *planner) findNamed(text string) (*node, error) {
 
 // addLocalNode adds the node of this host. Its identity comes from the home, so an attacker who has stolen a keeper cannot
 // have chosen it.
-func (p *planner) addLocalNode(members map[pki.Name]*node) {
+func (p *planner) addLocalNode(members map[pki.Name]*node) *node {
 	i := slices.IndexFunc(p.nodes, p.isLocalNode)
 	if i < 0 {
 		own := &node{Identity: firstseen.Identity{Kind: pki.KindNode, Name: p.LocalCredential.Name, Key: [32]byte(p.LocalCredential.SigningKey), End: p.LocalCredential.NotAfter}}
@@ -97,15 +135,19 @@ func (p *planner) addLocalNode(members map[pki.Name]*node) {
 	}
 	p.nodes[i].credential = p.LocalCredential
 	members[p.LocalCredential.Name] = p.nodes[i]
+	return p.nodes[i]
 }
 
 // findEvictions collects the latest honest revocation of each subject, and marks the revoked nodes. A
 // revocation is honest if this host had it before the theft, or if the root key or a keeper among members has
-// signed it.
+// signed it. That keeper needs an issuing key, because the attacker can give the role to any member.
 func (p *planner) findEvictions(members map[pki.Name]*node) {
+	issuers := p.issuers()
+	p.isHonest = make([]bool, len(p.records.Revocations))
 	for i, one := range p.records.Revocations {
 		keeper := members[one.Keeper]
-		isByMember := keeper != nil && keeper.Key == one.KeeperKey
+		isByMember := keeper != nil && keeper.Key == one.KeeperKey &&
+			slices.ContainsFunc(issuers, func(issuer pki.Description) bool { return issuer.Name == keeper.Name })
 		isByRoot := one.Keeper != p.Name && p.trust.IsRootKey(one.Signer)
 		isOld := !one.FirstSeenAt().After(p.Since)
 		if !p.isRecordRelevant(one.EndedBy) || !isOld && (!isByMember && !isByRoot || p.records.IsRepetition(i)) {
@@ -114,10 +156,10 @@ func (p *planner) findEvictions(members map[pki.Name]*node) {
 		p.evictions = slices.DeleteFunc(p.evictions, func(former firstseen.Revocation) bool {
 			return former.Name == one.Name && former.Kind == one.Kind && former.Key == one.Key
 		})
-		p.evictions = append(p.evictions, one)
+		p.evictions, p.isHonest[i] = append(p.evictions, one), true
 	}
 	for _, n := range p.nodes {
-		if i := slices.IndexFunc(p.evictions, func(r firstseen.Revocation) bool { return r.RevokesIdentity(&n.Identity, n.issueTime()) }); i >= 0 {
+		if i := slices.IndexFunc(p.evictions, func(r firstseen.Revocation) bool { return n.isRevokedBy(&r) }); i >= 0 {
 			n.eviction = &p.evictions[i]
 		}
 	}

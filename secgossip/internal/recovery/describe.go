@@ -6,11 +6,9 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
-	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// fillPlan puts the nodes that stay on the trust list, and collects the identities and bans that the list
-// invalidates.
+// fillPlan puts the nodes that stay on the trust list, and collects the identities that the list invalidates.
 func (p *planner) fillPlan() {
 	for _, n := range p.nodes {
 		one := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.FirstSeenAt(), IsKeeper: n.isKeeper()}
@@ -29,13 +27,6 @@ func (p *planner) fillPlan() {
 			p.Ended = append(p.Ended, Identity{Kind: one.Kind, Name: one.Name, Key: one.Key, Since: one.FirstSeenAt()})
 		}
 	}
-	for _, r := range p.evictions {
-		stays := r.EndedBy == pki.ListMark{} && !p.EndsClients
-		ban := Identity{Kind: r.Kind, Name: r.Name}
-		if r.Verb == wire.VerbBan && !stays && !slices.Contains(p.Bans, ban) && (r.Kind == pki.KindClient || p.stayingNode(r.Name) == nil) {
-			p.Bans = append(p.Bans, ban)
-		}
-	}
 	slices.SortFunc(p.Plan.Stay, func(a, b Identity) int { return cmp.Compare(a.Name, b.Name) })
 	slices.SortStableFunc(p.Ended, func(a, b Identity) int { return b.Since.Compare(a.Since) })
 }
@@ -47,11 +38,16 @@ func (p *planner) exclusionReason(n *node) string {
 	switch isNew := n.FirstSeenAt().After(p.Since); {
 	case isStolen, !p.isRecordRelevant(n.EndedBy):
 		return ""
+	case n.isExcluded:
+		return "left out"
+	case n.isNamed && n.eviction != nil:
+		return "evicted by " + string(n.eviction.Keeper)
 	case p.Since.IsZero() && n.eviction == nil && n.End.Add(pki.ReturnTime).After(p.now):
 		return "not named"
 	case p.Since.IsZero():
 		return ""
-	case n.wasMember && n.eviction.FirstSeenAt().After(p.Since):
+	case n.wasMember && (n.eviction.FirstSeenAt().After(p.Since) ||
+		n.issueTime().UnixMilli() >= n.eviction.IssuedBefore):
 		return "evicted by " + string(n.eviction.Keeper)
 	case isNew && p.stayingNode(n.Name) != nil:
 		return "new; the " + string(n.Name) + " from before stays"
@@ -70,7 +66,7 @@ func (p *planner) describeIssuer(n *node) string {
 	switch {
 	case i < 0, n.Name == p.Name, !n.isKeeper(), staying != nil && staying.isKeeper():
 		return ""
-	case p.trust.HasEnded(issuers[i].Key) || slices.Contains(p.List.Ended, pki.KeyEntry(issuers[i].Key)):
+	case p.hasEnded(issuers[i].Key):
 		return "; its issuing key ends"
 	}
 	return "; the root key has made this keeper, so it returns by itself"

@@ -71,7 +71,7 @@ func (p *planner) invalidateExcludedIssuers() {
 	// Hosts forget an issuing key that is unused for a year. Only the eviction of its keeper stops such a key.
 	for _, n := range p.nodes {
 		isKnown := slices.ContainsFunc(issuers, func(one pki.Description) bool { return one.Name == n.Name })
-		if n.eviction != nil && n.wasKeeperAt(p.Since) && !n.isStaying && !isKnown && n.Name != p.Name {
+		if n.eviction != nil && !n.isExcluded && n.wasKeeperAt(p.Since) && !n.isStaying && !isKnown && n.Name != p.Name {
 			p.Evictions = append(p.Evictions, wire.Revocation{
 				Subject: wire.Subject{Kind: wire.KindNode, Name: string(n.Name), Key: n.Key}, Verb: wire.VerbEvict,
 				IssuedBefore: time.UnixMilli(min(n.eviction.IssuedBefore, p.now.UnixMilli())),
@@ -99,7 +99,10 @@ func (p *planner) keepsIssuer(issuer pki.Description, all []pki.Description) boo
 			return true
 		}
 	}
-	isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool {
+	isExcluded := slices.ContainsFunc(p.nodes, func(n *node) bool {
+		return n.isExcluded && n.isSignedByOwnIssuer(issuer)
+	})
+	isEvicted := isExcluded || slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool {
 		return r.Kind == pki.KindNode && r.Name == issuer.Name && issued.UnixMilli() < r.IssuedBefore
 	})
 	isNew := !p.Since.IsZero() && issued.After(p.Since) || p.IsCorrection && !issued.Before(p.trust.MarkedSince())

@@ -8,6 +8,7 @@
 package recovery
 
 import (
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,11 +19,13 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// Theft holds the operator's description of a theft. Exactly one of Since and Stay must be set.
+// Theft holds the operator's description of a theft. Since or Stay must be set, or both.
 type Theft struct {
 	Name  pki.Name  // the stolen node
 	Since time.Time // last time at which the stolen node was certainly safe
 	Stay  []string  // nodes that stay, as NAME or NAME=KEY; KEY is a prefix of the key's SHA-256 in hex
+
+	Without []pki.Name // nodes that must not stay
 
 	LocalCredential *pki.Credential // credential of this host
 }
@@ -32,6 +35,10 @@ type Plan struct {
 	Stay  []Identity // nodes that stay, sorted by name
 	Ended []Identity // identities that lose access, newest first, without the stolen node
 	Bans  []Identity // names whose bans end
+
+	Cancelled  []Cancellation // bans that end and evictions of nodes that return, oldest first
+	Undecided  []pki.Name     // evicted keepers that return, although Theft.Stay does not name them
+	SafeValues []SafeValue    // values at Theft.Since, sorted by name, if the trust list ends the values
 
 	IsCorrection bool // an earlier trust list has already excluded the stolen node
 	EndsClients  bool // the trust list invalidates all clients
@@ -69,6 +76,7 @@ type planner struct {
 
 	nodes     []*node                // known nodes, oldest first
 	evictions []firstseen.Revocation // trusted revocations; see findEvictions
+	isHonest  []bool                 // for each of records.Revocations, whether it is trusted
 }
 
 // node is a node that this host has verified.
@@ -78,6 +86,8 @@ type node struct {
 	wasMember  bool                  // the node was a member at Theft.Since
 	eviction   *firstseen.Revocation // the revocation of this node, or nil
 	isStaying  bool
+	isNamed    bool // Theft.Stay names the node
+	isExcluded bool // Theft.Without names the node
 }
 
 // NewPlan returns the plan for a theft. trust holds the issuers and trust lists of this host. Errors wrap ErrTheft.
@@ -86,7 +96,7 @@ func NewPlan(theft Theft, trust *pki.Trust, records firstseen.Records, now time.
 	switch {
 	case theft.Name == theft.LocalCredential.Name:
 		return nil, fmt.Errorf("%w: this host is %s; run the command on another host", ErrTheft, theft.Name)
-	case theft.Since.IsZero() == (len(theft.Stay) == 0):
+	case theft.Since.IsZero() && len(theft.Stay) == 0:
 		return nil, fmt.Errorf("%w: name either a time or the nodes that stay", ErrTheft)
 	case theft.Since.After(now):
 		return nil, fmt.Errorf("%w: %s is in the future", ErrTheft, formatTime(theft.Since))
@@ -98,17 +108,15 @@ func NewPlan(theft Theft, trust *pki.Trust, records firstseen.Records, now time.
 			p.nodes = append(p.nodes, &node{Identity: one, credential: credential})
 		}
 	}
-	choose := p.chooseByTime
-	if theft.Since.IsZero() {
-		choose = p.chooseByName
-	}
-	for _, step := range []func() error{p.invalidateStolenNode, choose} {
+	for _, step := range []func() error{p.invalidateStolenNode, p.chooseNodes} {
 		if err := step(); err != nil {
 			return nil, err
 		}
 	}
 	p.invalidateExcludedIssuers()
 	p.fillPlan()
+	p.findCancellations()
+	p.findSafeValues()
 	return &p.Plan, nil
 }
 
@@ -130,6 +138,17 @@ func (p *planner) isLocalNode(n *node) bool {
 func (n *node) isKeeper() bool { return n.credential.HasRole(pki.RoleKeeper) }
 
 func (n *node) issueTime() time.Time { return n.credential.NotBefore.Add(pki.Backdate) }
+
+// isRevokedBy reports whether r revokes the node. A revocation of the node's key applies whatever the time of issue,
+// because an attacker who has that key and an issuing key chooses the time.
+func (n *node) isRevokedBy(r *firstseen.Revocation) bool {
+	return r.Key == n.Key || r.RevokesIdentity(&n.Identity, n.issueTime())
+}
+
+// hasEnded reports whether an earlier list or this plan invalidates a key.
+func (p *planner) hasEnded(key ed25519.PublicKey) bool {
+	return p.trust.HasEnded(key) || slices.Contains(p.List.Ended, pki.KeyEntry(key))
+}
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 

@@ -1,0 +1,162 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// This file shows the evictions, bans and values that a trust list ends, with the commands that repeat them.
+
+// cancelledView is a ban that the trust list ends, or the eviction of a node that returns.
+type cancelledView struct {
+	Kind       string    `json:"kind"`
+	Name       string    `json:"name"`
+	Verb       string    `json:"verb"`
+	IsKeeper   bool      `json:"keeper"`
+	KnownSince time.Time `json:"known_since"`
+	SignedBy   string    `json:"signed_by"`
+	Reason     string    `json:"reason"`
+	Command    string    `json:"command"` // repeats the eviction or ban
+}
+
+// safeValueView is the value of a name at the time of --since.
+type safeValueView struct {
+	Name       string    `json:"name"`
+	Value      string    `json:"value"` // empty if the name was unset
+	SetBy      string    `json:"set_by"`
+	KnownSince time.Time `json:"known_since"`
+	Command    string    `json:"command,omitempty"` // sets the value again
+}
+
+// addCancellations adds the revocations and values that a plan ends. rootFile is the argument of --root-file.
+func (view *theftView) addCancellations(plan *home.Recovery, rootFile string) {
+	for _, one := range plan.Cancelled {
+		verb := "evict"
+		if one.IsBan {
+			verb = "ban"
+		}
+		command := fmt.Sprintf("secgossip %s %s %s", verb, one.Kind, safeText(string(one.Name)))
+		// The attacker may have chosen the reason, so a command has it only if a terminal shows it unchanged.
+		isPlain := safeText(one.Reason) == one.Reason && !strings.Contains(one.Reason, "`")
+		if isPlain && one.Reason != "" && one.Reason != "operator" {
+			command += " --reason " + shell.Quote(one.Reason)
+		}
+		if one.IsKeeper { // under a trust list, only the root key evicts a keeper
+			command += " --root-file " + shell.Quote(cmp.Or(rootFile, "FILE"))
+		}
+		view.Cancelled = append(view.Cancelled, cancelledView{
+			one.Kind.String(), string(one.Name), verb, one.IsKeeper, one.Since.UTC(), string(one.Keeper),
+			one.Reason, command,
+		})
+	}
+	for _, one := range plan.SafeValues {
+		safe := safeValueView{Name: one.Name, Value: string(one.Text), SetBy: one.Client, KnownSince: one.Since.UTC()}
+		if safe.Value != "" {
+			safe.Command = (&valueView{Name: safe.Name, Value: safe.Value}).setCommand()
+		}
+		view.SafeValues = append(view.SafeValues, safe)
+	}
+	view.Undecided = convertAll(plan.Undecided, func(name pki.Name) string { return string(name) })
+}
+
+// undecidedError returns an error if an evicted keeper would return, and the operator has not named that keeper.
+func (view *theftView) undecidedError() error {
+	if len(view.Undecided) == 0 {
+		return nil
+	}
+	var evictions []string
+	for _, name := range view.Undecided {
+		text := safeText(name)
+		if i := slices.IndexFunc(view.Cancelled, func(one cancelledView) bool { return one.Name == name }); i >= 0 {
+			one := view.Cancelled[i]
+			since := one.KnownSince.Format(time.RFC3339)
+			text += fmt.Sprintf(" (evicted by %s at %s: %q)", safeText(one.SignedBy), since, one.Reason)
+		}
+		evictions = append(evictions, text)
+	}
+	return &home.Problem{
+		Err:  fmt.Errorf("%w, because an evicted keeper would return: %s", home.ErrTheft, strings.Join(evictions, ", ")),
+		Next: view.undecidedHint(),
+	}
+}
+
+func (view *theftView) undecidedHint() string {
+	return fmt.Sprintf("if the attacker has evicted a keeper, add --stay %[1]s. If you have, add --without %[1]s",
+		safeText(strings.Join(view.Undecided, ",")))
+}
+
+// showCancellations prints all cancelled evictions and bans. It has no limit, because the attacker could otherwise
+// hide an eviction among many others.
+func (view *theftView) showCancellations(w io.Writer) {
+	if len(view.Cancelled) == 0 {
+		return
+	}
+	rows := [][]string{{"CANCELLED", "KIND", "VERB", "KNOWN HERE SINCE", "SIGNED BY", "REASON"}}
+	var commands []string
+	hasNode := false
+	for _, one := range view.Cancelled {
+		kind := one.Kind
+		if one.IsKeeper {
+			kind = "keeper"
+		}
+		rows = append(rows, []string{
+			safeText(one.Name), kind, one.Verb, one.KnownSince.Format(time.RFC3339), safeText(one.SignedBy),
+			safeText(cmp.Or(one.Reason, "-")),
+		})
+		if !slices.Contains(commands, one.Command) {
+			commands = append(commands, one.Command)
+		}
+		hasNode = hasNode || one.Kind == pki.KindNode.String()
+	}
+	writeTable(w, rows)
+	fmt.Fprintln(w, "The trust list cancels these evictions and bans. Repeat those that you have ordered, on a keeper:")
+	fmt.Fprintf(w, "  %s\n", strings.Join(commands, "\n  "))
+	switch {
+	case len(view.Undecided) > 0:
+		fmt.Fprintf(w, "An evicted keeper would return, so the command signs nothing yet: %s.\n", view.undecidedHint())
+	case view.DryRun && hasNode:
+		fmt.Fprintln(w, "A host that returns gets the new gossip key. To keep it out, add --without NAME.")
+	}
+}
+
+// showValues prints the commands that set the values again. With --since, it offers only the values from that time.
+func (view *theftView) showValues(w io.Writer) {
+	if !view.hasSince {
+		if len(view.Values) > 0 {
+			fmt.Fprintln(w, "The trust list ends all values. The attacker may have set these, so check each first:")
+		}
+		for _, v := range view.Values {
+			fmt.Fprintf(w, "  %s\n", v.setCommand())
+		}
+		return
+	}
+	var commands []string
+	for _, safe := range view.SafeValues {
+		if safe.Command != "" {
+			commands = append(commands, safe.Command)
+		}
+	}
+	if len(commands) > 0 {
+		fmt.Fprintf(w, "The trust list ends all values. These commands set the last values from before --since:\n  %s\n",
+			strings.Join(commands, "\n  "))
+	}
+	later := slices.DeleteFunc(slices.Clone(view.Values), func(v *valueView) bool {
+		return v.Value == "" || slices.ContainsFunc(view.SafeValues, func(safe safeValueView) bool {
+			return safe.Name == v.Name && safe.Value == v.Value
+		})
+	})
+	if len(later) > 0 {
+		fmt.Fprintln(w, "These values end. The attacker may have set them: this host has no record of them at --since.")
+	}
+	for _, v := range later {
+		fmt.Fprintf(w, "  # %s: %s\n", safeText(v.Name), v.describe()) // a comment, if the operator pastes it
+	}
+}

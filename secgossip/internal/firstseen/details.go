@@ -1,0 +1,126 @@
+package firstseen
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// This file has the records that decide nothing, and that the operator needs after a theft: earlier values, and the
+// reasons of revocations. They have a file of their own, because earlier releases refuse unknown keys in File.
+
+const (
+	detailsFile = "first-seen-details"
+
+	// maxValues is the maximum number of recorded values, four for each name that a cluster can store.
+	maxValues = 1024
+
+	// maxDetailsSize is the maximum length of detailsFile, with the longest names and texts.
+	maxDetailsSize = maxValues*1024 + MaxRevocations*256
+)
+
+// Value is the record of a value that this host has stored.
+type Value struct {
+	_      struct{} `cbor:",toarray"`
+	Name   string
+	Text   []byte // empty if the name was unset
+	Client string
+	Lasted int64 // milliseconds until another value replaced this value; 0 if none has
+	observation
+}
+
+// WasStoredAt reports whether this host had the value at the given time.
+func (v *Value) WasStoredAt(then time.Time) bool {
+	return v.Milli <= then.UnixMilli() && (v.Lasted == 0 || then.UnixMilli() < v.Milli+v.Lasted)
+}
+
+// AddValue records that this host now stores a value.
+func (s *Store) AddValue(name string, text []byte, client string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := Value{Name: name, Text: bytes.Clone(text), Client: client, observation: s.newObservation()}
+	if i := slices.IndexFunc(s.values, func(v Value) bool { return v.Name == name && v.Lasted == 0 }); i >= 0 {
+		if bytes.Equal(s.values[i].Text, text) && s.values[i].Mark == next.Mark {
+			return
+		}
+		s.values[i].Lasted = max(1, next.Milli-s.values[i].Milli)
+	}
+	s.values, s.isChanged = append(s.values, next), true
+	if len(s.values) > maxValues {
+		i := leastNeeded(s.values, next.observation)
+		s.values = slices.Delete(s.values, i, i+1)
+	}
+}
+
+// leastNeeded returns the index of the value that has lasted for the smallest part of its age. So a flood of changes
+// does not displace an earlier value. If no value was replaced, it returns the newest value.
+func leastNeeded(all []Value, now observation) int {
+	least, smallest := len(all)-1, math.Inf(1)
+	for i, v := range all {
+		if v.Mark != now.Mark { // a trust list has ended the value
+			return i
+		}
+		if part := float64(v.Lasted) / float64(max(1, now.Milli-v.Milli)); v.Lasted > 0 && part < smallest {
+			least, smallest = i, part
+		}
+	}
+	return least
+}
+
+// detailsContent is the content of detailsFile.
+type detailsContent struct {
+	Values  []Value    `cbor:"1,keyasint,omitempty"`
+	Reasons [][]reason `cbor:"2,keyasint,omitempty"`
+}
+
+// reason holds the reason of a Revocation, and the fields that identify that record.
+type reason struct {
+	_ struct{} `cbor:",toarray"`
+	reasonKey
+	Text string
+}
+
+type reasonKey struct {
+	Kind      pki.Kind
+	Name      pki.Name
+	KeeperKey [32]byte
+	IssuedAt  int64
+}
+
+func (r *Revocation) reasonKey() reasonKey { return reasonKey{r.Kind, r.Name, r.KeeperKey, r.IssuedAt} }
+
+// saveDetails writes detailsFile, unless there has never been any content.
+func (s *Store) saveDetails(records Records) {
+	var reasons []reason
+	for _, one := range records.Revocations {
+		reasons = append(reasons, reason{reasonKey: one.reasonKey(), Text: one.Reason})
+	}
+	if len(reasons)+len(records.Values) > 0 {
+		body, err := cose.Marshal(detailsContent{records.Values, slices.Collect(slices.Chunk(reasons, pageSize))})
+		_ = s.files.Save(detailsFile, body, err) // the next call of Save repeats a failed write
+	}
+}
+
+// addDetails adds the content of detailsFile to records. It caps all times at now, like parseRecords.
+func (r *Records) addDetails(body []byte, now time.Time) error {
+	var c detailsContent
+	if err := cose.Unmarshal(body, &c); err != nil {
+		return err
+	}
+	r.Values = c.Values
+	for i := range r.Values {
+		r.Values[i].Milli = min(r.Values[i].Milli, now.UnixMilli())
+	}
+	reasons := make(map[reasonKey]string)
+	for _, one := range slices.Concat(c.Reasons...) {
+		reasons[one.reasonKey] = one.Text
+	}
+	for i := range r.Revocations {
+		r.Revocations[i].Reason = reasons[r.Revocations[i].reasonKey()]
+	}
+	return nil
+}

@@ -1,0 +1,91 @@
+package recovery
+
+import (
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// A trust list cancels all earlier revocations, because the attacker may have signed them. But the operator may have
+// ordered some of them through the stolen keeper, and only the operator can recognize these. So a plan names each
+// revocation whose end readmits a name.
+
+// Cancellation is a ban that a trust list ends, or the eviction of a node that returns.
+type Cancellation struct {
+	Kind     pki.Kind
+	Name     pki.Name
+	IsBan    bool
+	IsKeeper bool      // a keeper returns
+	Since    time.Time // when this host first learned of the revocation
+	Keeper   pki.Name  // the keeper that signed the revocation
+	Reason   string    // chosen by the signer; empty if this host has no record of the reason
+}
+
+// findCancellations fills Plan.Cancelled, Plan.Bans and Plan.Undecided.
+func (p *planner) findCancellations() {
+	for i, r := range p.records.Revocations {
+		isReplaced := p.isHonest[i] && !slices.Contains(p.evictions, r)
+		if !p.isRecordRelevant(r.EndedBy) || p.staysInForce(&r) || isReplaced {
+			continue
+		}
+		one := Cancellation{
+			Kind: r.Kind, Name: r.Name, Since: r.FirstSeenAt(), Keeper: r.Keeper, Reason: r.Reason,
+			IsBan: r.Verb == wire.VerbBan && !p.isBannedAgain(&r),
+		}
+		isReadmitted := false
+		for _, n := range p.nodes {
+			if n.isRevokedBy(&r) && (n.isStaying || p.returnsByItself(n)) {
+				one.Kind, one.Name, one.IsKeeper, isReadmitted = n.Kind, n.Name, n.isKeeper(), true
+				p.noteUndecided(n)
+			}
+		}
+		if !one.IsBan && !isReadmitted || !p.isHonest[i] && p.records.IsRepetition(i) {
+			continue
+		}
+		p.Cancelled = append(p.Cancelled, one)
+		if ban := (Identity{Kind: r.Kind, Name: r.Name}); one.IsBan && !slices.Contains(p.Bans, ban) {
+			p.Bans = append(p.Bans, ban)
+		}
+	}
+	slices.Sort(p.Undecided)
+}
+
+// staysInForce reports whether a revocation was signed under the list that this plan corrects, and stays valid.
+func (p *planner) staysInForce(r *firstseen.Revocation) bool {
+	return r.EndedBy == pki.ListMark{} && !p.EndsClients
+}
+
+// isBannedAgain reports whether the name of a revocation has a ban that stays in force.
+func (p *planner) isBannedAgain(r *firstseen.Revocation) bool {
+	return slices.ContainsFunc(p.evictions, func(other firstseen.Revocation) bool {
+		return other.Verb == wire.VerbBan && other.Kind == r.Kind && other.Name == r.Name && p.staysInForce(&other)
+	})
+}
+
+// returnsByItself reports whether a keeper that is not on the list keeps its issuing key, and so can renew its own
+// certificate.
+func (p *planner) returnsByItself(n *node) bool {
+	return n.isKeeper() && slices.ContainsFunc(p.issuers(), func(issuer pki.Description) bool {
+		return n.isSignedByOwnIssuer(issuer) && !p.hasEnded(issuer.Key) && !p.hasEnded(n.credential.SigningKey)
+	})
+}
+
+// noteUndecided adds an evicted keeper that would return to Plan.Undecided, unless the operator has named the keeper
+// now or has accepted its return with the earlier list.
+func (p *planner) noteUndecided(n *node) {
+	isBack := p.IsCorrection && !n.isRevokedSinceList(p.records) &&
+		p.trust.CheckListed(n.credential) == nil
+	if n.isKeeper() && !n.isNamed && !isBack && !slices.Contains(p.Undecided, n.Name) {
+		p.Undecided = append(p.Undecided, n.Name)
+	}
+}
+
+// isRevokedSinceList reports whether a revocation that no trust list has ended revokes the node.
+func (n *node) isRevokedSinceList(records firstseen.Records) bool {
+	return slices.ContainsFunc(records.Revocations, func(r firstseen.Revocation) bool {
+		return r.EndedBy == pki.ListMark{} && n.isRevokedBy(&r)
+	})
+}
