@@ -50,6 +50,7 @@ func Default() (Home, error) {
 // passphrase files after MoveRoot. ca/borrowed marks a root key that was temporarily restored from a backup.
 const (
 	fileBundle          = "bundle.pem"
+	fileTrustLists      = "trust-lists.pem"
 	fileConfig          = "config.yaml"
 	folderConfig        = "config.d"
 	dirHandlers         = "handlers"

@@ -13,17 +13,14 @@ import (
 // has ended, until it meets an honest member.
 
 const (
-	// fileTrustLists holds the first trust lists of a node, and never changes. The file is outside state/, because
-	// a home with state is its own state directory and must be writable.
-	fileTrustLists = "trust-lists.pem"
-
 	trustListBlock = "SECGOSSIP TRUST LIST"
 
 	// maxTrustListsFile limits the size of fileTrustLists in bytes. It leaves room for the PEM encoding.
 	maxTrustListsFile = 2 * pki.MaxTrustLists * pki.MaxTrustList
 )
 
-// writeNodeTrustLists stores the first trust lists of a new node.
+// writeNodeTrustLists stores the first trust lists of a new node. The file never changes. It is outside state/,
+// because a home with state is its own state directory and must be writable.
 func (h Home) writeNodeTrustLists(lists [][]byte) error {
 	if len(lists) == 0 {
 		return nil
