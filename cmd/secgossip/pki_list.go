@@ -47,6 +47,7 @@ func newPKIListCmd(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			at.ApplyRenewals(dir, tokens)
 			return e.callWithSocket(cmd.Context(), func(ctx context.Context, s *session) error {
 				members, err := s.ListMembers(ctx, new(secgossipv1.ListMembersRequest))
 				if err != nil {
