@@ -14,6 +14,9 @@ import (
 
 // Each host first reports a waiting handler, and then no handler.
 func TestVanishedHandlerIsARestartOnlyIfTheHostForgetsResults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts an agent and two nodes")
+	}
 	dir := startAgent(t)
 	storage := outcome.StorageID()
 	for name, storageRuns := range map[pki.Name]uint32{"forgets": 0, "stores": 1} {
