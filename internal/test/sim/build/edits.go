@@ -1,0 +1,147 @@
+package main
+
+// This file lists all differences between the simulator and the product. A path that begins with go/ is a part of the
+// standard library.
+
+// replacement replaces a text wherever it occurs in the files that match a pattern. @ stands for the former text.
+type replacement struct{ pattern, text, with string }
+
+var replacements = []replacement{
+	// Each goroutine and each timer belongs to a simulated process, which can be paused or killed.
+	{"go/runtime/runtime2.go", "\tbubble  *synctestBubble\n", "@\tsimProcess *simProcess\n"},
+	{"go/runtime/proc.go", "\tnewg.runningCleanups.Store(false)\n", "@\tnewg.simProcess = nil\n"},
+	{"go/runtime/proc.go", "\t\tnewg.bubble = callergp.bubble\n", "@\t\tnewg.simProcess = callergp.simProcess\n"},
+	{"go/runtime/proc.go", "\tif sched.disable.user && !schedEnabled(gp) {\n\t\t// Sch", "if simHold(gp) { goto top }\n@"},
+	{"go/runtime/time.go", "\tblocked uint32 //", "\tsimProcess *simProcess\n@"},
+	{"go/runtime/time.go", "\tt.modify(when, period, f, arg, 0)\n\tt.init", "\tt.simProcess = getg().simProcess\n@"},
+	{"go/runtime/time.go", "\t\tgp.bubble = bubble\n", "@\t\tgp.simProcess = t.simProcess\n"},
+	{"go/runtime/time.go", "\t\tgp.bubble = nil\n", "@\t\tgp.simProcess = nil\n"},
+	{"go/runtime/time.go", "\t\tnext = t.when + t.period*(1+delay/t.period)\n", "@\t\tnext = simNextTick(t, next)\n"},
+	{"go/runtime/synctest.go", "\tif total != 1 {\n", "\tif total != 1 && !bubble.done {\n"},
+
+	// The seed determines the order of goroutines, timers, select cases and map entries.
+	{"go/runtime/rand.go", "\tglobalRand.state.Init(*seed)\n", "\tclear(seed[:])\n@"},
+	{"go/runtime/select.go", "cheaprandn(uint32(norder + 1))", "simCheaprand() % uint32(norder+1)"},
+	{"go/runtime/time.go", "t.rand = cheaprand()", "t.rand = simCheaprand()"},
+	{"go/runtime/proc.go", "if pp.schedtick%61 == 0 && ", "@!simIsOn && "},
+	{"go/internal/runtime/maps/*.go", "typ.Hasher(", "simHash(typ, "},
+
+	{"go/crypto/internal/fips140/drbg/rand.go", "\t\"io\"\n", "@\t\"runtime\"\n"},
+	{"go/os/signal/signal.go", "\t\"os\"\n", "@\t\"runtime\"\n"},
+	{"keyring/locker.go", "minWorkFactor     = 15", "minWorkFactor = 1"},
+	{"internal/test/memnet/memnet.go", "\t\"net/netip\"\n", "@\t\"runtime\"\n"},
+	{"secgossip/internal/transport/network.go", "\nimport (\n", "@\t\"" + module + "/internal/test/sim/kernel\"\n"},
+}
+
+// prologue is code for the start of a function. $1, $2 and so on stand for the parameters of the function.
+type prologue struct{ pkg, function, code string }
+
+// simulated returns a prologue that returns other results in a simulated process, which is s.
+func simulated(pkg, function, results string) prologue {
+	get := "syscall.Sim()"
+	if pkg == "go/syscall" {
+		get = "Sim()"
+	}
+	return prologue{pkg, function, "if s := " + get + "; s != nil { return " + results + " }"}
+}
+
+var prologues = []prologue{
+	{"go/runtime", "time_runtimeNow", "if getg().bubble != nil { return simNow() }"},
+	{"go/runtime", "internal_sync_nanotime", "if getg().bubble != nil { return getg().bubble.now }"},
+	{"go/runtime", "rand", "if getg().bubble != nil { return SimRand() }"},
+	{"go/runtime", "maps_rand", "if getg().bubble == nil { return 0 }"},
+	{"go/runtime", "retake", "if simIsOn { return 0 }"},
+	{"go/runtime", "runqput", "if simIsOn && $3 { $3 = $2.bubble != nil && SimRand()%4 != 0 }"},
+	{"go/crypto/internal/fips140/drbg", "Read", "runtime.SimFill($1); return"},
+
+	// The simulator has no attacker, so public-key cryptography would only cost time.
+	{"go/crypto/ed25519", "newKeyFromSeed", "copy($1, $2); copy($1[SeedSize:], simPublicKey($2)); return"},
+	{"go/crypto/ed25519", "PrivateKey.Sign", "return Sign(priv, $2), nil"},
+	{"go/crypto/ed25519", "sign", "copy($1, simSignature($2[SeedSize:], $3)); return"},
+	{"go/crypto/ed25519", "Verify", "return string($3) == string(simSignature($1, $2))"},
+	{"go/crypto/ecdh", "x25519ScalarMult", "for i := range $1 { $1[i] = $2[i] ^ $3[i] }; $1[31] &= 127; return"},
+	{"go/crypto/tls", "Config.curvePreferences", "return []CurveID{X25519}"},
+
+	// Killed processes would never unlock their memory.
+	{"go/syscall", "RawSyscall6", "if $1 == SYS_MLOCK || $1 == SYS_MUNLOCK || $1 == SYS_MPROTECT { return 0, 0, 0 }"},
+
+	// Files belong to the simulated machine.
+	simulated("go/syscall", "openat", "s.Openat($1, $2, $3, $4)"),
+	simulated("go/syscall", "Close", "s.Close($1)"),
+	simulated("go/syscall", "read", "s.Pread($1, $2, -1)"),
+	simulated("go/syscall", "pread", "s.Pread($1, $2, $3)"),
+	simulated("go/syscall", "write", "s.Pwrite($1, $2, -1)"),
+	simulated("go/syscall", "pwrite", "s.Pwrite($1, $2, $3)"),
+	simulated("go/syscall", "Seek", "s.Lseek($1, $2, $3)"),
+	simulated("go/syscall", "Fsync", "s.Fsync($1)"),
+	simulated("go/syscall", "Fdatasync", "s.Fsync($1)"),
+	simulated("go/syscall", "Ftruncate", "s.Ftruncate($1, $2)"),
+	simulated("go/syscall", "Getdents", "s.Getdents($1, $2)"),
+	simulated("go/syscall", "Flock", "s.Flock($1, $2)"),
+	simulated("go/syscall", "Fstat", `s.Fstatat($1, "", $2)`),
+	simulated("go/syscall", "fstatat", "s.Fstatat($1, $2, $3)"),
+	simulated("go/syscall", "Faccessat", "s.Fstatat($1, $2, new(Stat_t))"),
+	simulated("go/syscall", "Fchmod", `s.Fchmodat($1, "", $2)`),
+	simulated("go/syscall", "Fchmodat", "s.Fchmodat($1, $2, $3)"),
+	simulated("go/syscall", "Mkdirat", "s.Mkdirat($1, $2, $3)"),
+	simulated("go/syscall", "unlinkat", "s.Unlinkat($1, $2, $3)"),
+	simulated("go/syscall", "Renameat", "s.Renameat($1, $2, $3, $4)"),
+	simulated("go/syscall", "linkat", "s.Linkat($1, $2, $3, $4)"),
+	simulated("go/syscall", "Fchown", "nil"),
+	simulated("go/syscall", "Fchownat", "nil"),
+	simulated("go/syscall", "readlinkat", "0, EINVAL"),
+	simulated("go/syscall", "fcntl", "0, EINVAL"),
+	simulated("go/syscall", "Statfs", "ENOSYS"),
+	simulated("go/syscall", "Truncate", "ENOSYS"),
+	simulated("go/syscall", "utimensat", "ENOSYS"),
+	simulated("go/syscall", "Symlink", "ENOSYS"),
+	simulated("go/syscall", "Getuid", "1000"),
+	simulated("go/syscall", "Geteuid", "1000"),
+	simulated("go/syscall", "Getgid", "1000"),
+	simulated("go/syscall", "Getegid", "1000"),
+	simulated("go/syscall", "Getpid", "100"),
+	{"go/syscall", "Getrlimit", "if Sim() != nil { *$2 = Rlimit{1 << 20, 1 << 20}; return nil }"},
+	simulated("go/internal/syscall/unix", "Openat", "s.Openat($1, $2, $3, $4)"),
+	simulated("go/internal/syscall/unix", "Fstatat", "s.Fstatat($1, $2, $3)"),
+	simulated("go/internal/syscall/unix", "Mkdirat", "s.Mkdirat($1, $2, $3)"),
+	simulated("go/internal/syscall/unix", "Unlinkat", "s.Unlinkat($1, $2, $3)"),
+	simulated("go/internal/syscall/unix", "Renameat", "s.Renameat($1, $2, $3, $4)"),
+	simulated("go/os", "File.readFrom", "0, false, nil"),
+	simulated("go/os", "hostname", `"machine", nil`),
+	simulated("go/os", "startProcess", "nil, syscall.ENOSYS"),
+
+	// Signals and sockets belong to the simulated process.
+	{"go/os/signal", "Notify", "type process interface{ Notify(chan<- os.Signal, []os.Signal) }; " +
+		"runtime.SimOwner().(process).Notify($1, $2); return"},
+	{"go/os/signal", "Stop", "return"},
+	{"go/net", "Dialer.DialContext", "return sim().Dial($1, d.Timeout, $2, $3)"},
+	{"go/net", "ListenConfig.Listen", "return sim().Listen($2, $3)"},
+	{"go/net", "ListenConfig.ListenPacket", "return nil, syscall.ENOSYS"},
+	{"go/net", "InterfaceAddrs", "return sim().InterfaceAddrs(), nil"},
+	{"secgossip/internal/transport", "Host.ListenPacket", "return kernel.Current().ListenPacket($1)"},
+
+	// A packet arrives even if its sender is killed.
+	{"internal/test/memnet", "Network.startTimerLocked", "defer runtime.SimSwitch(runtime.SimSwitch(nil))"},
+}
+
+// added maps each new or replaced file to its source in the folder added.
+var added = map[string]string{
+	"go/runtime/sim.go":                 "runtime",
+	"go/internal/runtime/maps/sim.go":   "maps",
+	"go/syscall/sim.go":                 "syscall",
+	"go/net/sim.go":                     "net",
+	"go/crypto/ed25519/sim.go":          "ed25519",
+	"cmd/secgossip/main.go":             "main",
+	"internal/agent/spawn_linux.go":     "spawn",
+	"handler/internal/sandbox/other.go": "sandbox",
+}
+
+// portable lists the files for which the simulator uses the product's variant for other systems than Linux.
+var portable = []string{
+	"internal/agent/trim", "internal/disk/rename", "internal/network/confine", "internal/ports/ports",
+	"internal/runner/account", "internal/runner/folder", "internal/suspend/boot", "internal/systemd/clock",
+	"keyring/harden", "keyring/volume", "secgossip/internal/members/endpoints",
+}
+
+// omitted lists patterns of files that the simulator does not compile.
+var omitted = []string{"handler/internal/sandbox/*_linux.go", "internal/network/*_linux.go"}

@@ -1,0 +1,138 @@
+//go:build linux
+
+package sim
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/test/sim/kernel"
+)
+
+// home is the home on each machine.
+const home = "/etc/secgossip"
+
+// Exit codes of commands.
+const (
+	exitFailed = 1
+	exitSilent = 5
+)
+
+// result holds the output of a command.
+type result struct {
+	code           int
+	stdout, stderr string
+	begunAt        time.Time
+}
+
+func (r result) String() string {
+	if r.code == kernel.Killed {
+		return "interrupted"
+	}
+	return strings.TrimSpace(fmt.Sprintf("exit code %d %.900s %.500s", r.code, compact(r.stdout), compact(r.stderr)))
+}
+
+// decode parses the output of a command with --json, and reports whether there was such output.
+func (r result) decode(report any) bool {
+	return r.code != kernel.Killed && json.Unmarshal([]byte(r.stdout), report) == nil
+}
+
+// runFor runs a command line on the machine. It kills the command after limit.
+func (m machine) runFor(limit time.Duration, stdin string, args ...string) result {
+	var stdout, stderr bytes.Buffer
+	begun := time.Now()
+	m.world.commandCount++
+	p := m.Start(func() int {
+		return m.world.command(append([]string{"--home", home}, args...), strings.NewReader(stdin), &stdout, &stderr)
+	})
+	timer := time.AfterFunc(limit, p.Kill)
+	<-p.Done
+	timer.Stop()
+	r := result{p.Code, stdout.String(), stderr.String(), begun}
+	m.world.detailf("     %s$ %.200s -> %d %s %s", m.name, strings.Join(args, " "), r.code, compact(r.stdout), compact(r.stderr))
+	if r.code == 0 && slices.Contains(args, "--json") && !slices.Contains(args, "--stdin") && !json.Valid(stdout.Bytes()) {
+		m.world.failf("output is JSON", "%q printed %q", args, r.stdout)
+	}
+	return r
+}
+
+// hangTime is longer than all timeouts of commands.
+const hangTime = 10 * time.Minute
+
+// run runs a command line on the machine.
+func (m machine) run(stdin string, args ...string) result {
+	r := m.runFor(hangTime, stdin, args...)
+	if time.Since(r.begunAt) >= hangTime && !m.world.had(weeksPass, r.begunAt) {
+		m.world.failf("commands end", "%q still runs on %s after %v", args, m.name, hangTime)
+	}
+	return r
+}
+
+// mustRun runs a command that must succeed, and returns its output.
+func (m machine) mustRun(stdin string, args ...string) string {
+	r := m.run(stdin, args...)
+	if r.code != 0 {
+		m.world.abortf("commands work without faults", "%q on %s ended with %v", args, m.name, r)
+	}
+	return r.stdout
+}
+
+// client is a machine with the identity of a client.
+type client struct {
+	machine
+	eviction *eviction // nil until its eviction begins
+}
+
+func addressTo(at *host, args []string) []string {
+	return append([]string{"--json", "--rpc-addr", fmt.Sprintf("%s@%s:%d", at.name, at.Addr, kernel.RPCPort)}, args...)
+}
+
+// ask runs a command of the administrator against an agent. Only the details of the timeline show the command.
+func (w *world) ask(at *host, args ...string) result { return w.admin.run("", addressTo(at, args)...) }
+
+// call runs a command of a client against an agent, and adds it to the timeline. The user may interrupt the command.
+func (s *step) call(c *client, at *host, args ...string) (r result) {
+	s.sayf("%s at %s: %.110s", c.name, at.name, strings.Join(args, " "))
+	if s.traits.hasInterrupts && s.number > 0 && s.oneIn(6) {
+		r = c.runFor(s.upTo(pick(s, 50*time.Millisecond, 3*time.Second)), "", addressTo(at, args)...)
+	} else {
+		r = c.run("", addressTo(at, args)...)
+	}
+	s.sayf("  -> %.170v", r)
+	if r.code != 0 && r.code != kernel.Killed && r.stdout == "" && args[0] != "get" && c.eviction == nil && s.isCalm() {
+		s.failf("commands work without faults", "%q at %s ended with %v", args, at.name, r)
+	}
+	return r
+}
+
+// pickClient returns a client that may fire events and set values.
+func (s *step) pickClient() *client {
+	if s.oneIn(2) && s.ci != nil {
+		return s.ci
+	}
+	return s.admin
+}
+
+// isCalm reports whether nothing has disturbed the cluster between its latest recovery and now.
+func (w *world) isCalm() bool {
+	return !w.had(anyTrouble, w.recoveredAt) && !slices.ContainsFunc(w.evictions, (*eviction).isOpen)
+}
+
+// checkExitCode checks that the exit code of a command fits its output.
+func (w *world) checkExitCode(command string, r result, want int) {
+	if r.code != want {
+		w.failf("exit code of "+command, "got %v, want exit code %d", r, want)
+	}
+}
+
+// silentIf returns the exit code of a command for which this number of hosts did not answer.
+func silentIf(missing int) int {
+	if missing > 0 {
+		return exitSilent
+	}
+	return 0
+}

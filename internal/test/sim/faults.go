@@ -1,0 +1,174 @@
+//go:build linux
+
+package sim
+
+import (
+	"sync"
+	"syscall"
+	"time"
+)
+
+// A host has at most one fault of each group at a time.
+const (
+	runGroup     = "run"
+	diskGroup    = "disk"
+	networkGroup = "network"
+	clockGroup   = "clock"
+	handlerGroup = "handler"
+	restoreGroup = "restore"
+	tagsGroup    = "tags"
+)
+
+// inject calls f unless the host has a fault of the group. f returns when the fault is over.
+func (s *step) inject(h *host, group string, f func()) {
+	if !h.faults[group] {
+		h.faults[group] = true
+		f()
+		delete(h.faults, group)
+	}
+}
+
+func (s *step) pickDuration() time.Duration {
+	return s.upTo(pick[time.Duration](s, 2, 10, 30, 90) * time.Second)
+}
+
+// suffer announces a trouble of a host, or of all hosts if h is nil. It returns when the trouble is over.
+func (s *step) suffer(t trouble, h *host, description string) {
+	d, name := s.pickDuration(), "all hosts"
+	if h != nil {
+		name = h.name
+	}
+	s.sayf("FAULT on %s for %v: %s", name, d, description)
+	p := s.beginPeriod(t, h)
+	s.last(d, t&(isolated|fullDisk) != 0 && !h.isKeeper)
+	p.end()
+	s.sayf("over on %s: %s", name, description)
+}
+
+// keepDownFor starts the agent after d.
+func (s *step) keepDownFor(h *host, d time.Duration) {
+	s.last(d, !h.isKeeper)
+	h.start()
+}
+
+func (s *step) stop() {
+	h := s.pickHost()
+	s.inject(h, runGroup, func() { s.stopFor(h, s.pickDuration()) })
+}
+
+func (s *step) stopFor(h *host, d time.Duration) {
+	signal := pick(s, syscall.SIGTERM, syscall.SIGTERM, syscall.SIGINT)
+	s.sayf("FAULT on %s for %v: the signal %q", h.name, d, signal)
+	h.stop(signal)
+	s.keepDownFor(h, d)
+}
+
+// ending is a sudden end of an agent.
+type ending string
+
+const (
+	killing        ending = "a kill"
+	networkKilling ending = "a kill of the network process"
+	powerCut       ending = "a power cut"
+)
+
+func (h *host) end(how ending) {
+	switch how {
+	case killing:
+		h.kill()
+	case networkKilling:
+		h.keepDown()
+		if h.agent.Child == nil {
+			h.agent.Kill()
+		}
+		h.agent.Child.Kill()
+	case powerCut:
+		h.cutPower()
+	}
+}
+
+func (s *step) kill()        { s.crash(s.pickHost(), pick(s, killing, killing, networkKilling)) }
+func (s *step) cutPower()    { s.crash(s.pickHost(), powerCut) }
+func (s *step) cutAllPower() { s.endAgents(s.members, powerCut) }
+
+// crash ends an agent at once, or before one of its next changes of the disk.
+func (s *step) crash(h *host, how ending) {
+	s.inject(h, runGroup, func() {
+		d, changes, crashed := s.pickDuration(), s.IntN(30), make(chan struct{})
+		end := func(when string) {
+			h.Disk.BeforeChange = nil
+			s.sayf("FAULT on %s for %v: %s%s", h.name, d, how, when)
+			h.end(how)
+			close(crashed)
+		}
+		h.Disk.BeforeChange = func(operation, name string) {
+			if changes--; changes < 0 {
+				end(" before: " + operation + " " + name)
+			}
+		}
+		select {
+		case <-crashed:
+		case <-time.After(pick(s, 0, 5*time.Second)):
+			if h.Disk.BeforeChange != nil {
+				end("")
+			}
+		}
+		<-h.agent.Done
+		s.keepDownFor(h, d)
+	})
+}
+
+// endAgents ends several agents at the same moment, and starts them one by one.
+func (s *step) endAgents(hosts []*host, how ending) {
+	var ended sync.WaitGroup
+	for _, h := range hosts {
+		d := s.upTo(10 * time.Second)
+		ended.Go(func() {
+			s.inject(h, runGroup, func() {
+				s.sayf("FAULT on %s for %v: %s", h.name, d, how)
+				h.end(how)
+				s.last(d, false)
+				h.start()
+			})
+		})
+	}
+	ended.Wait()
+}
+
+func (s *step) pause() {
+	h := s.pickHost()
+	s.inject(h, runGroup, func() {
+		d := s.upTo(pick[time.Duration](s, 2, 20) * time.Second)
+		s.sayf("FAULT on %s for %v: the machine is frozen", h.name, d)
+		defer s.beginPeriod(paused, h).end()
+		h.Pause(d)
+	})
+}
+
+func (s *step) fillDisk() {
+	h := s.pickHost()
+	s.inject(h, diskGroup, func() {
+		h.Disk.IsFull, h.Disk.FreePages = true, pick(s, 0, 0, s.IntN(6))
+		s.suffer(fullDisk, h, "a full disk")
+		h.Disk.IsFull = false
+	})
+}
+
+func (s *step) slowDownDisk() {
+	h := s.pickHost()
+	s.inject(h, diskGroup, func() {
+		usual := h.Disk.SyncTime
+		h.Disk.SyncTime = pick(s, 100*time.Millisecond, 2*time.Second)
+		s.suffer(slowDisk, h, "a sync takes up to "+h.Disk.SyncTime.String())
+		h.Disk.SyncTime = usual
+	})
+}
+
+func (s *step) breakHandler() {
+	h := s.pickHost()
+	s.inject(h, handlerGroup, func() {
+		h.isDeployBroken = true
+		s.suffer(brokenHandler, h, "each deploy fails")
+		h.isDeployBroken = false
+	})
+}

@@ -1,0 +1,120 @@
+//go:build linux
+
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+// maxSkew keeps any two skewed clocks within the tolerance of 2 minutes.
+const maxSkew = 55 * time.Second
+
+// skewClock sets the clock of a host or of the administrator slightly wrong.
+func (s *step) skewClock() {
+	h, offset := s.pickHost(), s.upTo(2*maxSkew)-maxSkew
+	s.inject(s.hosts[0], clockGroup, func() {
+		m := pick(s, h.machine, h.machine, s.admin.machine)
+		m.ClockOffset = offset
+		s.suffer(skewedClock, nil, fmt.Sprintf("the clock of %s is wrong by %v", m.name, offset))
+		m.ClockOffset = 0
+	})
+}
+
+// breakClocks sets the clock of a host very wrong, or all clocks, like a wrong time server.
+func (s *step) breakClocks() {
+	machines := []machine{s.pickHost().machine}
+	if s.oneIn(2) {
+		machines = s.allMachines()
+	}
+	offset := pick(s, -49*time.Hour, -time.Hour, 2*time.Hour, 49*time.Hour, 20*day)
+	s.inject(s.hosts[0], clockGroup, func() {
+		defer setClocks(machines, 0)
+		setClocks(machines, offset)
+		name := "all clocks are"
+		if len(machines) == 1 {
+			name = "the clock of " + machines[0].name + " is"
+		}
+		s.suffer(wrongClock, nil, fmt.Sprintf("%s wrong by %v", name, offset))
+	})
+}
+
+func (w *world) allMachines() []machine {
+	all := []machine{w.admin.machine}
+	for _, h := range w.hosts {
+		all = append(all, h.machine)
+	}
+	if w.ci != nil {
+		all = append(all, w.ci.machine)
+	}
+	return all
+}
+
+func setClocks(machines []machine, offset time.Duration) {
+	for _, m := range machines {
+		m.ClockOffset = offset
+	}
+}
+
+const (
+	// frozenTime is the time between two visits while weeks pass. A certificate from an invitation is renewed 10 days
+	// before its end at the latest.
+	frozenTime = 9 * day
+	awakeTime  = 30 * time.Second
+)
+
+// passRandomWeeks lets weeks pass. Hosts that are off, isolated or out of disk space stay so, except for keepers.
+// Without such hosts, months may pass.
+func (s *step) passRandomWeeks() {
+	s.isRepairing = true
+	s.release(func(h *hold) bool { return !h.canLast })
+	time.Sleep(awakeTime)
+	s.isRepairing = false
+	s.users.Wait()
+	visits := pick(s, 1, 2, 4)
+	if s.had(weeksPass, s.recoveredAt) {
+		return // a host could be away for longer than its certificate can be renewed
+	}
+	if !s.had(anyTrouble, time.Now()) && s.oneIn(4) {
+		visits = 12
+	}
+	s.passWeeks(visits)
+	if s.oneIn(2) {
+		s.inviteHost()
+	}
+}
+
+// passWeeks freezes all hosts for frozenTime and lets them run for awakeTime, several times.
+func (s *step) passWeeks(visits int) {
+	s.sayf("%d days pass", time.Duration(visits)*frozenTime/day)
+	defer s.beginPeriod(weeksPass, nil).end()
+	for _, h := range s.hosts {
+		h.backup = nil // its certificates expire
+	}
+	for range visits {
+		p := s.beginPeriod(paused, nil)
+		var frozen sync.WaitGroup
+		for _, h := range s.hosts {
+			frozen.Go(func() { h.Pause(frozenTime) })
+		}
+		frozen.Wait()
+		p.end()
+		time.Sleep(awakeTime)
+		// A client is renewed when it is used.
+		s.ask(s.members[0], "members")
+		s.members[0].run("", "members")
+		if s.ci != nil {
+			s.ci.run("", addressTo(s.members[0], []string{"get"})...)
+		}
+	}
+}
+
+// timeUntilThaw returns how long to wait before a frozen host may run again.
+func (w *world) timeUntilThaw() time.Duration {
+	if i := slices.IndexFunc(w.periods, func(p *period) bool { return p.trouble == paused && p.host == nil && p.isOpen() }); i >= 0 {
+		return max(time.Second, time.Until(w.periods[i].from.Add(frozenTime)))
+	}
+	return time.Second
+}

@@ -1,0 +1,132 @@
+//go:build linux
+
+package sim
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/test/sim/kernel"
+)
+
+// handlers holds the runs of the programs of one host.
+type handlers struct {
+	runs           map[runKey][]*run
+	started        []*run // oldest first
+	isDeployBroken bool
+	rng            *step
+}
+
+// runKey identifies the runs of one program for one task or release.
+type runKey struct {
+	program string
+	input   int
+}
+
+// run is one start of a program.
+type run struct {
+	runKey
+	state     string
+	startedAt time.Time
+	ltime     int // Lamport time of the event
+}
+
+// States of a run. Commands use the same words.
+const (
+	stateRunning = "running" // also if the run was interrupted
+	stateDone    = "done"
+	stateFailed  = "failed"
+)
+
+// task is the input of the handlers of an event or a query.
+type task struct {
+	number                int
+	payload               string
+	failingHost, slowHost *host
+	event                 *event // nil for a query
+}
+
+const (
+	failureCode = 3
+	slowRun     = 8 * time.Second
+)
+
+// newTask returns a task. Outside of random steps, it succeeds quickly on all hosts.
+func (s *step) newTask(padding int) *task {
+	t := &task{number: len(s.tasks)}
+	t.payload = strings.TrimSpace(fmt.Sprint(t.number, " ", strings.Repeat("x", padding)))
+	if s.number > 0 {
+		t.failingHost, t.slowHost = pick(s, nil, nil, s.pickHost()), pick(s, nil, nil, s.pickHost())
+	}
+	s.tasks = append(s.tasks, t)
+	return t
+}
+
+// runsSinceWipe returns the runs that the host's disk can have a record of.
+func (h *host) runsSinceWipe(key runKey) []*run {
+	runs := h.runs[key]
+	for len(runs) > 0 && h.had(wiped, runs[0].startedAt) {
+		runs = runs[1:]
+	}
+	return runs
+}
+
+// stateOf returns the best result of the runs for a key, or "" without a run.
+func (h *host) stateOf(key runKey) (state string) {
+	for _, r := range h.runs[key] {
+		if state != stateDone {
+			state = r.state
+		}
+	}
+	return state
+}
+
+func variable(p kernel.Program, name string) string {
+	for _, v := range p.Env {
+		if value, ok := strings.CutPrefix(v, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
+// runProgram simulates all handler programs. Their input begins with the number of a task or a release.
+func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() error) (int, []byte, error) {
+	if err := begin(); err != nil {
+		return 0, nil, err
+	}
+	input := strings.TrimSpace(string(p.Stdin))
+	word, _, _ := strings.Cut(input, " ")
+	number, _ := strconv.Atoi(word)                          // the comparison with the payload finds a damaged input
+	ltime, _ := strconv.Atoi(variable(p, "SERF_USER_LTIME")) // 0 for a query
+	r := &run{runKey{path.Base(p.Path), number}, stateRunning, time.Now(), ltime}
+	h.world.logf("       %s runs %s for %d", h.name, r.program, number)
+	h.checkPrincipal(r, variable(p, "SECGOSSIP_PRINCIPAL"))
+	duration, fails := h.rng.upTo(pick(h.rng, 50*time.Millisecond, time.Second)), false
+	if v := h.world.findValue(variable(p, "SERF_USER_EVENT")); v != nil {
+		h.checkValueRun(v, r)
+		fails = h.isDeployBroken && strings.HasPrefix(r.program, "deploy")
+	} else {
+		t := h.world.tasks[number]
+		h.checkTaskRun(t, r, input)
+		if fails = t.failingHost == h && r.program != "audit"; t.slowHost == h && r.program != "work" {
+			duration = slowRun
+		}
+	}
+	h.runs[r.runKey], h.started = append(h.runs[r.runKey], r), append(h.started, r)
+	select {
+	case <-ctx.Done():
+		return -1, nil, nil
+	case <-time.After(duration):
+	}
+	if r.state = stateDone; fails {
+		r.state = stateFailed
+		h.world.logf("       %s fails in %s for %d", h.name, r.program, number)
+		return failureCode, nil, nil
+	}
+	return 0, fmt.Appendln(nil, number, h.name), nil
+}

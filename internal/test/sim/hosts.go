@@ -1,0 +1,156 @@
+//go:build linux
+
+package sim
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/test/sim/kernel"
+)
+
+// host is a machine with an agent, and the facts about it.
+type host struct {
+	machine
+	isKeeper bool
+	isPinned bool // another step depends on the host, so no step evicts or restores it before the next recovery
+	eviction *eviction
+
+	agent     *kernel.Process
+	shouldRun bool
+	downtime  *period
+	faults    map[string]bool // the groups of its present faults
+	isOff     bool
+	isCutOff  bool
+	deafTo    *host // receives nothing from that host
+	lacksUDP  bool
+	backup    *backup
+
+	createdAt time.Time
+	joinedAt  time.Time // since when its agent has the member list of the cluster; zero before
+	knownAt   time.Time // when all members last listed the host with its tags; zero before
+	tags      versions[tags]
+	settings  versions[settings]
+	handlers
+}
+
+// newHost returns a host without an identity.
+func (s *step) newHost() *host {
+	h := &host{machine: s.addMachine(fmt.Sprint("web-", len(s.hosts)+1)), faults: make(map[string]bool)}
+	h.runs, h.rng = make(map[runKey][]*run), s.newStep(-1-s.machineCount)
+	h.tags.propose(tags{"role": pick(s, roles...), "v": "0"})
+	h.settings.propose(settings{workFilter: "user:work", hasAnnounce: s.oneIn(2)})
+	h.Log, h.RunProgram = h, h.runProgram
+	s.hosts = append(s.hosts, h)
+	s.applyNetworkRules()
+	return h
+}
+
+func (h *host) isMember() bool { return h.eviction == nil && !h.createdAt.IsZero() }
+
+// addMember gives a host with an identity its settings, and starts its agent.
+func (s *step) addMember(h *host) {
+	h.createdAt, h.downtime = time.Now(), s.beginPeriod(down, h)
+	h.writeSettings()
+	s.members = append(s.members, h)
+	h.start()
+}
+
+// Write receives the log of the agent.
+func (h *host) Write(text []byte) (int, error) {
+	for line := range strings.Lines(string(text)) {
+		h.world.detailf("     %s| %s", h.name, strings.TrimSpace(line))
+		if strings.Contains(line, "keyring") && !h.had(fullDisk, time.Now()) && !h.had(forgetful, h.world.recoveredAt) {
+			h.world.failf("the keyring survives crashes", "%s logs %s", h.name, line)
+		}
+		if strings.Contains(line, "damaged") && !h.had(fullDisk, h.createdAt) {
+			h.world.failf("files survive crashes", "%s logs %s", h.name, line)
+		}
+	}
+	return len(text), nil
+}
+
+// restartPause is RestartSec of the systemd unit.
+const restartPause = 5 * time.Second
+
+// start starts the agent unless it runs. Like systemd, it starts the agent again after its end.
+func (h *host) start() {
+	w := h.world
+	if h.isOff {
+		h.isOff = false
+		w.applyNetworkRules()
+	}
+	if h.shouldRun = true; h.agent.IsRunning() {
+		return
+	}
+	w.logf("     %s starts", h.name)
+	args := []string{"--home", home, "--rpc-addr", fmt.Sprint("0.0.0.0:", kernel.RPCPort), "agent"}
+	p := h.Start(func() int { return w.command(args, strings.NewReader(""), h, h) })
+	h.agent = p
+	h.downtime.end()
+	h.settings.confirm(h.settings.latest())
+	go h.supervise(p, time.Now())
+}
+
+func (h *host) supervise(p *kernel.Process, startedAt time.Time) {
+	<-p.Done
+	if h.agent != p {
+		return
+	}
+	isExpected := h.downtime.isOpen() || h.eviction != nil || h.had(fullDisk|wrongClock, startedAt)
+	if h.noteEnd(); !isExpected {
+		h.world.failf("agents keep running", "the agent of %s has ended with exit code %d", h.name, p.Code)
+	}
+	time.Sleep(restartPause)
+	for h.has(paused) {
+		time.Sleep(h.world.timeUntilThaw())
+	}
+	if h.shouldRun && h.agent == p {
+		h.start()
+	}
+}
+
+// noteEnd records that the agent ends or has ended.
+func (h *host) noteEnd() {
+	if !h.downtime.isOpen() {
+		h.downtime = h.world.beginPeriod(down, h)
+	}
+	if h.had(fullDisk, time.Now()) {
+		h.note(forgetful)
+	}
+}
+
+// keepDown records that the test ends the agent, which stays down until start.
+func (h *host) keepDown() {
+	h.shouldRun = false
+	h.noteEnd()
+}
+
+func (h *host) kill() {
+	h.keepDown()
+	h.agent.Kill()
+}
+
+func (h *host) cutPower() {
+	h.keepDown()
+	h.isOff = true
+	h.world.applyNetworkRules()
+	h.CutPower()
+}
+
+// stopTime is TimeoutStopSec of the systemd unit.
+const stopTime = 90 * time.Second
+
+// stop sends a signal, and waits for the end of the agent.
+func (h *host) stop(signal os.Signal) {
+	h.keepDown()
+	h.agent.Signal(signal)
+	begun := time.Now()
+	timer := time.AfterFunc(stopTime, h.agent.Kill)
+	if <-h.agent.Done; !timer.Stop() && !h.had(slowDisk|weeksPass, begun) {
+		h.world.failf("agents stop", "the agent of %s still runs %v after %v", h.name, stopTime, signal)
+	}
+	h.noteEnd()
+}

@@ -1,0 +1,72 @@
+//go:build linux
+
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+func (s *step) rotateKeys() {
+	s.call(s.admin, pick(s, s.keepers()...), "keys", "rotate", "--timeout=30s")
+}
+
+// killInRotation kills the rotating keeper, another member or all members at a random point of a rotation.
+func (s *step) killInRotation() {
+	keeper := pick(s, s.keepers()...)
+	s.users.Go(func() { s.call(s.admin, keeper, "keys", "rotate", "--timeout=30s") })
+	time.Sleep(s.upTo(10*s.traits.roundTrip + 100*time.Millisecond))
+	s.endAgents(pick(s, []*host{keeper}, []*host{keeper}, []*host{s.pickHost()}, s.members), pick(s, killing, powerCut))
+}
+
+// epoch is an entry in the output of `keys list`.
+type epoch struct {
+	Number      uint64
+	IsPrimary   bool `json:"primary"`
+	Fingerprint string
+}
+
+// listEpochs returns the epochs that an agent holds, and its primary epoch. It also works on an evicted host.
+func (h *host) listEpochs() (held []epoch, primary epoch) {
+	var report struct{ Epochs []epoch }
+	h.run("", "--json", "keys", "list").decode(&report)
+	if i := slices.IndexFunc(report.Epochs, func(e epoch) bool { return e.IsPrimary }); i >= 0 {
+		primary = report.Epochs[i]
+	}
+	return report.Epochs, primary
+}
+
+// verifyEpoch returns an error unless the hosts use one epoch, which no evicted host has. If isAlone is true, they must
+// hold no other epoch.
+func (w *world) verifyEpoch(hosts []*host, isAlone bool) error {
+	var want epoch
+	for _, h := range hosts {
+		held, primary := h.listEpochs()
+		if h == hosts[0] {
+			want = primary
+		}
+		if primary != want || primary.Number < max(1, w.lastEpoch) || isAlone && len(held) > 1 {
+			return fmt.Errorf("%s holds %v, %s uses %v, and the cluster has used epoch %d", h.name, held, hosts[0].name, want, w.lastEpoch)
+		}
+	}
+	for _, h := range w.hosts {
+		if h.eviction == nil || len(h.eviction.confirmedAt) == 0 || !h.agent.IsRunning() {
+			continue
+		}
+		held, _ := h.listEpochs()
+		if slices.ContainsFunc(held, func(e epoch) bool { return e.Fingerprint == want.Fingerprint }) {
+			return fmt.Errorf("the evicted host %s holds the epoch %v, which is in use", h.name, want)
+		}
+	}
+	w.lastEpoch = want.Number
+	return nil
+}
+
+// verifyRotation returns an error unless all members follow a rotation.
+func (s *step) verifyRotation() error {
+	if r := s.call(s.admin, pick(s, s.keepers()...), "keys", "rotate"); r.code != 0 {
+		return fmt.Errorf("keys rotate ended with %v", r)
+	}
+	return nil
+}

@@ -1,0 +1,163 @@
+//go:build linux
+
+package sim
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"runtime/pprof"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/test/sim/kernel"
+)
+
+// Command runs one command line of the product, and returns its exit code.
+type Command func(args []string, stdin io.Reader, stdout, stderr io.Writer) int
+
+// scenario holds everything that determines a run.
+type scenario struct {
+	seed    uint64
+	story   string // empty for random steps
+	steps   string // numbers of the steps to take; empty for all
+	without string // kinds of steps to leave out
+}
+
+// args returns the flags that select the scenario.
+func (s scenario) args() []string {
+	args := []string{"-seed", fmt.Sprint(s.seed)}
+	for _, f := range [][2]string{{"-story", s.story}, {"-steps", s.steps}, {"-without", s.without}} {
+		if f[1] != "" {
+			args = append(args, f[:]...)
+		}
+	}
+	return args
+}
+
+// report is the result of a run.
+type report struct {
+	Hash            string // covers the timeline and each datagram
+	Steps, Commands int
+	LastStep        int
+	Violations      []violation
+	processorTime   time.Duration
+}
+
+// Main runs the simulator with the flags of the program, and returns the exit code.
+func Main(command Command) int {
+	var one scenario
+	flag.Uint64Var(&one.seed, "seed", 0, "run this seed, and print its timeline")
+	flag.StringVar(&one.story, "story", "", "take the steps of this story instead of random steps")
+	flag.StringVar(&one.steps, "steps", "", "take only these steps, as in 3,7-12")
+	flag.StringVar(&one.without, "without", "", "leave out these kinds of steps, as in pause,split")
+	isShrinking := flag.Bool("shrink", false, "with -seed: find fewer steps that fail the same check")
+	hasDetails := flag.Bool("details", false, "with -seed: also print the logs of agents and the output of all commands")
+	isJSON := flag.Bool("json", false, "with -seed: print a report in JSON instead of the timeline")
+	profile := flag.String("cpuprofile", "", "with -seed: write a profile to this `file`")
+	seeds := flag.String("seeds", "", "search these seeds, as in 1-100 (default: the fixed suite)")
+	fresh := flag.Int("new", 0, "search this `number` of new seeds")
+	var s search
+	flag.BoolVar(&s.isReplaying, "replay", false, "run each seed twice, and compare the hashes")
+	flag.IntVar(&s.parallel, "parallel", runtime.NumCPU(), "run this `number` of seeds at a time")
+	flag.Parse()
+	if *fresh > 0 {
+		first := 1e6 + rand.IntN(1e9)
+		*seeds = fmt.Sprintf("%d-%d", first, first+*fresh-1)
+	}
+	numbers, err := parseNumbers(*seeds)
+	switch err = errors.Join(err, one.check()); {
+	case err != nil:
+	case one.seed == 0:
+		err = s.run(listScenarios(one, numbers))
+	case *isShrinking:
+		err = shrink(one)
+	default:
+		err = runHere(command, one, *hasDetails, *isJSON, *profile)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "simulator:", err)
+		return 1
+	}
+	return 0
+}
+
+func (s scenario) check() error {
+	if s.story != "" && stories[s.story] == nil {
+		return fmt.Errorf("there is no story %q", s.story)
+	}
+	for name := range strings.SplitSeq(s.without, ",") {
+		if name != "" && findKind(name) == nil {
+			return fmt.Errorf("there is no kind of step %q", name)
+		}
+	}
+	_, err := parseNumbers(s.steps)
+	return err
+}
+
+// runHere runs a scenario in this process.
+func runHere(command Command, s scenario, hasDetails, isJSON bool, profile string) error {
+	// The limit ends a run in which a goroutine never blocks.
+	const maxProcessorSeconds = 120
+	limit := syscall.Rlimit{Cur: maxProcessorSeconds, Max: maxProcessorSeconds}
+	if err := syscall.Setrlimit(syscall.RLIMIT_CPU, &limit); err != nil {
+		return err
+	}
+	os.Clearenv()
+	time.Local = time.UTC
+	if profile != "" {
+		file, err := os.Create(profile)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		if err := pprof.StartCPUProfile(file); err != nil {
+			return err
+		}
+		defer pprof.StopCPUProfile()
+	}
+	var w *world
+	kernel.Run(s.seed, func(network *kernel.Network) {
+		w = newWorld(command, network, s.seed)
+		w.live(s)
+	})
+	if isJSON {
+		return json.NewEncoder(os.Stdout).Encode(w.report())
+	}
+	w.print(os.Stdout, hasDetails)
+	fmt.Printf("\n%d steps, %d commands, hash %s\n", w.stepCount, w.commandCount, w.report().Hash)
+	if len(w.violations) > 0 {
+		return fmt.Errorf("%s\nrepeat it with: %s", w.violations[0], s.commandLine())
+	}
+	return nil
+}
+
+func (s scenario) commandLine() string {
+	return fmt.Sprintf("make simulate SIM='%s'", strings.Join(s.args(), " "))
+}
+
+// parseNumbers parses a list such as 3,7-12.
+func parseNumbers(list string) (numbers []int, err error) {
+	for part := range strings.FieldsFuncSeq(list, func(r rune) bool { return r == ',' }) {
+		from, to, isRange := strings.Cut(part, "-")
+		if !isRange {
+			to = from
+		}
+		first, firstErr := strconv.Atoi(from)
+		last, lastErr := strconv.Atoi(to)
+		if firstErr != nil || lastErr != nil || last < first || last-first > 1e7 {
+			return nil, fmt.Errorf("%q is not a number or a range such as 7-12", part)
+		}
+		for n := first; n <= last; n++ {
+			numbers = append(numbers, n)
+		}
+	}
+	return numbers, nil
+}

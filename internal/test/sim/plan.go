@@ -1,0 +1,201 @@
+//go:build linux
+
+package sim
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// kind is a kind of step.
+type kind struct {
+	name   string
+	class  class
+	weight int
+	take   func(*step)
+}
+
+type class int
+
+const (
+	byUser    class = iota // runs along with other steps
+	fault                  // runs along with other steps, and lasts for a random time
+	exclusive              // no step begins and no fault ends meanwhile
+)
+
+// listKinds returns all kinds of steps. A change of this list changes the steps of all seeds.
+func listKinds() []kind {
+	return []kind{
+		{"event", byUser, 30, (*step).fireRandomEvent},
+		{"burst", byUser, 4, (*step).fireBurst},
+		{"outcome", byUser, 6, (*step).askRandomOutcome},
+		{"query", byUser, 5, (*step).askRandomQuery},
+		{"set", byUser, 14, (*step).setRandomValue},
+		{"get", byUser, 6, (*step).getRandomValue},
+		{"tags", byUser, 4, (*step).changeTags},
+		{"handlers", byUser, 6, (*step).changeHandlers},
+		{"members", byUser, 4, (*step).listRandomMembers},
+		{"status", byUser, 5, (*step).askRandomStatus},
+		{"rotate", byUser, 4, (*step).rotateKeys},
+		{"invite", byUser, 4, (*step).inviteHost},
+		{"add-keeper", byUser, 1, (*step).addKeeper},
+		{"evict-host", byUser, 2, (*step).evictHost},
+		{"evict-client", byUser, 2, (*step).evictClient},
+		{"ban", byUser, 1, (*step).banNames},
+		{"backup", byUser, 2, (*step).backUpRandomHost},
+
+		{"restore", fault, 2, (*step).restore},
+		{"stop", fault, 5, (*step).stop},
+		{"kill", fault, 5, (*step).kill},
+		{"power-cut", fault, 6, (*step).cutPower},
+		{"blackout", fault, 1, (*step).cutAllPower},
+		{"kill-in-rotation", fault, 2, (*step).killInRotation},
+		{"pause", fault, 2, (*step).pause},
+		{"full-disk", fault, 4, (*step).fillDisk},
+		{"slow-disk", fault, 2, (*step).slowDownDisk},
+		{"broken-handler", fault, 4, (*step).breakHandler},
+		{"isolate", fault, 4, (*step).isolate},
+		{"split", fault, 2, (*step).split},
+		{"one-way", fault, 2, (*step).blockOneWay},
+		{"no-udp", fault, 2, (*step).blockUDP},
+		{"loss", fault, 2, (*step).losePackets},
+		{"skewed-clock", fault, 2, (*step).skewClock},
+		{"wrong-clock", fault, 1, (*step).breakClocks},
+
+		{"inspect", exclusive, 1, (*step).inspect},
+		{"weeks", exclusive, 1, (*step).passRandomWeeks},
+	}
+}
+
+func findKind(name string) *kind {
+	for _, k := range listKinds() {
+		if k.name == name {
+			return &k
+		}
+	}
+	return nil
+}
+
+// traits holds the choices of a seed that last for the whole run.
+type traits struct {
+	hosts, keepers  int
+	profile         string
+	roundTrip       time.Duration // longest round trip between hosts
+	lossRate        float64
+	hasNAT          bool // some hosts are behind NAT
+	hasNamedDeploys bool // handlers of values have the setting name
+	hasInterrupts   bool // users end some commands early
+	focus           int  // see pickHost
+}
+
+// plainTraits returns the traits of a cluster in a good network.
+func plainTraits(hosts, keepers int) traits {
+	return traits{hosts: hosts, keepers: keepers, profile: "internet", roundTrip: 20 * time.Millisecond}
+}
+
+func (s *step) pickTraits() traits {
+	t := plainTraits(pick(s, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6+s.IntN(3)), pick(s, 1, 1, 2, 2, 3))
+	t.hasNAT, t.hasNamedDeploys, t.hasInterrupts, t.focus = s.oneIn(5), s.oneIn(2), s.oneIn(3), s.IntN(t.hosts)
+	if s.oneIn(6) {
+		t.roundTrip, t.lossRate = pick(s, 200*time.Millisecond, 600*time.Millisecond, time.Second), pick(s, 0, 0.02)
+	} else if s.oneIn(3) {
+		t.profile = "lan"
+	}
+	return t
+}
+
+// pickKinds returns a random subset of the kinds, each as often as its random weight.
+func (s *step) pickKinds() (lots []kind) {
+	for _, k := range listKinds() {
+		factor := pick(s, 0, 0, 1, 1, 3)
+		if k.class == byUser && k.weight > 10 {
+			factor = max(factor, 1)
+		}
+		lots = append(lots, slices.Repeat([]kind{k}, k.weight*factor)...)
+	}
+	return lots
+}
+
+const (
+	maxRounds        = 3
+	maxStepsPerRound = 50
+)
+
+// takeRandomSteps creates a cluster and takes rounds of random steps. The cluster must recover after each round.
+func (w *world) takeRandomSteps(only scenario) {
+	planner, operator := w.newStep(-1), w.newStep(0)
+	traits, lots, pace := planner.pickTraits(), planner.pickKinds(), pick[time.Duration](planner, 1, 2, 4)*time.Second
+	wanted, _ := parseNumbers(only.steps) // Main has checked the list
+	operator.found(traits)
+	for range pick(planner, 1, 1, 1, 1, 1, 2, 2, maxRounds) {
+		for range maxStepsPerRound - planner.IntN(maxStepsPerRound/2) {
+			w.lastStep++
+			k := pick(planner, lots...)
+			isOmitted := only.steps != "" && !slices.Contains(wanted, w.lastStep)
+			if !isOmitted && !slices.Contains(strings.Split(only.without, ","), k.name) {
+				w.newStep(w.lastStep).begin(k)
+			}
+			w.advance(planner.upTo(pace))
+		}
+		operator.recover()
+	}
+}
+
+func (s *step) begin(k kind) {
+	s.stepCount++
+	switch k.class {
+	case byUser:
+		s.users.Go(func() { k.take(s) })
+	case fault:
+		s.fault.Go(func() { k.take(s) })
+	case exclusive:
+		s.users.Wait()
+		k.take(s)
+	}
+}
+
+// hold keeps a fault in place until a time of the plan.
+type hold struct {
+	until    time.Duration
+	canLast  bool // the fault may last for weeks
+	released chan struct{}
+}
+
+// last waits for d in the time of the plan, or until repair ends the fault.
+func (w *world) last(d time.Duration, canLast bool) {
+	if !w.isRepairing {
+		h := &hold{w.planTime + d, canLast, make(chan struct{})}
+		w.holds = append(w.holds, h)
+		<-h.released
+	}
+}
+
+func (w *world) release(isOver func(*hold) bool) {
+	w.holds = slices.DeleteFunc(w.holds, func(h *hold) bool {
+		if isOver(h) {
+			close(h.released)
+			return true
+		}
+		return false
+	})
+}
+
+// advance lets time pass, and ends the faults whose time is over.
+func (w *world) advance(d time.Duration) {
+	for ; d > 0; d -= 250 * time.Millisecond {
+		tick := min(d, 250*time.Millisecond)
+		time.Sleep(tick)
+		w.planTime += tick
+		w.release(func(h *hold) bool { return h.until <= w.planTime })
+	}
+}
+
+// repair ends all faults, and waits for all steps.
+func (w *world) repair() {
+	w.isRepairing = true
+	w.release(func(*hold) bool { return true })
+	w.fault.Wait()
+	w.users.Wait()
+	w.isRepairing = false
+}

@@ -1,0 +1,65 @@
+//go:build linux
+
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// queryReport is the output of `query`.
+type queryReport struct {
+	Acks, Missing []string
+	Responses     map[string]string
+	Unanswered    []struct{ Node, Reason, Detail string }
+}
+
+// askRandomQuery sends a query, and checks the report of the command.
+func (s *step) askRandomQuery() {
+	at, t, f := s.pickAgent(), s.newTask(0), s.pickFilter()
+	var report queryReport
+	r := s.call(s.admin, at, slices.Concat([]string{"query", "--timeout=3s"}, f.flags(), []string{"ask", t.payload})...)
+	if !r.decode(&report) {
+		return
+	}
+	answered := slices.Sorted(maps.Keys(report.Responses))
+	s.checkReachable("query", at, r, slices.Concat(answered, report.Acks))
+	for _, name := range answered {
+		h := s.findHost(name)
+		_, isSelected := f.selects(h, r.begunAt)
+		fact := h.stateOf(runKey{"ask", t.number})
+		if report.Responses[name] != fmt.Sprintln(t.number, name) || fact != stateDone || !isSelected {
+			s.failf("answers are true", "the run on %s is %q, and the filter is %q: %v", name, fact, f.flags(), r)
+		}
+	}
+	for _, u := range report.Unanswered {
+		answered = append(answered, u.Node)
+		if u.Detail == fmt.Sprint("exit code ", failureCode) && s.findHost(u.Node) != t.failingHost {
+			s.failf("answers are true", "the handler of %s has not failed: %v", u.Node, r)
+		}
+	}
+	s.checkTargets("query", at, f, r, answered, report.Missing)
+	if len(answered)+len(report.Missing) > 0 {
+		s.checkExitCode("query", r, silentIf(len(report.Missing)+len(report.Unanswered)))
+	} else if r.code == 0 {
+		s.failf("success needs a selected host", "query %q: %v", f.flags(), r)
+	}
+}
+
+// verifyQuery returns an error unless each reachable host with disk space answers a query.
+func (w *world) verifyQuery(at *host) error {
+	if at.has(fullDisk) {
+		return nil
+	}
+	t := w.newStep(0).newTask(0)
+	var report queryReport
+	r := w.ask(at, "query", "--timeout=8s", "ask", t.payload)
+	r.decode(&report)
+	for _, h := range w.membersWhere(at.canReach) {
+		if !h.has(fullDisk) && report.Responses[h.name] != fmt.Sprintln(t.number, h.name) {
+			return fmt.Errorf("a query at %s has no answer from %s: %v", at.name, h.name, r)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+//go:build linux
+
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+const (
+	// valueTime is the time after the last fault within which each host completes each value, or `status` names it.
+	valueTime = 30 * time.Second
+	// recoveryTime is the time after the last fault within which all promises hold.
+	recoveryTime = 90 * time.Second
+	// patience limits how long a run continues after a promise was late.
+	patience = 3 * time.Minute
+)
+
+// await waits until verify returns nil. If that takes longer than limit, await records a violation.
+func (w *world) await(check string, limit time.Duration, verify func() error) {
+	begun := time.Now()
+	for pause := time.Second; ; pause = min(2*pause, 8*time.Second) {
+		isLate := time.Since(begun) >= limit
+		err := verify()
+		switch {
+		case err == nil:
+			return
+		case time.Since(begun) > patience:
+			w.failf(check, "%v", err)
+			w.abortf("recovery", "%s, even after %v: %v", check, patience, err)
+		case isLate:
+			w.failf(check, "after %v: %v", limit, err)
+			pause = 30 * time.Second
+			time.Sleep(pause)
+		default:
+			w.detailf("     waiting: %v", err)
+			time.Sleep(min(pause, limit-time.Since(begun)))
+		}
+	}
+}
+
+// recover ends all faults, and checks that the cluster keeps its promises again by itself.
+func (s *step) recover() {
+	s.logf("all faults end")
+	s.repair()
+	s.logf("all steps have ended")
+	begun := time.Now()
+	rest := func() time.Duration { return max(time.Until(begun.Add(recoveryTime)), 15*time.Second) }
+	hasEvictions := slices.ContainsFunc(s.evictions, (*eviction).isOpen)
+	if hasEvictions {
+		s.await("evictions succeed", recoveryTime, s.completeEvictions)
+		begun = time.Now()
+	}
+	for _, h := range s.membersWhere((*host).hasOpenSettings) {
+		s.await("reloads succeed", rest(), func() error { return errorUnless(s.reload(h), "reload fails on %s", h.name) })
+	}
+	s.awaitValues(begun)
+	s.await("members are alive", rest(), s.verifyAllMembers)
+	s.await("accepted events run", rest(), s.verifyEvents)
+	s.await("revocations spread", rest(), s.verifyRevocations)
+	s.await("one epoch is in use", recoveryTime, func() error { return s.verifyEpoch(s.members, false) })
+	s.await("status is true", recoveryTime, func() error { return s.verifyStatus(pick(s, s.members...)) })
+	s.checkPastEvents()
+	s.probe()
+	s.markRecovered()
+}
+
+func errorUnless(isGood bool, format string, args ...any) error {
+	if isGood {
+		return nil
+	}
+	return fmt.Errorf(format, args...)
+}
+
+// awaitValues waits until each member has completed each value. It reloads a host whose handler has failed, because the
+// pauses between the agent's own attempts grow to an hour.
+func (s *step) awaitValues(begun time.Time) {
+	s.await("values reach each host", recoveryTime, func() error {
+		s.noteEvictionWarnings()
+		err := s.verifyValues()
+		open, isIncomplete := errors.AsType[incompleteError](err)
+		if !isIncomplete || time.Since(begun) < valueTime {
+			return err
+		}
+		h, keeper := open.host, s.members[0]
+		if report, r := s.askStatus(keeper); !report.hasWarning(keeper, h, "") && errors.Is(s.verifyValues(), open) {
+			s.failf("status names hosts without a value", "after %v, %v: %v", valueTime, err, r)
+		}
+		for _, h := range s.members {
+			if last := h.lastRun(h.settings.latest().value.programsFor("deploy")[0]); last != nil && last.state != stateDone {
+				s.reload(h)
+			}
+		}
+		return err
+	})
+}
+
+// probe checks that the main commands succeed in a cluster without faults.
+func (s *step) probe() {
+	const check = "commands work without faults"
+	s.await(check, recoveryTime, s.verifyRotation)
+	for _, v := range s.values {
+		if v == s.values[0] || s.isValueEnded(v) {
+			if r := s.changeValue(s.admin, pick(s, s.members...), v, "wait"); r.code != 0 {
+				s.failf("set works without faults", "got %v", r)
+			}
+			v.settled = len(v.changes) - 1
+		}
+	}
+	if r := s.fireEvent(s.admin, pick(s, s.members...), s.newEvent("work", filter{}), waitDone); r.code != 0 {
+		s.failf("event works without faults", "got %v", r)
+	}
+	s.await("queries are answered", valueTime, func() error { return s.verifyQuery(pick(s, s.members...)) })
+	s.await("old epochs are removed", recoveryTime, func() error { return s.verifyEpoch(s.members, true) })
+}
+
+// markRecovered records that all members know each other, and removes the evicted hosts.
+func (s *step) markRecovered() {
+	for _, e := range s.evictions {
+		if h := s.findHost(e.name); e.isOpen() && h != nil {
+			h.cutPower()
+			h.downtime.end() // the host is gone, so its state is no trouble
+		}
+		e.isComplete = true
+	}
+	if s.ci == nil {
+		s.enrollCI()
+	}
+	time.Sleep(time.Millisecond)
+	s.recoveredAt = time.Now()
+	for _, h := range s.members {
+		h.joinedAt, h.knownAt, h.isPinned = s.recoveredAt, s.recoveredAt, false
+	}
+	s.logf("the cluster has recovered")
+}
+
+// inspect leaves all faults as they are, and checks that the reports of the running agents become true. It does nothing
+// during a fault whose effects the simulator cannot predict.
+func (s *step) inspect() {
+	s.sayf("the operator waits, and inspects the cluster")
+	time.Sleep(detectionTime)
+	isKnown := func(h *host) bool { return !h.knownAt.IsZero() && !h.had(lostState, h.knownAt) }
+	if s.had(impaired|slowDisk|wrongClock|weeksPass|paused, s.recoveredAt) || len(s.membersWhere(isKnown)) < len(s.members) ||
+		slices.ContainsFunc(s.evictions, (*eviction).isOpen) || s.traits.isRough() {
+		return
+	}
+	for _, at := range s.membersWhere(func(h *host) bool { return !h.had(down, time.Now().Add(-detectionTime)) }) {
+		s.await("members is true", recoveryTime, func() error { _, err := s.verifyMembers(at); return err })
+		s.await("status is true", recoveryTime, func() error { return s.verifyStatus(at) })
+		s.await("queries are answered", recoveryTime, func() error { return s.verifyQuery(at) })
+		s.awaitConverged(at)
+	}
+	s.await("accepted events run", recoveryTime, s.verifyEvents)
+}

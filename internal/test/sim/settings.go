@@ -1,0 +1,99 @@
+//go:build linux
+
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// settings holds the parts of a host's handlers that steps change.
+type settings struct {
+	workFilter    string // always includes user:work
+	deployVersion int    // each version is another program
+	hasAnnounce   bool   // a second handler has the filter set:deploy
+}
+
+// programsFor returns the programs that handle an event or a value.
+func (s settings) programsFor(name string) []string {
+	switch deploy := fmt.Sprint("deploy", s.deployVersion); {
+	case name == "work":
+		return []string{"work", "audit"}
+	case name == "deploy" && s.hasAnnounce:
+		return []string{deploy, "announce"}
+	case name == "deploy":
+		return []string{deploy}
+	}
+	return []string{name}
+}
+
+// writeSettings writes the latest settings and their programs.
+func (h *host) writeSettings() {
+	var text strings.Builder
+	w, s := h.world, h.settings.latest().value
+	fmt.Fprintf(&text, "profile: %s\ntag: {role: %s, v: '0'}\n", w.traits.profile, h.tags[0].value["role"])
+	if h != w.hosts[0] {
+		fmt.Fprintf(&text, "retry-join: [%s]\n", w.hosts[0].Addr)
+	}
+	text.WriteString("handlers:\n")
+	add := func(name, filter, program, more string) {
+		if name != "" {
+			more += ", name: " + name
+		}
+		fmt.Fprintf(&text, "- {on: '%s', run: /opt/%s, timeout: 5m%s}\n", filter, program, more)
+		h.writeFile("/opt/"+program, "#!/bin/sh\n", 0o755)
+	}
+	add("work", s.workFilter, "work", "")
+	add("audit", "user:work", "audit", "")
+	add("again", "user:again", "again", ", idempotent: true")
+	add("ship", "user:ship", "ship", "")
+	add("ask", "query:ask", "ask", "")
+	add("config", "set:config", "config", "")
+	for _, program := range s.programsFor("deploy") {
+		name := ""
+		if w.traits.hasNamedDeploys {
+			name = strings.TrimRight(program, "0123456789")
+		}
+		add(name, "set:deploy", program, "")
+	}
+	h.writeFile(home+"/config.d/simulator.yaml", text.String(), 0o600)
+}
+
+// changeHandlers changes the settings of a host. A reload, a restart or the next recovery applies them.
+func (s *step) changeHandlers() {
+	h := s.pickHost()
+	next := h.settings.latest().value
+	switch s.IntN(3) {
+	case 0:
+		next.workFilter = pick(s, "user:work", "user:work,user:other", "user:wor?")
+	case 1:
+		next.deployVersion++
+	case 2:
+		next.hasAnnounce = !next.hasAnnounce
+	}
+	if h.faults[restoreGroup] {
+		return
+	}
+	s.sayf("%s gets the handlers %+v", h.name, next)
+	h.settings.propose(next)
+	h.note(reconfigured)
+	h.writeSettings()
+	if s.oneIn(2) {
+		s.reload(h)
+	} else if h.isMember() && h.agent.IsRunning() {
+		s.fault.Go(func() { s.inject(h, runGroup, func() { s.stopFor(h, 0) }) })
+	}
+}
+
+func (s *step) reload(h *host) bool {
+	latest := h.settings.latest()
+	r := s.call(s.admin, h, "reload")
+	if h.note(reconfigured); r.code == 0 {
+		h.settings.confirm(latest)
+	}
+	return r.code == 0
+}
+
+// hasOpenSettings reports whether the agent may not have read its latest settings.
+func (h *host) hasOpenSettings() bool { return len(h.settings.since(time.Now().Add(1))) > 1 }

@@ -1,0 +1,84 @@
+//go:build linux
+
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// tags holds all tags of a host. The tag "v" differs in each version.
+type tags map[string]string
+
+// roles are the values of the tag that filters use.
+var roles = []string{"web", "db"}
+
+// changeTags replaces the tags of a host by a random number of new tags.
+func (s *step) changeTags() {
+	h := s.pickAgent()
+	if h.faults[tagsGroup] {
+		return
+	}
+	h.faults[tagsGroup] = true
+	defer delete(h.faults, tagsGroup)
+	want := tags{"v": strconv.Itoa(len(h.tags))}
+	if role := pick(s, roles[0], roles[1], ""); role != "" {
+		want["role"] = role
+	}
+	for i := range s.IntN(pick(s, 1, 4, 16, 60)) {
+		want[fmt.Sprint("extra-", i)] = want["v"]
+	}
+	args := []string{"tags"}
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(want))) {
+		args = append(args, "--set", name+"="+want[name])
+	}
+	former := make(tags)
+	for _, t := range h.tags.since(time.Time{}) {
+		maps.Copy(former, t)
+	}
+	for _, name := range slices.Sorted(maps.Keys(former)) {
+		if want[name] == "" {
+			args = append(args, "--delete", name)
+		}
+	}
+	proposed := h.tags.propose(want)
+	var report struct{ Tags tags }
+	if r := s.call(s.admin, h, args...); r.code == 0 && r.decode(&report) && !h.had(wiped, r.begunAt) {
+		if h.tags.confirm(proposed); !maps.Equal(report.Tags, want) {
+			s.failf("tags", "tags on %s printed %v, want %v", h.name, report.Tags, want)
+		}
+	}
+}
+
+// filter selects the targets of a command. The zero value selects all hosts.
+type filter struct{ node, role string }
+
+func (s *step) pickFilter() filter {
+	if s.oneIn(2) {
+		return filter{}
+	}
+	return pick(s, filter{node: s.pickHost().name}, filter{role: roles[0]}, filter{role: pick(s, roles[1], "typo")})
+}
+
+func (f filter) flags() []string {
+	switch {
+	case f.node != "":
+		return []string{"--node", f.node}
+	case f.role != "":
+		return []string{"--tag", "role=" + f.role}
+	}
+	return nil
+}
+
+// selects reports whether the filter has selected a host all the time since a time, and at any time since then.
+func (f filter) selects(h *host, since time.Time) (always, ever bool) {
+	always = true
+	for _, t := range h.tags.since(since) {
+		isMatch := (f.node == "" || f.node == h.name) && (f.role == "" || f.role == t["role"])
+		always, ever = always && isMatch, ever || isMatch
+	}
+	return always, ever
+}

@@ -1,0 +1,119 @@
+//go:build linux
+
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// trouble is a set of conditions that excuse a host from some promises.
+type trouble uint
+
+const (
+	down     trouble = 1 << iota // the agent does not run, or is stopping
+	paused                       // the machine is frozen
+	isolated                     // no packet reaches or leaves the host
+	impaired                     // some packets between hosts are lost
+	fullDisk
+	slowDisk
+	skewedClock   // the clock is wrong within the tolerance of 2 minutes
+	wrongClock    // the clock is wrong by more
+	weeksPass     // all machines are frozen most of the time
+	brokenHandler // each run for the value deploy fails
+	reconfigured  // the handlers have changed
+	wiped         // a backup or a snapshot has replaced the disk
+	forgetful     // the agent has ended while its disk may have been too full for its state
+
+	unreachable = down | paused | isolated
+	lostState   = wiped | forgetful
+	anyTrouble  = ^trouble(0) &^ reconfigured
+)
+
+// saveTime limits how long an agent may take to store a fact, or to notice free space. Agents try every 2 to 10 s.
+const saveTime = 20 * time.Second
+
+// period is the time during which a host had a trouble.
+type period struct {
+	trouble  trouble
+	host     *host // nil for all hosts
+	from, to time.Time
+}
+
+// beginPeriod records the start of a trouble.
+func (w *world) beginPeriod(t trouble, h *host) *period {
+	w.periods = append(w.periods, &period{trouble: t, host: h, from: time.Now()})
+	return w.periods[len(w.periods)-1]
+}
+
+func (p *period) end() { p.to = time.Now() }
+
+func (p *period) isOpen() bool { return p != nil && p.to.IsZero() }
+
+// note records a trouble without a duration.
+func (h *host) note(t trouble) { h.world.beginPeriod(t, h).end() }
+
+func (p *period) matches(t trouble, since time.Time) bool {
+	if p.trouble == fullDisk {
+		since = since.Add(-saveTime)
+	}
+	return p.trouble&t != 0 && (p.isOpen() || !p.to.Before(since))
+}
+
+// had reports whether any host has had any of the troubles since a time.
+func (w *world) had(t trouble, since time.Time) bool {
+	return slices.ContainsFunc(w.periods, func(p *period) bool { return p.matches(t, since) })
+}
+
+// had reports whether the host has had any of the troubles since a time.
+func (h *host) had(t trouble, since time.Time) bool {
+	return slices.ContainsFunc(h.world.periods, func(p *period) bool {
+		return (p.host == nil || p.host == h) && p.matches(t, since)
+	})
+}
+
+// has reports whether the host has any of the troubles now.
+func (h *host) has(t trouble) bool { return h.hasAlwaysHad(t, time.Now()) }
+
+// hasAlwaysHad reports whether the host has had one of the troubles without a break since a time.
+func (h *host) hasAlwaysHad(t trouble, since time.Time) bool {
+	return slices.ContainsFunc(h.world.periods, func(p *period) bool {
+		return (p.host == nil || p.host == h) && p.trouble&t != 0 && p.isOpen() && !p.from.After(since)
+	})
+}
+
+// versions holds the values that the tags or the settings of a host have had. After a command without a result, several
+// versions can be in force.
+type versions[T any] []*version[T]
+
+type version[T any] struct {
+	value   T
+	endedAt time.Time // zero while the version may be in force
+}
+
+// propose adds a version that may be in force from now on.
+func (vs *versions[T]) propose(value T) *version[T] {
+	*vs = append(*vs, &version[T]{value: value})
+	return vs.latest()
+}
+
+func (vs versions[T]) latest() *version[T] { return vs[len(vs)-1] }
+
+// confirm ends all versions before v.
+func (vs versions[T]) confirm(v *version[T]) {
+	for _, earlier := range vs[:slices.Index(vs, v)] {
+		if earlier.endedAt.IsZero() {
+			earlier.endedAt = time.Now()
+		}
+	}
+}
+
+// since returns the values that may have been in force since a time.
+func (vs versions[T]) since(t time.Time) (values []T) {
+	for _, v := range vs {
+		if v.endedAt.IsZero() || !v.endedAt.Before(t) {
+			values = append(values, v.value)
+		}
+	}
+	return values
+}
