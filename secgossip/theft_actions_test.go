@@ -55,6 +55,7 @@ func theftActions() (onAny, onKeepers map[string]theftAction) {
 			}
 		}
 	}
+	addEndedKeyActions(onAny, onKeepers)
 	return onAny, onKeepers
 }
 
@@ -92,6 +93,8 @@ func (w *theftWorld) knowsRoot(at *actor) bool {
 
 // signList signs a trust list on a host. The operator omits the hosts that an honest keeper has evicted.
 func (w *theftWorld) signList(at *actor, stay, stolen actorSet) {
+	w.checkPlan(at)
+	stay |= bystanders
 	known := w.listsOf(at)
 	ended := combine(known).endedActors | stolen
 	for _, e := range w.evictions {

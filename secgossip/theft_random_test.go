@@ -39,10 +39,27 @@ var shortThefts = map[string]string{
 	"a gossip key names the lists":                    "list on a; new gossip key by a; a meets h; restore h; attacker asks for keys at h",
 	"an ended node keeps no name":                     "attacker shows its h to b; list on a",
 	"a keeper of the root key returns":                "root key makes keeper r on b; list on a",
+
+	"a stolen key undoes no eviction":      "list on a; l is evicted by name at a; attacker signs l with s for a",
+	"a retired key undoes no eviction":     "list on a; t retires at a; l is evicted by name at a; " + forgeWithT,
+	"an old root undoes no eviction":       "list on a; new root key on a; l is evicted by name at a; " + forgeWithRoot,
+	"an evicted key stays out":             "list on a; l is evicted by key at a; t retires at a; " + forgeWithT,
+	"a stolen key gives no role":           "list on a; attacker signs l with s for a; attacker signs a value for a",
+	"a retired key gives no role":          "list on a; t retires at a; " + forgeWithT + "; l bans h at a",
+	"an old root gives no role":            "list on a; new root key on a; " + forgeWithRoot + "; l bans h at a",
+	"a list ends the ban by a listed host": "list on a; l bans h at b",
+	"a renewal copies no time and no role": "list on a; attacker signs l with s for a; attacker renews l at a; " +
+		"l is evicted by name at a",
+	"a plan names an early eviction": "l is evicted through s at h; list on h",
 }
 
-// TestRandomThefts runs sequences of actions after the theft of a keeper on real nodes, and checks five invariants. For a
-// long run: go test ./secgossip -run TestRandomThefts -timeout 0 -theft-time 3h -theft-seed 1000
+const (
+	forgeWithT    = "attacker signs l with t for a"
+	forgeWithRoot = "attacker signs l with the old root for a"
+)
+
+// TestRandomThefts runs sequences of actions after the theft of a keeper on real nodes, and checks eight invariants.
+// For a long run: go test ./secgossip -run TestRandomThefts -timeout 0 -theft-time 3h -theft-seed 1000
 func TestRandomThefts(t *testing.T) {
 	if probe, err := os.MkdirTemp("/dev/shm", ""); err == nil { // a disk would take most of the time
 		t.Setenv("TMPDIR", probe)
@@ -155,7 +172,7 @@ func (w *theftWorld) checkSafety() string {
 	if slices.ContainsFunc(w.keys, func(key keyFact) bool { return key.isStolen && w.excludesAttacker(key.lists) }) {
 		return "invariant 3: the attacker has a gossip key that was made under the list"
 	}
-	return ""
+	return w.checkEndedKeys()
 }
 
 // expectedMembers returns the nodes that all honest hosts must accept in the end, and those that they must refuse.
@@ -198,7 +215,7 @@ func (w *theftWorld) checkAgreement() string {
 			_, _ = at.trust().AddIssuer(r.issuer.Raw, time.Now()) // it shows its issuer in each handshake
 		}
 	}
-	for _, a := range w.actors {
+	for _, a := range w.actorsIn(^bystanders) {
 		var accepting, refusing []pki.Name
 		for _, at := range w.actorsIn(oldActors & members) {
 			if w.isAcceptedBy(at, a) {

@@ -38,12 +38,15 @@ const (
 	forgedA  // the name of A with a key of the attacker
 	invitedW // a host that an honest keeper invites for the attacker
 	forgedX  // signed with a replaced root key, or with the issuing key of an evicted keeper
+	listedL  // a host on all lists whose key the attacker gets
+	retiredT // a keeper that retires, and whose issuing key the attacker gets
 
-	oldActors = keeperA | keeperB | hostH | hostG
-	attackers = stolenS | forgedM | forgedH | forgedA | invitedW | forgedX
+	bystanders = listedL | retiredT
+	oldActors  = keeperA | keeperB | hostH | hostG
+	attackers  = stolenS | forgedM | forgedH | forgedA | invitedW | forgedX
 )
 
-var actorNames = [...]string{"a", "b", "h", "g", "n", "r", "s", "m", "h", "a", "w", "x"}
+var actorNames = [...]string{"a", "b", "h", "g", "n", "r", "s", "m", "h", "a", "w", "x", "l", "t"}
 
 // actor is a node with all credentials that were signed for it.
 type actor struct {
@@ -67,6 +70,7 @@ func (a *actor) publicKey() ed25519.PublicKey { return a.key.Public().(ed25519.P
 type theftWorld struct {
 	*cluster
 	theftFacts
+	endedKeyFacts
 	actors   [len(actorNames)]*actor
 	rootKeys []*keyring.SigningKey
 	operator *pki.Trust // holds all certificates and lists that the operator has signed
@@ -99,10 +103,10 @@ func newTheftWorld(c *cluster) *theftWorld {
 			a.key = must(keyring.NewSigningKey())(c.t)
 		}
 	}
-	for _, keeper := range w.actorsIn(keeperA | keeperB | stolenS) {
+	for _, keeper := range w.actorsIn(keeperA | keeperB | stolenS | retiredT) {
 		w.makeKeeper(keeper, w.operator)
 	}
-	for _, a := range w.actorsIn(hostH | hostG) {
+	for _, a := range w.actorsIn(hostH | hostG | listedL) {
 		w.sign(w.authority(w.actorOf(stolenS), w.operator), a)
 	}
 	for _, a := range w.actorsIn(oldActors) {
@@ -113,20 +117,21 @@ func newTheftWorld(c *cluster) *theftWorld {
 		a.host.settings = func(config *Config) {
 			config.Identity.Credential = a.credentials[len(a.credentials)-1]
 			config.Network = gatedHost{c.net.Host(a.host.addr.Addr()), w}
-			for _, keeper := range w.actorsIn(keeperA | keeperB | stolenS) {
+			for _, keeper := range w.actorsIn(keeperA | keeperB | stolenS | retiredT) {
 				_, _ = config.Trust.AddIssuer(keeper.firstIssuer.Raw, time.Now()) // refused after a new root key
 			}
 		}
 		a.host.start()
 	}
 	for _, a := range w.actorsIn(oldActors) {
-		for _, other := range w.actorsIn((oldActors | stolenS) &^ a.id) {
+		for _, other := range w.actorsIn((oldActors | stolenS | bystanders) &^ a.id) {
 			w.isAcceptedBy(a, other)
 		}
 		a.host.node.SaveRecords()
 		a.backup, a.firstChain = c.t.TempDir(), a.certificate.Load().Certificate
 		copyFolder(c.t, a.host.state, a.backup)
 	}
+	w.safeUntil = time.Now()
 	time.Sleep(time.Second) // of two nodes with one name, the later node wins
 	w.forgeIdentities()
 	return w
