@@ -19,8 +19,6 @@ DATE := 2026-12-21
 
 GO       ?= go
 FUZZTIME ?= 10s
-# How many random histories `make histories` lives through.
-HISTORIES ?= 10
 # How many nodes the largest cluster of `make figures` has.
 CROWD ?= 500
 # Added to `go test`, as in: make test TESTFLAGS='-run Replay -v'
@@ -121,6 +119,14 @@ full: ## Run all tests, also those that take long
 
 TESTED = printf 'packages whose tests passed: '; $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...
 
+# The simulator changes copies of files of this Go version. internal/test/sim/README.md lists the flags for SIM.
+SIM_GO := go1.26.8
+
+.PHONY: simulate
+simulate: ## Run whole agents with random steps and faults, in virtual time
+	GOTOOLCHAIN=$(SIM_GO) $(GO) run ./internal/test/sim/build bin/sim
+	bin/sim/simulator $(SIM)
+
 .PHONY: bench
 bench: ## Run all benchmarks
 	$(GO) test -run '^$$' -bench . $(BENCHFLAGS) ./...
@@ -190,7 +196,7 @@ api: ## Record the exported API and the RPC, as a part of each release
 # Tests of real agents mostly wait. The other checks need only a processor, so they run meanwhile at low priority.
 .PHONY: check
 check: fmt imports tidy ## Run the checks that `make test` leaves out
-	@nice -n 19 $(MAKE) --no-print-directory vet lint clusters histories race & background=$$!; \
+	@nice -n 19 $(MAKE) --no-print-directory vet lint clusters simulate race & background=$$!; \
 	$(MAKE) --no-print-directory agents compat || failed=yes; \
 	wait $$background && test -z "$$failed"
 	@echo "check passed"
@@ -215,6 +221,8 @@ privileged: ## Run the tests that need root
 
 .PHONY: release-check
 release-check: platforms reproducible secretmemory races ## Run the slow checks, before a release
+	@$(MAKE) --no-print-directory simulate SIM='-seeds 1-100 -replay'
+	bin/sim/simulator -new 1000
 	@echo "release-check passed"
 
 .PHONY: fmt
@@ -286,7 +294,7 @@ LONG = $(shell grep -h -B 1 '^.skipIfShort(t)' secgossip/*_test.go | grep -oE '\
 .PHONY: clusters
 clusters: export GOGC := 400
 clusters: ## The long tests of clusters in virtual time pass
-	@$(TEST) -run '^($(LONG))$$' -skip RandomHistories $(TESTFLAGS) ./secgossip
+	@$(TEST) -run '^($(LONG))$$' $(TESTFLAGS) ./secgossip
 
 # These tests mostly wait, so more packages than processors run at once.
 .PHONY: agents
@@ -298,13 +306,6 @@ agents: ## Tests of real agents and the other long tests pass
 .PHONY: compat
 compat: ## Clients written for Serf work
 	cd compat && $(GO) test -count 1 $(TESTFLAGS) ./...
-
-# Each has 90 s of faults in virtual time, and takes some 3 s of a processor. Without root no disk is
-# ever full. More of them, say: make histories HISTORIES=300
-.PHONY: histories
-histories: ## Random faults of hosts, disks, clocks and calls: all is well soon after
-	@$(GO) test -timeout 1h -run RandomHistories -v ./secgossip -histories $(HISTORIES) | awk '/^=== |^ +--- PASS/ { next } \
-		/^ *(--- )?FAIL|^panic:/ { bad = 1 } /^ok / { ok = 1 } { print } END { exit bad || !ok }'
 
 # The experiment does not go with the race detector. With it the standard library is
 # compiled once more. The last line builds the program with it, too.
