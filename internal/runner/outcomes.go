@@ -27,6 +27,9 @@ type outcomeFile struct {
 	path   string // empty disables the file
 	logger *slog.Logger
 
+	// traceDir holds a file for each active run. It is synced with the outcomes, so that both agree after a power cut.
+	traceDir string
+
 	mu                sync.Mutex
 	file              *os.File // open for writing; nil before the first change
 	lines             int
@@ -149,6 +152,7 @@ func (f *outcomeFile) sync() (isStored bool) {
 		changes := f.unsyncedOutcomes
 		f.unsyncedOutcomes = nil
 		f.mu.Unlock()
+		_ = disk.SyncFolder(f.traceDir) // the folder does not exist before the first run
 		err := file.Sync()
 		f.mu.Lock()
 		if err != nil && file == f.file { // otherwise a synced file has replaced it

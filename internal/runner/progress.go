@@ -199,6 +199,9 @@ func (p *progress) noteDispatched(e handler.Event, handlers int) {
 // noteCutShort records a run that the last stop or crash interrupted and that is not repeated.
 func (p *progress) noteCutShort(e handler.Event) {
 	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
+		if o.WaitingCount == 0 && o.Runs > 0 && o.MissedCount == 0 {
+			return // all runs have a result, and a power cut has restored the trace file
+		}
 		o.WaitingCount -= min(o.WaitingCount, p.takeInterrupted(id, 1))
 		o.Runs++
 		o.MissedCount = 1

@@ -77,3 +77,16 @@ func TestEventCountsAsBegunOnlyAfterItsOutcomeIsSynced(t *testing.T) {
 		}
 	})
 }
+
+func TestTraceOfARunThatHasEndedDoesNotChangeItsResult(t *testing.T) {
+	path, e := filepath.Join(t.TempDir(), "outcomes"), eventNumber(1)
+	p := storedProgress(path)
+	p.noteDispatched(e, 1)
+	p.noteRunEnded(handler.Result{Event: e, Started: true})
+
+	p, _ = restartProgress(t, path)
+	p.noteCutShort(e)
+	if got, want := p.outcomes.Lookup(outcomeNumber(1)), (outcome.Outcome{Runs: 1}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
