@@ -165,7 +165,7 @@ var defences = map[string]string{
 		"TestTrustListRestoresControlAfterATheft TestRandomThefts",
 	"K25": "TestEndedKeyCannotUndoAnEviction TestEndedKeyCannotBringBackAnEvictedKey TestEndedKeyGivesNoRole " +
 		"TestRenewalCopiesNothingThatAnEndedKeyHasForged TestStoredEvictionDoesNotCountWithAnEndedKey " +
-		"TestCertificateOfAnEndedKeyDoesNotExtendAClient",
+		"TestCertificateOfAnEndedKeyDoesNotExtendAClient TestRandomThefts",
 	"K26": "TestTrustListEndsAllValues",
 	"C01": "TestNobodyChangesTheTagsOfAnother TestDeadMemberStaysDead TestClaimHoldsForItsSignerAndClusterOnly " +
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +

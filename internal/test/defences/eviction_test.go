@@ -114,6 +114,26 @@ var evictionRemovals = []removal{
 		new: "",
 	},
 	{
+		id: "K25", effect: "a renewal gives the mark to a forged credential",
+		file: "pki/term.go", test: "TestRenewalCopiesNothingThatAnEndedKeyHasForged",
+		old: " && a.trust.isGenuine(a.trust.credentialClaim(former))",
+		new: "",
+	},
+	{
+		id: "K25", effect: "an ended key extends a client's life",
+		file: "internal/issue/orders.go", test: "TestCertificateOfAnEndedKeyDoesNotExtendAClient",
+		testDir: "internal/issuer",
+		old:     "o.Token.IsFinal() || ",
+		new:     "",
+	},
+	{
+		id: "K25", effect: "a node with a forged role may revoke",
+		file: "secgossip/internal/epochs/revocations.go", test: "TestRandomThefts",
+		testDir: "secgossip",
+		old:     "if !trust.IsKeeper(keeper) {",
+		new:     "if false {",
+	},
+	{
 		id: "K26", effect: "a trust list ends no value",
 		file: "secgossip/internal/values/value.go", test: "TestTrustListEndsAllValues",
 		testDir: "secgossip",
@@ -128,10 +148,10 @@ var evictionRemovals = []removal{
 		new:     "error(nil)",
 	},
 	{
-		id: "C24", effect: "the number of a value does not decide",
+		id: "C24", effect: "an older value replaces a newer value",
 		file: "secgossip/internal/values/value.go", test: "TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack",
 		testDir: "secgossip",
 		old:     "cmp.Compare(a.Number, b.Number)",
-		new:     "a.IssuedAt.Compare(b.IssuedAt)",
+		new:     "cmp.Compare(b.Number, a.Number)",
 	},
 }
