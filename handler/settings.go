@@ -145,6 +145,14 @@ type Settings struct {
 	// Runner.Repeat repeats it once.
 	Idempotent bool
 
+	// Cancel lets a later value or event end the run for an older value or event of the same name, as Timeout does.
+	// It also ends each action for which only that run waits. Older events that are still queued are skipped.
+	Cancel bool
+
+	// ShowOutput lets a client that may fire an event read the output of the runs for that name. The output of a
+	// failed action is then appended to the standard error of the run.
+	ShowOutput bool
+
 	Sandbox Sandbox
 }
 
@@ -170,6 +178,8 @@ func (s Settings) mergeHandlerSettings(own Settings) Settings {
 		ScratchSize: cmp.Or(own.ScratchSize, s.ScratchSize),
 		Input:       cmp.Or(own.Input, s.Input),
 		Idempotent:  own.Idempotent || s.Idempotent,
+		Cancel:      own.Cancel || s.Cancel,
+		ShowOutput:  own.ShowOutput || s.ShowOutput,
 		Sandbox:     cmp.Or(own.Sandbox, s.Sandbox),
 	}
 }

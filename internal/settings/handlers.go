@@ -39,6 +39,8 @@ func handlerKeys(spec *handler.Spec, actions *[]string) []key {
 		{name: "scratch-size", field: singleField(&own.ScratchSize, scalar.ParseSize, "")},
 		{name: "input", field: singleField(&own.Input, parseWord[handler.Input], "")},
 		{name: "idempotent", field: booleanField(&own.Idempotent)},
+		{name: "cancel", field: booleanField(&own.Cancel)},
+		{name: "show-output", field: booleanField(&own.ShowOutput)},
 		{name: "sandbox", field: singleField(&own.Sandbox, parseWord[handler.Sandbox], "")},
 	}
 }
