@@ -19,7 +19,7 @@ import (
 // outcomeFile stores the handler results of events, so that a restart of the agent does not turn a failure
 // into "no handler". The text file has one line per change:
 //
-//	EVENT-ID WAITING RUNS FAILURES DROPPED REMOVED MISSED EXPIRES [NAME LTIME IS-LATE]
+//	EVENT-ID WAITING RUNS FAILURES DROPPED REMOVED MISSED EXPIRES [NAME LTIME IS-LATE HAS-BEGUN]
 //
 // EXPIRES is in Unix seconds. Earlier releases write and read only the fields up to EXPIRES. The last line of an event
 // wins. A change survives a kill at once, and a power cut after sync. A failed write is retried later.
@@ -44,9 +44,10 @@ type storedOutcome struct {
 	value     outcome.Outcome
 	expiresAt time.Time
 
-	name   string // empty if unknown
-	ltime  uint64
-	isLate bool // see eventOrder
+	name     string // empty if unknown
+	ltime    uint64
+	isLate   bool // see eventOrder
+	hasBegun bool // see activeEvent
 }
 
 const (
@@ -66,7 +67,7 @@ func (s storedOutcome) appendLine(to []byte) []byte {
 	to = fmt.Appendf(to, "%x %d %d %d %d %d %d %d",
 		s.id, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount, s.expiresAt.Unix())
 	if s.name != "" {
-		to = fmt.Appendf(to, " %s %d %t", s.name, s.ltime, s.isLate)
+		to = fmt.Appendf(to, " %s %d %t %t", s.name, s.ltime, s.isLate, s.hasBegun)
 	}
 	return append(to, '\n')
 }
@@ -76,8 +77,9 @@ func parseOutcomeLine(line []byte) (s storedOutcome, err error) {
 	var expires int64
 	o := &s.value
 	const requiredFields = 8
-	count, err := fmt.Sscanf(string(line), "%x %d %d %d %d %d %d %d %s %d %t", &id, &o.WaitingCount, &o.Runs,
-		&o.Failures, &o.DroppedCount, &o.RemovedCount, &o.MissedCount, &expires, &s.name, &s.ltime, &s.isLate)
+	count, err := fmt.Sscanf(string(line), "%x %d %d %d %d %d %d %d %s %d %t %t",
+		&id, &o.WaitingCount, &o.Runs, &o.Failures, &o.DroppedCount, &o.RemovedCount, &o.MissedCount, &expires,
+		&s.name, &s.ltime, &s.isLate, &s.hasBegun)
 	if count < requiredFields {
 		return s, err
 	}

@@ -29,7 +29,7 @@ type progress struct {
 	mu            sync.Mutex
 	file          outcomeFile
 	interruptions map[outcome.ID]interruption // events whose handlers had not ended at the last stop of the agent
-	endedRuns     map[outcome.ID]uint32       // for events that were delivered again, the runs that have a result
+	activeEvents  map[outcome.ID]activeEvent  // events whose handlers have not ended
 
 	numbers          []uint64           // unreported numbers of events whose handlers have all begun
 	changedOutcomes  []link.Outcome     // outcomes that changed since the latest report
@@ -41,8 +41,47 @@ type progress struct {
 // interruption counts the handlers of an event that had not ended when the agent stopped. The network process delivers
 // the event again until it expires.
 type interruption struct {
-	handlers  uint32
-	expiresAt time.Time
+	handlers uint32
+	line     storedOutcome
+}
+
+// activeEvent describes an event whose handlers have not ended.
+type activeEvent struct {
+	handlers uint32 // number of matching handlers; 0 if the event was not dispatched since the restart
+	hasBegun bool   // all handlers have begun, so the network process may have discarded the event
+}
+
+func (p *progress) setActiveLocked(id outcome.ID, e activeEvent) {
+	if p.activeEvents == nil {
+		p.activeEvents = make(map[outcome.ID]activeEvent)
+	}
+	p.activeEvents[id] = e
+}
+
+// noteBegun records that all handlers of an event have begun, and schedules the report.
+func (p *progress) noteBegun(e handler.Event) {
+	if id, ok := parseEventID(e.EventID); ok && p.outcomes.Lookup(id).WaitingCount > 0 {
+		p.changeOutcome(e, func(id outcome.ID, _ *outcome.Outcome) {
+			p.setActiveLocked(id, activeEvent{p.activeEvents[id].handlers, true})
+		})
+	}
+	p.noteHandlersBegun(e.Number)
+}
+
+// endLostRuns counts the runs as cut short that began before the restart and left neither a result nor a trace. Call
+// it after handler.Runner.Repeat, which accounts for the other runs.
+func (p *progress) endLostRuns() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, one := range p.interruptions {
+		if one.line.hasBegun {
+			delete(p.interruptions, id)
+			p.changeLocked(one.line, func(o *outcome.Outcome) {
+				o.WaitingCount -= min(o.WaitingCount, one.handlers)
+				o.Runs, o.MissedCount = o.Runs+one.handlers, 1
+			})
+		}
+	}
 }
 
 // expectHandlers registers a batch of count events under one signature. The batch is reported after count
@@ -137,7 +176,8 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 	for _, one := range all {
 		p.outcomes.Change(one.id, func(o *outcome.Outcome) { *o = one.value })
 		if one.value.WaitingCount > 0 {
-			p.interruptions[one.id] = interruption{one.value.WaitingCount, one.expiresAt}
+			p.interruptions[one.id] = interruption{one.value.WaitingCount, one}
+			p.setActiveLocked(one.id, activeEvent{hasBegun: one.hasBegun})
 		}
 		outcomes = append(outcomes, link.Outcome{Event: one.id, Now: one.value})
 	}
@@ -170,9 +210,9 @@ func (p *progress) expireInterrupted(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, one := range p.interruptions {
-		if now.After(one.expiresAt) {
+		if now.After(one.line.expiresAt) {
 			delete(p.interruptions, id)
-			p.changeLocked(storedOutcome{id: id, expiresAt: one.expiresAt}, func(o *outcome.Outcome) {
+			p.changeLocked(one.line, func(o *outcome.Outcome) {
 				o.WaitingCount -= min(o.WaitingCount, one.handlers)
 				o.MissedCount = 1
 			})
@@ -184,14 +224,9 @@ func (p *progress) expireInterrupted(now time.Time) {
 func (p *progress) noteDispatched(e handler.Event, handlers int) {
 	if handlers > 0 {
 		p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
-			others := uint32(handlers) - p.takeInterrupted(id, uint32(handlers))
-			if *o != (outcome.Outcome{}) && others > 0 {
-				if p.endedRuns == nil {
-					p.endedRuns = make(map[outcome.ID]uint32)
-				}
-				p.endedRuns[id] += others
-			}
-			o.WaitingCount += others
+			o.WaitingCount += uint32(handlers) - p.takeInterrupted(id, uint32(handlers))
+			active := p.activeEvents[id]
+			p.setActiveLocked(id, activeEvent{max(active.handlers, uint32(handlers)), active.hasBegun})
 		})
 	}
 }
@@ -227,9 +262,9 @@ func (p *progress) noteRunEnded(result handler.Result) {
 		return // after the restart, the run is repeated or counted as missed
 	}
 	p.finishHandler(result.Event, func(id outcome.ID, o *outcome.Outcome) {
+		counted := o.WaitingCount + o.Runs + o.DroppedCount + o.RemovedCount
 		switch isRepeated := errors.Is(result.Err, handler.ErrRepeated); {
-		case isRepeated && p.endedRuns[id] > 0:
-			p.endedRuns[id]--
+		case isRepeated && counted >= max(1, p.activeEvents[id].handlers):
 		case isRepeated: // the run began before the restart, and its result is lost
 			o.Runs, o.MissedCount = o.Runs+1, 1
 		case result.Done():
@@ -255,9 +290,7 @@ func (p *progress) noteHandlerDropped(e handler.Event, why error) {
 func (p *progress) finishHandler(e handler.Event, f func(outcome.ID, *outcome.Outcome)) {
 	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
 		o.WaitingCount = max(1, o.WaitingCount) - 1 // WaitingCount is 0 if the Book has evicted the event
-		if f(id, o); o.WaitingCount == 0 {
-			delete(p.endedRuns, id)
-		}
+		f(id, o)
 	})
 }
 
@@ -286,6 +319,10 @@ func parseEventID(text string) (id outcome.ID, ok bool) {
 func (p *progress) changeLocked(line storedOutcome, f func(*outcome.Outcome)) {
 	id := line.id
 	line.value = p.outcomes.Change(id, f)
+	if line.value.WaitingCount == 0 {
+		delete(p.activeEvents, id)
+	}
+	line.hasBegun = p.activeEvents[id].hasBegun
 	p.file.appendOutcome(line)
 	p.order.noteOutcome(line)
 	if p.outcomeIndex == nil {

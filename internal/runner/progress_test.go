@@ -90,3 +90,35 @@ func TestTraceOfARunThatHasEndedDoesNotChangeItsResult(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+func TestRunCountsOnceHoweverOftenItsEventIsDeliveredAgain(t *testing.T) {
+	path, e := filepath.Join(t.TempDir(), "outcomes"), eventNumber(1)
+	p := storedProgress(path)
+	p.noteDispatched(e, 1)
+	p.noteRunEnded(handler.Result{Event: e, Started: true})
+	for range 2 {
+		p, _ = restartProgress(t, path)
+		p.noteDispatched(e, 1)
+	}
+	p.noteRunEnded(handler.Result{Event: e, Err: handler.ErrRepeated})
+	if got, want := p.outcomes.Lookup(outcomeNumber(1)), (outcome.Outcome{Runs: 1}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestRunWithoutAResultOrATraceDoesNotWaitAfterARestart(t *testing.T) {
+	path, begun, queued := filepath.Join(t.TempDir(), "outcomes"), eventNumber(1), eventNumber(2)
+	begun.Name, queued.Name = "deploy", "deploy"
+	p := storedProgress(path)
+	p.noteDispatched(begun, 1)
+	p.noteBegun(begun)
+	p.noteDispatched(queued, 1)
+
+	p, _ = restartProgress(t, path)
+	p.endLostRuns()
+	for number, want := range map[int]outcome.Outcome{1: {Runs: 1, MissedCount: 1}, 2: {WaitingCount: 1}} {
+		if got := p.outcomes.Lookup(outcomeNumber(number)); got != want {
+			t.Errorf("event %d: got %+v, want %+v", number, got, want)
+		}
+	}
+}
