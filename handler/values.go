@@ -23,7 +23,8 @@ import (
 // runs are repeated. The program receives KindUser, so that one script serves events and values.
 const KindValue Kind = "set"
 
-// ErrSuperseded is passed to Config.OnDrop if a handler skips an event or a value because a later value exists.
+// ErrSuperseded is passed to Config.OnDrop if a handler skips an event or a value because a later value exists,
+// or if it skips a value because it has completed a later event.
 var ErrSuperseded = errors.New("not run: a later value has replaced it")
 
 // ValueProgress is the progress of all handlers of a Runner with one value.
@@ -34,6 +35,14 @@ type ValueProgress struct {
 
 	Failure string    // why a handler has failed or cannot run; empty if none has
 	NextRun time.Time // when that handler runs again; zero if that is not known
+
+	// LaterText is the payload of a later event, because of which a handler skips the value. It is usually empty.
+	LaterText []byte
+
+	// LastFailure is the reason why the latest run for a value or an event of this name has failed. It is empty if that
+	// run succeeded. FailedText holds the first 512 bytes of the input of the failed run.
+	LastFailure string
+	FailedText  []byte
 }
 
 // valueSchedule holds the current values of a Runner.
@@ -43,6 +52,8 @@ type valueSchedule struct {
 
 	fileMu    sync.Mutex  // held while Config.ValuesFile is written
 	isUnsaved atomic.Bool // the latest write failed
+
+	hasAdopted atomic.Bool // an event has completed a value, and scheduleValues has not saved that yet
 }
 
 // SetValues replaces the current values. Each value is an Event of KindValue, whose LTime is the number of the value
@@ -60,8 +71,14 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 	for _, w := range r.matchingLocked(value) {
 		p, wanted := w.values.Progress(value.Name), w.identifyValue(value)
 		sum.Handlers++
-		if p.HasCompleted(wanted) {
+		isCompleted := p.HasCompleted(wanted) || p.IsCompletedByEvent(wanted, value.Payload, time.Now())
+		if p.FailedRun != nil {
+			sum.LastFailure, sum.FailedText = p.FailedRun.Reason, p.FailedRun.Text
+		}
+		if isCompleted {
 			sum.Completed++
+		} else if p.IsOvertaken(wanted, time.Now()) {
+			sum.LaterText = p.LaterEvent.Text
 		} else if problem := w.currentProblem(); problem != "" {
 			sum.Failure, sum.NextRun = "the handler cannot run: "+problem, time.Time{}
 		} else if p.CurrentValue.ID == wanted.ID && p.CurrentValue.Program == wanted.Program && p.Failure != "" {
@@ -70,11 +87,25 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 		if p.Program != wanted.Program {
 			p.Text = nil
 		}
-		if sum.Handlers == 1 || !p.HasCompleted(wanted) {
+		if sum.Handlers == 1 || !isCompleted {
 			sum.Text = p.Text
 		}
 	}
 	return sum
+}
+
+// ValueNames returns the names for which a handler with a filter set:NAME has run, in order. These names need not have
+// a value, because runs for events count.
+func (r *Runner) ValueNames() (names []string) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, w := range r.handlers {
+		for _, record := range w.values.Records() {
+			names = append(names, record.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func (s *valueSchedule) wakeUp() { pace.WakeLoop(s.wake) }
@@ -102,7 +133,7 @@ func (r *Runner) scheduleValues() {
 		case <-r.values.wake:
 		case <-due:
 		}
-		if r.values.isUnsaved.Load() {
+		if r.values.hasAdopted.Swap(false) || r.values.isUnsaved.Load() {
 			r.saveValues()
 		}
 		due = nil
@@ -124,6 +155,10 @@ func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
 	for _, e := range r.values.listCurrentValues() {
 		e.sequence = r.lastSequence.Add(1)
 		for _, w := range r.matchingLocked(e) {
+			if w.values.AdoptEvent(w.identifyValue(e), e.Payload, time.Now()) {
+				r.values.hasAdopted.Store(true)
+				r.values.wakeUp()
+			}
 			if isDue, next := w.values.ClaimRun(w.identifyValue(e), time.Now()); isDue {
 				w.queueEvent(e)
 			} else if !next.IsZero() {
@@ -150,36 +185,40 @@ func (r *Runner) retryValues(changes Changes) {
 	r.values.wakeUp()
 }
 
-// isSuperseded reports whether a queued run must be skipped. That is the case if its value is no longer current, or
-// if its event is older than the value with the same name.
+// isSuperseded reports whether a queued run must be skipped. That is the case if its value is no longer current or
+// was overtaken by an event, or if its event is older than the value with the same name.
 func (w *worker) isSuperseded(e Event) bool {
 	switch e.Kind {
 	case KindValue:
-		return !w.spec.Matches(e) || !slices.ContainsFunc(w.schedule.listCurrentValues(), func(v Event) bool { return v.EventID == e.EventID })
+		isSame := func(v Event) bool { return v.EventID == e.EventID }
+		return !w.spec.Matches(e) || !slices.ContainsFunc(w.schedule.listCurrentValues(), isSame) ||
+			w.values.Progress(e.Name).IsOvertaken(w.identifyValue(e), time.Now())
 	case KindUser:
 		return w.values.IsSuperseded(e.Name, e.LTime, time.Now()) && w.spec.Matches(Event{Kind: KindValue, Name: e.Name})
 	}
 	return false
 }
 
-// noteValueResult records the result of a run for a value. After a successful run for a user event, it records the
-// payload if the handler tracks a value with the same name.
+// noteValueResult records the result of a run for a value, or for a user event if the handler also serves values of
+// that name.
 func (w *worker) noteValueResult(r *Runner, result Result) {
-	e := result.Event
-	switch {
-	case e.Kind == KindValue && result.Done():
-		w.endValueRun(e, "")
-		r.saveValues()
-	case e.Kind == KindValue:
-		w.endValueRun(e, cmp.Or(formatErrorForLog(result.Err), fmt.Sprintf("exit code %d", result.ExitCode)))
-	case e.Kind == KindUser && result.Started:
-		if !result.Done() {
-			e.Payload = nil // the run may have undone a part of the value
-		}
-		if w.values.NoteEvent(e.Name, e.Payload) {
-			r.saveValues()
-		}
+	e, failure := result.Event, ""
+	if !result.Done() {
+		failure = cmp.Or(formatErrorForLog(result.Err), fmt.Sprintf("exit code %d", result.ExitCode))
 	}
+	switch {
+	case e.Kind == KindValue:
+		if result.Started && failure != "" {
+			w.values.NoteFailedRun(e.Name, e.Payload, failure)
+		}
+		w.endValueRun(e, failure)
+	case e.Kind == KindUser && result.Started && w.spec.Matches(Event{Kind: KindValue, Name: e.Name}):
+		w.values.NoteEvent(e.Name, w.spec.Program, e.LTime, e.Payload, failure)
+		w.schedule.wakeUp()
+	default:
+		return
+	}
+	r.saveValues()
 }
 
 // endValueRun lets the handler run for the name of a value again. An empty failure means that it completed the value.

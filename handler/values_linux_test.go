@@ -75,6 +75,8 @@ func TestFailedEventHidesTheTextOfTheCompletedValue(t *testing.T) {
 	receive(t, results)
 	if got := r.ValueProgress(deployValue("v1", 1)); got.Completed != 1 || len(got.Text) != 0 {
 		t.Errorf("got %+v, want a completed value without a text", got)
+	} else if string(got.FailedText) != "v2" || got.LastFailure != "exit code 1" {
+		t.Errorf("got %+v, want exit code 1 for v2", got)
 	}
 }
 
@@ -120,5 +122,48 @@ func TestRecordOfARemovedHandlerCountsForNoOtherHandler(t *testing.T) {
 				t.Errorf("%s with the file %s: %d handlers have completed v2, want %d", spec, content, got, want)
 			}
 		}
+	}
+}
+
+func deployEvent(text string, ltime uint64) Event {
+	return Event{Kind: KindUser, Name: "deploy", Payload: []byte(text), LTime: ltime}
+}
+
+func TestQueuedRunForAValueDoesNotUndoALaterEvent(t *testing.T) {
+	results, drops, isQueued := make(chan Result, 10), make(chan error, 10), make(chan struct{})
+	r := launch(t, Config{
+		Specs:    []Spec{valueHandler(script(t, "cat"))},
+		OnResult: func(r Result) { <-isQueued; results <- r }, OnDrop: func(_ Event, why error) { drops <- why },
+	})
+	r.Dispatch(deployEvent("", 2)) // its result blocks the handler
+	r.Dispatch(deployEvent("good", 3))
+	r.SetValues([]Event{deployValue("bad", 1)})
+	r.queueDueValues()
+	close(isQueued)
+	if why := receive(t, drops); !errors.Is(why, ErrSuperseded) || len(results) != 2 {
+		t.Errorf("got %v after %d runs, want ErrSuperseded after the runs for both events", why, len(results))
+	}
+	if got := r.ValueProgress(deployValue("bad", 1)); got.Completed != 0 || string(got.LaterText) != "good" {
+		t.Errorf("got %+v, want a value that the event good has overtaken", got)
+	}
+}
+
+func TestEventCompletesAnEarlierValueWithItsTextAlsoAfterARestart(t *testing.T) {
+	results := make(chan Result, 10)
+	config := Config{
+		Specs:      []Spec{valueHandler(script(t, "cat"))},
+		ValuesFile: filepath.Join(t.TempDir(), "values"), OnResult: func(r Result) { results <- r },
+	}
+	launch(t, config).Dispatch(deployEvent("v1", 2))
+	receive(t, results)
+	restarted := launch(t, config)
+	restarted.SetValues([]Event{deployValue("v1", 1)})
+	restarted.queueDueValues()
+	restarted.Dispatch(deployEvent("v2", 3))
+	if got := receive(t, results); got.Stdout.String() != "v2\n" {
+		t.Errorf("got a run for %q, want only the run for the next event", got.Stdout)
+	}
+	if got := restarted.ValueProgress(deployValue("v1", 1)); got.Completed != 1 || string(got.Text) != "v2" {
+		t.Errorf("got %+v, want a completed value and the text v2", got)
 	}
 }

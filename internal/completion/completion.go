@@ -2,8 +2,8 @@
 //
 // A handler has completed a value if its run for that value succeeded. Each handler has a Tracker, which allows one
 // run at a time until the handler has completed the current value. The Tracker waits longer after each failure. It
-// never allows a run for a value that is older than a completed value. The package reads no clock and starts no
-// program, so that tests can drive it in virtual time.
+// never allows a run for a value that is older than a completed value or a completed event of that name. The package
+// reads no clock and starts no program, so that tests can drive it in virtual time.
 package completion
 
 import (
@@ -45,6 +45,15 @@ type Value struct {
 type Record struct {
 	Value        // the latest completed value
 	Text  []byte // first MaxText bytes of the input of the latest successful run, which may have been for an event
+
+	LaterEvent Event      `json:",omitzero"`  // the latest completed event, if no value was completed afterwards
+	FailedRun  *FailedRun `json:",omitempty"` // the latest run, if it has failed
+}
+
+// FailedRun describes a run for a value or an event that has started and failed.
+type FailedRun struct {
+	Text   []byte // first MaxText bytes of the input
+	Reason string
 }
 
 // Progress holds the state of one handler for one value name: the completed version, the current version and the
@@ -103,7 +112,7 @@ func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.
 		p.CurrentValue, p.failures, p.Failure, p.NextRun = present, 0, "", time.Time{}
 	}
 	switch {
-	case p.IsBusy || p.HasCompleted(present):
+	case p.IsBusy || p.HasCompleted(present) || p.IsOvertaken(present, now):
 		return false, time.Time{}
 	case isPlausiblyNewer(p.Number, present.Number, now):
 		p.Failure = "this host has completed a later value"
@@ -123,7 +132,7 @@ func (t *Tracker) EndRun(v Value, text []byte, failure string, now time.Time) {
 	p.IsBusy = false
 	switch {
 	case failure == "":
-		p.Record, p.Failure, p.NextRun = Record{v, text}, "", time.Time{}
+		p.Record, p.Failure, p.NextRun = Record{Value: v, Text: text}, "", time.Time{}
 	case v == p.CurrentValue:
 		pause := min(firstPause<<min(p.failures, 16), maxPause)
 		p.failures, p.Failure, p.NextRun = p.failures+1, failure, now.Add(pause-rand.N(pause/2))
@@ -148,18 +157,14 @@ func (t *Tracker) IsSuperseded(name string, ltime uint64, now time.Time) bool {
 	return p != nil && (isPlausiblyNewer(p.Number, ltime, now) || isPlausiblyNewer(p.CurrentValue.Number, ltime, now))
 }
 
-// NoteEvent records a run for an event with the name of a value. payload is nil if the run failed. NoteEvent reports
-// whether a Record changed.
-func (t *Tracker) NoteEvent(name string, payload []byte) bool {
+// NoteFailedRun records that a run for a value or an event of this name has started and failed.
+func (t *Tracker) NoteFailedRun(name string, input []byte, reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p, text := t.byName[name], payload[:min(len(payload), MaxText)]
-	if p == nil || slices.Equal(p.Text, text) {
-		return false
-	}
-	p.Text = slices.Clone(text)
-	return true
+	t.progressLocked(name).FailedRun = &FailedRun{Text: copyText(input), Reason: reason}
 }
+
+func copyText(input []byte) []byte { return slices.Clone(input[:min(len(input), MaxText)]) }
 
 // Progress returns the handler's state for the named value.
 func (t *Tracker) Progress(name string) Progress {
@@ -176,7 +181,7 @@ func (t *Tracker) Records() (records []Record) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
-		if p := t.byName[name]; p.ID != "" {
+		if p := t.byName[name]; p.ID != "" || p.Program != "" || p.FailedRun != nil {
 			records = append(records, p.Record)
 		}
 	}

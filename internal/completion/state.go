@@ -5,7 +5,7 @@ const (
 	StateDone      = "done"       // all handlers have completed the value
 	StateRunning   = "running"    // a handler runs or waits for its turn
 	StateFailed    = "failed"     // a handler has failed or cannot run, and is tried again
-	StateNotRun    = "not run"    // the host refuses the value
+	StateNotRun    = "not run"    // the host refuses the value, or has completed a later event
 	StateStarting  = "starting"   // the host has not yet compared its values with other hosts
 	StateNoHandler = "no handler" // no handler of the host matches the value
 )

@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/link"
@@ -37,6 +35,7 @@ type runnerClient struct {
 	statusSlot  chan struct{}                                          // holds a token during a call with a large result
 
 	outcomes       outcome.Book // handler results of the latest events
+	latestEvents   latestEvents
 	pendingEvents  pendingEvents
 	trust          trustSender
 	droppedQueries atomic.Uint64 // queries that were lost because the runner was too slow
@@ -130,22 +129,6 @@ func (r *runnerClient) runProvider(ctx context.Context, number int) ([]string, e
 // providerResult returns the latest result of a provider.
 func (r *runnerClient) providerResult(number int) *link.DiscoverResult {
 	return cmp.Or(r.providers[number].Load(), new(link.DiscoverResult))
-}
-
-// answerValueQuery answers rpcauth.ValueQuery. It returns the state of the handlers for the named value.
-func (r *runnerClient) answerValueQuery(name []byte) ([]byte, error) {
-	status, err := r.Status()
-	if err != nil {
-		return nil, err
-	}
-	progress := &secgossipv1.ValueProgress{Name: string(name)}
-	for _, one := range status.Values {
-		if one.GetName() == string(name) {
-			progress = proto.CloneOf(one) // other goroutines read the status
-		}
-	}
-	explainMissingHandler(progress, status)
-	return proto.Marshal(progress)
 }
 
 // reportWait reports that the agent's startup waits for an address or a certificate, or that the wait is

@@ -68,6 +68,10 @@ func valueProblems(report *link.Report) (all []secgossip.Problem) {
 		case completion.StateNotRun:
 			p.Severity, p.Cause = secgossip.SeverityWarning, "a host runs a value only while its client and its keeper are valid"
 			p.Next = "nothing is to do on this host: if the value is still right, let any client set it again"
+			if record.GetOvertaken() {
+				reason, p.Cause = "a later event has replaced it on this host", "new hosts still get the value"
+				p.Next = fmt.Sprintf("`secgossip get %s` shows both texts; set the right text again", name)
+			}
 		case completion.StateStarting:
 			reason = "the agent has started, and first compares its values with other hosts"
 			p.Next = "wait: this takes at most 2 minutes"

@@ -28,7 +28,7 @@ var hostProcedures = [...]string{
 	secgossipv1connect.AgentServiceListRevocationsProcedure, secgossipv1connect.AgentServiceListHandlersProcedure,
 	secgossipv1connect.AgentServiceListRunsProcedure, secgossipv1connect.AgentServiceReloadProcedure,
 	secgossipv1connect.AgentServiceProbeMembersProcedure, secgossipv1connect.AgentServiceListProblemsProcedure,
-	secgossipv1connect.AgentServiceTakeTrustListProcedure,
+	secgossipv1connect.AgentServiceTakeTrustListProcedure, secgossipv1connect.AgentServiceListValuesProcedure,
 }
 
 // maxHostConnections limits the concurrent connections on the host socket. Further callers wait.

@@ -13,6 +13,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
+// maxNamesWithoutValue limits the names without a value in a status report. As many names can have a value.
+const maxNamesWithoutValue = 64
+
 // valueSet holds the values that the network process has sent. Only the goroutine of Serve uses it.
 type valueSet struct {
 	message        link.Values
@@ -66,26 +69,45 @@ func (r *Runner) retryRefusedValues() {
 	}
 }
 
-// listValueProgress returns the progress of the handlers with each value.
+// listValueProgress returns the progress of the handlers with each value. It adds a record without an id and a state
+// for names that have no value, if a handler for such a value has run for an event.
 func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
 	for _, v := range r.values.verifiedValues {
 		p := r.handlers.ValueProgress(v.event)
-		shown := &secgossipv1.ValueProgress{Name: link.TruncateText(v.event.Name, link.MaxName), Id: v.event.EventID, CompletedText: p.Text}
+		shown := newProgressRecord(v.event, p)
 		switch {
 		case p.Handlers == 0:
 			shown.State = completion.StateNoHandler
 		case p.Completed == p.Handlers:
 			shown.State = completion.StateDone
+		case len(p.LaterText) > 0:
+			shown.State, shown.Overtaken = completion.StateNotRun, true
+			shown.Reason = fmt.Sprintf("a later event has run for %s", p.LaterText)
 		case v.refusal != "":
-			shown.State, shown.Reason = completion.StateNotRun, link.TruncateText(v.refusal, link.MaxName)
+			shown.State, shown.Reason = completion.StateNotRun, v.refusal
 		case !r.values.message.IsCurrent:
 			shown.State = completion.StateStarting
 		case p.Failure != "":
-			shown.State, shown.Reason, shown.NextRun = completion.StateFailed, link.TruncateText(p.Failure, link.MaxName), timestamp(p.NextRun)
+			shown.State, shown.Reason, shown.NextRun = completion.StateFailed, p.Failure, timestamp(p.NextRun)
 		default:
 			shown.State = completion.StateRunning
 		}
+		shown.Reason = link.TruncateText(shown.Reason, link.MaxName)
 		all = append(all, shown)
 	}
+	withoutValue := slices.DeleteFunc(r.handlers.ValueNames(), func(name string) bool {
+		return slices.ContainsFunc(r.values.verifiedValues, func(v verifiedValue) bool { return v.event.Name == name })
+	})
+	for _, name := range withoutValue[:min(len(withoutValue), maxNamesWithoutValue)] {
+		event := handler.Event{Kind: handler.KindValue, Name: name}
+		all = append(all, newProgressRecord(event, r.handlers.ValueProgress(event)))
+	}
 	return all
+}
+
+func newProgressRecord(value handler.Event, p handler.ValueProgress) *secgossipv1.ValueProgress {
+	return &secgossipv1.ValueProgress{
+		Name: link.TruncateText(value.Name, link.MaxName), Id: value.EventID, CompletedText: p.Text,
+		Failure: link.TruncateText(p.LastFailure, link.MaxName), FailedText: p.FailedText,
+	}
 }

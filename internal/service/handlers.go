@@ -17,6 +17,7 @@ type Runner interface {
 	// Status returns the status of the runner. After an error, it returns the previous status with the error.
 	Status() (*link.Report, error)
 	ListRuns(*link.RunsRequest) ([]*secgossipv1.Run, error)
+	ValueProgress(name string) (*secgossipv1.ValueProgress, error)
 	Reload(context.Context) (*secgossipv1.ReloadResponse, error)
 	Invite(ctx context.Context, invitation []byte) error
 	Invitations() []link.Invitation

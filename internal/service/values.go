@@ -50,27 +50,33 @@ func (s *service) SetValue(ctx context.Context, req *secgossipv1.SetValueRequest
 	return answer, nil
 }
 
-// ListValues lists the values that the caller may read.
+// ListValues lists the values that the caller may read. A caller on the host socket cannot sign a query, so it also
+// gets the progress of this host.
 func (s *service) ListValues(ctx context.Context, req *secgossipv1.ListValuesRequest) (*secgossipv1.ListValuesResponse, error) {
-	principal, ok := rpcauth.PrincipalFrom(ctx)
-	if !ok {
-		return nil, connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
+	principal, hasClient := rpcauth.PrincipalFrom(ctx)
+	name := req.GetName()
+	answer := &secgossipv1.ListValuesResponse{
+		Starting: !s.Node.HasCurrentValues(), OlderNodes: s.Node.NodesWithoutValues(), Values: s.readableValues(ctx),
 	}
-	answer := &secgossipv1.ListValuesResponse{OlderNodes: s.Node.NodesWithoutValues()}
-	answer.Values = s.readableValues(ctx)
 	for _, v := range s.Node.StrandedValues() {
-		if principal.Token.RequireValueRead(v.Name) == nil && (req.GetName() == "" || req.GetName() == v.Name) {
+		if (!hasClient || principal.Token.RequireValueRead(v.Name) == nil) && (name == "" || name == v.Name) {
 			answer.Stranded = append(answer.Stranded, valueRecord(v))
 		}
 	}
-	if name := req.GetName(); name != "" {
-		if err := rpcauth.CheckEventName(name); err != nil {
+	if name != "" {
+		err := rpcauth.CheckEventName(name)
+		if err != nil {
 			return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
 		}
-		if err := principal.Token.RequireValueRead(name); err != nil {
+		answer.Values = slices.DeleteFunc(answer.Values, func(v *secgossipv1.Value) bool { return v.GetName() != name })
+		if !hasClient {
+			answer.Node = string(s.Node.Name())
+			if answer.Progress, err = s.Runner.ValueProgress(name); err != nil {
+				return nil, runnerUnavailableError(err)
+			}
+		} else if err := principal.Token.RequireValueRead(name); err != nil {
 			return nil, s.toAuditedRPCError(ctx, err)
 		}
-		answer.Values = slices.DeleteFunc(answer.Values, func(v *secgossipv1.Value) bool { return v.GetName() != name })
 	}
 	for _, m := range s.Node.Members() {
 		if m.Status == secgossip.StatusFailed || m.State == secgossip.StateAway {

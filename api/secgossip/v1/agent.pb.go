@@ -6583,7 +6583,13 @@ type ListValuesResponse struct {
 	// The members that are expected back and are not alive now.
 	AbsentNodes []string `protobuf:"bytes,3,rep,name=absent_nodes,json=absentNodes,proto3" json:"absent_nodes,omitempty"`
 	// The selected values that new hosts refuse, because their keeper was evicted. A client must set them again.
-	Stranded      []*Value `protobuf:"bytes,4,rep,name=stranded,proto3" json:"stranded,omitempty"`
+	Stranded []*Value `protobuf:"bytes,4,rep,name=stranded,proto3" json:"stranded,omitempty"`
+	// True if the agent has just started, and has not yet compared its values with other hosts.
+	Starting bool `protobuf:"varint,5,opt,name=starting,proto3" json:"starting,omitempty"`
+	// The name of the agent's node. Set only on the host socket, for a request with a name.
+	Node string `protobuf:"bytes,6,opt,name=node,proto3" json:"node,omitempty"`
+	// The progress of that node with the name. Set together with node.
+	Progress      *ValueProgress `protobuf:"bytes,7,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6642,6 +6648,27 @@ func (x *ListValuesResponse) GetAbsentNodes() []string {
 func (x *ListValuesResponse) GetStranded() []*Value {
 	if x != nil {
 		return x.Stranded
+	}
+	return nil
+}
+
+func (x *ListValuesResponse) GetStarting() bool {
+	if x != nil {
+		return x.Starting
+	}
+	return false
+}
+
+func (x *ListValuesResponse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ListValuesResponse) GetProgress() *ValueProgress {
+	if x != nil {
+		return x.Progress
 	}
 	return nil
 }
@@ -6747,7 +6774,7 @@ func (x *Value) GetRevoked() bool {
 }
 
 // ValueProgress is the progress of one host with the value that it stores for a name. It is
-// the answer to the query _value, and has only the name if the host stores no value.
+// the answer to the query _value, and has no id if the host stores no value.
 type ValueProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name of the value.
@@ -6765,7 +6792,15 @@ type ValueProgress struct {
 	// The files that may hold a handler for events or values of this name, and that have no effect.
 	UnusedFiles []*UnusedFile `protobuf:"bytes,7,rep,name=unused_files,json=unusedFiles,proto3" json:"unused_files,omitempty"`
 	// Another name that resembles this name, and for which the host has a handler; empty if there is none.
-	SimilarName   string `protobuf:"bytes,8,opt,name=similar_name,json=similarName,proto3" json:"similar_name,omitempty"`
+	SimilarName string `protobuf:"bytes,8,opt,name=similar_name,json=similarName,proto3" json:"similar_name,omitempty"`
+	// Why the latest run for this name has failed, for a value or an event; empty if that run succeeded.
+	Failure string `protobuf:"bytes,9,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The first 512 bytes of the input of that failed run.
+	FailedText []byte `protobuf:"bytes,10,opt,name=failed_text,json=failedText,proto3" json:"failed_text,omitempty"`
+	// True if the state is "not run" because a run has succeeded for a later event with another text.
+	Overtaken bool `protobuf:"varint,11,opt,name=overtaken,proto3" json:"overtaken,omitempty"`
+	// Absent if the agent is older than protocol 1.10. Such an agent also runs a value after a later event.
+	Rollout       *RolloutFacts `protobuf:"bytes,12,opt,name=rollout,proto3" json:"rollout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6854,6 +6889,108 @@ func (x *ValueProgress) GetSimilarName() string {
 		return x.SimilarName
 	}
 	return ""
+}
+
+func (x *ValueProgress) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *ValueProgress) GetFailedText() []byte {
+	if x != nil {
+		return x.FailedText
+	}
+	return nil
+}
+
+func (x *ValueProgress) GetOvertaken() bool {
+	if x != nil {
+		return x.Overtaken
+	}
+	return false
+}
+
+func (x *ValueProgress) GetRollout() *RolloutFacts {
+	if x != nil {
+		return x.Rollout
+	}
+	return nil
+}
+
+// RolloutFacts holds the facts about one name on one host that a client checks between the steps of a rollout.
+type RolloutFacts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// True if a handler has the filter set:NAME.
+	HasValueHandler bool `protobuf:"varint,1,opt,name=has_value_handler,json=hasValueHandler,proto3" json:"has_value_handler,omitempty"`
+	// True if such a handler lacks the filter user:NAME.
+	LacksEventFilter bool `protobuf:"varint,2,opt,name=lacks_event_filter,json=lacksEventFilter,proto3" json:"lacks_event_filter,omitempty"`
+	// The Lamport time of the latest event with 1 to 512 bytes of payload that the agent has received since its start.
+	// Its handlers need not have begun. Set only if has_value_handler is true.
+	EventLtime uint64 `protobuf:"varint,3,opt,name=event_ltime,json=eventLtime,proto3" json:"event_ltime,omitempty"`
+	// The payload of that event.
+	EventText     []byte `protobuf:"bytes,4,opt,name=event_text,json=eventText,proto3" json:"event_text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RolloutFacts) Reset() {
+	*x = RolloutFacts{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RolloutFacts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RolloutFacts) ProtoMessage() {}
+
+func (x *RolloutFacts) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RolloutFacts.ProtoReflect.Descriptor instead.
+func (*RolloutFacts) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *RolloutFacts) GetHasValueHandler() bool {
+	if x != nil {
+		return x.HasValueHandler
+	}
+	return false
+}
+
+func (x *RolloutFacts) GetLacksEventFilter() bool {
+	if x != nil {
+		return x.LacksEventFilter
+	}
+	return false
+}
+
+func (x *RolloutFacts) GetEventLtime() uint64 {
+	if x != nil {
+		return x.EventLtime
+	}
+	return 0
+}
+
+func (x *RolloutFacts) GetEventText() []byte {
+	if x != nil {
+		return x.EventText
+	}
+	return nil
 }
 
 var File_secgossip_v1_agent_proto protoreflect.FileDescriptor
@@ -7320,13 +7457,16 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\volder_nodes\x18\x04 \x03(\tR\n" +
 	"olderNodes\"'\n" +
 	"\x11ListValuesRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xb6\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x9f\x02\n" +
 	"\x12ListValuesResponse\x12+\n" +
 	"\x06values\x18\x01 \x03(\v2\x13.secgossip.v1.ValueR\x06values\x12\x1f\n" +
 	"\volder_nodes\x18\x02 \x03(\tR\n" +
 	"olderNodes\x12!\n" +
 	"\fabsent_nodes\x18\x03 \x03(\tR\vabsentNodes\x12/\n" +
-	"\bstranded\x18\x04 \x03(\v2\x13.secgossip.v1.ValueR\bstranded\"\xbf\x01\n" +
+	"\bstranded\x18\x04 \x03(\v2\x13.secgossip.v1.ValueR\bstranded\x12\x1a\n" +
+	"\bstarting\x18\x05 \x01(\bR\bstarting\x12\x12\n" +
+	"\x04node\x18\x06 \x01(\tR\x04node\x127\n" +
+	"\bprogress\x18\a \x01(\v2\x1b.secgossip.v1.ValueProgressR\bprogress\"\xbf\x01\n" +
 	"\x05Value\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\fR\x04text\x12\x16\n" +
@@ -7334,7 +7474,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\tR\x02id\x12\x1c\n" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12.\n" +
 	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
-	"\arevoked\x18\a \x01(\bR\arevoked\"\x9f\x02\n" +
+	"\arevoked\x18\a \x01(\bR\arevoked\"\xae\x03\n" +
 	"\rValueProgress\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
@@ -7343,7 +7483,20 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\bnext_run\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\anextRun\x12%\n" +
 	"\x0ecompleted_text\x18\x06 \x01(\fR\rcompletedText\x12;\n" +
 	"\funused_files\x18\a \x03(\v2\x18.secgossip.v1.UnusedFileR\vunusedFiles\x12!\n" +
-	"\fsimilar_name\x18\b \x01(\tR\vsimilarName*y\n" +
+	"\fsimilar_name\x18\b \x01(\tR\vsimilarName\x12\x18\n" +
+	"\afailure\x18\t \x01(\tR\afailure\x12\x1f\n" +
+	"\vfailed_text\x18\n" +
+	" \x01(\fR\n" +
+	"failedText\x12\x1c\n" +
+	"\tovertaken\x18\v \x01(\bR\tovertaken\x124\n" +
+	"\arollout\x18\f \x01(\v2\x1a.secgossip.v1.RolloutFactsR\arollout\"\xa8\x01\n" +
+	"\fRolloutFacts\x12*\n" +
+	"\x11has_value_handler\x18\x01 \x01(\bR\x0fhasValueHandler\x12,\n" +
+	"\x12lacks_event_filter\x18\x02 \x01(\bR\x10lacksEventFilter\x12\x1f\n" +
+	"\vevent_ltime\x18\x03 \x01(\x04R\n" +
+	"eventLtime\x12\x1d\n" +
+	"\n" +
+	"event_text\x18\x04 \x01(\fR\teventText*y\n" +
 	"\fRotationStep\x12\x1d\n" +
 	"\x19ROTATION_STEP_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ROTATION_STEP_INSTALL\x10\x01\x12\x15\n" +
@@ -7406,7 +7559,7 @@ func file_secgossip_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_secgossip_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 109)
+var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 110)
 var file_secgossip_v1_agent_proto_goTypes = []any{
 	(RotationStep)(0),                 // 0: secgossip.v1.RotationStep
 	(*FireEventRequest)(nil),          // 1: secgossip.v1.FireEventRequest
@@ -7510,38 +7663,39 @@ var file_secgossip_v1_agent_proto_goTypes = []any{
 	(*ListValuesResponse)(nil),        // 99: secgossip.v1.ListValuesResponse
 	(*Value)(nil),                     // 100: secgossip.v1.Value
 	(*ValueProgress)(nil),             // 101: secgossip.v1.ValueProgress
-	nil,                               // 102: secgossip.v1.ListMembersRequest.TagsEntry
-	nil,                               // 103: secgossip.v1.Member.TagsEntry
-	nil,                               // 104: secgossip.v1.GetInfoResponse.SectionsEntry
-	nil,                               // 105: secgossip.v1.InfoSection.ValuesEntry
-	nil,                               // 106: secgossip.v1.MemberProbe.WaysEntry
-	nil,                               // 107: secgossip.v1.UpdateTagsRequest.SetEntry
-	nil,                               // 108: secgossip.v1.UpdateTagsResponse.TagsEntry
-	nil,                               // 109: secgossip.v1.Problem.CommandsEntry
-	(*timestamppb.Timestamp)(nil),     // 110: google.protobuf.Timestamp
+	(*RolloutFacts)(nil),              // 102: secgossip.v1.RolloutFacts
+	nil,                               // 103: secgossip.v1.ListMembersRequest.TagsEntry
+	nil,                               // 104: secgossip.v1.Member.TagsEntry
+	nil,                               // 105: secgossip.v1.GetInfoResponse.SectionsEntry
+	nil,                               // 106: secgossip.v1.InfoSection.ValuesEntry
+	nil,                               // 107: secgossip.v1.MemberProbe.WaysEntry
+	nil,                               // 108: secgossip.v1.UpdateTagsRequest.SetEntry
+	nil,                               // 109: secgossip.v1.UpdateTagsResponse.TagsEntry
+	nil,                               // 110: secgossip.v1.Problem.CommandsEntry
+	(*timestamppb.Timestamp)(nil),     // 111: google.protobuf.Timestamp
 }
 var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	5,   // 0: secgossip.v1.FireEventsResponse.answers:type_name -> secgossip.v1.EventAnswer
-	102, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
+	103, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
 	10,  // 2: secgossip.v1.ListMembersResponse.members:type_name -> secgossip.v1.Member
 	9,   // 3: secgossip.v1.ListMembersResponse.authorities:type_name -> secgossip.v1.Authority
-	110, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
-	110, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
+	111, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
+	111, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
 	8,   // 6: secgossip.v1.Authority.certificate:type_name -> secgossip.v1.Certificate
-	103, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
+	104, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
 	8,   // 8: secgossip.v1.Member.certificate:type_name -> secgossip.v1.Certificate
 	54,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
-	110, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
-	104, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
-	105, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
+	111, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
+	105, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
+	106, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
 	16,  // 13: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	110, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	111, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
 	17,  // 15: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
 	18,  // 16: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
 	62,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
 	77,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	110, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	110, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	111, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	111, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
 	10,  // 21: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
 	0,   // 22: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
 	23,  // 23: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
@@ -7552,120 +7706,122 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	29,  // 28: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
 	32,  // 29: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
 	32,  // 30: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	110, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	111, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
 	36,  // 32: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
 	35,  // 33: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
-	110, // 34: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
-	110, // 35: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	110, // 36: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	110, // 37: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	111, // 34: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
+	111, // 35: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	111, // 36: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	111, // 37: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
 	41,  // 38: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
 	40,  // 39: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
 	42,  // 40: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	110, // 41: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	111, // 41: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
 	45,  // 42: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	110, // 43: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	111, // 43: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
 	54,  // 44: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
 	54,  // 45: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
 	52,  // 46: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
 	53,  // 47: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	106, // 48: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	107, // 48: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
 	59,  // 49: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
 	60,  // 50: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
 	61,  // 51: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
 	60,  // 52: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	110, // 53: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	111, // 53: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
 	67,  // 54: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	107, // 55: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	108, // 56: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	108, // 55: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	109, // 56: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
 	76,  // 57: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
 	84,  // 58: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
-	110, // 59: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	111, // 59: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
 	91,  // 60: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	110, // 61: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	109, // 62: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	111, // 61: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	110, // 62: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
 	100, // 63: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
 	100, // 64: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
 	100, // 65: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
 	100, // 66: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
 	100, // 67: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
-	110, // 68: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	110, // 69: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
-	40,  // 70: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
-	13,  // 71: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 72: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 73: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 74: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 75: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	89,  // 76: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 77: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 78: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 79: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 80: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 81: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 82: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 83: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	38,  // 84: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	43,  // 85: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	46,  // 86: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	48,  // 87: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	50,  // 88: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	55,  // 89: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	57,  // 90: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	63,  // 91: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	65,  // 92: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	68,  // 93: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	70,  // 94: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	72,  // 95: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	74,  // 96: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	78,  // 97: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	80,  // 98: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	82,  // 99: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	85,  // 100: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	87,  // 101: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	92,  // 102: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	94,  // 103: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	96,  // 104: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
-	98,  // 105: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	2,   // 106: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 107: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 108: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 109: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	90,  // 110: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 111: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 112: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 113: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 114: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 115: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 116: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 117: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	39,  // 118: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	44,  // 119: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	47,  // 120: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	49,  // 121: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	51,  // 122: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	56,  // 123: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	58,  // 124: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	64,  // 125: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	66,  // 126: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	69,  // 127: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	71,  // 128: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	73,  // 129: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	75,  // 130: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	79,  // 131: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	81,  // 132: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	83,  // 133: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	86,  // 134: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	88,  // 135: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	93,  // 136: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	95,  // 137: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	97,  // 138: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	99,  // 139: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	106, // [106:140] is the sub-list for method output_type
-	72,  // [72:106] is the sub-list for method input_type
-	72,  // [72:72] is the sub-list for extension type_name
-	72,  // [72:72] is the sub-list for extension extendee
-	0,   // [0:72] is the sub-list for field type_name
+	101, // 68: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
+	111, // 69: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	111, // 70: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	40,  // 71: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
+	102, // 72: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
+	13,  // 73: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 74: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 75: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 76: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 77: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	89,  // 78: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 79: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 80: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 81: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 82: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 83: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 84: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 85: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	38,  // 86: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	43,  // 87: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	46,  // 88: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	48,  // 89: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	50,  // 90: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	55,  // 91: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	57,  // 92: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	63,  // 93: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	65,  // 94: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	68,  // 95: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	70,  // 96: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	72,  // 97: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	74,  // 98: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	78,  // 99: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	80,  // 100: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	82,  // 101: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	85,  // 102: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	87,  // 103: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	92,  // 104: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	94,  // 105: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	96,  // 106: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	98,  // 107: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	2,   // 108: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 109: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 110: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 111: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	90,  // 112: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 113: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 114: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 115: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 116: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 117: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 118: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 119: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 120: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	44,  // 121: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	47,  // 122: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	49,  // 123: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	51,  // 124: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	56,  // 125: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	58,  // 126: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	64,  // 127: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	66,  // 128: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	69,  // 129: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	71,  // 130: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	73,  // 131: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	75,  // 132: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	79,  // 133: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	81,  // 134: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	83,  // 135: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	86,  // 136: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	88,  // 137: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	93,  // 138: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	95,  // 139: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	97,  // 140: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	99,  // 141: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	108, // [108:142] is the sub-list for method output_type
+	74,  // [74:108] is the sub-list for method input_type
+	74,  // [74:74] is the sub-list for extension type_name
+	74,  // [74:74] is the sub-list for extension extendee
+	0,   // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }
@@ -7686,7 +7842,7 @@ func file_secgossip_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_secgossip_v1_agent_proto_rawDesc), len(file_secgossip_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   109,
+			NumMessages:   110,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
