@@ -72,13 +72,12 @@ func (t *Trust) isGenuine(n nodeClaim) bool {
 // countedBegin returns the NotBefore of a claim if it counts, and otherwise the begin of the cluster. Every
 // revocation of the node's name or key applies to that earliest time.
 func (t *Trust) countedBegin(n nodeClaim) time.Time {
-	if t.isGenuine(n) {
-		return n.notBefore
-	}
-	earliest := t.rootsNow().list[0].cert().NotBefore
-	// An enrolling host creates a new key. So only an attacker needs a later time for a key that was revoked.
-	isKeyRevoked := t.CheckRevoked(KindNode, "", n.key, earliest) != nil
-	if isKeyRevoked || !t.precedesSignerEnd(n) {
+	earliest, isGenuine := t.rootsNow().list[0].cert().NotBefore, t.isGenuine(n)
+	// A revoked key returns only with a genuine identity from after the list. Before the list, an honest keeper may
+	// have renewed a time in the future that a stolen key had signed.
+	isNew := isGenuine && n.mark == t.ListMark()
+	isKeyRevoked := !isNew && t.CheckRevoked(KindNode, "", n.key, earliest) != nil
+	if isKeyRevoked || !isGenuine && !t.precedesSignerEnd(n) {
 		return earliest
 	}
 	return n.notBefore

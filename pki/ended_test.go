@@ -149,6 +149,16 @@ func TestEndedKeyCannotBringBackAnEvictedKey(t *testing.T) {
 	})
 }
 
+// Before the list, an honest keeper has renewed an identity that the stolen key had dated ahead.
+func TestTimeFromBeforeTheListDoesNotOutlastAnEviction(t *testing.T) {
+	f := newEndedFixture(t, "trust list")
+	early := need(NewAuthority(f.honest.Certificate(testNow), testKey(seedSpare), f.host()))(t)
+	renewed := need(early.RenewNode(f.read(f.forge(testNow.Add(Backdate))), testNow))(t)
+	f.wantMember("before its eviction", renewed, true)
+	f.keys[string(f.node.SigningKey)] = testNow.Add(time.Minute)
+	f.wantMember("after its eviction", renewed, false)
+}
+
 func TestEndedKeyGivesNoRole(t *testing.T) {
 	forEachEnd(t, func(t *testing.T, f *endedFixture) {
 		f.end()

@@ -104,6 +104,28 @@ func TestOperatorDecidesWhetherAnEvictedKeeperReturns(t *testing.T) {
 	})
 }
 
+func TestPlanOffersOnlyValuesFromBeforeTheTheft(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		s := c.steal()
+		s.alice.setValue(s.a, "deploy", "v1")
+		s.alice.setValue(s.a, "deploy", "v2")
+		s.mallory.setValue(s.a, "proxy", "evil")
+		time.Sleep(5 * time.Second)
+		must(s.a.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Name: "mallory", Client: true}))(t)
+		since := time.Now()
+		time.Sleep(time.Minute)
+		s.alice.setValue(s.k, "deploy", "evil")
+		s.alice.setValue(s.k, "extra", "evil")
+		time.Sleep(5 * time.Second)
+		_, plan, err := c.plan(s.x, Theft{Name: "k", Since: since})
+		got := must(plan, err)(t).SafeValues
+		if len(got) != 1 || got[0].Name != "deploy" || string(got[0].Text) != "v2" {
+			t.Errorf("got the values %q, want only deploy=v2", got)
+		}
+	})
+}
+
 // Before the list, the attacker has the issuing key of k, and the keys of the evicted host y and of host x.
 func TestStolenKeeperCannotChangeThePlanThroughAStolenHost(t *testing.T) {
 	skipIfShort(t)

@@ -154,7 +154,7 @@ func (view *theftView) showValues(w io.Writer) {
 		})
 	})
 	if len(later) > 0 {
-		fmt.Fprintln(w, "These values end. The attacker may have set them: this host has no record of them at --since.")
+		fmt.Fprintln(w, "These values end. They may be from the attacker or an evicted client, so do not copy them:")
 	}
 	for _, v := range later {
 		fmt.Fprintf(w, "  # %s: %s\n", safeText(v.Name), v.describe()) // a comment, if the operator pastes it

@@ -59,7 +59,11 @@ func TestHostsOfAllReleasesEnrollAfterATheft(t *testing.T) {
 	forReleases(t, releases, func(t *testing.T, c *cluster) {
 		c.initAfterTheft()
 		keeper := c.add("web-1", "")
-		c.enroll(c.oldCommands, keeper, "web-2")
+		if c.release == first { // this release has no enrollment
+			c.must(c.IssueNode(t.Context(), "web-1", "web-2"))
+		} else {
+			c.enroll(c.oldCommands, keeper, "web-2")
+		}
 		c.enroll(c.Lab, keeper, "web-3")
 		if _, err := os.Stat(c.PathOf("web-3/trust-lists.pem")); err != nil {
 			t.Errorf("got %v, want that a new home has the trust list", err)
@@ -76,7 +80,7 @@ func TestHostsOfAllReleasesEnrollAfterATheft(t *testing.T) {
 }
 
 func TestHostEnrollsAtKeepersOfAllReleases(t *testing.T) {
-	forReleases(t, releases, func(t *testing.T, c *cluster) {
+	forReleases(t, releases[1:], func(t *testing.T, c *cluster) { // the first release has no enrollment
 		c.must(c.oldCommands.Init(t.Context(), "releases", "web-1"))
 		keeper := c.add("web-1", c.oldCommands.Bin)
 		line := need(c.oldCommands.Ask(t.Context(), "web-1", keeper, "invite", "web-2"))(c)
