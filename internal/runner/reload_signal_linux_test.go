@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -19,7 +20,8 @@ func TestReloadBySignalWaitsForItsOwnOutcome(t *testing.T) {
 	signal.Notify(signals, syscall.SIGHUP)
 	defer signal.Stop(signals)
 	early := recordReload()
-	go func() {
+	var agent sync.WaitGroup
+	agent.Go(func() {
 		<-signals
 		if err := early(ReloadResult{}, nil); err != nil {
 			t.Error(err)
@@ -28,8 +30,9 @@ func TestReloadBySignalWaitsForItsOwnOutcome(t *testing.T) {
 		if err := recordReload()(ReloadResult{}, refused); err != nil {
 			t.Error(err)
 		}
-	}()
+	})
 	_, err := ReloadBySignal(t.Context(), os.Getpid())
+	agent.Wait() // the write ends after its file appears
 	if got, ok := errors.AsType[*home.Problem](err); !ok || got.Error() != "no such setting" || got.Next != "correct it" {
 		t.Errorf("got %v, want the reason and the hint", err)
 	}
