@@ -288,8 +288,11 @@ func TestOutdatedRecordsAreNotCountedAsForged(t *testing.T) {
 		}
 		synctest.Wait()
 		b.wantCounts("outdated records", nil, map[string]uint64{"packets_received": 1})
-		if b.peerOf(e) != nil || b.peerOf(d).Record.Sequence != d.sequence {
-			t.Error("an outdated record was taken in")
+		if got := b.peerOf(d).Record.Sequence; got != d.sequence {
+			t.Errorf("the record of d has the sequence %d, want %d", got, d.sequence)
+		}
+		if b.peerOf(e) == nil {
+			t.Error("the roster lacks e, want it listed because it can still renew its certificate")
 		}
 	})
 }
