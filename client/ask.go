@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,11 +75,15 @@ func (c *Client) Ask(ctx context.Context, req rpcauth.QueryRequest, to QueryCall
 	if err := req.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrQuery, err)
 	}
-	missing, err = c.queryAgent(ctx, req, to)
+	req.LTime = 0
+	missing, err = c.queryAgent(ctx, req, to, func([]string, bool) {})
 	return missing, c.replaceErrorIfClosed(err)
 }
 
-func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to QueryCallbacks) (missing []string, err error) {
+// queryAgent implements Ask, but keeps an LTime that is not zero. It passes the targets of the query to onStart.
+func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to QueryCallbacks,
+	onStart func(targets []string, canHold bool),
+) (missing []string, err error) {
 	now := time.Now()
 	if _, err := c.signingToken(ctx, now); err != nil {
 		return nil, err
@@ -91,7 +96,8 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	if err != nil {
 		return nil, err
 	}
-	req.Cluster, req.Origin, req.LTime = c.operator.Trust.Cluster(), pki.Name(about.GetNode()), rpcauth.LamportTime(now, about.GetLtime())
+	req.Cluster, req.Origin = c.operator.Trust.Cluster(), pki.Name(about.GetNode())
+	req.LTime = cmp.Or(req.LTime, rpcauth.LamportTime(now, about.GetLtime()))
 	if req.Timeout == 0 {
 		req.Timeout = min(max(time.Duration(about.GetTimeoutMs())*time.Millisecond, rpcauth.MinQueryTimeout), rpcauth.MaxQueryTimeout)
 	}
@@ -105,6 +111,7 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	if err != nil {
 		return nil, err
 	}
+	defer stream.Close()
 	for {
 		batch, err := stream.Receive()
 		if isAgentStopError(err) {
@@ -115,6 +122,9 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 		}
 		if batch.GetStart() != nil && to.Began != nil {
 			to.Began(id.String(), about)
+		}
+		if start := batch.GetStart(); start != nil {
+			onStart(start.GetTargets(), start.GetCanHold())
 		}
 		for _, issuer := range batch.GetStart().GetIssuers() {
 			// If an issuer is invalid, the replies that depend on it fail verification.

@@ -121,24 +121,23 @@ func (c *Client) listValue(ctx context.Context, name string) (listed *secgossipv
 // Progress asks all hosts once for the state of their handlers for a value from Set or Get. It returns an entry for
 // each member that has not left for good, ordered by name. Each host signs its answer.
 func (c *Client) Progress(ctx context.Context, value *secgossipv1.Value) ([]HostProgress, error) {
-	var hosts []HostProgress
+	return c.askProgress(ctx, value, progressTimeout)
+}
+
+func (c *Client) askProgress(ctx context.Context, value *secgossipv1.Value, timeout time.Duration) (
+	hosts []HostProgress, err error,
+) {
 	var silent []string
-	query := rpcauth.QueryRequest{Name: rpcauth.ValueQuery, Payload: []byte(value.GetName()), Timeout: min(c.timeout(), progressTimeout)}
+	query := rpcauth.QueryRequest{
+		Name: rpcauth.ValueQuery, Payload: []byte(value.GetName()), Timeout: min(c.timeout(), timeout),
+	}
 	missing, err := c.Ask(ctx, query, QueryCallbacks{
 		Replied: func(r Reply) {
-			p := new(secgossipv1.ValueProgress)
-			if r.Kind != Answer || proto.Unmarshal(r.Payload, p) != nil {
+			if host, isValid := progressOf(r, value); isValid {
+				hosts = append(hosts, host)
+			} else {
 				silent = append(silent, r.Node)
-				return
 			}
-			host := HostProgress{Node: r.Node, State: StateOtherValue, Text: p.GetCompletedText()}
-			if p.GetId() == value.GetId() {
-				host.State, host.Reason = p.GetState(), p.GetReason()
-				if p.GetNextRun() != nil {
-					host.NextRun = p.GetNextRun().AsTime()
-				}
-			}
-			hosts = append(hosts, host)
 		},
 		Unanswered: func(r Reply) { silent = append(silent, r.Node) },
 	})
@@ -158,6 +157,24 @@ func (c *Client) Progress(ctx context.Context, value *secgossipv1.Value) ([]Host
 		}
 		hosts = append(hosts, host)
 	}
-	slices.SortStableFunc(hosts, func(a, b HostProgress) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortStableFunc(hosts, compareProgress)
 	return slices.CompactFunc(hosts, func(a, b HostProgress) bool { return a.Node == b.Node }), nil
+}
+
+func compareProgress(a, b HostProgress) int { return cmp.Compare(a.Node, b.Node) }
+
+// progressOf returns the progress that a host reports for a value, or false if the reply is no valid answer.
+func progressOf(r Reply, value *secgossipv1.Value) (HostProgress, bool) {
+	p := new(secgossipv1.ValueProgress)
+	if r.Kind != Answer || proto.Unmarshal(r.Payload, p) != nil {
+		return HostProgress{}, false
+	}
+	host := HostProgress{Node: r.Node, State: StateOtherValue, Text: p.GetCompletedText()}
+	if p.GetId() == value.GetId() {
+		host.State, host.Reason = p.GetState(), p.GetReason()
+		if p.GetNextRun() != nil {
+			host.NextRun = p.GetNextRun().AsTime()
+		}
+	}
+	return host, true
 }

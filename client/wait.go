@@ -12,12 +12,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/outcome"
-	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/rpcauth"
 )
-
-// resultPollInterval is the pause between two queries for the results of handlers.
-const resultPollInterval = 200 * time.Millisecond
 
 // WaitOptions holds the options of WaitWith. The zero value selects the behavior of Wait.
 type WaitOptions struct {
@@ -41,7 +37,7 @@ func (c *Client) Wait(ctx context.Context, event Event) ([]HostResult, error) {
 	return c.WaitWith(ctx, event, WaitOptions{})
 }
 
-// WaitWith is like Wait, with options.
+// WaitWith is like Wait, with options. If the event has only an ID, it waits for the handlers of all live hosts.
 func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions) ([]HostResult, error) {
 	id, err := hex.DecodeString(event.ID)
 	if err != nil || len(id) != len(outcome.ID{}) {
@@ -49,7 +45,9 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 	}
 	limit := min(max(cmp.Or(options.Limit, rpcauth.DefaultEventLife), time.Millisecond), rpcauth.MaxEventLife)
 	w := &eventWait{client: c, hosts: make(map[string]HostResult), onChange: options.OnChange, deadline: time.Now().Add(limit)}
-	err = w.awaitReceipts(ctx, event.Signed, limit)
+	if w.isForAllHosts = len(event.Signed) == 0 && !options.SkipHandlers; !w.isForAllHosts {
+		err = w.awaitReceipts(ctx, event.Signed, limit)
+	}
 	if err == nil && !options.SkipHandlers {
 		err = w.awaitHandlers(ctx, outcome.ID(id))
 	}
@@ -67,9 +65,7 @@ type eventWait struct {
 	onChange func(HostResult)
 	deadline time.Time
 
-	// programs holds the hosts that do not answer and may be Go programs with an older library. It is nil until the
-	// members were listed.
-	programs map[string]bool
+	isForAllHosts bool // the targets of the event are unknown
 }
 
 // setResult stores the result of a host, and reports a new state.
@@ -79,16 +75,6 @@ func (w *eventWait) setResult(now HostResult) {
 	if now.State != before.State && w.onChange != nil {
 		w.onChange(now)
 	}
-}
-
-// hasState reports whether any host has one of the states.
-func (w *eventWait) hasState(states ...string) bool {
-	for _, host := range w.hosts {
-		if slices.Contains(states, host.State) {
-			return true
-		}
-	}
-	return false
 }
 
 // awaitReceipts waits until every live target has confirmed the event, or until limit has passed.
@@ -118,80 +104,6 @@ func (w *eventWait) awaitReceipts(ctx context.Context, signed []byte, limit time
 		if summary := batch.GetSummary(); summary != nil {
 			setStates(summary.GetMissing(), StateNotReceived)
 			return nil
-		}
-	}
-}
-
-// awaitHandlers polls the hosts that received the event until their handlers have finished or the deadline has passed.
-func (w *eventWait) awaitHandlers(ctx context.Context, id outcome.ID) error {
-	if !w.hasState(StateUnknown) {
-		return nil
-	}
-	for {
-		isDoubtful, err := w.askHosts(ctx, id)
-		if err != nil {
-			return err
-		}
-		if !isDoubtful && !w.hasState(StateUnknown, StateRunning) || !time.Now().Before(w.deadline) {
-			return nil
-		}
-		if w.programs == nil && w.hasState(StateUnknown) {
-			w.findOlderLibraryHosts(ctx)
-		}
-		if !retry.Sleep(ctx, resultPollInterval) {
-			return ctx.Err()
-		}
-	}
-}
-
-// askHosts asks all hosts once for their results. isDoubtful reports whether a host has newly reported no handler. The
-// host may have answered before it matched the event to its handlers, so the caller asks once more.
-func (w *eventWait) askHosts(ctx context.Context, id outcome.ID) (isDoubtful bool, err error) {
-	query := rpcauth.QueryRequest{
-		Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion([]outcome.ID{id}), Ack: len(w.programs) > 0,
-		Timeout: min(w.client.timeout(), progressTimeout),
-	}
-	var reachedPrograms []string
-	vanished := make(map[string]bool)
-	_, err = w.client.Ask(ctx, query, QueryCallbacks{Replied: func(r Reply) {
-		before, isTarget := w.hosts[r.Node]
-		if !isTarget || before.State == StateNotReceived {
-			return
-		}
-		counts, err := outcome.DecodeAnswer(r.Payload, 1)
-		if r.Kind != Answer || err != nil {
-			if w.programs[r.Node] {
-				reachedPrograms = append(reachedPrograms, r.Node)
-			}
-			return
-		}
-		if resultOf(r.Node, counts[0]).hasVanished(before) {
-			vanished[r.Node], isDoubtful = true, true
-			return
-		}
-		now := resultOf(r.Node, counts[0]).mergeEarlier(before)
-		isDoubtful = isDoubtful || now.State != before.State && (now.State == StateNoHandler || now.State == StateRestarted)
-		w.setResult(now)
-	}})
-	for _, node := range reachedPrograms {
-		if err == nil && w.hosts[node].State == StateUnknown {
-			w.setResult(HostResult{Node: node, State: StateNoHandler})
-		}
-	}
-	if err == nil {
-		err = w.resolveVanished(ctx, vanished)
-	}
-	return isDoubtful, err
-}
-
-// findOlderLibraryHosts records the hosts that do not answer and may be Go programs with an older library. If the client may
-// not list members, it finds none.
-func (w *eventWait) findOlderLibraryHosts(ctx context.Context) {
-	w.programs = make(map[string]bool)
-	members, _ := w.client.Members(ctx, MemberFilter{})
-	for _, m := range members {
-		if w.hosts[m.GetName()].State == StateUnknown && outcome.MayBeOlderProgram(m.GetProtocol(), m.GetRelease()) {
-			w.programs[m.GetName()] = true
 		}
 	}
 }

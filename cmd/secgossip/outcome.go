@@ -71,21 +71,30 @@ func parseEventID(text string) (id outcome.ID, err error) {
 	return outcome.ID(raw), nil
 }
 
-// awaitOutcome queries all hosts for the outcome of an event. If wait is true, it repeats the query until all
+// awaitOutcome queries all hosts for the outcome of an event. If wait is true, it waits until all
 // handlers have finished or the timeout has passed.
 func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (hosts []hostOutcome, missing []string, err error) {
 	if err := s.checkMemberVersions(ctx, outcome.MinVersion); err != nil {
 		return nil, nil, err
 	}
-	for deadline := time.Now().Add(s.timeout); ; retry.Sleep(ctx, pollEvery) {
+	for deadline := time.Now().Add(s.timeout); ; {
 		all, missing, err := s.queryOutcomes(ctx, []outcome.ID{id})
 		if err != nil {
 			return nil, nil, err
 		}
 		hosts = all[0]
-		busy := len(missing) > 0 || slices.ContainsFunc(hosts, func(h hostOutcome) bool { return h.WaitingCount > 0 })
-		if !wait || !busy || ctx.Err() != nil || time.Now().After(deadline) {
+		isRunning := slices.ContainsFunc(hosts, func(h hostOutcome) bool { return h.WaitingCount > 0 })
+		left := time.Until(deadline)
+		switch {
+		case !wait || !isRunning && len(missing) == 0 || ctx.Err() != nil || left <= 0:
 			return hosts, missing, nil
+		case isRunning:
+			event := client.Event{ID: hex.EncodeToString(id[:])}
+			if _, err := s.WaitWith(ctx, event, client.WaitOptions{Limit: left}); err != nil {
+				return nil, nil, err
+			}
+		default:
+			retry.Sleep(ctx, min(left, missingHostPause))
 		}
 	}
 }
@@ -110,6 +119,9 @@ func (s *session) queryOutcomes(ctx context.Context, ids []outcome.ID) (all [][]
 	}
 	return all, missing, err
 }
+
+// missingHostPause is the pause between two queries while only hosts that do not answer are outstanding.
+const missingHostPause = time.Second
 
 // outcomeTimeout limits the wait for replies to a built-in query. Healthy hosts reply within milliseconds.
 const outcomeTimeout = 3 * time.Second

@@ -14,7 +14,6 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/completion"
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/internal/scalar"
 )
 
@@ -89,26 +88,12 @@ func (e *env) showValue(ctx context.Context, s *session, name string) error {
 	})
 }
 
-// awaitValue polls the hosts until no live host is busy with the value, the value is replaced, or the time limit
+// awaitValue waits until no live host is busy with the value, the value is replaced, or the time limit
 // has passed. It prints the result.
 func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Value, view *valueView, limit time.Duration) error {
-	isBusy := func(h client.HostProgress) bool {
-		return slices.Contains([]string{completion.StateRunning, completion.StateStarting, client.StateOtherValue, client.StateNoAnswer}, h.State)
-	}
-	var hosts []client.HostProgress
-	var err error
-	isReplaced := false
-	for deadline := time.Now().Add(limit); ; {
-		if hosts, err = s.Progress(ctx, value); err != nil || !slices.ContainsFunc(hosts, isBusy) {
-			break
-		}
-		present, getErr := s.Get(ctx, value.GetName())
-		isReplaced = errors.Is(getErr, client.ErrNoValue) || getErr == nil && present.GetId() != value.GetId()
-		if isReplaced || time.Now().After(deadline) || !retry.Sleep(ctx, pollEvery) {
-			break
-		}
-	}
-	if err != nil {
+	hosts, err := s.WaitValue(ctx, value, limit)
+	isReplaced := errors.Is(err, client.ErrValueReplaced)
+	if err != nil && !isReplaced {
 		return errors.Join(e.printJSON(view),
 			fmt.Errorf("the value is set, but its progress is not known: %w", s.explainCallError(err)))
 	}
@@ -120,7 +105,7 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 	e.explainMissingHandlers(ctx, s, view.Name, len(hosts), namesWhere(hosts, hasNoHandler))
 	if isReplaced {
 		return &home.Problem{
-			Err:  errors.New("another client has replaced the value before all hosts completed it"),
+			Err:  client.ErrValueReplaced,
 			Next: fmt.Sprintf("`secgossip get %s` shows the present value", view.Name),
 		}
 	}

@@ -62,6 +62,8 @@ type LocalGroupAdmitted struct{}
 type Progress struct {
 	Outcomes    []Outcome // changed outcomes
 	BegunEvents []uint64  // numbers of the events for which every handler has begun its run or dropped the event
+
+	HasValueChange bool // the state of the handlers for a value may have changed
 }
 
 // Outcome holds the current handler results of a client's event.

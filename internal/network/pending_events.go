@@ -48,12 +48,17 @@ func (r *runnerClient) applyProgress(m *link.Progress) error {
 	if len(m.BegunEvents) > 0 {
 		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.BegunEvents)...)
 	}
+	if m.HasValueChange {
+		r.heldValues.Notify()
+	}
+	r.heldOutcomes.Notify()
 	return nil
 }
 
 // acknowledgeEvents reports that these events need not be delivered again after a restart.
 func (r *runnerClient) acknowledgeEvents(keys ...[16]byte) {
 	r.outcomes.Acknowledge(keys...)
+	r.heldOutcomes.Notify()
 	d := &r.pendingEvents
 	d.mu.Lock()
 	acknowledged := d.onAcknowledged

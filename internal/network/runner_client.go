@@ -9,6 +9,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/await"
 	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/outcome"
 	"github.com/secgossip/secgossip/internal/service"
@@ -36,6 +37,8 @@ type runnerClient struct {
 
 	outcomes       outcome.Book // handler results of the latest events
 	latestEvents   latestEvents
+	heldOutcomes   *await.Holder // answers that wait for the handlers of an event
+	heldValues     *await.Holder // answers that wait for the handlers of a value
 	pendingEvents  pendingEvents
 	trust          trustSender
 	droppedQueries atomic.Uint64 // queries that were lost because the runner was too slow
@@ -44,6 +47,7 @@ type runnerClient struct {
 // newRunnerClient returns a client for the runner at the other end of l. The caller must serve its functions.
 func newRunnerClient(l *link.Link) *runnerClient {
 	r := &runnerClient{link: l, statusSlot: make(chan struct{}, 1), pendingEvents: pendingEvents{keys: make(map[uint64][][16]byte)}}
+	r.heldOutcomes, r.heldValues = await.NewHolder(), await.NewHolder()
 	r.answers.Store(new(service.AnswerForwarder))
 	r.invitations.Store(new(link.Invitations))
 	r.filter.Store(&link.EventFilter{All: true})

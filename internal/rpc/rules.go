@@ -46,5 +46,9 @@ func Rules() map[string]rpcauth.Rule {
 		secgossipv1connect.AgentServiceSetValueProcedure:    {AnyOf: []rpcauth.Verb{rpcauth.FireEvent}, Mutates: true},
 		secgossipv1connect.AgentServiceListValuesProcedure:  {AnyOf: []rpcauth.Verb{rpcauth.FireEvent, rpcauth.Monitor}},
 		secgossipv1connect.AgentServiceReplaceRootProcedure: {AnyOf: []rpcauth.Verb{rpcauth.Admin}, Mutates: true},
+
+		secgossipv1connect.AgentServiceFollowChangesProcedure: {
+			AnyOf: []rpcauth.Verb{rpcauth.FireEvent, rpcauth.Monitor},
+		},
 	}
 }

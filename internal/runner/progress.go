@@ -15,6 +15,10 @@ import (
 // reportPause is how long changes are collected before they are sent to the network process.
 const reportPause = 100 * time.Millisecond
 
+// endReportPause is the minimum time between two early reports. The end of an event's handlers causes an early report,
+// because a client may wait for it. Each report syncs the file of outcomes.
+const endReportPause = 20 * time.Millisecond
+
 // progress counts the handler results of clients' events and reports them to the network process.
 //
 // It also reports when all handlers of an event have begun, so that the network process can discard the
@@ -36,6 +40,7 @@ type progress struct {
 	outcomeIndex     map[outcome.ID]int // position of each event in changedOutcomes
 	unstartedInBatch map[uint64]int     // per batch number, how many events have not begun
 	isScheduled      bool               // a report is scheduled
+	earlyReportAt    time.Time          // time of the latest early report, which may be in the future
 }
 
 // interruption counts the handlers of an event that had not ended when the agent stopped. The network process delivers
@@ -115,6 +120,15 @@ func (p *progress) reportSoonLocked() {
 	if !p.isScheduled {
 		p.isScheduled = true
 		time.AfterFunc(reportPause, p.sendReport)
+	}
+}
+
+// reportEarlyLocked schedules a report as soon as endReportPause allows.
+func (p *progress) reportEarlyLocked() {
+	if now := time.Now(); !p.earlyReportAt.After(now) {
+		pause := max(0, endReportPause-now.Sub(p.earlyReportAt))
+		p.earlyReportAt = now.Add(pause)
+		time.AfterFunc(pause, p.sendReport)
 	}
 }
 
@@ -261,6 +275,9 @@ func (p *progress) noteRunEnded(result handler.Result) {
 	if errors.Is(result.Err, handler.ErrClosed) {
 		return // after the restart, the run is repeated or counted as missed
 	}
+	if result.Event.Kind == handler.KindValue {
+		p.reportValueChange()
+	}
 	p.finishHandler(result.Event, func(id outcome.ID, o *outcome.Outcome) {
 		counted := o.WaitingCount + o.Runs + o.DroppedCount + o.RemovedCount
 		switch isRepeated := errors.Is(result.Err, handler.ErrRepeated); {
@@ -321,6 +338,7 @@ func (p *progress) changeLocked(line storedOutcome, f func(*outcome.Outcome)) {
 	line.value = p.outcomes.Change(id, f)
 	if line.value.WaitingCount == 0 {
 		delete(p.activeEvents, id)
+		p.reportEarlyLocked()
 	}
 	line.hasBegun = p.activeEvents[id].hasBegun
 	p.file.appendOutcome(line)

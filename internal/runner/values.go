@@ -60,6 +60,15 @@ func (r *Runner) applyValues() {
 	}
 	r.folder.awaitUpdate()
 	r.handlers.SetValues(runnable)
+	r.progress.reportValueChange()
+}
+
+// reportValueChange makes the network process check the answers that it holds for values. That process also checks
+// them periodically, so the message may be dropped.
+func (p *progress) reportValueChange() {
+	if l := p.link(); l != nil {
+		_ = l.Offer(&link.Progress{HasValueChange: true})
+	}
 }
 
 // retryRefusedValues verifies the values again if one was refused, because the clock may have been wrong.

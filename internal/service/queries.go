@@ -47,6 +47,7 @@ func (s *service) AskQuery(ctx context.Context, req *secgossipv1.AskQueryRequest
 	defer context.AfterFunc(s.Context, cancel)()
 	if err := stream.Send(&secgossipv1.AskQueryResponse{Start: &secgossipv1.QueryStart{
 		QueryId: hex.EncodeToString(asked.Query.ID[:]), Targets: asked.Targets, Issuers: s.Trust.Issuers(),
+		CanHold: true,
 	}}); err != nil {
 		return err
 	}

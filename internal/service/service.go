@@ -21,6 +21,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/enrollments"
 	"github.com/secgossip/secgossip/internal/logs"
+	"github.com/secgossip/secgossip/internal/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -71,10 +72,14 @@ type service struct {
 	Config
 	leaveOnce sync.Once
 	probeMu   sync.Mutex // held during ProbeMembers
+
+	changeStreams *slots.Quota[[32]byte] // calls of FollowChanges, by client
 }
 
 // New returns the RPC service for a running agent.
-func New(config Config) secgossipv1connect.AgentServiceHandler { return &service{Config: config} }
+func New(config Config) secgossipv1connect.AgentServiceHandler {
+	return &service{Config: config, changeStreams: slots.NewQuota[[32]byte](maxChangeStreams, maxChangeStreams/2)}
+}
 
 // toRPCError converts an error of the gossip node to an RPC error with a suitable code. It logs unexpected
 // errors.

@@ -4277,7 +4277,9 @@ type QueryStart struct {
 	Targets []string `protobuf:"bytes,2,rep,name=targets,proto3" json:"targets,omitempty"`
 	// The DER certificates of the issuing CAs that the agent stores. The client needs them to verify
 	// the credentials in replies.
-	Issuers       [][]byte `protobuf:"bytes,3,rep,name=issuers,proto3" json:"issuers,omitempty"`
+	Issuers [][]byte `protobuf:"bytes,3,rep,name=issuers,proto3" json:"issuers,omitempty"`
+	// Whether the agent has FollowChanges, and streams the kinds running and busy of a held query.
+	CanHold       bool `protobuf:"varint,4,opt,name=can_hold,json=canHold,proto3" json:"can_hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4331,6 +4333,13 @@ func (x *QueryStart) GetIssuers() [][]byte {
 		return x.Issuers
 	}
 	return nil
+}
+
+func (x *QueryStart) GetCanHold() bool {
+	if x != nil {
+		return x.CanHold
+	}
+	return false
 }
 
 // QueryReply is the reply of one node.
@@ -6993,6 +7002,108 @@ func (x *RolloutFacts) GetEventText() []byte {
 	return nil
 }
 
+// FollowChangesRequest selects the changes to report.
+type FollowChangesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of a value, or empty. Each change of that value causes a message, which may be empty.
+	// Grant: event:NAME or monitor.
+	Value         string `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowChangesRequest) Reset() {
+	*x = FollowChangesRequest{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowChangesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowChangesRequest) ProtoMessage() {}
+
+func (x *FollowChangesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowChangesRequest.ProtoReflect.Descriptor instead.
+func (*FollowChangesRequest) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{102}
+}
+
+func (x *FollowChangesRequest) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+// FollowChangesResponse lists the members whose state has changed since the previous message.
+type FollowChangesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The members that have joined, returned or signed a new record, as they do at each start.
+	Started []string `protobuf:"bytes,1,rep,name=started,proto3" json:"started,omitempty"`
+	// The members that are no longer alive.
+	Absent        []string `protobuf:"bytes,2,rep,name=absent,proto3" json:"absent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowChangesResponse) Reset() {
+	*x = FollowChangesResponse{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowChangesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowChangesResponse) ProtoMessage() {}
+
+func (x *FollowChangesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowChangesResponse.ProtoReflect.Descriptor instead.
+func (*FollowChangesResponse) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{103}
+}
+
+func (x *FollowChangesResponse) GetStarted() []string {
+	if x != nil {
+		return x.Started
+	}
+	return nil
+}
+
+func (x *FollowChangesResponse) GetAbsent() []string {
+	if x != nil {
+		return x.Absent
+	}
+	return nil
+}
+
 var File_secgossip_v1_agent_proto protoreflect.FileDescriptor
 
 const file_secgossip_v1_agent_proto_rawDesc = "" +
@@ -7306,12 +7417,13 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x10AskQueryResponse\x12.\n" +
 	"\x05start\x18\x01 \x01(\v2\x18.secgossip.v1.QueryStartR\x05start\x122\n" +
 	"\areplies\x18\x02 \x03(\v2\x18.secgossip.v1.QueryReplyR\areplies\x124\n" +
-	"\asummary\x18\x03 \x01(\v2\x1a.secgossip.v1.QuerySummaryR\asummary\"[\n" +
+	"\asummary\x18\x03 \x01(\v2\x1a.secgossip.v1.QuerySummaryR\asummary\"v\n" +
 	"\n" +
 	"QueryStart\x12\x19\n" +
 	"\bquery_id\x18\x01 \x01(\tR\aqueryId\x12\x18\n" +
 	"\atargets\x18\x02 \x03(\tR\atargets\x12\x18\n" +
-	"\aissuers\x18\x03 \x03(\fR\aissuers\"\x86\x01\n" +
+	"\aissuers\x18\x03 \x03(\fR\aissuers\x12\x19\n" +
+	"\bcan_hold\x18\x04 \x01(\bR\acanHold\"\x86\x01\n" +
 	"\n" +
 	"QueryReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
@@ -7496,12 +7608,17 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\vevent_ltime\x18\x03 \x01(\x04R\n" +
 	"eventLtime\x12\x1d\n" +
 	"\n" +
-	"event_text\x18\x04 \x01(\fR\teventText*y\n" +
+	"event_text\x18\x04 \x01(\fR\teventText\",\n" +
+	"\x14FollowChangesRequest\x12\x14\n" +
+	"\x05value\x18\x01 \x01(\tR\x05value\"I\n" +
+	"\x15FollowChangesResponse\x12\x18\n" +
+	"\astarted\x18\x01 \x03(\tR\astarted\x12\x16\n" +
+	"\x06absent\x18\x02 \x03(\tR\x06absent*y\n" +
 	"\fRotationStep\x12\x1d\n" +
 	"\x19ROTATION_STEP_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15ROTATION_STEP_INSTALL\x10\x01\x12\x15\n" +
 	"\x11ROTATION_STEP_USE\x10\x02\x12\x18\n" +
-	"\x14ROTATION_STEP_REMOVE\x10\x032\xe3\x15\n" +
+	"\x14ROTATION_STEP_REMOVE\x10\x032\xbf\x16\n" +
 	"\fAgentService\x12L\n" +
 	"\tFireEvent\x12\x1e.secgossip.v1.FireEventRequest\x1a\x1f.secgossip.v1.FireEventResponse\x12O\n" +
 	"\n" +
@@ -7544,7 +7661,8 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\rTakeTrustList\x12\".secgossip.v1.TakeTrustListRequest\x1a#.secgossip.v1.TakeTrustListResponse\x12I\n" +
 	"\bSetValue\x12\x1d.secgossip.v1.SetValueRequest\x1a\x1e.secgossip.v1.SetValueResponse\x12O\n" +
 	"\n" +
-	"ListValues\x12\x1f.secgossip.v1.ListValuesRequest\x1a .secgossip.v1.ListValuesResponseB=Z;github.com/secgossip/secgossip/api/secgossip/v1;secgossipv1b\x06proto3"
+	"ListValues\x12\x1f.secgossip.v1.ListValuesRequest\x1a .secgossip.v1.ListValuesResponse\x12Z\n" +
+	"\rFollowChanges\x12\".secgossip.v1.FollowChangesRequest\x1a#.secgossip.v1.FollowChangesResponse0\x01B=Z;github.com/secgossip/secgossip/api/secgossip/v1;secgossipv1b\x06proto3"
 
 var (
 	file_secgossip_v1_agent_proto_rawDescOnce sync.Once
@@ -7559,7 +7677,7 @@ func file_secgossip_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_secgossip_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 110)
+var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 112)
 var file_secgossip_v1_agent_proto_goTypes = []any{
 	(RotationStep)(0),                 // 0: secgossip.v1.RotationStep
 	(*FireEventRequest)(nil),          // 1: secgossip.v1.FireEventRequest
@@ -7664,38 +7782,40 @@ var file_secgossip_v1_agent_proto_goTypes = []any{
 	(*Value)(nil),                     // 100: secgossip.v1.Value
 	(*ValueProgress)(nil),             // 101: secgossip.v1.ValueProgress
 	(*RolloutFacts)(nil),              // 102: secgossip.v1.RolloutFacts
-	nil,                               // 103: secgossip.v1.ListMembersRequest.TagsEntry
-	nil,                               // 104: secgossip.v1.Member.TagsEntry
-	nil,                               // 105: secgossip.v1.GetInfoResponse.SectionsEntry
-	nil,                               // 106: secgossip.v1.InfoSection.ValuesEntry
-	nil,                               // 107: secgossip.v1.MemberProbe.WaysEntry
-	nil,                               // 108: secgossip.v1.UpdateTagsRequest.SetEntry
-	nil,                               // 109: secgossip.v1.UpdateTagsResponse.TagsEntry
-	nil,                               // 110: secgossip.v1.Problem.CommandsEntry
-	(*timestamppb.Timestamp)(nil),     // 111: google.protobuf.Timestamp
+	(*FollowChangesRequest)(nil),      // 103: secgossip.v1.FollowChangesRequest
+	(*FollowChangesResponse)(nil),     // 104: secgossip.v1.FollowChangesResponse
+	nil,                               // 105: secgossip.v1.ListMembersRequest.TagsEntry
+	nil,                               // 106: secgossip.v1.Member.TagsEntry
+	nil,                               // 107: secgossip.v1.GetInfoResponse.SectionsEntry
+	nil,                               // 108: secgossip.v1.InfoSection.ValuesEntry
+	nil,                               // 109: secgossip.v1.MemberProbe.WaysEntry
+	nil,                               // 110: secgossip.v1.UpdateTagsRequest.SetEntry
+	nil,                               // 111: secgossip.v1.UpdateTagsResponse.TagsEntry
+	nil,                               // 112: secgossip.v1.Problem.CommandsEntry
+	(*timestamppb.Timestamp)(nil),     // 113: google.protobuf.Timestamp
 }
 var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	5,   // 0: secgossip.v1.FireEventsResponse.answers:type_name -> secgossip.v1.EventAnswer
-	103, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
+	105, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
 	10,  // 2: secgossip.v1.ListMembersResponse.members:type_name -> secgossip.v1.Member
 	9,   // 3: secgossip.v1.ListMembersResponse.authorities:type_name -> secgossip.v1.Authority
-	111, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
-	111, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
+	113, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
+	113, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
 	8,   // 6: secgossip.v1.Authority.certificate:type_name -> secgossip.v1.Certificate
-	104, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
+	106, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
 	8,   // 8: secgossip.v1.Member.certificate:type_name -> secgossip.v1.Certificate
 	54,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
-	111, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
-	105, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
-	106, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
+	113, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
+	107, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
+	108, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
 	16,  // 13: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	111, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	113, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
 	17,  // 15: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
 	18,  // 16: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
 	62,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
 	77,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	111, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	111, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	113, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	113, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
 	10,  // 21: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
 	0,   // 22: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
 	23,  // 23: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
@@ -7706,46 +7826,46 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	29,  // 28: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
 	32,  // 29: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
 	32,  // 30: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	111, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	113, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
 	36,  // 32: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
 	35,  // 33: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
-	111, // 34: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
-	111, // 35: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	111, // 36: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	111, // 37: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	113, // 34: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
+	113, // 35: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	113, // 36: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	113, // 37: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
 	41,  // 38: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
 	40,  // 39: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
 	42,  // 40: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	111, // 41: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	113, // 41: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
 	45,  // 42: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	111, // 43: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	113, // 43: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
 	54,  // 44: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
 	54,  // 45: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
 	52,  // 46: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
 	53,  // 47: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	107, // 48: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	109, // 48: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
 	59,  // 49: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
 	60,  // 50: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
 	61,  // 51: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
 	60,  // 52: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	111, // 53: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	113, // 53: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
 	67,  // 54: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	108, // 55: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	109, // 56: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	110, // 55: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	111, // 56: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
 	76,  // 57: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
 	84,  // 58: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
-	111, // 59: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	113, // 59: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
 	91,  // 60: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	111, // 61: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	110, // 62: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	113, // 61: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	112, // 62: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
 	100, // 63: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
 	100, // 64: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
 	100, // 65: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
 	100, // 66: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
 	100, // 67: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
 	101, // 68: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
-	111, // 69: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	111, // 70: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	113, // 69: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	113, // 70: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
 	40,  // 71: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
 	102, // 72: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
 	13,  // 73: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
@@ -7783,42 +7903,44 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	94,  // 105: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
 	96,  // 106: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
 	98,  // 107: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	2,   // 108: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 109: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 110: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 111: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	90,  // 112: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 113: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 114: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 115: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 116: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 117: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 118: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 119: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	39,  // 120: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	44,  // 121: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	47,  // 122: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	49,  // 123: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	51,  // 124: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	56,  // 125: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	58,  // 126: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	64,  // 127: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	66,  // 128: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	69,  // 129: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	71,  // 130: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	73,  // 131: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	75,  // 132: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	79,  // 133: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	81,  // 134: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	83,  // 135: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	86,  // 136: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	88,  // 137: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	93,  // 138: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	95,  // 139: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	97,  // 140: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	99,  // 141: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	108, // [108:142] is the sub-list for method output_type
-	74,  // [74:108] is the sub-list for method input_type
+	103, // 108: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
+	2,   // 109: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 110: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 111: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 112: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	90,  // 113: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 114: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 115: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 116: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 117: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 118: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 119: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 120: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 121: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	44,  // 122: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	47,  // 123: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	49,  // 124: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	51,  // 125: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	56,  // 126: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	58,  // 127: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	64,  // 128: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	66,  // 129: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	69,  // 130: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	71,  // 131: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	73,  // 132: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	75,  // 133: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	79,  // 134: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	81,  // 135: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	83,  // 136: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	86,  // 137: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	88,  // 138: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	93,  // 139: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	95,  // 140: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	97,  // 141: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	99,  // 142: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	104, // 143: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
+	109, // [109:144] is the sub-list for method output_type
+	74,  // [74:109] is the sub-list for method input_type
 	74,  // [74:74] is the sub-list for extension type_name
 	74,  // [74:74] is the sub-list for extension extendee
 	0,   // [0:74] is the sub-list for field type_name
@@ -7842,7 +7964,7 @@ func file_secgossip_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_secgossip_v1_agent_proto_rawDesc), len(file_secgossip_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   110,
+			NumMessages:   112,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

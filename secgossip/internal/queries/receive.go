@@ -27,6 +27,9 @@ const (
 
 	// tickInterval is the interval at which replies are resent and ended queries are removed.
 	tickInterval = 100 * time.Millisecond
+
+	// idleTickInterval replaces tickInterval while no query arrives and all replies are confirmed.
+	idleTickInterval = time.Second
 )
 
 // packet is one query or reply from a received packet.
@@ -43,6 +46,7 @@ type acceptedQuery struct {
 
 	// Guarded by Exchange.mu.
 	isAnswered         bool // this node has answered, or has replied that no answer will come
+	hasSentAnswer      bool // the final reply is signed and queued
 	unconfirmedReplies []*outgoingReply
 	relayedReplies     map[relayedReply]bool // replies of other nodes that were relayed; one per node and kind
 }
@@ -61,17 +65,21 @@ func (x *Exchange) Receive(from *guard.Peer, kind wire.PacketType, items [][]byt
 // periodically.
 func (x *Exchange) receiveLoop() {
 	var tick <-chan time.Time // nil while no query is tracked
-	for {
-		if tick == nil && x.hasQueries() {
+	for isIdle := false; ; {
+		if tick == nil && isIdle && x.hasQueries() {
+			tick = time.After(idleTickInterval)
+		} else if tick == nil && x.hasQueries() {
 			tick = time.After(tickInterval)
 		}
 		select {
 		case <-x.ctx.Done():
 			return
 		case <-x.wake:
+			if isIdle {
+				tick, isIdle = nil, false
+			}
 		case <-tick:
-			tick = nil
-			x.expireAndResend(time.Now())
+			tick, isIdle = nil, !x.expireAndResend(time.Now())
 		case sent := <-x.inbox.Items():
 			switch in := x.inbox.Release(sent); in.kind {
 			case wire.PacketQueries:
@@ -93,19 +101,22 @@ func (x *Exchange) hasQueries() bool {
 	return len(x.acceptedQueries)+len(x.clientQueries) > 0
 }
 
-// expireAndResend removes the queries whose deadline has passed, and resends unconfirmed replies.
-func (x *Exchange) expireAndResend(now time.Time) {
+// expireAndResend removes the queries that have ended, and resends unconfirmed replies. It reports whether there are
+// such replies.
+func (x *Exchange) expireAndResend(now time.Time) bool {
 	var open []*acceptedQuery
 	x.mu.Lock()
 	for _, h := range x.acceptedQueries {
-		if now.After(h.query.Deadline) {
+		// A held query would use the client's share for minutes after its answer.
+		isFinished := isHeld(h.query) && h.query.Relay == 0 && h.hasSentAnswer && len(h.unconfirmedReplies) == 0
+		if isFinished || now.After(h.query.Deadline) {
 			x.forgetLocked(h)
-			continue
+		} else if len(h.unconfirmedReplies) > 0 {
+			open = append(open, h)
 		}
-		open = append(open, h)
 	}
 	for id, a := range x.clientQueries {
-		if now.After(a.Query.Deadline.Add(lateGrace)) {
+		if now.After(a.forgetAt) {
 			delete(x.clientQueries, id)
 		}
 	}
@@ -113,6 +124,7 @@ func (x *Exchange) expireAndResend(now time.Time) {
 	for _, h := range open {
 		x.sendReplies(h, now)
 	}
+	return len(open) > 0
 }
 
 // verifyQuery verifies a query, checks that it fits in a packet, and sets its deadline.

@@ -141,6 +141,7 @@ func (x *Exchange) sendOwnReply(h *acceptedQuery, kind reply.Kind, payload []byt
 	}
 	x.mu.Lock()
 	h.unconfirmedReplies = append(h.unconfirmedReplies, &outgoingReply{kind: kind, raw: raw, wait: resendAfter})
+	h.hasSentAnswer = h.hasSentAnswer || kind == reply.Answer || kind == reply.Nothing
 	x.mu.Unlock()
 	x.sendReplies(h, time.Now())
 	x.wakeLoop()

@@ -104,6 +104,8 @@ const (
 	AgentServiceSetValueProcedure = "/secgossip.v1.AgentService/SetValue"
 	// AgentServiceListValuesProcedure is the procedure name of the AgentService's ListValues RPC.
 	AgentServiceListValuesProcedure = "/secgossip.v1.AgentService/ListValues"
+	// AgentServiceFollowChangesProcedure is the procedure name of the AgentService's FollowChanges RPC.
+	AgentServiceFollowChangesProcedure = "/secgossip.v1.AgentService/FollowChanges"
 )
 
 var (
@@ -345,6 +347,13 @@ var (
 			Procedure:  AgentServiceListValuesProcedure,
 		}
 	})
+	agentServiceFollowChangesSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeServer,
+			Schema:     v1.File_secgossip_v1_agent_proto.Services().ByName("AgentService").Methods().ByName("FollowChanges"),
+			Procedure:  AgentServiceFollowChangesProcedure,
+		}
+	})
 )
 
 // AgentServiceClient is a client for the secgossip.v1.AgentService service.
@@ -460,6 +469,9 @@ type AgentServiceClient interface {
 	// ListValues returns the values that the agent stores and the caller may read, ordered
 	// by name. Grant: event:NAME or monitor.
 	ListValues(context.Context, *v1.ListValuesRequest) (*v1.ListValuesResponse, error)
+	// FollowChanges reports the changes after which a client that waits for handlers must ask hosts
+	// again. The first message lists all live members as started. Grant: event:GLOB or monitor.
+	FollowChanges(context.Context, *v1.FollowChangesRequest) (AgentServiceFollowChangesClientStream, error)
 }
 
 // NewAgentServiceClient constructs a client for the secgossip.v1.AgentService service. Multiple
@@ -566,6 +578,27 @@ func (s AgentServiceFollowEventClientStream) Receive() (*v1.FollowEventResponse,
 // Close releases the stream's resources. It is idempotent and is typically deferred to clean up a
 // stream abandoned before io.EOF.
 func (s AgentServiceFollowEventClientStream) Close() error {
+	return s.stream.Close()
+}
+
+// AgentServiceFollowChangesClientStream is the client stream for the AgentService's FollowChanges
+// RPC.
+type AgentServiceFollowChangesClientStream struct {
+	stream connect.ClientStream
+}
+
+// Receive returns the next response message from the server.
+func (s AgentServiceFollowChangesClientStream) Receive() (*v1.FollowChangesResponse, error) {
+	var res v1.FollowChangesResponse
+	if err := s.stream.Receive(&res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+// Close releases the stream's resources. It is idempotent and is typically deferred to clean up a
+// stream abandoned before io.EOF.
+func (s AgentServiceFollowChangesClientStream) Close() error {
 	return s.stream.Close()
 }
 
@@ -682,6 +715,9 @@ type AgentServiceHandler interface {
 	// ListValues returns the values that the agent stores and the caller may read, ordered
 	// by name. Grant: event:NAME or monitor.
 	ListValues(context.Context, *v1.ListValuesRequest) (*v1.ListValuesResponse, error)
+	// FollowChanges reports the changes after which a client that waits for handlers must ask hosts
+	// again. The first message lists all live members as started. Grant: event:GLOB or monitor.
+	FollowChanges(context.Context, *v1.FollowChangesRequest, AgentServiceFollowChangesServerStream) error
 }
 
 // RegisterAgentServiceHandler registers svc as the secgossip.v1.AgentService implementation on
@@ -723,6 +759,7 @@ func RegisterAgentServiceHandler(server *connect.Server, svc AgentServiceHandler
 		connect.Method{Spec: agentServiceTakeTrustListSpec(), Handler: adapter.takeTrustList},
 		connect.Method{Spec: agentServiceSetValueSpec(), Handler: adapter.setValue},
 		connect.Method{Spec: agentServiceListValuesSpec(), Handler: adapter.listValues},
+		connect.Method{Spec: agentServiceFollowChangesSpec(), Handler: adapter.followChanges},
 	)
 }
 
@@ -799,6 +836,22 @@ func (s AgentServiceFollowEventServerStream) SendHeaders() error {
 
 // Send sends a response message to the client.
 func (s AgentServiceFollowEventServerStream) Send(res *v1.FollowEventResponse) error {
+	return s.stream.Send(res)
+}
+
+// AgentServiceFollowChangesServerStream is the server stream for the AgentService's FollowChanges
+// RPC.
+type AgentServiceFollowChangesServerStream struct {
+	stream connect.ServerStream
+}
+
+// SendHeaders flushes the response headers without a message. The first Send does this implicitly.
+func (s AgentServiceFollowChangesServerStream) SendHeaders() error {
+	return s.stream.SendHeaders()
+}
+
+// Send sends a response message to the client.
+func (s AgentServiceFollowChangesServerStream) Send(res *v1.FollowChangesResponse) error {
 	return s.stream.Send(res)
 }
 
@@ -939,6 +992,10 @@ func (UnimplementedAgentServiceHandler) SetValue(context.Context, *v1.SetValueRe
 
 func (UnimplementedAgentServiceHandler) ListValues(context.Context, *v1.ListValuesRequest) (*v1.ListValuesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.ListValues is not implemented")
+}
+
+func (UnimplementedAgentServiceHandler) FollowChanges(context.Context, *v1.FollowChangesRequest, AgentServiceFollowChangesServerStream) error {
+	return connect.NewError(connect.CodeUnimplemented, "secgossip.v1.AgentService.FollowChanges is not implemented")
 }
 
 type agentServiceClient struct {
@@ -1215,6 +1272,14 @@ func (c *agentServiceClient) ListValues(ctx context.Context, req *v1.ListValuesR
 		return nil, err
 	}
 	return &res, nil
+}
+
+func (c *agentServiceClient) FollowChanges(ctx context.Context, req *v1.FollowChangesRequest) (AgentServiceFollowChangesClientStream, error) {
+	stream, err := c.client.CallServerStream(ctx, agentServiceFollowChangesSpec(), req)
+	if err != nil {
+		return AgentServiceFollowChangesClientStream{}, err
+	}
+	return AgentServiceFollowChangesClientStream{stream: stream}, nil
 }
 
 type agentServiceHandler struct{ svc AgentServiceHandler }
@@ -1605,4 +1670,12 @@ func (h agentServiceHandler) listValues(ctx context.Context, _ connect.Spec, str
 		return err
 	}
 	return stream.Send(res)
+}
+
+func (h agentServiceHandler) followChanges(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.FollowChangesRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	return h.svc.FollowChanges(ctx, &req, AgentServiceFollowChangesServerStream{stream: stream})
 }

@@ -1,0 +1,123 @@
+package client
+
+import (
+	"context"
+
+	"github.com/secgossip/secgossip/internal/await"
+	"github.com/secgossip/secgossip/internal/outcome"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// handlerWait implements await.Tracker for the handlers of an event.
+type handlerWait struct {
+	*eventWait
+
+	// doubtful holds the hosts that have newly reported no handler. An older agent may have answered before it matched
+	// the event to its handlers, so these hosts are asked once more.
+	doubtful   map[string]bool
+	vanished   map[string]bool // hosts for which hasVanished was true
+	unanswered map[string]bool // hosts that have left a query without a valid answer
+
+	// programs holds the hosts that may be Go programs with an older library. It is nil until the members were listed.
+	programs map[string]bool
+}
+
+// awaitHandlers waits until the handlers have finished on the hosts that received the event, or until the deadline.
+func (w *eventWait) awaitHandlers(ctx context.Context, id outcome.ID) error {
+	tracker := &handlerWait{
+		eventWait: w,
+		doubtful:  make(map[string]bool), vanished: make(map[string]bool), unanswered: make(map[string]bool),
+	}
+	if len(tracker.Pending()) == 0 && !w.isForAllHosts {
+		return nil
+	}
+	query := rpcauth.QueryRequest{Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion([]outcome.ID{id})}
+	agent := waitAgent{client: w.client, query: query}
+	if err := await.Wait(ctx, agent, tracker, w.deadline); err != nil {
+		return err
+	}
+	return await.Poll(ctx, agent, tracker) // the report of a held answer has no counts
+}
+
+func (w *handlerWait) isPending(node string) bool {
+	state := w.hosts[node].State
+	return state == StateUnknown || state == StateRunning || w.doubtful[node]
+}
+
+// Pending implements await.Tracker.
+func (w *handlerWait) Pending() (names []string) {
+	for name := range w.hosts {
+		if w.isPending(name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// NoteReply implements await.Tracker.
+func (w *handlerWait) NoteReply(r Reply) bool {
+	before := w.hosts[r.Node]
+	counts, err := outcome.DecodeAnswer(r.Payload, 1)
+	switch {
+	case r.Kind != Running && (r.Kind != Answer || err != nil):
+		return false
+	case !w.isPending(r.Node):
+	case r.Kind == Running:
+		before.State = StateRunning
+		delete(w.doubtful, r.Node)
+		w.setResult(before)
+	case resultOf(r.Node, counts[0]).hasVanished(before):
+		w.vanished[r.Node] = true
+	default:
+		now := resultOf(r.Node, counts[0]).mergeEarlier(before)
+		w.doubtful[r.Node] = now.State != before.State && (now.State == StateNoHandler || now.State == StateRestarted)
+		delete(w.vanished, r.Node)
+		w.setResult(now)
+	}
+	return true
+}
+
+// NoteUnanswered implements await.Tracker. A Go program with an older library answers no query, and has no handlers.
+func (w *handlerWait) NoteUnanswered(ctx context.Context, node string, isReached bool) {
+	delete(w.doubtful, node)
+	if isReached && w.unanswered[node] && w.hosts[node].State == StateUnknown && w.mayBeOlderProgram(ctx, node) {
+		w.setResult(HostResult{Node: node, State: StateNoHandler})
+	}
+	w.unanswered[node] = true
+}
+
+// NoteChange implements await.Tracker. A host that is down stays pending, because it may return with its result.
+func (w *handlerWait) NoteChange(_ context.Context, c await.Change) error {
+	for _, name := range c.Absent {
+		delete(w.doubtful, name)
+	}
+	for _, name := range c.Started {
+		if _, isListed := w.hosts[name]; w.isForAllHosts && !isListed {
+			w.setResult(HostResult{Node: name, State: StateUnknown})
+		}
+	}
+	return nil
+}
+
+// PrepareRound implements await.Tracker.
+func (w *handlerWait) PrepareRound(ctx context.Context) error {
+	err := w.resolveVanished(ctx, w.vanished)
+	for name := range w.vanished {
+		w.doubtful[name] = w.hosts[name].State != StateRunning
+	}
+	clear(w.vanished)
+	return err
+}
+
+// mayBeOlderProgram reports whether a host may be a Go program with an older library. If the client may not list
+// members, it returns false.
+func (w *handlerWait) mayBeOlderProgram(ctx context.Context, node string) bool {
+	if w.programs == nil {
+		w.programs = make(map[string]bool)
+		members, _ := w.client.Members(ctx, MemberFilter{})
+		for _, m := range members {
+			w.programs[m.GetName()] = outcome.MayBeOlderProgram(m.GetProtocol(), m.GetRelease())
+		}
+	}
+	return w.programs[node]
+}

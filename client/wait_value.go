@@ -1,0 +1,118 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/await"
+	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+const (
+	// replacedTimeout is how long hosts have to report their progress with a value that was replaced.
+	replacedTimeout = 500 * time.Millisecond
+
+	// maxFailureAge is the age above which a reported failure is checked again, because the host repeats the run.
+	maxFailureAge = time.Second
+)
+
+// ErrValueReplaced is returned by WaitValue if the name has received another value or was unset.
+var ErrValueReplaced = errors.New("another client has replaced the value before all hosts completed it")
+
+// WaitValue waits until no live host is busy with a value from Set or Get, but at most for limit. It returns the same
+// entries as Progress. A failed handler or an absent host is not an error, so check each [HostProgress]. With
+// ErrValueReplaced, it also returns the entries. The error is io.EOF if the agent stops.
+func (c *Client) WaitValue(ctx context.Context, value *secgossipv1.Value, limit time.Duration) ([]HostProgress, error) {
+	w := &valueWait{client: c, value: value, hosts: make(map[string]HostProgress)}
+	query := rpcauth.QueryRequest{Name: rpcauth.ValueQuery, Payload: []byte(value.GetName()), LTime: value.GetNumber()}
+	err := await.Wait(ctx, waitAgent{c, query, value.GetName()}, w, time.Now().Add(limit))
+	switch hasOldFailure := !w.firstFailure.IsZero() && time.Since(w.firstFailure) > maxFailureAge; {
+	case errors.Is(err, ErrValueReplaced):
+		hosts, err := c.askProgress(ctx, value, replacedTimeout)
+		return hosts, cmp.Or(err, ErrValueReplaced)
+	case err != nil:
+		return nil, c.replaceErrorIfClosed(err)
+	case len(w.hosts) == 0 || len(w.Pending()) > 0 || hasOldFailure:
+		return c.Progress(ctx, value) // the report of a held answer has no details
+	}
+	return slices.SortedFunc(maps.Values(w.hosts), compareProgress), nil
+}
+
+// valueWait implements await.Tracker for one call of WaitValue.
+type valueWait struct {
+	client       *Client
+	value        *secgossipv1.Value
+	hosts        map[string]HostProgress
+	firstFailure time.Time // when a host first reported a state that may still change
+}
+
+// isBusy reports whether the state of the host will change soon.
+func (h HostProgress) isBusy() bool {
+	busy := []string{completion.StateRunning, completion.StateStarting, StateOtherValue, StateNoAnswer}
+	return slices.Contains(busy, h.State)
+}
+
+// Pending implements await.Tracker.
+func (w *valueWait) Pending() (names []string) {
+	for name, host := range w.hosts {
+		if host.isBusy() {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// NoteReply implements await.Tracker.
+func (w *valueWait) NoteReply(r Reply) bool {
+	host, isValid := progressOf(r, w.value)
+	if isValid && w.hosts[r.Node].isBusy() {
+		w.hosts[r.Node] = host
+		hasFailed := host.State == completion.StateFailed || host.State == completion.StateNotRun
+		if hasFailed && w.firstFailure.IsZero() {
+			w.firstFailure = time.Now()
+		}
+	}
+	return isValid
+}
+
+// NoteUnanswered implements await.Tracker.
+func (*valueWait) NoteUnanswered(context.Context, string, bool) {}
+
+// PrepareRound implements await.Tracker.
+func (*valueWait) PrepareRound(context.Context) error { return nil }
+
+// NoteChange implements await.Tracker. It returns ErrValueReplaced if the agent stores another value.
+func (w *valueWait) NoteChange(ctx context.Context, c await.Change) error {
+	listed, err := w.client.listValue(ctx, w.value.GetName())
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(w.hosts, func(_ string, h HostProgress) bool { return h.State == StateOff })
+	for _, name := range c.Absent {
+		delete(w.hosts, name)
+	}
+	for _, name := range c.Started {
+		w.hosts[name] = HostProgress{Node: name, State: StateNoAnswer}
+	}
+	for _, name := range listed.GetAbsentNodes() {
+		if host, isListed := w.hosts[name]; !isListed || host.State == StateNoAnswer {
+			w.hosts[name] = HostProgress{Node: name, State: StateOff}
+		}
+	}
+	for _, name := range listed.GetOlderNodes() {
+		if _, isListed := w.hosts[name]; isListed {
+			w.hosts[name] = HostProgress{Node: name, State: StateOlder}
+		}
+	}
+	isPresent := len(listed.GetValues()) > 0 && listed.GetValues()[0].GetId() == w.value.GetId()
+	if !isPresent && len(w.Pending()) > 0 {
+		return ErrValueReplaced
+	}
+	return nil
+}

@@ -1,0 +1,199 @@
+package await
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/reply"
+)
+
+const (
+	// pollInterval is the pause before hosts are asked again.
+	pollInterval = 200 * time.Millisecond
+
+	// followDelay is the time after which a wait follows the changes of members. A quick wait needs no such stream. The
+	// delay is shorter than reportDelay, so that the stream covers each host that has reported a held answer.
+	followDelay = reportDelay / 2
+)
+
+// Question describes one query of a wait.
+type Question struct {
+	Nodes  []string // hosts that must answer; empty means all hosts. Other hosts may answer, too.
+	IsHeld bool     // the hosts answer when their handlers have ended
+	Ack    bool     // the hosts acknowledge the query
+}
+
+// Change lists the members whose state has changed. It is empty if only the awaited value may have changed.
+type Change struct {
+	Started []string // members that have joined, returned or restarted
+	Absent  []string // members that are no longer alive
+}
+
+// Agent is the connection of a client to its agent. Its methods are called concurrently.
+type Agent interface {
+	// Ask sends a query, and returns when the query has ended. It passes the live targets to onStart, and whether the
+	// agent supports held queries. Then it passes each verified reply to onReply. The error io.EOF ends the wait.
+	Ask(ctx context.Context, q Question, onStart func(targets []string, canHold bool), onReply func(reply.Reply)) error
+
+	// FollowChanges calls onChange until ctx ends. The first call lists all live members as started.
+	FollowChanges(ctx context.Context, onChange func(Change)) error
+}
+
+// Tracker holds the results of a wait. Wait calls its methods on the calling goroutine. An error ends the wait.
+type Tracker interface {
+	// Pending returns the hosts that have no final result.
+	Pending() []string
+
+	// NoteReply records an answer, or the kind reply.Busy or reply.Running. It reports whether the reply is valid.
+	NoteReply(reply.Reply) bool
+
+	// NoteUnanswered records that a host has left a query without a valid answer. isReached reports whether the host
+	// has replied in another way.
+	NoteUnanswered(ctx context.Context, node string, isReached bool)
+
+	// NoteChange records a change of the members, or the targets of a query to all hosts.
+	NoteChange(context.Context, Change) error
+
+	// PrepareRound is called before hosts are asked again.
+	PrepareRound(context.Context) error
+}
+
+// wait holds the state of one call of Wait. Other goroutines change it only through notices.
+type wait struct {
+	agent   Agent
+	tracker Tracker
+	notices chan func() error // functions to run on the calling goroutine
+	tasks   sync.WaitGroup
+
+	hosts       map[string]*host
+	liveMembers map[string]bool // nil until the agent has listed them
+	rounds      map[*round]bool // open queries
+	hasStarted  bool            // the agent has accepted a query
+	canHold     bool
+}
+
+// Wait asks the hosts until the tracker has no pending host, or until the deadline. The first query goes to all hosts
+// if the tracker starts without pending hosts.
+func Wait(ctx context.Context, agent Agent, tracker Tracker, deadline time.Time) error {
+	ctx, cancel := context.WithCancel(ctx)
+	w := newWait(agent, tracker)
+	defer w.tasks.Wait()
+	defer cancel()
+	w.startRound(ctx, Question{Nodes: tracker.Pending(), IsHeld: true})
+	var nextRound <-chan time.Time
+	follow, end := time.After(followDelay), time.After(time.Until(deadline))
+	for pending := tracker.Pending(); len(pending) > 0 || !w.hasStarted; pending = tracker.Pending() {
+		if nextRound == nil && w.needsRound(pending) {
+			nextRound = time.After(pollInterval)
+		}
+		var due <-chan time.Time
+		if w.hasStarted && w.canHold {
+			due = follow
+		}
+		var err error
+		select {
+		case notice := <-w.notices:
+			err = notice()
+		case <-nextRound:
+			nextRound, err = nil, w.askAgain(ctx)
+		case <-due:
+			w.followChanges(ctx)
+		case <-end:
+			return nil
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Poll asks the pending hosts once for their present state.
+func Poll(ctx context.Context, agent Agent, tracker Tracker) error {
+	if err := tracker.PrepareRound(ctx); err != nil || len(tracker.Pending()) == 0 {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	w := newWait(agent, tracker)
+	defer w.tasks.Wait()
+	defer cancel()
+	w.startRound(ctx, Question{Nodes: tracker.Pending()})
+	for len(w.rounds) > 0 {
+		select {
+		case notice := <-w.notices:
+			if err := notice(); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return tracker.PrepareRound(ctx)
+}
+
+func newWait(agent Agent, tracker Tracker) *wait {
+	return &wait{
+		agent: agent, tracker: tracker, notices: make(chan func() error), canHold: true,
+		hosts: make(map[string]*host), rounds: make(map[*round]bool),
+	}
+}
+
+// post runs notice on the goroutine of the wait, unless ctx ends first.
+func (w *wait) post(ctx context.Context, notice func() error) {
+	select {
+	case w.notices <- notice:
+	case <-ctx.Done():
+	}
+}
+
+// followChanges passes the changes of members to noteChange. If the stream fails, the wait continues by polling.
+func (w *wait) followChanges(ctx context.Context) {
+	w.tasks.Go(func() {
+		isFirst := true
+		err := w.agent.FollowChanges(ctx, func(c Change) {
+			notice := func() error { return w.noteChange(ctx, c) }
+			if isFirst {
+				isFirst, notice = false, func() error { return w.noteLiveMembers(ctx, c.Started) }
+			}
+			w.post(ctx, notice)
+		})
+		w.post(ctx, func() error { return w.stopHolding(err) })
+	})
+}
+
+// noteLiveMembers compares a complete list of the live members with the previous list.
+func (w *wait) noteLiveMembers(ctx context.Context, names []string) error {
+	var c Change
+	live := make(map[string]bool, len(names))
+	for _, name := range names {
+		if live[name] = true; !w.liveMembers[name] {
+			c.Started = append(c.Started, name)
+		}
+	}
+	for name := range w.liveMembers {
+		if !live[name] {
+			c.Absent = append(c.Absent, name)
+		}
+	}
+	if w.liveMembers == nil {
+		w.liveMembers = live
+		return w.tracker.NoteChange(ctx, c)
+	}
+	return w.noteChange(ctx, c)
+}
+
+// noteChange forgets the queries to changed members, because a restart loses a held answer.
+func (w *wait) noteChange(ctx context.Context, c Change) error {
+	for _, name := range c.Started {
+		w.liveMembers[name] = true
+		w.resetHost(name)
+	}
+	for _, name := range c.Absent {
+		delete(w.liveMembers, name)
+		w.resetHost(name)
+	}
+	return w.tracker.NoteChange(ctx, c)
+}
