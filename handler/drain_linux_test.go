@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 
 func TestDrainWaitsForRunningAndQueuedEvents(t *testing.T) {
@@ -23,6 +25,7 @@ func TestDrainWaitsForRunningAndQueuedEvents(t *testing.T) {
 }
 
 func TestDrainEndsThoughAHandlerHangs(t *testing.T) {
+	fixture.SkipIfShort(t)
 	r := launch(t, Config{Specs: []Spec{everyEvent(install(t, "testdata/hang.sh"))}})
 	r.Dispatch(uniqueEvent(t))
 	waitUntil(t, "it runs", func() bool { return r.Stats()[0].Running == 1 })

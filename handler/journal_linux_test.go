@@ -220,6 +220,7 @@ func TestIdempotentRunThatAStopCutShortIsRepeatedOnce(t *testing.T) {
 // A program that is incomplete or built for another processor passes the checks, but its exec fails. At that
 // point the journal already has the start of the run.
 func TestEventWhoseProgramCannotBeExecutedRunsOnceAfterARestart(t *testing.T) {
+	fixture.SkipIfShort(t)
 	for _, idempotent := range []bool{false, true} {
 		d, dir := newDisk(t), writableFolder(t)
 		spec := everyEvent(write(t, filepath.Join(folder(t), "deploy"), "\x7fELF", 0o755))

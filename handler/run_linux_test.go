@@ -58,6 +58,7 @@ func TestStreamsCanBeOpenedAgainByName(t *testing.T) {
 // It depends on timing which children exist at the time limit.
 // TestCloseKillsTheProcessGroupAndDiscardsTheQueue shows that all children are killed.
 func TestTimeLimitEndsARun(t *testing.T) {
+	fixture.SkipIfShort(t)
 	r := runOnce(t, install(t, "testdata/hang.sh"), Settings{Timeout: 300 * time.Millisecond}, uniqueEvent(t))
 	if !errors.Is(r.Err, ErrTimeout) || r.ExitCode != -1 || r.Done() {
 		t.Fatalf("err %v, exit %d, done %v, want ErrTimeout, -1, false", r.Err, r.ExitCode, r.Done())
@@ -137,6 +138,7 @@ func TestRunsOfOneHandlerDoNotOverlap(t *testing.T) {
 }
 
 func TestCloseKillsTheProcessGroupAndDiscardsTheQueue(t *testing.T) {
+	fixture.SkipIfShort(t)
 	dir := writableFolder(t)
 	results := make(chan Result, 2)
 	r := launch(t, Config{

@@ -103,6 +103,7 @@ func TestHostThatLeftForGoodIsNotMissedAfterRestarts(t *testing.T) {
 // A handler that maintains a list of hosts has seen d join. The agent of that handler is down when d leaves
 // or is evicted.
 func TestHostThatWasOffReportsAMemberThatWentMeanwhile(t *testing.T) {
+	skipIfShort(t)
 	for how, want := range map[string][]string{"leaves": {"member-leave d"}, "is evicted": {"member-evict d", "member-failed d"}} {
 		t.Run(how, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {

@@ -81,6 +81,7 @@ func TestSecondNodeGetsAnEpochAfterTheClockOfTheFirstWasAhead(t *testing.T) {
 // An isolated keeper creates epochs while its clock is ahead. After the correction, the other nodes reject
 // these epochs, so the acting keeper sees no need to rotate. The first keeper must replace them itself.
 func TestKeeperReplacesTheEpochsThatItMadeWhileItsClockWasAhead(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k := c.host("a"), c.host("b", pki.RoleKeeper), c.host("k", pki.RoleKeeper)
 		ahead := shareSkewedClock(k)
@@ -147,6 +148,7 @@ func TestEpochFollowsARevocationFromWhenClocksWereAhead(t *testing.T) {
 // A keeper's disk fills up during a rotation, while all clocks are ahead by less than the tolerance. After the
 // clocks are corrected, the acting keeper must complete the rotation as soon as it does with correct clocks.
 func TestRotationFromWhenClocksWereAheadIsCompleted(t *testing.T) {
+	skipIfShort(t)
 	for _, test := range []struct {
 		name     string
 		isBan    bool

@@ -109,6 +109,7 @@ func (v *failingVerifier) VerifyEvent(raw []byte, now time.Time) (Event, error) 
 // After a restart, a logged event waits if its issuer is unknown or the local clock is slow. An event that is
 // invalid for another reason is dropped and logged.
 func TestOnlyEventsThatMayVerifyLaterWaitAfterARestart(t *testing.T) {
+	skipIfShort(t)
 	for wrong, waits := range map[error]bool{
 		pki.ErrUnknownSigner: true, pki.ErrNotYetValid: true, pki.ErrRevoked: false, errors.New("something else"): false,
 	} {

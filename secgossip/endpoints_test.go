@@ -77,6 +77,7 @@ func TestNewAddressOfAHostReachesAllMembers(t *testing.T) {
 
 // Events reach all hosts while UDP to one host is blocked, and Member.Path shows the TCP fallback.
 func TestEventsReachAHostWhoseUDPIsBlocked(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		for _, other := range []*host{a, d} {

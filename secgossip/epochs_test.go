@@ -275,6 +275,7 @@ func TestSecretThatWasNotCommittedToIsNotInstalled(t *testing.T) {
 }
 
 func TestRotationSurvivesARestartOfEveryNode(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		c.rotate(a)

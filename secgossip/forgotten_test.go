@@ -14,6 +14,7 @@ import (
 
 // The certificate of a forgotten host expires hours later. That must not cause a log message.
 func TestForgottenHostIsNotMentionedAgain(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		c.issueFor(b, "b", 5*time.Hour)

@@ -13,6 +13,7 @@ import (
 // A firewall or NAT blocks all datagrams and streams between a and b. The two other members forward their
 // packets, so that all features still work.
 func TestMembersForwardPacketsBetweenBlockedHosts(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		e := c.host("e").start().join(a)

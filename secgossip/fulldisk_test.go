@@ -100,6 +100,7 @@ func TestNodeWithAFullDiskFollowsWhenThereIsSpace(t *testing.T) {
 
 // A node has missed a rotation because of its disk. It must not wait for a member to repeat the statements.
 func TestNodeFollowsAsSoonAsItsDiskHasSpace(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, d := c.host("a"), c.host("d")
 		disk, _ := d.useKeyringDisk()

@@ -33,6 +33,7 @@ func (c *cluster) clientOf(by *pki.Authority, then time.Time, name string, grant
 // Threat K16: an attacker keeps using the issuing key of an evicted keeper. All new identities are rejected,
 // even if they are backdated. The hosts and clients that the keeper issued earlier keep working.
 func TestIssuerOfAnEvictedKeeperIsRevoked(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, k, b, x := c.host("a"), c.host("k"), c.host("b"), c.host("x")
 		by := c.issuer("k")

@@ -168,6 +168,7 @@ func TestPayloadThatDoesNotComeHoldsUpTheOthersBriefly(t *testing.T) {
 
 // Threat C04: a member serves a payload that differs from the signed digest.
 func TestPayloadThatItsClientDidNotSignIsNotDelivered(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		large := testPayload(1, 1000)

@@ -20,6 +20,7 @@ func (c *client) fireInOrder(at *host, name, payload string) {
 }
 
 func TestReturningHostRunsMissedEventsInTheOrderOfFiring(t *testing.T) {
+	skipIfShort(t)
 	for name, absence := range map[string]struct {
 		pause         time.Duration // between two events
 		leave, rejoin func(*cluster, *host)
@@ -51,6 +52,7 @@ func TestReturningHostRunsMissedEventsInTheOrderOfFiring(t *testing.T) {
 }
 
 func TestNewHostListsMembersThatAreDown(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, crashed, stopped := c.startThree()
 		gone := c.host("gone").start().join(a)
@@ -82,6 +84,7 @@ func TestNewHostListsMembersThatAreDown(t *testing.T) {
 }
 
 func TestEventForNamedHostsEndsTheWarningOnlyWithTheMissedPayload(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, _ := c.startThree()
 		alice := c.client("alice", "event:*")

@@ -101,6 +101,7 @@ func TestLostProbesByUDPAreNoWarnings(t *testing.T) {
 
 // Failed sends to a revoked member must not cause warnings.
 func TestEvictedMemberCausesNoWarnings(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := c.captureLog()
 		a, _, _ := c.startThree()

@@ -15,6 +15,7 @@ func (h *host) signedOnly() {
 // Threats C01 and C02: members of older releases sign no reports, so they can forge reports about each other.
 // SignedReportsOnly prevents that.
 func TestUnsignedReportsCountUntilASettingEndsIt(t *testing.T) {
+	skipIfShort(t)
 	for _, signedOnly := range []bool{false, true} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, old, liar := c.host("a"), c.host("b"), c.host("d")

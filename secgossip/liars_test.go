@@ -112,6 +112,7 @@ func (c *cluster) startHosts(size int) []*host {
 // Threats K02 and C02: false reports of one member never fail another member, in any name and even with 10 %
 // packet loss. The liar is quarantined.
 func TestOneAccuserCannotFailAMember(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		log := c.captureLog()
 		all := c.startHosts(8)
@@ -147,6 +148,7 @@ func TestOneAccuserCannotFailAMember(t *testing.T) {
 // Threat C02: a member can forward an ack only if it was asked to probe the target, and only with the
 // sequence number of that probe.
 func TestDeadMemberIsFoundThoughAnotherAnswersForIt(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		all := c.startHosts(12)
 		liar, dead, others := all[11], all[10], all[:10]

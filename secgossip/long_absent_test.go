@@ -8,6 +8,7 @@ import (
 // A host was down for so long that all certificates in its roster have expired. The other host has renewed
 // its certificate and has forgotten the first host.
 func TestHostThatWasOffForLongFindsTheOthers(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.host("a"), c.host("b")
 		c.issueFor(b, "b", 5*time.Hour)

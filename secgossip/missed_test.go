@@ -60,6 +60,7 @@ func (c *cluster) fireAroundAbsence(a, b *host, during int, leave, rejoin func()
 
 // Members cache only some unexpired events in memory, and must send the rest from their logs.
 func TestAbsentNodeGetsMoreEventsThanMembersHoldInMemory(t *testing.T) {
+	skipIfShort(t)
 	for _, restarted := range []bool{true, false} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			few := func(config *Config) { config.maxStoredEvents = 50 }
@@ -86,6 +87,7 @@ func TestAbsentNodeGetsMoreEventsThanMembersHoldInMemory(t *testing.T) {
 }
 
 func TestNodeReportsEventsThatExpiredWhileItWasAway(t *testing.T) {
+	skipIfShort(t)
 	for _, away := range []string{"stopped", "killed", "cut off"} {
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.startThree()
@@ -190,6 +192,7 @@ func TestEventsThatNoMemberKeepsAreCounted(t *testing.T) {
 // Older members do not send events from their logs. Repair from their memory must still deliver events in
 // order.
 func TestAbsentNodeGetsEventsInOrderFromOlderMembers(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
 		a.setVersion(wire.History.MinMinor - 1)

@@ -117,6 +117,7 @@ func TestJoinReturnsTheDeadlineOfItsContext(t *testing.T) {
 
 // Members forward one leave message of a node per minute, so the later messages must arrive directly.
 func TestNoMemberExpectsANodeBackAfterLeave(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		rest := []*host{c.host("a").start()}
 		for _, name := range []string{"b", "d", "e", "f", "g"} {

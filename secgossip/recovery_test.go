@@ -99,6 +99,7 @@ func TestCorrectionRestoresOnlyHostsOfTheSameTheft(t *testing.T) {
 }
 
 func TestTheftThatDoesNotFitTheRecordsIsRefused(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		forged := c.host("forged")
@@ -129,6 +130,7 @@ func TestTheftThatDoesNotFitTheRecordsIsRefused(t *testing.T) {
 
 // The state file of the roster does not store the addresses of evicted members.
 func TestHostsThatRestartWhileEvictedMeetAgain(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		honest := []*host{s.a, s.b, s.x, s.y}
@@ -179,6 +181,7 @@ func TestKeeperNamesItsStatementsThatTheListHasEnded(t *testing.T) {
 }
 
 func TestQueuedEventsOfAnEndedClientAreDropped(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		release := make(chan struct{})
@@ -196,6 +199,7 @@ func TestQueuedEventsOfAnEndedClientAreDropped(t *testing.T) {
 }
 
 func TestKeeperFetchesTheListOfAClient(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		known, plan, err := c.plan(s.x, Theft{Name: "k", Since: s.safeUntil})

@@ -52,6 +52,7 @@ func TestWaitingEventsOfAnEvictedClientAreDropped(t *testing.T) {
 
 // Threat K23: the handlers of an agent run in another process, which must have the eviction, too.
 func TestNodeConfirmsAnEvictionOnlyAfterItIsApplied(t *testing.T) {
+	skipIfShort(t)
 	for _, stuck := range []string{"a", "b"} { // the keeper that signs, and another member
 		inBubble(t, func(t *testing.T, c *cluster) {
 			a, b, d := c.host("a"), c.host("b"), c.host("d")

@@ -55,6 +55,7 @@ func (h *host) hasNewestRoot(root *pki.Authority) bool {
 }
 
 func TestRootIsReplacedWhileAHostIsAway(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		issuer := c.issuer("a")
 		a, b, d, away := c.host("a"), c.host("b"), c.host("d"), c.host("away")

@@ -59,6 +59,7 @@ func TestNextKeeperRotatesWhileTheFirstCannotWrite(t *testing.T) {
 // A keeper evicts d and crashes before it creates the new epoch. The first of the remaining keepers has a
 // full disk.
 func TestEvictedNodesEpochGoesOutOfUseThoughAKeeperCannotWrite(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, k, d := c.host("a"), c.host("b", pki.RoleKeeper), c.host("c", pki.RoleKeeper), c.host("d")
 		disk, _ := a.useKeyringDisk()

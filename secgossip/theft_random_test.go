@@ -61,6 +61,7 @@ const (
 // TestRandomThefts runs sequences of actions after the theft of a keeper on real nodes, and checks eight invariants.
 // For a long run: go test ./secgossip -run TestRandomThefts -timeout 0 -theft-time 3h -theft-seed 1000
 func TestRandomThefts(t *testing.T) {
+	skipIfShort(t)
 	if probe, err := os.MkdirTemp("/dev/shm", ""); err == nil { // a disk would take most of the time
 		t.Setenv("TMPDIR", probe)
 		defer os.RemoveAll(probe)

@@ -37,6 +37,7 @@ func (c *cluster) wantStranded(when, want string, hosts ...*host) {
 
 // Keeper a is off while keeper k signs two changes, is lost and is evicted.
 func TestValueOfAnEvictedKeeperIsReportedUntilItIsSetAgain(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a := c.host("a").start()
 		k := c.host("k", pki.RoleKeeper).start().join(a)
@@ -67,6 +68,7 @@ func TestValueOfAnEvictedKeeperIsReportedUntilItIsSetAgain(t *testing.T) {
 
 // Host x is on the trust list, and is no keeper. An attacker has its key and the issuing key that the list has ended.
 func TestRoleFromAnEndedIssuingKeySignsNoValue(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		s.recoverFrom(s.a, Theft{Name: "k", Since: s.safeUntil})

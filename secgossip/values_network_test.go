@@ -121,6 +121,7 @@ func TestUnreachableKeeperDelaysNoValueOfAnotherKeeper(t *testing.T) {
 }
 
 func TestValuesCrossALinkWithLongRoundTripsAndLoss(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.startThree()
 		alice := c.client("alice", "event:*")

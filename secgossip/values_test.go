@@ -212,6 +212,7 @@ func TestValueOfAnEvictedKeeperIsSignedAgainForNewHosts(t *testing.T) {
 }
 
 func TestTrustListEndsAllValues(t *testing.T) {
+	skipIfShort(t)
 	inBubble(t, func(t *testing.T, c *cluster) {
 		s := c.steal()
 		s.alice.setValue(s.a, "proxy", "on")

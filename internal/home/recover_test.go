@@ -54,6 +54,7 @@ func beforeAndAfterRecovery(t *testing.T, h Home, look func(when string)) {
 
 // After a kill at any step, exactly one of the old and the new secret decrypts all files.
 func TestKilledResealLeavesANodeThatOpens(t *testing.T) {
+	skipIfShort(t)
 	before, after := Unlock{}, unlockMethods(t)["classic"]
 	h := copyOf(t, homes(t).keeper)
 	opened := make(map[bool]int)
@@ -259,6 +260,7 @@ func TestAgentReceivesNewRootBeforeHomeChanges(t *testing.T) {
 // After an interruption at the very end, the operator repeats the same command with the passphrase of the old
 // root key.
 func TestRepeatingAFinishedRotationChangesNothing(t *testing.T) {
+	skipIfShort(t)
 	h := copyOf(t, homes(t).keeper)
 	if err := rotateRoot(h, skipNotification); err != nil {
 		t.Fatal(err)

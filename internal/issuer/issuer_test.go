@@ -336,6 +336,9 @@ func TestRememberedInvitationsFitTheirFile(t *testing.T) {
 
 // A thousand hosts are enrolled in ten minutes.
 func TestHostsOfARolloutAreAllInvited(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes long: make full runs it")
+	}
 	l := newLab(t, "admin")
 	i := l.start()
 	i.file.writeFile = func(string, []byte) error { return nil } // skip the disk, which would take most of the time

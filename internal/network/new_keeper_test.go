@@ -117,6 +117,9 @@ func awaitCondition(t *testing.T, name string, holds func() bool) {
 }
 
 func TestRunningNodeActsAsAKeeperAfterAReload(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes long: make full runs it")
+	}
 	homes, root := stealOnlyKeeper(t)
 	keeper, other := startReloadable(t, homes[0]), startReloadable(t, homes[1])
 	_, err := other.node.Join(t.Context(), []string{keeper.node.Endpoint().String()})
