@@ -47,8 +47,6 @@ func Rules() map[string]rpcauth.Rule {
 		secgossipv1connect.AgentServiceListValuesProcedure:  {AnyOf: []rpcauth.Verb{rpcauth.FireEvent, rpcauth.Monitor}},
 		secgossipv1connect.AgentServiceReplaceRootProcedure: {AnyOf: []rpcauth.Verb{rpcauth.Admin}, Mutates: true},
 
-		secgossipv1connect.AgentServiceFollowChangesProcedure: {
-			AnyOf: []rpcauth.Verb{rpcauth.FireEvent, rpcauth.Monitor},
-		},
+		secgossipv1connect.AgentServiceFollowChangesProcedure: {AnyOf: []rpcauth.Verb{rpcauth.FireEvent, rpcauth.Monitor}},
 	}
 }
