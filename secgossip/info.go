@@ -57,6 +57,8 @@ func (n *Node) Info() map[string]map[string]string {
 	for name, count := range n.counters() {
 		gossip[name] = strconv.FormatUint(count, 10)
 	}
+	versionInfo := versions.Info(*n.config.version)
+	versionInfo["release"] = cmp.Or(versionInfo["release"], n.config.Release)
 	problems, causes := n.health.LegacyProblemInfo()
 	return map[string]map[string]string{
 		"agent": {
@@ -76,7 +78,7 @@ func (n *Node) Info() map[string]map[string]string {
 			"keeper":  cmp.Or(n.ActingKeeper(), "none"),
 			"kept":    kept,
 		},
-		"versions":   versions.Info(*n.config.version),
+		"versions":   versionInfo,
 		"held_back":  versions.DescribeUnavailableFeatures(wire.Features),
 		"problems":   problems,
 		"causes":     causes,

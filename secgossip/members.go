@@ -110,7 +110,7 @@ var (
 func (n *Node) Members() []Member {
 	all := n.members.All()
 	for i, m := range all {
-		all[i] = cloneMember(m)
+		all[i] = n.addFullRelease(cloneMember(m))
 	}
 	return all
 }
@@ -118,7 +118,7 @@ func (n *Node) Members() []Member {
 // Member returns the member with this name, or false if there is none.
 func (n *Node) Member(name string) (Member, bool) {
 	m, ok := n.members.Get(name)
-	return cloneMember(m), ok
+	return n.addFullRelease(cloneMember(m)), ok
 }
 
 // Holder returns the node that owns a name, even if it has failed or is away. It returns false if the name is
@@ -143,8 +143,10 @@ const (
 )
 
 // AwaitMembers waits until the node has contacted the members of its last run, so that Members lists them as alive.
-// It returns at the latest one second after New, or when ctx ends.
+// That wait ends at the latest one second after New. If Config.Release is set, AwaitMembers then waits up to half a
+// second for the versions of new members that run a development build. It returns early when ctx ends.
 func (n *Node) AwaitMembers(ctx context.Context) {
+	defer n.awaitReleases(ctx)
 	isUnseen := func(m Member) bool { return m.State == StateUnseen }
 	for time.Since(n.startedAt) < rejoinGrace && slices.ContainsFunc(n.members.All(), isUnseen) {
 		if !retry.Sleep(ctx, max(time.Millisecond, time.Since(n.startedAt)/rejoinPollShare)) {

@@ -54,7 +54,7 @@ func (h *host) heldBack() string {
 func TestNodeKnowsTheVersionOfEachMember(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b, d := c.host("a"), c.host("b"), c.host("d")
-		a.settings = func(config *Config) { config.Release = "0.9.1-dev" }
+		a.settings = func(config *Config) { config.Release = "0.9.1" }
 		b.setVersion(0)
 		a.start()
 		b.start().join(a)

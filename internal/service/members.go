@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"strings"
 	"sync"
 	"time"
 
@@ -162,9 +161,6 @@ func (s *service) ListMembers(ctx context.Context, req *secgossipv1.ListMembersR
 	}
 	for _, m := range chosen {
 		message := memberMessage(m)
-		if m.Name == s.Node.Name() && strings.Contains(s.Release, "-dev.") {
-			message.Release = s.Release // a record has no room for the date of a development build
-		}
 		if at, err := s.Node.Coordinate(m.Name); err == nil {
 			message.Coordinate = coordinateMessage(at)
 		}

@@ -37,7 +37,6 @@ type Config struct {
 	Logs     *logs.Hub
 	Layers   []handler.Layer // sandbox mechanisms that confine this process
 	Logger   *slog.Logger
-	Release  string // full version of this program
 
 	// Tags returns the node's tags for GetInfo.
 	Tags           func() map[string]string

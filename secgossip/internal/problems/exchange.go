@@ -168,7 +168,15 @@ func problemsOfReport(r wire.HealthReport, now time.Time) (list []Problem) {
 		})
 	}
 	if r.OmittedCount > 0 {
-		list = append(list, Problem{Nodes: nodes, What: fmt.Sprintf("%d more problems", r.OmittedCount), Next: "`secgossip status` shows them", Severity: Warning, Kind: Other, Since: now})
+		more := Problem{
+			Nodes: nodes, What: fmt.Sprintf("%d more problems", r.OmittedCount), Next: "`secgossip status` shows them",
+			Severity: Warning, Kind: Other, Since: now,
+		}
+		// Older agents also count omitted advice. They omit the least urgent problems.
+		if len(list) > 0 && list[len(list)-1].Severity == Advice {
+			more.Severity = Advice
+		}
+		list = append(list, more)
 	}
 	return list
 }

@@ -188,3 +188,12 @@ func TestNumberOfHostsWithProblemsIsLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestProblemsOmittedAfterAdviceAreAdvice(t *testing.T) {
+	for last, want := range map[Severity]Severity{Critical: Warning, Warning: Warning, Advice: Advice} {
+		r := wire.HealthReport{Problems: []wire.HealthProblem{{Severity: last.number()}}, OmittedCount: 2}
+		if got := problemsOfReport(r, time.Now())[1].Severity; got != want {
+			t.Errorf("after a problem of severity %s: got %s, want %s", last, got, want)
+		}
+	}
+}

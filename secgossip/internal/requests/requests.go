@@ -23,6 +23,8 @@ type Service struct {
 	config Config
 	parts  partsPulls
 
+	releases knownReleases
+
 	replies   *slots.Quota[pki.Name] // slots for replies that are being received
 	payloads  *slots.Quota[pki.Name] // slots for payloads that are being sent
 	histories *slots.Quota[pki.Name] // slots for event histories that are being sent
@@ -42,6 +44,8 @@ type Config struct {
 	Enrollments func(digest [32]byte) (list []byte, err error)
 	// IsKeeper reports whether a member is a keeper. It is required if Enrollments is set.
 	IsKeeper func(member *guard.Peer) bool
+	// Release is the full version of this program.
+	Release string
 }
 
 // Events provides the event log.
@@ -87,6 +91,7 @@ func New(config Config) *Service {
 	t.HandleStreams(d.serveReply, wire.PurposeReply)
 	t.HandleStreams(d.serveHistory, wire.PurposeHistory)
 	t.HandleStreams(d.serveEnrollments, wire.PurposeEnrollments)
+	t.HandleStreams(d.serveRelease, wire.PurposeRelease)
 	t.HandlePackets(d.answerParts, wire.PacketPartsRequest)
 	t.HandlePackets(d.handlePart, wire.PacketPart)
 	t.HandlePackets(d.handleOffer, wire.PacketOffer)

@@ -33,6 +33,9 @@ type HealthProblem struct {
 	Seconds     uint32 // how long the host has had the problem
 }
 
+// severityAdvice is the Severity of a problem that raises no alert.
+const severityAdvice = 3
+
 // healthBody is the signed CBOR map.
 type healthBody struct {
 	Name         string          `cbor:"1,keyasint"`
@@ -50,7 +53,7 @@ type SignedHealthReport struct {
 }
 
 // SignHealthReport signs r with the node's key, for one cluster. It omits problems from the end of the list
-// until the report fits into MaxHealthReport.
+// until the report fits into MaxHealthReport. It does not count omitted advice, because receivers warn of the count.
 func SignHealthReport(key crypto.Signer, cluster [32]byte, r HealthReport) ([]byte, error) {
 	for {
 		if err := r.checkHealthReport(); err != nil {
@@ -60,8 +63,11 @@ func SignHealthReport(key crypto.Signer, cluster [32]byte, r HealthReport) ([]by
 		if err != nil || len(raw) <= MaxHealthReport {
 			return raw, err
 		}
-		r.Problems = r.Problems[:len(r.Problems)-1] // a report without problems always fits
-		r.OmittedCount++
+		last := len(r.Problems) - 1 // a report without problems always fits
+		if r.Problems[last].Severity != severityAdvice {
+			r.OmittedCount++
+		}
+		r.Problems = r.Problems[:last]
 	}
 }
 

@@ -37,6 +37,21 @@ func TestHealthReportOmitsProblemsWithoutRoom(t *testing.T) {
 	}
 }
 
+func TestHealthReportDoesNotCountOmittedAdvice(t *testing.T) {
+	r := testHealthReport()
+	r.Problems = nil
+	for _, severity := range []uint8{2, 2, severityAdvice, severityAdvice} {
+		r.Problems = append(r.Problems, HealthProblem{Description: strings.Repeat("x", 600), Severity: severity})
+	}
+	raw, err := SignHealthReport(testKey(1), testCluster, r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := ParseHealthReport(raw); err != nil || len(got.Problems) != 1 || got.OmittedCount != 1 {
+		t.Errorf("got %d problems and %d omitted (%v), want 1 and 1", len(got.Problems), got.OmittedCount, err)
+	}
+}
+
 func TestHealthReportWithUnreadableContentIsRefused(t *testing.T) {
 	for name, change := range map[string]func(*HealthReport){
 		"no number":      func(r *HealthReport) { r.Number = 0 },

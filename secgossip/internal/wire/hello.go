@@ -27,16 +27,19 @@ const (
 	PurposeValues Purpose = 10 // exchange values, or pass a request for a value to a keeper
 
 	PurposeReverse Purpose = 11 // answer a PacketReverse; the listener then names the purpose
+
+	PurposeRelease Purpose = 12 // ask a member for the full version of its program
 )
 
 func (p Purpose) isKnownPurpose() bool {
-	return p >= PurposeGossip && p <= PurposeReverse
+	return p >= PurposeGossip && p <= PurposeRelease
 }
 
 // IsReversible reports whether a node may ask a member to dial such a stream. Replies and payloads use packets
 // instead.
 func (p Purpose) IsReversible() bool {
-	return p == PurposeRenewal || p == PurposeHistory || p == PurposeEnrollments || p == PurposeValues
+	return p == PurposeRenewal || p == PurposeHistory || p == PurposeEnrollments || p == PurposeValues ||
+		p == PurposeRelease
 }
 
 // IncludesRepair reports whether the sync of such a stream also exchanges missing events.

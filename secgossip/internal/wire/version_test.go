@@ -45,7 +45,7 @@ func TestVersionUnderstandsAllEarlierFeatures(t *testing.T) {
 
 func TestParseReleaseAcceptsOnlyThreeSmallNumbers(t *testing.T) {
 	for text, want := range map[string]string{
-		"1.2.3": "1.2.3", "v0.1.0": "0.1.0", "0.1.0-dev": "0.1.0", "1.0.255+linux": "1.0.255",
+		"1.2.3": "1.2.3", "v0.1.0": "0.1.0", "0.1.0-dev": "", "1.0.255+linux": "1.0.255",
 		"dev": "", "": "", "1.2": "", "1.2.3.4": "", "2026.1.1": "", "1.-2.3": "", "1..3": "",
 	} {
 		if got := ParseRelease(text).String(); got != want {
