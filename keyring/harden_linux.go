@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"errors"
 	"fmt"
 	"os"
 
@@ -16,11 +17,15 @@ import (
 // memory to the hard limit. If that is not enough for the number of secrets in buffers, it returns
 // ErrLockedMemory with the fix, because memguard would panic later.
 //
+// If the kernel or a filter of system calls refuses a protection as such, Harden applies the other protections. Its
+// error then wraps errors.ErrUnsupported, and the caller may continue. Without mlock, secrets use ordinary memory.
+//
 // For buffers, count 1 for each key and each Locker, and MaxEpochs + 2 for a keyring. The 2 are the knock
 // secret and a secret that is about to be installed.
 func Harden(buffers int) error {
+	var refused error
 	if err := unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0); err != nil {
-		return fmt.Errorf("forbidding others to trace this process: %w", err)
+		refused = fmt.Errorf("forbidding others to trace this process: %w%.0w", err, errors.ErrUnsupported)
 	}
 	if err := unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{}); err != nil {
 		return fmt.Errorf("forbidding core dumps: %w", err)
@@ -41,10 +46,30 @@ func Harden(buffers int) error {
 		// At a second call the secrets are locked already, and must not count twice.
 		attempt = lockedMemoryNeeded(0)
 	}
-	if err := tryLock(attempt); err != nil {
+	switch err := tryLock(attempt); {
+	case isLockingRefused(err):
+		return errors.Join(refused, fmt.Errorf("%w%.0w", forbiddenLockingError(err), errors.ErrUnsupported))
+	case err != nil:
 		return memlockError(err, limit.Max, lockedMemoryNeeded(buffers))
 	}
-	return nil
+	return refused
+}
+
+// isLockingRefused reports whether an error of tryLock means that this host refuses mlock, whatever the limit is. The
+// kernel itself returns EPERM only for a limit of 0; see mlock(2).
+func isLockingRefused(err error) bool {
+	if errors.Is(err, unix.EPERM) {
+		var limit unix.Rlimit
+		return unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit) == nil && limit.Cur > 0
+	}
+	return errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EACCES)
+}
+
+// forbiddenLockingError returns the ErrLockedMemory for a failure that the limit has not caused.
+func forbiddenLockingError(err error) error {
+	return fmt.Errorf("%w: the limit allows it, and this host or container does not: %w; fix: CAP_IPC_LOCK for the "+
+		"container (systemd-nspawn --capability=CAP_IPC_LOCK), or no filter of system calls that refuses mlock",
+		ErrLockedMemory, err)
 }
 
 // lockedMemoryNeeded returns the maximum number of bytes that must be locked. That is one page for each secret, two
@@ -58,8 +83,7 @@ func lockedMemoryNeeded(buffers int) int {
 func memlockError(err error, limit uint64, need int) error {
 	kib := (need + 1023) / 1024
 	if limit >= uint64(need) {
-		return fmt.Errorf("%w: the limit allows it, and this host or container does not: %w; fix: CAP_IPC_LOCK for the container "+
-			"(systemd-nspawn --capability=CAP_IPC_LOCK), or no filter of system calls that refuses mlock", ErrLockedMemory, err)
+		return forbiddenLockingError(err)
 	}
 	return fmt.Errorf("%w: %d KiB are allowed and %d KiB needed; set LimitMEMLOCK=%dK in the service's unit, or run: ulimit -l %d",
 		ErrLockedMemory, limit/1024, kib, kib, kib)

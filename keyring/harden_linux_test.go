@@ -101,6 +101,36 @@ func dropLockCapability(t *testing.T) {
 	}
 }
 
+// The kernel answers a limit of 0 with EPERM, like a filter of system calls.
+func TestLimitOfZeroDoesNotAllowUnlockedMemory(t *testing.T) {
+	if !inChild(t) {
+		return
+	}
+	runtime.LockOSThread() // capabilities belong to a thread
+	dropLockCapability(t)
+	if err := unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{}); err != nil {
+		t.Fatal(err)
+	}
+	_, secretErr := NewSecret()
+	for _, err := range []error{Harden(1), secretErr} {
+		if !errors.Is(err, ErrLockedMemory) || errors.Is(err, errors.ErrUnsupported) {
+			t.Errorf("got %v, want ErrLockedMemory without ErrUnsupported", err)
+		}
+	}
+}
+
+func TestUnlockedMemoryIsWipedAndNeverExported(t *testing.T) {
+	raw := []byte("secret")
+	memory := lockedBuffer{&unlockedMemory{data: raw}}
+	if _, err := memory.toMemguard(); !errors.Is(err, ErrLockedMemory) {
+		t.Errorf("got %v, want ErrLockedMemory", err)
+	}
+	err := memory.useLockedBytes(func([]byte) error { return nil })
+	if !errors.Is(err, ErrDestroyed) || string(raw) != string(make([]byte, len(raw))) {
+		t.Errorf("got %q and %v, want zeros and ErrDestroyed", raw, err)
+	}
+}
+
 func TestMemlockErrorNamesTheSetting(t *testing.T) {
 	err := memlockError(unix.ENOMEM, 64<<10, 200<<10+1)
 	for _, want := range []string{"64 KiB are allowed", "201 KiB needed", "LimitMEMLOCK=201K", "ulimit -l 201"} {

@@ -8,3 +8,6 @@ func Harden(buffers int) error { return nil }
 
 // tryLock always succeeds on this system. If locking fails later, memguard panics.
 func tryLock(size int) error { return nil }
+
+// isLockingRefused returns false, because only Linux has filters that refuse mlock.
+func isLockingRefused(error) bool { return false }

@@ -106,7 +106,7 @@ func (l *Locker) Open(r io.Reader) (*memguard.LockedBuffer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return plaintext.buffer, nil
+	return plaintext.toMemguard()
 }
 
 // WriteFile encrypts plaintext and atomically creates path with mode 0600, synced to disk. The errors are
@@ -122,15 +122,24 @@ func (l *Locker) WriteFile(path string, plaintext []byte) error {
 // ReadFile decrypts the file at path like Open. The errors are those of CheckSecretFile and Open, and include
 // the path.
 func (l *Locker) ReadFile(path string) (*memguard.LockedBuffer, error) {
-	sealed, err := readSealedFile(path)
+	plaintext, err := l.readPlaintext(path)
 	if err != nil {
 		return nil, err
 	}
+	return plaintext.toMemguard()
+}
+
+// readPlaintext is like ReadFile, but also works on a host that refuses mlock.
+func (l *Locker) readPlaintext(path string) (lockedBuffer, error) {
+	sealed, err := readSealedFile(path)
+	if err != nil {
+		return lockedBuffer{}, err
+	}
 	plaintext, err := l.decryptFile(sealed)
 	if err != nil {
-		return nil, withPath(path, err)
+		return lockedBuffer{}, withPath(path, err)
 	}
-	return plaintext.buffer, nil
+	return plaintext, nil
 }
 
 // Destroy wipes the passphrase or the age identity. A Locker for an age identity can still encrypt

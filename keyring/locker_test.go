@@ -376,7 +376,7 @@ func FuzzOpenAgreesWithAge(f *testing.F) {
 		defer memory.wipeAndFree()
 		want, ageErr := decryptByAge(raw, identity)
 		if ageErr != nil || !bytes.Equal(memory.buffer.Bytes(), want) {
-			t.Errorf("we read %d bytes, age %d and %v", memory.buffer.Size(), len(want), ageErr)
+			t.Errorf("we read %d bytes, age %d and %v", len(memory.buffer.Bytes()), len(want), ageErr)
 		}
 	})
 }

@@ -24,18 +24,21 @@ import (
 //
 // With GOEXPERIMENT=runtimesecret, the Go runtime erases the stacks and registers of these steps, and their
 // heap memory when it is collected. Package seal does the same for the keys that it derives.
-type lockedBuffer struct{ buffer *memguard.LockedBuffer }
+type lockedBuffer struct{ buffer secretMemory }
 
 // newLocked returns size bytes of locked, writable memory.
 //
 // If locking fails, memguard destroys all buffers of the process and panics. So newLocked first tests with a
 // few extra pages whether locking works, and returns an error if not. Harden checks at startup that the limit
-// is high enough.
+// is high enough. If the host refuses mlock as such, newLocked returns ordinary memory. Harden reports that.
 func newLocked(size int) (lockedBuffer, error) {
 	if size < 1 {
 		return lockedBuffer{}, fmt.Errorf("locking %d bytes: %w", size, ErrSize)
 	}
-	if err := tryLock(roundToPages(size) + sparePages*os.Getpagesize()); err != nil {
+	switch err := tryLock(roundToPages(size) + sparePages*os.Getpagesize()); {
+	case isLockingRefused(err):
+		return lockedBuffer{&unlockedMemory{data: make([]byte, size)}}, nil
+	case err != nil:
 		return lockedBuffer{}, fmt.Errorf("locking %d bytes: %w", size, ErrLockedMemory)
 	}
 	return lockedBuffer{memguard.NewBuffer(size)}, nil

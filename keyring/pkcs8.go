@@ -90,12 +90,12 @@ func storePEM(path string, l *Locker, encode func() (lockedBuffer, error)) error
 }
 
 func loadPEM[K any](path string, l *Locker, parse func([]byte) (*K, error)) (*K, error) {
-	text, err := l.ReadFile(path)
+	text, err := l.readPlaintext(path)
 	if err != nil {
 		return nil, err
 	}
-	defer text.Destroy()
-	key, err := parse(text.Bytes())
+	defer text.wipeAndFree()
+	key, err := parse(text.buffer.Bytes())
 	if err != nil {
 		return nil, withPath(path, err)
 	}

@@ -62,27 +62,31 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 		// The network process and all of its threads inherit the timer slack of this thread.
 		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0, 0, 0) // a failure only costs CPU time
 		dropBoundingCapabilities()
-		start := func(unshare uintptr) (*os.Process, error) {
+		start := func(unshare uintptr, onParentDeath syscall.Signal) (*os.Process, error) {
 			return os.StartProcess("/proc/self/exe", []string{networkName, logFormat}, &os.ProcAttr{
 				Env:   append(os.Environ(), noStackShrinkSetting), // an existing GODEBUG takes precedence
 				Files: []*os.File{nothing, nothing, os.Stderr, network.LinkFD: theirs, network.HomeFD: home, network.DirFD: stateDir},
-				Sys:   &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Unshareflags: unshare},
+				Sys:   &syscall.SysProcAttr{Pdeathsig: onParentDeath, Unshareflags: unshare},
 			})
 		}
-		// If a mount namespace is not allowed, start the process without it.
-		ownMounts := network.WantsOwnMounts()
-		var proc *os.Process
-		err := error(unix.EPERM)
-		if ownMounts {
-			proc, err = start(unix.CLONE_NEWNS)
-			ownMounts = err == nil
+		// If the host refuses a mount namespace or the signal, start the process without it. The process also exits
+		// when its link closes.
+		startWith := func(onParentDeath syscall.Signal) outcome {
+			if network.WantsOwnMounts() {
+				if proc, err := start(unix.CLONE_NEWNS, onParentDeath); err == nil {
+					return outcome{proc, true, nil}
+				}
+			}
+			proc, err := start(0, onParentDeath)
+			return outcome{proc, false, err}
 		}
-		if err != nil {
-			proc, err = start(0)
+		result := startWith(syscall.SIGKILL)
+		if result.err != nil {
+			result = startWith(0)
 		}
-		started <- outcome{proc, ownMounts, err}
-		if err == nil {
-			_, err = proc.Wait()
+		started <- result
+		if result.err == nil {
+			_, err := result.proc.Wait()
 			exited <- err
 		}
 	}()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -51,11 +52,13 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 		// An unprivileged user has capabilities only if a service manager has granted them.
 		privileges := errors.Join(confine.ForbidNewPrivileges(), confine.ClearCapabilities())
 		// A change of user resets the parent death signal and the settings of keyring.Harden.
-		if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
-			return nil, fmt.Errorf("parent death signal: %w", err)
+		lifetime := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0)
+		memory := keyring.Harden(maxLockedBuffers)
+		if memory == nil {
+			memory = verifyMemoryProtection()
 		}
-		if err := keyring.Harden(maxLockedBuffers); err != nil {
-			return nil, err
+		if memory != nil && !errors.Is(memory, errors.ErrUnsupported) {
+			return nil, memory
 		}
 		if abi > 0 {
 			files = fileLayer{"Landlock", restrictFiles(policy, order, socketFolder)}
@@ -71,7 +74,8 @@ func newConfineFuncForABI(order *link.StartConfig, abi int) confineFunc {
 			}
 		}
 		bounding := confine.VerifyThreads(false, map[string]string{"CapBnd": confine.NoCapabilities}) == nil
-		return describeSandboxLayers(order, bounding, files, privileges, calls), nil
+		layers := describeSandboxLayers(order, bounding, files, privileges, memory, calls)
+		return append(layers, describeRefusedAids(lifetime)...), nil
 	}
 }
 
@@ -110,7 +114,7 @@ const rootCapabilitiesHint = "an agent that is root needs CAP_SETUID, CAP_SETGID
 const memlockLimit = 8 << 20
 
 // verifyConfinement checks that the kernel reports the expected user, capabilities and seccomp mode for every
-// thread. It also checks that core dumps are disabled.
+// thread.
 func verifyConfinement(order *link.StartConfig, filtered bool) error {
 	want := make(map[string]string)
 	if order.SwitchUser {
@@ -118,19 +122,44 @@ func verifyConfinement(order *link.StartConfig, filtered bool) error {
 		want["Gid"] = fmt.Sprintf("%d %[1]d %[1]d %[1]d", order.GID)
 		want["Groups"] = ""
 	}
-	if dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0); err != nil || dumpable != 0 {
-		return fmt.Errorf("dumpable is %d (%v)", dumpable, err)
+	return confine.VerifyThreads(filtered, want)
+}
+
+// verifyMemoryProtection checks that the kernel reports tracing and core dumps as disabled.
+func verifyMemoryProtection() error {
+	dumpable, err := unix.PrctlRetInt(unix.PR_GET_DUMPABLE, 0, 0, 0, 0)
+	if err != nil {
+		return fmt.Errorf("reading whether this process is traceable: %w%.0w", err, errors.ErrUnsupported)
+	}
+	if dumpable != 0 {
+		return errors.New("this process is still traceable")
 	}
 	var core unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_CORE, &core); err != nil || core.Max != 0 {
 		return fmt.Errorf("core dumps of %d bytes are allowed (%v)", core.Max, err)
 	}
-	return confine.VerifyThreads(filtered, want)
+	return nil
+}
+
+// describeRefusedAids returns a missing layer for each kernel feature that the agent had to replace. lifetime is the
+// error of setting the parent death signal.
+func describeRefusedAids(lifetime error) (missing []handler.Layer) {
+	if lifetime != nil {
+		missing = append(missing, handler.Layer{
+			Name: "lifetime", Detail: fmt.Sprintf("no parent death signal (%v); ends when its link closes", lifetime),
+		})
+	}
+	if _, err := net.InterfaceAddrs(); err != nil {
+		missing = append(missing, handler.Layer{
+			Name: "netlink", Detail: fmt.Sprintf("%v; the agent finds only its IPv4 addresses", err),
+		})
+	}
+	return missing
 }
 
 // describeSandboxLayers returns the status of each sandbox mechanism of this process, for `secgossip info`.
 func describeSandboxLayers(
-	order *link.StartConfig, bounding bool, files fileLayer, privileges, calls error,
+	order *link.StartConfig, bounding bool, files fileLayer, privileges, memory, calls error,
 ) []handler.Layer {
 	layer := func(name string, enforced bool, yes, no string) handler.Layer {
 		if enforced {
@@ -143,7 +172,7 @@ func describeSandboxLayers(
 			"the user that started the agent, because that is not root"),
 		layer("privileges", privileges == nil, "no new privileges, no capabilities", fmt.Sprint(privileges)),
 		layer("bounding set", bounding, "empty", "left as it was"),
-		layer("memory", true, "not traceable, no core dumps", ""),
+		layer("memory", memory == nil, "not traceable, no core dumps", fmt.Sprint(memory)),
 		layer("files", files.isEnforced(), files.mechanism+": the keyring, state/ and what names need", files.notEnforcedReason()),
 		layer("system calls", calls == nil, "no programs, mounts, namespaces, tracing or io_uring", fmt.Sprint(calls)),
 	}

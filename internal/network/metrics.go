@@ -3,6 +3,7 @@ package network
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"path/filepath"
 	"slices"
@@ -13,8 +14,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// listenMetrics opens the metrics listener if metrics-addr is set. While the port is in use, the agent runs
-// without metrics and reports a problem. Missing metrics should not keep a node out of the cluster.
+// listenMetrics opens the metrics listener if metrics-addr is set. While the port is in use, or if the folder of the
+// socket is missing, the agent runs without metrics and reports a problem. Missing metrics should not keep a node out
+// of the cluster.
 func (a *agent) listenMetrics(options startOptions) error {
 	if a.settings.Metrics.Network == "" {
 		return nil
@@ -32,6 +34,15 @@ func (a *agent) listenMetrics(options startOptions) error {
 	if errors.Is(err, link.ErrStartCanceled) {
 		return err
 	}
+	if errors.Is(err, fs.ErrNotExist) {
+		// A later attempt would fail, because the confined process has no access to a new folder.
+		what := fmt.Sprintf("the agent serves no metrics, because the folder of %s (%s) was missing at its start",
+			a.settings.Metrics.Addr, metricsAddrSetting)
+		next := "create the folder, or correct the setting, and run `systemctl restart secgossip`"
+		a.logger.Warn("cannot serve metrics", "error", err, "next", next)
+		a.problems.Set(metricsAddrSetting, what, next)
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", link.ErrSetup, explainMetricsError(err))
 	}
@@ -45,14 +56,14 @@ const metricsAddrSetting = "metrics-addr"
 func explainMetricsError(err error) error {
 	return &home.Problem{
 		Err:  fmt.Errorf("metrics-addr: %w", err),
-		Next: "name another address or socket by --metrics-addr; the folder of a socket must exist",
+		Next: "name another address or socket by --metrics-addr",
 	}
 }
 
-// metricsSocketFolder returns the folder of the metrics socket, or "" if metrics do not use a Unix socket. The agent
+// metricsSocketFolder returns the folder of the metrics socket, or "" if there is no such socket. The agent
 // needs access to that folder to remove the socket at exit.
 func (a *agent) metricsSocketFolder() string {
-	if a.settings.Metrics.Network != "unix" {
+	if a.settings.Metrics.Network != "unix" || a.metricsPort.Listener == nil {
 		return ""
 	}
 	return filepath.Dir(a.settings.Metrics.Addr)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/sockets"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -26,7 +27,7 @@ func (a *agent) chooseProfile() secgossip.Profile {
 
 // hasNetworkAddress reports whether this host has an address that is neither loopback nor link-local.
 func hasNetworkAddress() bool {
-	all, _ := net.InterfaceAddrs() // after an error, the result is empty
+	all, _ := sockets.InterfaceAddrs() // after an error, the result is empty
 	return slices.ContainsFunc(all, func(one net.Addr) bool {
 		prefix, ok := one.(*net.IPNet)
 		return ok && prefix.IP.IsGlobalUnicast()

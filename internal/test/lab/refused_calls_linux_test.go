@@ -60,6 +60,12 @@ func weakHosts() []weakHost {
 		{"securebits", []refusal{denyPrctl(unix.PR_SET_SECUREBITS)}, "", true},
 		{"ambient capabilities", []refusal{denyPrctl(unix.PR_CAP_AMBIENT)}, "", true},
 		{"timer slack", []refusal{denyPrctl(unix.PR_SET_TIMERSLACK)}, "", false},
+		{"dumpable", []refusal{denyPrctl(unix.PR_SET_DUMPABLE)}, "memory", true},
+		{"reading dumpable", []refusal{denyPrctl(unix.PR_GET_DUMPABLE)}, "memory", true},
+		{"parent death signal", []refusal{denyPrctl(unix.PR_SET_PDEATHSIG)}, "lifetime", true},
+		{"mlock denied", []refusal{deny(unix.SYS_MLOCK)}, "memory", false},
+		{"mlock absent", []refusal{lack(unix.SYS_MLOCK)}, "memory", false},
+		{"netlink", []refusal{{unix.SYS_SOCKET, unix.EAFNOSUPPORT, 0, unix.AF_NETLINK}}, "netlink", false},
 		{"capset", []refusal{deny(unix.SYS_CAPSET)}, "", true},
 		{"memfd_create", []refusal{lack(unix.SYS_MEMFD_CREATE)}, "", true},
 	}
@@ -82,7 +88,6 @@ func weakHosts() []weakHost {
 		"IP_PKTINFO":  {unix.SYS_SETSOCKOPT, unix.ENOPROTOOPT, 2, unix.IP_PKTINFO},
 		"UDP options": {unix.SYS_SETSOCKOPT, unix.ENOPROTOOPT, 1, unix.SOL_UDP},
 		"IPv6":        {unix.SYS_SOCKET, unix.EAFNOSUPPORT, 0, unix.AF_INET6},
-		"netlink":     {unix.SYS_SOCKET, unix.EAFNOSUPPORT, 0, unix.AF_NETLINK},
 	} {
 		hosts = append(hosts, weakHost{name, []refusal{one}, "", false})
 	}

@@ -62,8 +62,6 @@ scp -rp another root@198.51.100.9:another`)
 	shows(other, "closed before the handshake: it is not a node of this cluster",
 		"journalctl --no-pager --output=cat --unit=another", "secgossip --home another --rpc-addr 127.0.0.1:7474 status")
 	other.MustRun("systemctl", "stop", "another")
-	other.MustRun("sh", "-c", `cd; systemd-run --unit=unlocked --property=SystemCallFilter=~@memlock --property=SystemCallErrorNumber=EPERM secgossip --home $PWD/another agent`)
-	shows(other, "the limit allows it, and this host or container does not", "journalctl --no-pager --output=cat --unit=unlocked")
 
 	keeper.Write("usr/local/lib/refused", refusedScript, 0o755)
 	keeper.Write("usr/local/bin/sudo", sudoScript, 0o755)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/sockets"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -118,7 +119,7 @@ var translationPrefix = netip.MustParsePrefix("192.0.0.0/29")
 // HostAddresses returns this host's unicast addresses, without link-local and 464XLAT addresses. It includes
 // unstable IPv6 addresses only if the host has no stable IPv6 address other than loopback.
 func HostAddresses(only4 bool) []netip.Addr {
-	found, err := net.InterfaceAddrs()
+	found, err := sockets.InterfaceAddrs()
 	if err != nil {
 		return nil
 	}
