@@ -37,7 +37,10 @@ func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []stri
 		notes = append(notes, fmt.Sprintf("ended with the run: %s, left in the background; a handler must wait for the processes that it starts", quoteList(left)))
 	}
 	undone = len(notes) > 0
-	if note := missingCommandNote(r); note != "" {
+	if otherLanguagePattern().Match(r.Stderr.Bytes()) {
+		notes = append(notes, "not a script for /bin/sh: begin the file with the line of its interpreter, "+
+			"such as #!/bin/bash or #!/usr/bin/python3")
+	} else if note := missingCommandNote(r); note != "" {
 		notes = append(notes, note)
 	}
 	if missingCredentialsPattern().Match(r.Stderr.Bytes()) {
@@ -68,6 +71,10 @@ func missingCommandNote(r sandbox.Result) string {
 // missingCommandPattern matches the error of dash, bash or BusyBox for a command that is not on the PATH. The name
 // contains no character that is special to a shell, because the note puts the name into a command.
 var missingCommandPattern = pattern.New(`(?m): (?:line )?\d+: (\w[\w.+-]{0,63}): (?:command )?not found$`)
+
+// otherLanguagePattern matches the errors of /bin/sh for a script in bash, Python, Perl, Ruby or JavaScript.
+var otherLanguagePattern = pattern.New(`(?m): (?:line )?\d+: (?:set: Illegal option -o pipefail|` +
+	`(?:import|from|use|require|const|source|declare|function|\[\[): (?:command )?not found)$`)
 
 func quoteList(names []string) string {
 	return strings.Join(mapSlice(names, strconv.Quote), ", ")

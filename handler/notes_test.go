@@ -37,6 +37,18 @@ func TestRefusedLoginIsNoRefusedFile(t *testing.T) {
 	}
 }
 
+func TestScriptInAnotherLanguageGetsANoteAboutItsFirstLine(t *testing.T) {
+	for _, stderr := range []string{
+		"/x/job: 1: import: not found\n", "/x/job: line 1: use: command not found\n", "/x/job: 3: [[: not found\n",
+		"/x/job: 1: set: Illegal option -o pipefail\n",
+	} {
+		notes, _ := collectNotes(sandbox.Result{Stderr: Output{Head: []byte(stderr)}}, func() []string { return nil })
+		if len(notes) != 1 || !strings.Contains(notes[0], "#!/usr/bin/python3") {
+			t.Errorf("%q: got the notes %q, want only a note about #!", stderr, notes)
+		}
+	}
+}
+
 func TestMissingCommandGetsANoteWithThePath(t *testing.T) {
 	for _, test := range []struct {
 		exitCode     int

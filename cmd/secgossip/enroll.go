@@ -26,7 +26,8 @@ func newEnrollCmd(e *env) *cobra.Command {
 		Use:     "enroll",
 		Short:   "Set up this host or a client from an invitation",
 		Example: "  secgossip enroll",
-		Args:    usageArgs(cobra.NoArgs),
+		Args: withArgsHint(usageArgs(cobra.NoArgs), "sgi_",
+			"other users can see arguments, so run the command without the invitation, and then paste it"),
 		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) error {
 			first, err := agent.firstSettings()
 			if err != nil {

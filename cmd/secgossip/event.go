@@ -173,8 +173,8 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 	}
 	if wait.isForHandlers {
 		hasNoHandler := func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateNoHandler }
-		e.explainMissingHandlers(ctx, s, req.Name, len(hosts), namesWhere(hosts, hasNoHandler))
-		return resultError(event.ID, hosts)
+		isExplained := e.explainMissingHandlers(ctx, s, req.Name, len(hosts), namesWhere(hosts, hasNoHandler))
+		return dropHintIf(isExplained, resultError(event.ID, hosts))
 	}
 	return silentNodesError(missing, "`secgossip members` shows their status; a host that is back before the event expires receives it then")
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -42,10 +43,11 @@ func (s *session) askAboutName(ctx context.Context, name string, take func(strin
 	}})
 }
 
-// explainMissingHandlers prints why some of the hosts that a command has awaited had no handler for name.
-func (e *env) explainMissingHandlers(ctx context.Context, s *session, name string, hosts int, without []string) {
+// explainMissingHandlers prints why some of the hosts that a command has awaited had no handler for name. It
+// reports whether all hosts lack the handler, and it has printed a reason.
+func (e *env) explainMissingHandlers(ctx context.Context, s *session, name string, hosts int, without []string) bool {
 	if len(without) == 0 {
-		return
+		return false
 	}
 	search := make(handlerSearch)
 	s.askAboutName(ctx, name, func(node string, answer *secgossipv1.ValueProgress) bool {
@@ -54,12 +56,23 @@ func (e *env) explainMissingHandlers(ctx context.Context, s *session, name strin
 		}
 		return len(search) < len(without)
 	})
-	if !e.warnOfUnusedFiles(search) {
+	isExplained := e.warnOfUnusedFiles(search)
+	if !isExplained {
 		e.warnOfMissingHandler(name, hosts, without)
 	}
 	if similar := search.findSimilarName(); similar != "" && len(without) == hosts {
 		e.warn(fmt.Sprintf("no host has a handler for %s. Do you mean %s?", safeText(name), safeText(similar)))
+		isExplained = true
 	}
+	return isExplained && len(without) == hosts
+}
+
+// dropHintIf returns err without its general hint if the command has already printed the specific fix.
+func dropHintIf(isExplained bool, err error) error {
+	if problem, ok := errors.AsType[*shell.Problem](err); ok && isExplained {
+		return problem.Err
+	}
+	return err
 }
 
 // warnOfUnhandledValue prints a warning if no host has a handler for a value, and a mistake is the likely reason.

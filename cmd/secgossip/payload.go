@@ -29,6 +29,13 @@ func acceptPayloadArgument(cmd *cobra.Command, run func(cmd *cobra.Command, name
 				return err
 			}
 		}
+		if wait := cmd.Flags().Lookup("wait"); isWaitMissingEquals(wait, args[0]) {
+			const note = "done is the name of the event here; to wait for handlers, write --wait=done"
+			if len(payload) > 1 {
+				return fmt.Errorf("%w: %s", errUsage, note)
+			}
+			cmd.PrintErrln("secgossip:", note) // no error, because an event may have this name
+		}
 		if len(payload) > 1 {
 			return fmt.Errorf("%w: %d arguments after %.64q, want one payload at most", errUsage, len(payload), args[0])
 		}
@@ -58,6 +65,15 @@ func flagMissingEquals(cmd *cobra.Command, name string) (apart *pflag.Flag) {
 		}
 	})
 	return apart
+}
+
+// isWaitMissingEquals reports whether the user has probably typed `--wait done` instead of `--wait=done`.
+func isWaitMissingEquals(wait *pflag.Flag, name string) bool {
+	if wait == nil || !wait.Changed || name != doneWord {
+		return false
+	}
+	value, ok := wait.Value.(*eventWait)
+	return ok && !value.isForHandlers
 }
 
 // payloadArgs parses the flags among the arguments after NAME, and returns the remaining arguments.

@@ -134,6 +134,10 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 	if !hasReply && len(missing)+len(view.UnansweredNodes) == 0 {
 		return noTargetError()
 	}
+	if len(missing)+len(view.UnansweredNodes)+len(view.Responses)+len(view.Binary) == 0 && !e.json {
+		e.warn(fmt.Sprintf("no host has printed an answer. A handler needs the filter query:%s, "+
+			"or the name query-%[1]s in the folder handlers", req.Name))
+	}
 	return queryError(missing, view.UnansweredNodes)
 }
 

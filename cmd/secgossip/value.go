@@ -100,7 +100,7 @@ func newSetCmd(e *env) *cobra.Command {
 		Use:     "set NAME VALUE",
 		Short:   "Set a value that every host completes, also later",
 		Example: "  secgossip set --wait deploy v1.2.4",
-		Args:    usageArgs(cobra.ExactArgs(2)),
+		Args:    withArgsHint(usageArgs(cobra.ExactArgs(2)), "=", "put a space between the name and the value, not ="),
 	}
 	cmd.SetFlagErrorFunc(explainSetFlag)
 	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "how long --wait waits for the handlers")

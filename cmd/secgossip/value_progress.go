@@ -102,14 +102,14 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 		return err
 	}
 	hasNoHandler := func(h client.HostProgress) (string, bool) { return h.Node, h.State == completion.StateNoHandler }
-	e.explainMissingHandlers(ctx, s, view.Name, len(hosts), namesWhere(hosts, hasNoHandler))
+	isExplained := e.explainMissingHandlers(ctx, s, view.Name, len(hosts), namesWhere(hosts, hasNoHandler))
 	if isReplaced {
 		return &home.Problem{
 			Err:  client.ErrValueReplaced,
 			Next: fmt.Sprintf("`secgossip get %s` shows the present value", view.Name),
 		}
 	}
-	return view.progressError()
+	return dropHintIf(isExplained, view.progressError())
 }
 
 func (v *valueView) addHosts(hosts []client.HostProgress) {

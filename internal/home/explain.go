@@ -133,7 +133,8 @@ func (h Home) missingFileError(name string) *Problem {
 			strings.Join(aside, " or "), h.filePath(folder))
 	case !homeFileExists(h.filePath(fileBundle)) && !homeFileExists(h.filePath("node")) && !homeFileExists(h.filePath("client")):
 		p.Next = "make a new cluster here with `secgossip init --cluster NAME --node NAME`, or make this host a member with " +
-			"`secgossip enroll` and a line that `keeper: secgossip invite NAME` prints on a keeper"
+			"`secgossip enroll` and a line that `keeper: secgossip invite NAME` prints on a keeper. " +
+			"If the home is another folder, name that folder with --home"
 	case strings.HasPrefix(name, "client/") && h.HasNodeAlone():
 		p.Err = fmt.Errorf("%s is %w to call agents: no %s", h, ErrMissing, name)
 		p.Next = "commands need a client, and this home has a node alone: while its agent runs, root can look at it without one. For more, make a client: " +

@@ -174,6 +174,10 @@ func (d StateDir) checkRunner() error {
 		return err
 	case !info.IsDir() || info.Mode().Perm()&0o077 != 0:
 		err = fmt.Errorf("%q: %w: it is not a private folder; run: chmod 0700 %s", path, keyring.ErrPermissions, shell.Quote(path))
+		if info.IsDir() && checkOwner(path) == nil {
+			next := fmt.Sprintf("make its files private too: `chmod -R go= %s`", shell.Quote(path))
+			return &Problem{Err: err, Next: next}
+		}
 	default:
 		if err = checkOwner(path); errors.Is(err, keyring.ErrPermissions) {
 			err = fmt.Errorf("%w; run: chown %d %s", err, os.Geteuid(), shell.Quote(path))

@@ -45,7 +45,8 @@ func (r *Runner) reportUnusedFiles(report *link.Report) {
 	}
 	_, skipped := inUse.WithFolderHandlers(settings.ListFolder(r.home))
 	var intended []link.UnusedFile // last, so that they displace no other file
-	for _, file := range slices.Concat(r.folder.describeFailure(r.home), onDisk.MisnamedFiles, skipped) {
+	unused := slices.Concat(r.folder.describeFailure(r.home), onDisk.MisnamedFiles, skipped, onDisk.MisplacedFiles)
+	for _, file := range unused {
 		if file.MayBeIntended {
 			intended = append(intended, encodeUnusedFile(file, false))
 		} else {

@@ -92,6 +92,9 @@ func parseAddr(s string, port uint16) (netip.AddrPort, error) {
 	if strings.HasPrefix(host, "[") && strings.HasSuffix(host, "]") {
 		host = host[1 : len(host)-1]
 	}
+	if prefix, err := netip.ParsePrefix(host); err == nil {
+		return netip.AddrPort{}, fmt.Errorf("%q: not an IP address; remove /%d", s, prefix.Bits())
+	}
 	addr, err := netip.ParseAddr(host)
 	if err != nil {
 		return netip.AddrPort{}, fmt.Errorf("%q: not an IP address, with or without a port", s)

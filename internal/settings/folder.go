@@ -57,7 +57,7 @@ func (s Settings) WithFolderHandlers(files []FolderEntry) (_ Settings, skipped [
 	var specs []handler.Spec
 	for _, file := range files {
 		name := filepath.Base(file.Path)
-		if isIgnoredName(name) || s.referencesProgram(name) {
+		if isIgnoredName(name) || s.referencesProgram("handlers", name) {
 			continue
 		}
 		stem, _, _ := strings.Cut(name, ".")
@@ -94,6 +94,8 @@ func (f FolderEntry) findObstacle(stem string) (reason, fix string) {
 		return "it is a link to a missing file", "correct the link"
 	case !f.Mode.IsRegular():
 		return "it is not a regular file", "put the program itself there"
+	case isSettingsFile(filepath.Base(f.Path)) && !isExecutable:
+		return "it is not a program", "if it holds settings, move it to config.d, and run `secgossip reload`"
 	case !programNamePattern().MatchString(stem):
 		return "of its name", "use up to 64 letters, digits, dashes and underscores, or name the file in the settings"
 	case stem != filepath.Base(f.Path) && isExecutable:
@@ -122,12 +124,14 @@ func filtersForName(name string) []handler.Filter {
 }
 
 // referencesProgram reports whether a handler, an action or a provider in the settings uses the program with this name in
-// the folder of handlers. Such a program runs only as the settings specify.
-func (s Settings) referencesProgram(name string) bool {
+// a folder with this name. Such a program runs only as the settings specify.
+func (s Settings) referencesProgram(folder, name string) bool {
 	lines := slices.Collect(maps.Values(s.actions))
 	for _, item := range s.values.programItems() {
 		lines = append(lines, item.text)
 	}
 	words := strings.FieldsFunc(strings.Join(lines, " "), func(r rune) bool { return strings.ContainsRune(" \t\n\"'`=:;&|<>()", r) })
-	return slices.ContainsFunc(words, func(word string) bool { return strings.HasSuffix(filepath.Clean("/"+word), "/handlers/"+name) })
+	return slices.ContainsFunc(words, func(word string) bool {
+		return strings.HasSuffix(filepath.Clean("/"+word), filepath.Join("/", folder, name))
+	})
 }
