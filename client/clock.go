@@ -14,6 +14,10 @@ import (
 // clients may advance that time.
 const clockRefreshInterval = 100 * time.Millisecond
 
+// maxIssueLead limits how far issueTime moves past the client's clock. It is below the clock skew that hosts allow, so
+// that a wrong Lamport time cannot make them refuse the events of a client whose clock is right.
+const maxIssueLead = 90 * time.Second
+
 // eventClock is the client's copy of the agent's Lamport clock for events.
 type eventClock struct {
 	mu        sync.Mutex
@@ -73,6 +77,27 @@ func (k *eventClock) requestTime(request *clockRequest, c *Client) {
 	}
 	request.err, k.request = err, nil
 	close(request.doneCh)
+}
+
+// issueTime returns the time at which to sign the next event, usually the present time. A Lamport time may exceed the
+// issue time only by rpcauth.MaxLamportAhead. After a client with a fast clock, a client with a slow clock therefore
+// needs a later issue time. Otherwise hosts would skip its event as older.
+func (k *eventClock) issueTime() time.Time {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := time.Now()
+	highest := uint64(now.UnixMilli()) + rpcauth.MaxLamportAhead
+	if k.nextTime <= highest || k.nextTime-highest > uint64(maxIssueLead.Milliseconds()) {
+		return now
+	}
+	return now.Add(time.Duration(k.nextTime-highest) * time.Millisecond)
+}
+
+// latestTime returns the highest Lamport time that the agent or this client is known to have used.
+func (k *eventClock) latestTime() uint64 {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return max(k.nextTime, 1) - 1
 }
 
 // reserveTimes reserves count consecutive Lamport times and returns the first. They are later than the

@@ -101,12 +101,18 @@ func (c *Client) FireAll(ctx context.Context, req rpcauth.EventRequest) []Fired 
 
 // fireAlone fires one event with its own signature and request.
 func (c *Client) fireAlone(ctx context.Context, req rpcauth.EventRequest) (Event, error) {
-	now := time.Now()
-	token, err := c.signingToken(ctx, now)
+	now := c.clock.issueTime()
+	req.LTime = c.clock.reserveTimes(now, 1)
+	return c.fireAt(ctx, req, now)
+}
+
+// fireAt fires an event that has its Lamport time. now is the issue time of the event.
+func (c *Client) fireAt(ctx context.Context, req rpcauth.EventRequest, now time.Time) (Event, error) {
+	token, err := c.signingToken(ctx, time.Now())
 	if err != nil {
 		return Event{}, err
 	}
-	req.Cluster, req.LTime = c.operator.Trust.Cluster(), c.clock.reserveTimes(now, 1)
+	req.Cluster = c.operator.Trust.Cluster()
 	signed, err := rpcauth.SignEvent(c.operator.Key, token, req, now)
 	if err != nil {
 		return Event{}, fmt.Errorf("%w: %w", ErrEvent, err)
@@ -115,12 +121,16 @@ func (c *Client) fireAlone(ctx context.Context, req rpcauth.EventRequest) (Event
 	if err != nil {
 		return Event{}, err
 	}
-	message := &secgossipv1.FireEventRequest{Event: signed}
-	if len(req.Payload) > rpcauth.MaxEventPayload {
-		message.Payload = req.Payload
+	return c.sendEvent(ctx, Event{ID: id, LTime: req.LTime, Signed: signed}, req.Payload)
+}
+
+// sendEvent passes a signed event to the agent. It returns no event if the agent has refused it.
+func (c *Client) sendEvent(ctx context.Context, event Event, payload []byte) (Event, error) {
+	message := &secgossipv1.FireEventRequest{Event: event.Signed}
+	if len(payload) > rpcauth.MaxEventPayload {
+		message.Payload = payload
 	}
-	event := Event{ID: id, LTime: req.LTime, Signed: signed}
-	err = c.retryWhileBusy(ctx, func() error {
+	err := c.retryWhileBusy(ctx, func() error {
 		answer, err := rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, message)
 		if err == nil {
 			event.LTime, event.DiffersFromValue = answer.GetLtime(), answer.GetDiffersFromValue()

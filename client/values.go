@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"connectrpc.com/connect/v2"
 	"google.golang.org/protobuf/proto"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -50,6 +51,11 @@ type HostProgress struct {
 	Reason  string    // why the state is "failed" or "not run"
 	NextRun time.Time // when a failed run is repeated; zero if that is not known
 	Text    []byte    // input of the latest successful run for this name, of a value or an event
+	ValueID string    // id of the value that the host stores; empty if it is not known
+
+	// Failure is the reason why the latest run for this name has failed, or empty. FailedText is the input of that run.
+	Failure    string
+	FailedText []byte
 }
 
 // Set sets the value of a name for the whole cluster. Each host runs its handler for set:NAME until a run succeeds.
@@ -68,7 +74,8 @@ func (c *Client) Unset(ctx context.Context, name string) (*secgossipv1.SetValueR
 	return answer, c.replaceErrorIfClosed(err)
 }
 
-// changeValue signs a request, and signs it again with a higher number if the keeper stores a later value.
+// changeValue signs a request, and signs it again with a higher number if the keeper stores a later value. The value
+// is later than all events that the agent knows, also if the client's clock is slow. Otherwise hosts would skip it.
 func (c *Client) changeValue(ctx context.Context, req rpcauth.ValueRequest) (*secgossipv1.SetValueResponse, error) {
 	if err := req.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrValue, err)
@@ -78,24 +85,36 @@ func (c *Client) changeValue(ctx context.Context, req rpcauth.ValueRequest) (*se
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout()+extraKeeperTimeout)
 	defer cancel()
-	for range maxSetTries {
-		now := time.Now()
-		token, err := c.signingToken(ctx, now)
-		if err != nil {
-			return nil, err
-		}
-		req.Cluster, req.LTime = c.operator.Trust.Cluster(), c.clock.reserveTimes(now, 1)
-		signed, err := rpcauth.SignValue(c.operator.Key, token, req, now)
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrValue, err)
-		}
-		answer, err := c.SetValue(ctx, &secgossipv1.SetValueRequest{Signed: signed})
-		if err != nil || answer.GetAccepted() {
+	req.Above = c.clock.latestTime()
+	for try := range maxSetTries {
+		req.LTime = c.clock.reserveTimes(time.Now(), 1)
+		answer, err := c.sendValueRequest(ctx, req)
+		// A keeper refuses the agent's Lamport time if that time comes from a wrong clock.
+		mayBeTooHigh := try == 0 && req.Above >= req.LTime && connect.CodeOf(err) == connect.CodeFailedPrecondition
+		if err != nil && !mayBeTooHigh || answer.GetAccepted() {
 			return answer, err
 		}
 		req.Above = answer.GetValue().GetNumber()
 	}
 	return nil, fmt.Errorf("other clients keep setting %q: nothing was changed", req.Name)
+}
+
+// sendValueRequest signs a request and passes it to the agent.
+func (c *Client) sendValueRequest(ctx context.Context, req rpcauth.ValueRequest) (
+	*secgossipv1.SetValueResponse, error,
+) {
+	now := time.Now()
+	token, err := c.signingToken(ctx, now)
+	if err != nil {
+		return nil, err
+	}
+	req.Cluster = c.operator.Trust.Cluster()
+	signed, err := rpcauth.SignValue(c.operator.Key, token, req, now)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrValue, err)
+	}
+	message := &secgossipv1.SetValueRequest{Signed: signed}
+	return rpc.CallWithTimeout(ctx, c.timeout()+extraKeeperTimeout, c.SetValue, message)
 }
 
 // Get returns the value of a name as the agent stores it. It returns ErrNoValue if the name has none.
@@ -119,7 +138,8 @@ func (c *Client) listValue(ctx context.Context, name string) (listed *secgossipv
 }
 
 // Progress asks all hosts once for the state of their handlers for a value from Set or Get. It returns an entry for
-// each member that has not left for good, ordered by name. Each host signs its answer.
+// each member that has not left for good, ordered by name. Each host signs its answer. A Client from OpenSocket gets
+// only the entry of its own host.
 func (c *Client) Progress(ctx context.Context, value *secgossipv1.Value) ([]HostProgress, error) {
 	return c.askProgress(ctx, value, progressTimeout)
 }
@@ -127,6 +147,13 @@ func (c *Client) Progress(ctx context.Context, value *secgossipv1.Value) ([]Host
 func (c *Client) askProgress(ctx context.Context, value *secgossipv1.Value, timeout time.Duration) (
 	hosts []HostProgress, err error,
 ) {
+	if c.operator == nil {
+		listed, err := c.listValue(ctx, value.GetName())
+		if err != nil {
+			return nil, err
+		}
+		return []HostProgress{newHostProgress(listed.GetNode(), listed.GetProgress(), value)}, nil
+	}
 	var silent []string
 	query := rpcauth.QueryRequest{
 		Name: rpcauth.ValueQuery, Payload: []byte(value.GetName()), Timeout: min(c.timeout(), timeout),
@@ -169,12 +196,19 @@ func progressOf(r Reply, value *secgossipv1.Value) (HostProgress, bool) {
 	if r.Kind != Answer || proto.Unmarshal(r.Payload, p) != nil {
 		return HostProgress{}, false
 	}
-	host := HostProgress{Node: r.Node, State: StateOtherValue, Text: p.GetCompletedText()}
+	return newHostProgress(r.Node, p, value), true
+}
+
+func newHostProgress(node string, p *secgossipv1.ValueProgress, value *secgossipv1.Value) HostProgress {
+	host := HostProgress{
+		Node: node, State: StateOtherValue, Text: p.GetCompletedText(), ValueID: p.GetId(),
+		Failure: p.GetFailure(), FailedText: p.GetFailedText(),
+	}
 	if p.GetId() == value.GetId() {
 		host.State, host.Reason = p.GetState(), p.GetReason()
 		if p.GetNextRun() != nil {
 			host.NextRun = p.GetNextRun().AsTime()
 		}
 	}
-	return host, true
+	return host
 }

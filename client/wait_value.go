@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/await"
 	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/retry"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -20,6 +22,9 @@ const (
 
 	// maxFailureAge is the age above which a reported failure is checked again, because the host repeats the run.
 	maxFailureAge = time.Second
+
+	// socketPollInterval is the pause between two calls of a wait on the host socket.
+	socketPollInterval = 100 * time.Millisecond
 )
 
 // ErrValueReplaced is returned by WaitValue if the name has received another value or was unset.
@@ -27,17 +32,64 @@ var ErrValueReplaced = errors.New("another client has replaced the value before 
 
 // WaitValue waits until no live host is busy with a value from Set or Get, but at most for limit. It returns the same
 // entries as Progress. A failed handler or an absent host is not an error, so check each [HostProgress]. With
-// ErrValueReplaced, it also returns the entries. The error is io.EOF if the agent stops.
-func (c *Client) WaitValue(ctx context.Context, value *secgossipv1.Value, limit time.Duration) ([]HostProgress, error) {
+// ErrValueReplaced, it also returns the entries. If the replacing value has the same text, WaitValue waits for that
+// value. After a lost connection, it calls the agent again until limit has passed, and then returns the last error.
+func (c *Client) WaitValue(ctx context.Context, value *secgossipv1.Value, limit time.Duration) (
+	hosts []HostProgress, err error,
+) {
+	deadline, wait := time.Now().Add(limit), c.awaitHosts
+	if c.operator == nil {
+		wait = c.awaitOwnHost
+	}
+	err = new(reconnector).repeat(ctx, deadline, func() (hasAbsent bool, err error) {
+		for {
+			hosts, err = wait(ctx, value, deadline)
+			if !errors.Is(err, ErrValueReplaced) {
+				return slices.ContainsFunc(hosts, func(h HostProgress) bool { return h.State == StateOff }), err
+			}
+			present, getErr := c.Get(ctx, value.GetName())
+			if isConnectionLost(getErr) {
+				return false, getErr
+			}
+			if !bytes.Equal(present.GetText(), value.GetText()) || present.GetId() == value.GetId() {
+				return false, err
+			}
+			value = present
+		}
+	})
+	return hosts, c.replaceErrorIfClosed(err)
+}
+
+// awaitOwnHost waits for the host of a Client from OpenSocket, which cannot sign a query.
+func (c *Client) awaitOwnHost(ctx context.Context, value *secgossipv1.Value, deadline time.Time) (
+	[]HostProgress, error,
+) {
+	for {
+		listed, err := c.listValue(ctx, value.GetName())
+		if err != nil {
+			return nil, err
+		}
+		hosts := []HostProgress{newHostProgress(listed.GetNode(), listed.GetProgress(), value)}
+		if len(listed.GetValues()) == 0 || listed.GetValues()[0].GetId() != value.GetId() {
+			return hosts, ErrValueReplaced
+		}
+		if !hosts[0].isBusy() || !time.Now().Before(deadline) || !retry.Sleep(ctx, socketPollInterval) {
+			return hosts, ctx.Err()
+		}
+	}
+}
+
+// awaitHosts waits for all hosts, as long as the connection lasts.
+func (c *Client) awaitHosts(ctx context.Context, value *secgossipv1.Value, deadline time.Time) ([]HostProgress, error) {
 	w := &valueWait{client: c, value: value, hosts: make(map[string]HostProgress)}
 	query := rpcauth.QueryRequest{Name: rpcauth.ValueQuery, Payload: []byte(value.GetName()), LTime: value.GetNumber()}
-	err := await.Wait(ctx, waitAgent{c, query, value.GetName()}, w, time.Now().Add(limit))
+	err := await.Wait(ctx, waitAgent{c, query, value.GetName()}, w, deadline)
 	switch hasOldFailure := !w.firstFailure.IsZero() && time.Since(w.firstFailure) > maxFailureAge; {
 	case errors.Is(err, ErrValueReplaced):
 		hosts, err := c.askProgress(ctx, value, replacedTimeout)
 		return hosts, cmp.Or(err, ErrValueReplaced)
 	case err != nil:
-		return nil, c.replaceErrorIfClosed(err)
+		return nil, err
 	case len(w.hosts) == 0 || len(w.Pending()) > 0 || hasOldFailure:
 		return c.Progress(ctx, value) // the report of a held answer has no details
 	}

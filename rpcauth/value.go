@@ -25,6 +25,7 @@ type ValueRequest struct {
 	Unset   bool   // remove the value
 	LTime   uint64 // see LamportTime; zero for the present time
 	Above   uint64 // number of the value to replace, if it is known
+	Number  uint64 // if above 1, the exact number of the value, which may be in the past; LTime and Above are ignored
 }
 
 // ValueChange is a verified ValueRequest.
@@ -74,6 +75,9 @@ func (r ValueRequest) Check() error {
 func (r ValueRequest) newBody(rawToken []byte, now time.Time) *valueBody {
 	body := &valueBody{requestBody: newRequest(rawToken, nil, now, now.Add(DefaultEventLife)), Unset: r.Unset, ReplacedNumber: r.Above}
 	body.Name, body.Payload, body.LTime = r.Name, r.Text, LamportTime(now, r.LTime)
+	if r.Number > 1 {
+		body.LTime, body.ReplacedNumber = 1, r.Number-1
+	}
 	return body
 }
 

@@ -31,6 +31,7 @@ func newEventCmd(e *env) *cobra.Command {
 	var tags []string
 	var wait eventWait
 	var lines bool
+	var rolling *int
 	options := func(cmd *cobra.Command) (err error) {
 		if cmd.Flags().Changed("ttl") && req.Life <= 0 {
 			return fmt.Errorf("%w: --ttl=%v: want more than 0 and at most 1h", errUsage, req.Life)
@@ -58,7 +59,19 @@ func newEventCmd(e *env) *cobra.Command {
 		if err := req.Check(); err != nil {
 			return fmt.Errorf("%w: %w", errUsage, err)
 		}
-		return useSession(e.connect, func(s *session) error { return e.fireAndShow(cmd.Context(), s, req, wait) })
+		switch err := checkRollingFlag(cmd, *rolling); {
+		case err != nil:
+			return err
+		case *rolling == 0:
+			return useSession(e.connect, func(s *session) error { return e.fireAndShow(cmd.Context(), s, req, wait) })
+		case wait.limit > 0 && !wait.isForHandlers:
+			return fmt.Errorf("%w: to limit each step of --rolling, use --wait=done:DURATION", errUsage)
+		case req.Coalesce && cmd.Flags().Changed("coalesce"):
+			return fmt.Errorf("%w: the steps of --rolling cannot be coalesced", errUsage)
+		}
+		return useSession(e.connect, func(s *session) error {
+			return e.fireRolling(cmd.Context(), s, req, *rolling, wait.limit)
+		})
 	})
 	one, oneArgs := cmd.RunE, cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -75,6 +88,8 @@ func newEventCmd(e *env) *cobra.Command {
 			return fmt.Errorf("%w: with --stdin, each line has the name of its event", errUsage)
 		case cmd.Flags().Changed("wait"):
 			return fmt.Errorf("%w: --wait is for one event, and --stdin for many", errUsage)
+		case cmd.Flags().Changed("rolling"):
+			return fmt.Errorf("%w: --rolling is for one event, and --stdin for many", errUsage)
 		}
 		if err := options(cmd); err != nil {
 			return err
@@ -82,6 +97,7 @@ func newEventCmd(e *env) *cobra.Command {
 		req.Coalesce = req.Coalesce && cmd.Flags().Changed("coalesce") // otherwise handlers would run only for the last line
 		return useSession(e.connect, func(s *session) error { return e.fireFromStdin(cmd.Context(), s, req) })
 	}
+	rolling = addRollingFlag(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&lines, "stdin", false, "read one event per line from stdin, as NAME PAYLOAD")
 	flags.BoolVar(&req.Coalesce, "coalesce", true, "allow a later event of the same name to replace this event")

@@ -1,9 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -36,6 +39,8 @@ type valueView struct {
 	ReplacedValue *valueView       `json:"replaces,omitempty"`
 	OlderNodes    []string         `json:"too_old,omitempty"`
 	Hosts         *[]hostValueView `json:"hosts,omitempty"` // only for `get NAME`, `set --wait` and `ui`
+
+	steps []client.RolloutHost // only for `set --rolling`
 }
 
 func newValueView(v *secgossipv1.Value) *valueView {
@@ -59,7 +64,7 @@ func (v *valueView) describe() string {
 
 // setCommand returns the command that sets the value again. A text that a terminal or a hint cannot show is written in
 // the $'...' quotes of bash and zsh.
-func (v *valueView) setCommand() string {
+func (v *valueView) setCommand(flags ...string) string {
 	text := shell.Quote(v.Value)
 	if safeText(v.Value) != v.Value || strings.Contains(v.Value, "`") {
 		var escaped strings.Builder
@@ -75,7 +80,7 @@ func (v *valueView) setCommand() string {
 	if strings.HasPrefix(v.Value, "-") {
 		text = "-- " + text
 	}
-	return fmt.Sprintf("secgossip set %s %s", safeText(v.Name), text)
+	return strings.Join(slices.Concat([]string{"secgossip", "set"}, flags, []string{safeText(v.Name), text}), " ")
 }
 
 // explainSetFlag adds a hint to an error about a flag that users expect from the command event.
@@ -83,7 +88,8 @@ func explainSetFlag(cmd *cobra.Command, err error) error {
 	next := ""
 	switch text := err.Error(); {
 	case strings.Contains(text, "--node"), strings.Contains(text, "--tag"):
-		next = "a value is for all hosts. To try a release on some hosts, use `secgossip event --node NODE NAME VALUE`"
+		next = "a value is for all hosts. To try a release on some hosts, use " +
+			"`secgossip event --node NODE NAME VALUE`. That command also has --tag and --rolling"
 	case strings.Contains(text, "--wait"):
 		next = "write --wait alone: it waits for the handlers, as long as --timeout"
 	case strings.Contains(text, "shorthand"):
@@ -99,23 +105,54 @@ func newSetCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "set NAME VALUE",
 		Short:   "Set a value that every host completes, also later",
-		Example: "  secgossip set --wait deploy v1.2.4",
+		Example: "  secgossip set --wait deploy v1.2.4\n  secgossip set --rolling 1 deploy v1.3.0",
 		Args:    withArgsHint(usageArgs(cobra.ExactArgs(2)), "=", "put a space between the name and the value, not ="),
 	}
 	cmd.SetFlagErrorFunc(explainSetFlag)
-	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "how long --wait waits for the handlers")
+	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "how long --wait or a step of --rolling waits")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the handlers, and show the result on each host")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+	rolling := addRollingFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if err := checkRollingFlag(cmd, *rolling); err != nil {
+			return err
+		}
 		if *limit <= 0 {
 			return fmt.Errorf("%w: --timeout %s: want a positive duration", errUsage, *limit)
 		}
 		e.timeout = min(e.timeout, *limit)
+		req := rpcauth.ValueRequest{Name: args[0], Text: []byte(args[1])}
+		if args[1] == "-" && cmd.ArgsLenAtDash() < 0 {
+			if req.Text, err = e.readValueText(); err != nil {
+				return err
+			}
+		}
+		if *rolling > 0 {
+			if err := req.Check(); err != nil {
+				return fmt.Errorf("%w: %w", errUsage, err)
+			}
+			return useSession(e.connect, func(s *session) error {
+				return e.setRolling(cmd.Context(), s, req, *rolling, *limit)
+			})
+		}
 		if !wait {
 			*limit = 0
 		}
-		return e.changeValue(cmd.Context(), rpcauth.ValueRequest{Name: args[0], Text: []byte(args[1])}, *limit)
+		return e.changeValue(cmd.Context(), req, *limit)
 	}
 	return cmd
+}
+
+// readValueText returns stdin without its last line end, so that `echo v2` and the argument v2 give the same text.
+func (e *env) readValueText() ([]byte, error) {
+	const lineEnd = "\r\n"
+	text, err := io.ReadAll(io.LimitReader(e.stdin, int64(rpcauth.MaxValueText+len(lineEnd)+1)))
+	if line, hasEnd := bytes.CutSuffix(text, []byte("\n")); hasEnd {
+		text = bytes.TrimSuffix(line, []byte("\r"))
+	}
+	if len(text) > rpcauth.MaxValueText {
+		return nil, fmt.Errorf("%w: the value on stdin exceeds the limit of %d bytes", errUsage, rpcauth.MaxValueText)
+	}
+	return text, err
 }
 
 func newUnsetCmd(e *env) *cobra.Command {

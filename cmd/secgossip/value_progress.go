@@ -8,85 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/completion"
 	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/scalar"
 )
-
-// hostValueView is the --json form of the state of one host's handlers for a value.
-type hostValueView struct {
-	Node    string    `json:"node"`
-	Value   string    `json:"value"` // input of the latest successful run; empty if none is known
-	State   string    `json:"state"`
-	Reason  string    `json:"reason,omitempty"`
-	NextRun time.Time `json:"next_run,omitzero"`
-}
-
-func newGetCmd(e *env) *cobra.Command {
-	return &cobra.Command{
-		Use:     "get [NAME]",
-		Short:   "Show a value and the progress of each host",
-		Example: "  secgossip get deploy\n  secgossip get",
-		Args:    usageArgs(cobra.MaximumNArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return explainValueError(e.callAgent(cmd.Context(), e.listValues), "")
-			}
-			return explainValueError(e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
-				return e.showValue(ctx, s, args[0])
-			}), args[0])
-		},
-	}
-}
-
-func (e *env) listValues(ctx context.Context, s *session) error {
-	listed, err := s.ListValues(ctx, new(secgossipv1.ListValuesRequest))
-	if err != nil {
-		return err
-	}
-	e.printStrandedValues(listed.GetStranded())
-	views, rows := []*valueView{}, [][]string{{"NAME", "VALUE", "SET BY", "SET AT"}}
-	for _, v := range listed.GetValues() {
-		view := newValueView(v)
-		by := safeText(view.SetBy)
-		if view.IsRevoked {
-			by += " (evicted)"
-		}
-		views = append(views, view)
-		rows = append(rows, []string{safeText(view.Name), safeText(view.Value), by, view.SetAt.UTC().Format(time.RFC3339)})
-	}
-	return e.printResult(map[string]any{"values": views}, func(w io.Writer) {
-		if len(views) == 0 {
-			fmt.Fprintln(w, "No values.")
-			return
-		}
-		writeTable(w, rows)
-	})
-}
-
-func (e *env) showValue(ctx context.Context, s *session, name string) error {
-	value, err := s.Get(ctx, name)
-	if err != nil {
-		return err
-	}
-	hosts, err := s.Progress(ctx, value)
-	if err != nil {
-		return err
-	}
-	view := newValueView(value)
-	view.addHosts(hosts)
-	if view.IsRevoked {
-		e.warn(fmt.Sprintf("client %s was evicted, so no host starts this value any more. If it is right, set it again", safeText(view.SetBy)))
-	}
-	return e.printResult(view, func(w io.Writer) {
-		fmt.Fprintf(w, "%s is %s.\n", safeText(view.Name), view.describe())
-		writeTable(w, view.hostRows())
-	})
-}
 
 // awaitValue waits until no live host is busy with the value, the value is replaced, or the time limit
 // has passed. It prints the result.
@@ -94,64 +20,46 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 	hosts, err := s.WaitValue(ctx, value, limit)
 	isReplaced := errors.Is(err, client.ErrValueReplaced)
 	if err != nil && !isReplaced {
-		return errors.Join(e.printJSON(view),
-			fmt.Errorf("the value is set, but its progress is not known: %w", s.explainCallError(err)))
+		return errors.Join(e.printJSON(view), &home.Problem{
+			Err:  fmt.Errorf("the value is set, but its progress is not known: %w", s.explainStreamEnd(err)),
+			Next: fmt.Sprintf("when the agent answers again, `secgossip get --wait %s` resumes the wait", view.Name),
+		})
 	}
 	view.addHosts(hosts)
 	if err := e.printResult(view, func(w io.Writer) { writeTable(w, view.hostRows()) }); err != nil {
 		return err
 	}
 	hasNoHandler := func(h client.HostProgress) (string, bool) { return h.Node, h.State == completion.StateNoHandler }
-	isExplained := e.explainMissingHandlers(ctx, s, view.Name, len(hosts), namesWhere(hosts, hasNoHandler))
+	isExplained := s.operator != nil && // the explanation needs a query
+		e.explainMissingHandlers(ctx, s, view.Name, len(hosts), namesWhere(hosts, hasNoHandler))
 	if isReplaced {
 		return &home.Problem{
 			Err:  client.ErrValueReplaced,
 			Next: fmt.Sprintf("`secgossip get %s` shows the present value", view.Name),
 		}
 	}
-	return dropHintIf(isExplained, view.progressError())
-}
-
-func (v *valueView) addHosts(hosts []client.HostProgress) {
-	v.Hosts = new(convertAll(hosts, func(h client.HostProgress) hostValueView {
-		return hostValueView{h.Node, string(h.Text), h.State, h.Reason, h.NextRun}
-	}))
-}
-
-func (v *valueView) hostRows() [][]string {
-	rows := [][]string{{"NODE", "VALUE", "STATE"}}
-	for _, h := range *v.Hosts {
-		state := h.State
-		switch {
-		case h.Reason != "" && time.Until(h.NextRun) > 0:
-			state += fmt.Sprintf(": %s; next run in %s", h.Reason, scalar.FormatDuration(time.Until(h.NextRun).Truncate(time.Second)+time.Second))
-		case h.Reason != "":
-			state += ": " + h.Reason
-		case h.State == completion.StateDone && h.Value == "":
-			state += "; a later event failed or had no payload"
-		case h.State == completion.StateDone && h.Value != v.Value:
-			state += "; an event ran afterwards"
-		case h.State == client.StateOff && !v.IsRevoked:
-			state += fmt.Sprintf("; runs %s when it returns", v.Value)
-		case h.State == client.StateOlder:
-			state += ", ignores values"
-		}
-		rows = append(rows, []string{safeText(h.Node), orDash(h.Value), safeText(state)})
+	runID := view.ID
+	hasFailed := func(h client.HostProgress) bool { return h.State == completion.StateFailed }
+	if i := slices.IndexFunc(hosts, hasFailed); i >= 0 {
+		runID = hosts[i].ValueID // another job may have set the same text
 	}
-	return rows
+	return dropHintIf(isExplained, view.progressError(runID))
 }
 
 // progressError returns nil if all hosts with a handler have completed the value, and at least one host has a handler.
-// Its exit codes are those of event --wait=done.
-func (v *valueView) progressError() error {
+// Its exit codes are those of event --wait=done. runID is the event id of the failed runs.
+func (v *valueView) progressError(runID string) error {
 	inState := func(states ...string) []string {
 		return namesWhere(*v.Hosts, func(h hostValueView) (string, bool) { return safeText(h.Node), slices.Contains(states, h.State) })
 	}
 	var problems hostProblems
-	hasFailed := problems.add("handlers failed on %s", inState(completion.StateFailed, completion.StateNotRun),
-		fmt.Sprintf("`secgossip handlers runs --node NAME --event %s` shows their output to a client with the grant monitor. The hosts repeat the run by themselves", v.ID))
+	hasFailed := problems.add("handlers failed on %s", inState(completion.StateFailed),
+		fmt.Sprintf("`secgossip handlers runs --node NAME --event %s` shows their output to a client with the "+
+			"grant monitor. The hosts repeat the run by themselves", safeText(runID)))
+	hasFailed = problems.add("handlers do not run for the value on %s", inState(completion.StateNotRun),
+		fmt.Sprintf("if the value is right, set it again: `%s`", v.setCommand("--wait"))) || hasFailed
 	problems.add("handlers are not done on %s", inState(completion.StateRunning, completion.StateStarting, client.StateOtherValue, client.StateNoAnswer),
-		fmt.Sprintf("`secgossip get %s` shows their progress; --timeout sets a longer wait", v.Name))
+		fmt.Sprintf("`secgossip get --wait %s` resumes the wait; --timeout sets a longer wait", v.Name))
 	problems.add("these hosts are off: %s", inState(client.StateOff), "no action needed: a host runs the value when it returns")
 	problems.add("an older version ignores values on %s", inState(client.StateOlder), valuesUpgradeHint)
 	switch {

@@ -1,0 +1,49 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	"github.com/secgossip/secgossip/internal/retry"
+)
+
+const (
+	// reconnectPause is the pause before a call is repeated.
+	reconnectPause = 250 * time.Millisecond
+
+	// rejoinTime is how long after a lost connection absent hosts are still expected. The agent may have restarted, and
+	// then needs this time to find the other members.
+	rejoinTime = 15 * time.Second
+)
+
+// reconnector repeats the calls of one long operation after a lost connection. The zero value is ready for use.
+type reconnector struct{ lostAt time.Time }
+
+// repeat calls try until the agent answers, or until the deadline has passed. try reports whether its result has absent
+// hosts. Such a result is final only if the connection was not lost within rejoinTime.
+func (r *reconnector) repeat(ctx context.Context, deadline time.Time, try func() (hasAbsent bool, err error)) error {
+	for {
+		hasAbsent, err := try()
+		if isConnectionLost(err) {
+			r.lostAt = time.Now()
+		} else if err != nil || !hasAbsent || time.Since(r.lostAt) > rejoinTime {
+			return err
+		}
+		if !time.Now().Before(deadline) || !retry.Sleep(ctx, reconnectPause) {
+			return cmp.Or(ctx.Err(), err)
+		}
+	}
+}
+
+// isConnectionLost reports whether a call has failed because the agent stopped or was not reached.
+func isConnectionLost(err error) bool {
+	if answer, ok := errors.AsType[*connect.Error](err); ok {
+		return !answer.IsRemote() || answer.Code() == connect.CodeUnavailable || answer.Code() == connect.CodeCanceled
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded)
+}

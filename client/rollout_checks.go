@@ -1,0 +1,213 @@
+package client
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect/v2"
+	"google.golang.org/protobuf/proto"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/home"
+	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/outcome"
+	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// valueAnswers holds the answers to rpcauth.ValueQuery, by host.
+type valueAnswers map[string]*secgossipv1.ValueProgress
+
+// awaitTargets lists the targets and asks them about the name. If the only remaining targets count as alive and do not
+// answer, it waits for them. A stored value would otherwise start on all of them at once.
+func (r *rollout) awaitTargets(ctx context.Context) (answers valueAnswers, err error) {
+	for deadline := r.deadline(); ; {
+		err = r.connection.repeat(ctx, deadline, func() (_ bool, err error) {
+			answers, err = r.survey(ctx)
+			return len(r.listHosts(StateNotStarted)) == 0 && len(r.listHosts(StateOff)) > 0, err
+		})
+		isSilent := len(r.listHosts(StateNotStarted)) == 0 && len(r.listHosts(StateNoAnswer)) > 0
+		if err != nil || !isSilent || !time.Now().Before(deadline) || !retry.Sleep(ctx, reconnectPause) {
+			return answers, cmp.Or(err, ctx.Err())
+		}
+	}
+}
+
+// survey updates the present value and the states of the targets that have had no step.
+func (r *rollout) survey(ctx context.Context) (valueAnswers, error) {
+	// The grant for an event allows this query in all versions.
+	query := rpcauth.QueryRequest{
+		Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion([]outcome.ID{outcome.StorageID()}), Ack: true,
+		Tags: r.request.Tags, Timeout: min(r.client.timeout(), progressTimeout),
+	}
+	isLive := make(map[string]bool)
+	missing, err := r.client.Ask(ctx, query, QueryCallbacks{Replied: func(reply Reply) { isLive[reply.Node] = true }})
+	if err != nil {
+		return nil, err
+	}
+	listed, err := r.readValue(ctx)
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(r.hosts, func(_ string, host RolloutHost) bool { return host.EventID == "" })
+	var awaited []string
+	for _, node := range slices.AppendSeq(missing, maps.Keys(isLive)) {
+		if len(r.request.Nodes) > 0 && !slices.Contains(r.request.Nodes, node) {
+			continue
+		}
+		state := StateNoAnswer
+		if isLive[node] {
+			state = StateNotStarted
+		} else if listed == nil || slices.Contains(listed.GetAbsentNodes(), node) {
+			state = StateOff
+		}
+		if r.hosts[node].EventID == "" {
+			r.hosts[node] = RolloutHost{HostResult: HostResult{Node: node, State: state}}
+		}
+		if isLive[node] && listed != nil && !slices.Contains(listed.GetOlderNodes(), node) {
+			awaited = append(awaited, node)
+		}
+	}
+	return r.askAboutName(ctx, awaited)
+}
+
+// readValue updates the present value. It returns nil if the agent is too old for values, and none is to be stored.
+func (r *rollout) readValue(ctx context.Context) (*secgossipv1.ListValuesResponse, error) {
+	listed, err := r.client.listValue(ctx, r.request.Name)
+	if err != nil && (r.isForValue || connect.CodeOf(err) != connect.CodeUnimplemented) {
+		return nil, err
+	}
+	r.present = nil
+	if len(listed.GetValues()) > 0 {
+		r.present = listed.GetValues()[0]
+	}
+	return listed, nil
+}
+
+// askAboutName returns the answers of some hosts about the name, unless the payload cannot be the text of a value.
+func (r *rollout) askAboutName(ctx context.Context, nodes []string) (valueAnswers, error) {
+	answers := make(valueAnswers)
+	if len(nodes) == 0 || !completion.IsText(r.request.Payload) {
+		return answers, nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	query := rpcauth.QueryRequest{
+		Name: rpcauth.ValueQuery, Payload: []byte(r.request.Name), Timeout: min(r.client.timeout(), progressTimeout),
+	}
+	_, err := r.client.Ask(ctx, query, QueryCallbacks{Replied: func(reply Reply) {
+		answer := new(secgossipv1.ValueProgress)
+		if reply.Kind == Answer && slices.Contains(nodes, reply.Node) && proto.Unmarshal(reply.Payload, answer) == nil {
+			answers[reply.Node] = answer
+		}
+		if len(answers) == len(nodes) {
+			cancel()
+		}
+	}})
+	if len(answers) == len(nodes) {
+		return answers, nil
+	}
+	return answers, err
+}
+
+// hasValueChanged reports whether another client has set or unset the value after the start.
+func (r *rollout) hasValueChanged() bool {
+	return r.present.GetId() != r.first.GetId() && (r.present == nil || r.present.GetNumber() >= r.valueNumber())
+}
+
+// isStoredByOther reports whether a later value has the text that the rollout is to store. Hosts then run that value.
+func (r *rollout) isStoredByOther() bool {
+	return r.isForValue && r.hasValueChanged() && bytes.Equal(r.present.GetText(), r.request.Payload)
+}
+
+// checkHosts returns an error if a later change has overtaken the rollout, or if a host cannot take part.
+func (r *rollout) checkHosts(answers valueAnswers) error {
+	name := r.request.Name
+	if r.hasValueChanged() && !r.isStoredByOther() {
+		return valueChangedError(name)
+	}
+	for _, node := range slices.Sorted(maps.Keys(answers)) {
+		answer, host := answers[node], r.hosts[node]
+		facts := answer.GetRollout()
+		text := answer.GetCompletedText()
+		if facts.GetEventLtime() > r.eventTimes[node] {
+			text = facts.GetEventText()
+		}
+		isBusy := answer.GetState() == StateFailed || answer.GetState() == StateRunning && len(r.eventTimes) == 0
+		switch {
+		case host.State == StateDone && len(text) > 0 && !bytes.Equal(text, r.request.Payload):
+			return fmt.Errorf("%w, which has sent %q to %s", ErrRolloutOvertaken, text, node)
+		case !r.isForValue:
+		case facts.GetLacksEventFilter():
+			return missingFilterError(name, node)
+		case facts == nil && isBusy && host.EventID == "":
+			return &home.Problem{
+				Err:  fmt.Errorf("%s is too old to stop trying the present value, and would undo the rollout", node),
+				Next: fmt.Sprintf("upgrade secgossip there, or first run `secgossip unset %s`", name),
+			}
+		}
+	}
+	return nil
+}
+
+// checkStep returns an error unless all hosts of a step have succeeded. answers are from before the step.
+func (r *rollout) checkStep(ctx context.Context, nodes []string, answers valueAnswers) error {
+	var failed []string
+	for _, node := range nodes {
+		host, answer := r.hosts[node], answers[node]
+		isOlder := answer != nil && answer.GetRollout() == nil
+		host.IsOlder = isOlder && host.State == StateDone
+		r.hosts[node] = host
+		hasValueHandler := answer.GetState() != "" && answer.GetState() != StateNoHandler
+		if r.isForValue && isOlder && hasValueHandler && host.State == StateNoHandler {
+			return missingFilterError(r.request.Name, node)
+		}
+		if !host.IsOK() {
+			failed = append(failed, node)
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+	_, _ = r.readValue(ctx) // a later value explains why hosts have skipped or canceled the step
+	switch {
+	case r.isStoredByOther() && slices.Equal(failed, r.listHosts(StateNotRun)):
+		return nil
+	case r.hasValueChanged() && !r.isStoredByOther():
+		return valueChangedError(r.request.Name)
+	}
+	return stoppedAtError(failed)
+}
+
+// stoppedAtError returns the error for the hosts that have stopped the rollout, or nil if there are none.
+func stoppedAtError(nodes []string) error {
+	if len(nodes) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w at %s", ErrRolloutStopped, strings.Join(nodes, ", "))
+}
+
+func valueChangedError(name string) error {
+	return fmt.Errorf("%w, which has changed the value of %s", ErrRolloutOvertaken, name)
+}
+
+func missingFilterError(name, node string) error {
+	return &home.Problem{
+		Err:  fmt.Errorf("a handler on %s has the filter set:%s without user:%[2]s", node, name),
+		Next: fmt.Sprintf("write `on: [set:%s, user:%[1]s]` there, and reload the agent", name),
+	}
+}
+
+func noHandlerError(name string) error {
+	return &home.Problem{
+		Err:  errors.New("no live host has a handler for this name: nothing was changed"),
+		Next: fmt.Sprintf("write `on: [set:%s, user:%[1]s]` for a handler, and reload the agent", name),
+	}
+}

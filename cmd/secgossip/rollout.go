@@ -1,0 +1,192 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// stepView is the JSON output for the step of one host in a rollout. It is empty for a host without a step.
+type stepView struct {
+	EventID string  `json:"event_id,omitempty"`
+	Seconds float64 `json:"seconds,omitempty"`
+}
+
+func newStepView(h client.RolloutHost) stepView {
+	return stepView{h.EventID, h.Duration.Round(time.Millisecond).Seconds()}
+}
+
+// rolledEventView is the JSON output of `event --rolling`.
+type rolledEventView struct {
+	IsStopped bool             `json:"stopped"`
+	Hosts     []rolledHostView `json:"hosts"`
+}
+
+type rolledHostView struct {
+	client.HostResult
+	stepView
+}
+
+// stoppedValueView is the JSON output of `set --rolling` if the value was not stored.
+type stoppedValueView struct {
+	Name      string          `json:"name"`
+	Value     string          `json:"value"`
+	IsStopped bool            `json:"stopped"`
+	Present   *valueView      `json:"present,omitempty"`
+	Hosts     []hostValueView `json:"hosts"`
+}
+
+// addRollingFlag adds the flag --rolling. The result is zero without the flag.
+func addRollingFlag(cmd *cobra.Command) *int {
+	return cmd.Flags().Int("rolling", 0, "run the handlers on `N` hosts at a time, and stop at the first failure")
+}
+
+// checkRollingFlag returns a usage error if --rolling has a wrong number.
+func checkRollingFlag(cmd *cobra.Command, hosts int) error {
+	if cmd.Flags().Changed("rolling") && (hosts < 1 || hosts > rpcauth.MaxEventNodes) {
+		return fmt.Errorf("%w: --rolling %d: want 1 to %d hosts", errUsage, hosts, rpcauth.MaxEventNodes)
+	}
+	return nil
+}
+
+// rolloutOptions returns options that print each host when it has finished.
+func (e *env) rolloutOptions(name string, hosts int, limit time.Duration) client.RolloutOptions {
+	return client.RolloutOptions{Hosts: hosts, Limit: limit, OnChange: func(h client.RolloutHost) {
+		e.recordChange("the rollout of %s has begun, and starts no further step", name)
+		if !slices.Contains([]string{client.StateWaiting, client.StateUnknown, client.StateRunning}, h.State) {
+			fmt.Fprintf(e.stderr, "%s  %-6s %4.1f s\n", safeText(h.Node), h.State, h.Duration.Seconds())
+		}
+	}}
+}
+
+func hasSteps(r client.Rollout) bool {
+	return slices.ContainsFunc(r.Hosts, func(h client.RolloutHost) bool { return h.EventID != "" })
+}
+
+// fireRolling runs `event --rolling`.
+func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequest,
+	hosts int, limit time.Duration,
+) error {
+	s.warnOfNoTarget(ctx, e, req.Nodes, req.Tags)
+	rollout, err := s.FireRolling(ctx, req, e.rolloutOptions(req.Name, hosts, limit))
+	if err != nil && !hasSteps(rollout) && !errors.Is(err, client.ErrRolloutStopped) {
+		return s.explainCallError(err)
+	}
+	view, results := rolledEventView{IsStopped: err != nil, Hosts: []rolledHostView{}}, []client.HostResult(nil)
+	for _, h := range rollout.Hosts {
+		view.Hosts = append(view.Hosts, rolledHostView{h.HostResult, newStepView(h)})
+		results = append(results, h.HostResult)
+	}
+	if err := e.printResult(view, func(w io.Writer) { writeTable(w, resultRows(results)) }); err != nil {
+		return err
+	}
+	off := namesWhere(results, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateOff })
+	switch {
+	case errors.Is(err, client.ErrRolloutStopped):
+		next := append(stepHints(rollout, "--wait=done:20m"), "the other hosts keep their state")
+		return &home.Problem{Err: err, Next: strings.Join(next, "\n")}
+	case err != nil:
+		return fmt.Errorf("the rollout is incomplete: %w", s.explainStreamEnd(err))
+	case len(results) == 0:
+		return noTargetError()
+	case len(off) > 0:
+		return silentNodesError(off, "these hosts are off and get no event; fire it with --node when they are back")
+	}
+	return resultError("", results)
+}
+
+// stepHints returns advice for the hosts that have stopped a rollout. longerWait is the flag that extends a step.
+func stepHints(r client.Rollout, longerWait string) (hints []string) {
+	for _, h := range r.Hosts {
+		switch h.State {
+		case client.StateFailed:
+			const hint = "on that host, `other: secgossip handlers runs --event %s` shows the output"
+			hints = append(hints, fmt.Sprintf(hint, h.EventID))
+		case client.StateRunning:
+			hints = append(hints, fmt.Sprintf("the run goes on; if it needs more time, use %s", longerWait))
+		case client.StateNotReceived:
+			hints = append(hints, "a host that is back before the event of its step expires runs it then")
+		}
+	}
+	return slices.Compact(hints)
+}
+
+// setRolling runs `set --rolling`.
+func (e *env) setRolling(ctx context.Context, s *session, req rpcauth.ValueRequest,
+	hosts int, limit time.Duration,
+) error {
+	rollout, err := s.SetRolling(ctx, req.Name, req.Text, e.rolloutOptions(req.Name, hosts, limit))
+	if err != nil {
+		if hasSteps(rollout) || errors.Is(err, client.ErrRolloutStopped) {
+			if err := e.printStoppedRollout(ctx, s, req, rollout); err != nil {
+				return err
+			}
+		}
+		return explainStoppedRollout(s.explainStreamEnd(err), req, rollout)
+	}
+	e.recordChange("the value of %s was changed", req.Name)
+	older := namesWhere(rollout.Hosts, func(h client.RolloutHost) (string, bool) { return safeText(h.Node), h.IsOlder })
+	if len(older) > 0 {
+		e.warn(fmt.Sprintf("an older version runs the handlers again for the value on %s; upgrade it there",
+			strings.Join(older, ", ")))
+	}
+	view := newValueView(rollout.Value)
+	view.ReplacedValue, view.steps = newValueView(rollout.ReplacedValue), rollout.Hosts
+	e.printText("%s", view.summary())
+	return e.awaitValue(ctx, s, rollout.Value, view, limit)
+}
+
+// printStoppedRollout prints for each host the text that it runs, and its state in the rollout.
+func (e *env) printStoppedRollout(ctx context.Context, s *session, req rpcauth.ValueRequest, r client.Rollout) error {
+	view := stoppedValueView{Name: req.Name, Value: string(req.Text), IsStopped: true, Present: newValueView(r.Value)}
+	reports, _ := s.Progress(ctx, cmp.Or(r.Value, &secgossipv1.Value{Name: req.Name})) // they only add details
+	for _, h := range r.Hosts {
+		host := hostValueView{Node: h.Node}
+		if i := slices.IndexFunc(reports, func(p client.HostProgress) bool { return p.Node == h.Node }); i >= 0 {
+			p := reports[i]
+			host.Value, host.Failure, host.FailedValue = string(p.Text), p.Failure, string(p.FailedText)
+		}
+		host.State, host.stepView = h.State, newStepView(h)
+		if h.State == client.StateFailed && host.FailedValue == view.Value {
+			host.Reason = host.Failure
+		}
+		view.Hosts = append(view.Hosts, host)
+	}
+	return e.printResult(view, func(w io.Writer) {
+		writeTable(w, hostTable(view.Hosts, func(h hostValueView) string { return h.describeState(view.Value) }))
+	})
+}
+
+// explainStoppedRollout adds the present value and the way back to an error of SetRolling.
+func explainStoppedRollout(err error, req rpcauth.ValueRequest, r client.Rollout) error {
+	if !errors.Is(err, client.ErrRolloutStopped) {
+		return explainValueError(err, req.Name)
+	}
+	next := stepHints(r, "--timeout 20m")
+	present := newValueView(r.Value)
+	if present == nil {
+		next = append(next, fmt.Sprintf("to go back, run `secgossip set --wait %s EARLIER-TEXT`", req.Name))
+		return &home.Problem{Err: fmt.Errorf("%w; %s has no value", err, req.Name), Next: strings.Join(next, "\n")}
+	}
+	verb := "is still"
+	if errors.Is(err, client.ErrRolloutOvertaken) {
+		verb, next = "is", []string{fmt.Sprintf("`secgossip get --wait %s` checks that all hosts run it", req.Name)}
+	} else {
+		next = append(next, fmt.Sprintf("to go back, run `%s`", present.setCommand("--wait")))
+	}
+	return &home.Problem{
+		Err: fmt.Errorf("%w; %s %s %s", err, req.Name, verb, safeText(present.Value)), Next: strings.Join(next, "\n"),
+	}
+}

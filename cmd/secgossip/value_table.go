@@ -1,0 +1,93 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/scalar"
+)
+
+// hostValueView is the --json form of the state of one host's handlers for a value.
+type hostValueView struct {
+	Node    string    `json:"node"`
+	Value   string    `json:"value"` // input of the latest successful run; empty if none is known
+	State   string    `json:"state"`
+	Reason  string    `json:"reason,omitempty"`
+	NextRun time.Time `json:"next_run,omitzero"`
+
+	Failure     string `json:"failure,omitempty"`      // why the latest run for a value or an event has failed
+	FailedValue string `json:"failed_value,omitempty"` // input of that run
+	stepView
+}
+
+func (v *valueView) addHosts(hosts []client.HostProgress) {
+	v.Hosts = new(convertAll(hosts, func(h client.HostProgress) hostValueView {
+		host := hostValueView{
+			Node: h.Node, Value: string(h.Text), State: h.State, Reason: h.Reason, NextRun: h.NextRun,
+			Failure: h.Failure, FailedValue: string(h.FailedText),
+		}
+		if i := slices.IndexFunc(v.steps, func(s client.RolloutHost) bool { return s.Node == h.Node }); i >= 0 {
+			host.stepView = newStepView(v.steps[i])
+		}
+		return host
+	}))
+}
+
+// hostTable returns a table with the text that each host runs. After a failed run that text is unknown, because the
+// run may have done a part of its work.
+func hostTable(hosts []hostValueView, describe func(hostValueView) string) [][]string {
+	return tableOf([]string{"NODE", "RUNS", "STATE"}, hosts, func(h hostValueView) []string {
+		text := orDash(h.Value)
+		if h.Failure != "" || h.State == completion.StateFailed {
+			text = "unknown"
+		}
+		return []string{safeText(h.Node), text, safeText(describe(h))}
+	})
+}
+
+func (v *valueView) hostRows() [][]string {
+	return hostTable(*v.Hosts, func(h hostValueView) string {
+		state := h.describeState(v.Value)
+		switch {
+		case h.State == completion.StateDone && h.Failure != "":
+			return h.describeFailure() + "; not repeated"
+		case h.State == completion.StateDone && h.Value == "":
+			state += "; a later event failed or had no payload"
+		case h.State == completion.StateDone && h.Value != v.Value:
+			state += "; an event ran afterwards"
+		case h.State == client.StateOff && !v.IsRevoked:
+			state += fmt.Sprintf("; runs %s when it returns", v.Value)
+		case h.State == client.StateOlder:
+			state += ", ignores values"
+		}
+		return state
+	})
+}
+
+// describeState returns the state of the host with its reason. text is the text to which the state refers.
+func (h hostValueView) describeState(text string) string {
+	state := h.State
+	if slices.Contains([]string{completion.StateFailed, completion.StateRunning, completion.StateNotRun}, state) {
+		state += " for " + text
+	}
+	if h.Reason != "" {
+		state += ": " + h.Reason
+	}
+	if pause := time.Until(h.NextRun); pause > 0 {
+		state += "; next run in " + scalar.FormatDuration(pause.Truncate(time.Second)+time.Second)
+	}
+	if h.Failure != "" && (h.State != completion.StateFailed || h.FailedValue != text) {
+		state += "; the latest run " + h.describeFailure()
+	}
+	return state
+}
+
+func (h hostValueView) describeFailure() string {
+	if h.FailedValue == "" {
+		return "failed for an event without a payload: " + h.Failure
+	}
+	return fmt.Sprintf("failed for %s: %s", h.FailedValue, h.Failure)
+}
