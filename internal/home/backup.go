@@ -251,7 +251,14 @@ func (a *archive) close() ([]byte, error) {
 }
 
 // WriteBackup writes a backup to a new file. After a write error, no partial file remains.
-func WriteBackup(path string, sealed []byte) error { return writeSecret(path, sealed) }
+func WriteBackup(path string, sealed []byte) error {
+	err := writeSecret(path, sealed)
+	if errors.Is(err, fs.ErrNotExist) {
+		next := fmt.Sprintf("nothing was changed; create the folder %q, or name another file", filepath.Dir(path))
+		return &Problem{Err: err, Next: next}
+	}
+	return err
+}
 
 // writeSecret creates a file with mode 0600, and syncs the file and its folder. It fails if path exists.
 func writeSecret(path string, content []byte) error {

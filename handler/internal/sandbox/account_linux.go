@@ -63,6 +63,9 @@ func lookupUser(name string) (uid, gid int, err error) {
 		if uid, ok := uidWithoutAccount(name, err); ok {
 			return uid, uid, nil
 		}
+		if accounts.IsUnknown(err) {
+			err = fmt.Errorf("%w; fix: correct the name, or create the user with useradd --system", err)
+		}
 		return 0, 0, fmt.Errorf("handler user %q: %w", name, err)
 	}
 	if uid, err = strconv.Atoi(found.Uid); err != nil {
