@@ -8,6 +8,7 @@ import (
 	"sync"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -128,6 +129,9 @@ func (s *shim) startShim() (err error) {
 		}
 	})
 	if err := <-started; err != nil {
+		if isDeathSignalRefused() {
+			return fmt.Errorf("starting the shim: %w; fix: allow PR_SET_PDEATHSIG in the filter of system calls", err)
+		}
 		if sys.Cloneflags != 0 {
 			return fmt.Errorf(namespaceErrPrefix+"starting the shim: %w", err)
 		}
@@ -135,6 +139,15 @@ func (s *shim) startShim() (err error) {
 			s.c.account.uid, err, shell.Quote(ownPath()))
 	}
 	return nil
+}
+
+// isDeathSignalRefused reports whether the host refuses PR_SET_PDEATHSIG. It leaves the signal of this thread as it is.
+func isDeathSignalRefused() bool {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var signal int32
+	_, _, errno := unix.RawSyscall(unix.SYS_PRCTL, unix.PR_GET_PDEATHSIG, uintptr(unsafe.Pointer(&signal)), 0)
+	return errno != 0 || unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(signal), 0, 0, 0) != nil
 }
 
 // ownPath returns the path of the agent's program.

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -135,6 +136,10 @@ func TestAgentStaysAMemberIfAnOptionalSystemCallFails(t *testing.T) {
 				t.Errorf("info shows the layer %s as %q, want it to be missing", host.missing, got)
 			}
 			must(t, awaitRunOrRefusal(t.Context(), l, n, host))
+			log, _ := os.ReadFile(l.Log(n.Name))
+			if host.missing == "lifetime" && !bytes.Contains(log, []byte("PDEATH")) {
+				t.Error("the log does not name PR_SET_PDEATHSIG, want it as the fix for the handler")
+			}
 			if _, err := os.Stat(forbidden + "/file"); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("the handler wrote outside its writable paths (%v)", err)
 			}
