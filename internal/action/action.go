@@ -61,6 +61,10 @@ func NotCompleted(why string) Outcome {
 // ErrNone is returned if this process is not part of a handler's run, or if the handler has no actions.
 var ErrNone = errors.New("no action can be asked for here")
 
+// ErrCancelled is the cause with which a caller cancels the context of Action.Run to end the command. Any other cause
+// leaves a command that systemd runs.
+var ErrCancelled = errors.New("killed: a later value or event has replaced its run")
+
 func parseOutcome(packet []byte) (o Outcome, err error) {
 	if err := json.Unmarshal(packet, &o); err != nil || o.ExitCode < -1 || o.ExitCode > 255 {
 		return Outcome{}, fmt.Errorf("the agent sent no valid outcome for the action (%v)", err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -229,8 +230,12 @@ func TestActionInheritsOnlyTheAgentsUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(leaked)
+	home := "/"
+	if account, err := user.Current(); err == nil {
+		home = account.HomeDir
+	}
 	for line, want := range map[string]string{
-		"env | grep -v -e PWD -e ^_= -e SHLVL | sort": "HOME=/\nLANG=C.UTF-8\n" + environment[0] + "\n",
+		"env | grep -v -e PWD -e ^_= -e SHLVL | sort": "HOME=" + home + "\nLANG=C.UTF-8\n" + pathVariable + "\n",
 		"id -u":                    fmt.Sprintln(os.Geteuid()),
 		"cat; pwd; echo $# >&2":    "/\n0\n",
 		"ls /proc/self/fd | wc -l": "4\n", // 0 to 2, and the folder that ls reads
@@ -328,4 +333,20 @@ func TestActionCanCleanUpBeforeItIsKilled(t *testing.T) {
 	if _, err := os.Stat(lock); err == nil || !strings.HasPrefix(outcome.Problem, "killed") {
 		t.Errorf("lock exists: %t, outcome %+v; want no lock, and an action that was killed", err == nil, outcome)
 	}
+}
+
+func TestServiceOfAnActionCanKeepWriting(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits a second for the end of the output")
+	}
+	dir := t.TempDir()
+	line := "cd " + dir + "; (for i in $(seq 3000); do test -e go && break; sleep 0.01; done; " +
+		"head -c 1000000 /dev/zero && touch alive) & echo started"
+	if outcome, output := (Action{Line: line}).runAsChild(t.Context()); outcome != (Outcome{}) || string(output) != "started\n" {
+		t.Fatalf("got %+v and %q, want success and the first line", outcome, output)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	waitUntil(t, func() bool { _, err := os.Stat(filepath.Join(dir, "alive")); return err == nil })
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"os/user"
 	"runtime"
 	"strconv"
 	"syscall"
@@ -13,24 +14,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	maxOutput = 4 << 10
-	// outputWaitTimeout is how long to wait for output after a command has exited. A service that the command
-	// started may keep the pipe open forever.
-	outputWaitTimeout = time.Second
-	// graceTime is the time between SIGTERM and SIGKILL, as for handlers.
-	graceTime = 3 * time.Second
-)
+// graceTime is the time between SIGTERM and SIGKILL, as for handlers.
+const graceTime = 3 * time.Second
 
-// environment is the complete environment of an action. PATH is the same as for handlers.
-var environment = []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/", "LANG=C.UTF-8"}
+// pathVariable is the same as for handlers.
+const pathVariable = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
+// newEnvironment returns the complete environment of an action. HOME is the home of this process's user, as in cron,
+// so that git and docker find their credentials.
+func newEnvironment() []string {
+	home := "/"
+	if account, err := user.LookupId(strconv.Itoa(os.Geteuid())); err == nil && account.HomeDir != "" {
+		home = account.HomeDir
+	}
+	return []string{pathVariable, "HOME=" + home, "LANG=C.UTF-8"}
+}
 
 // Run runs an action without input, and returns its outcome and the end of its output. After limit, the
 // command gets SIGTERM, and SIGKILL after graceTime. Processes in their own session, such as services, survive.
 //
 // If systemd started this process as root, the command runs as a separate service with full root privileges
 // and survives this process. Otherwise it has the privileges of this process, and is killed when this process
-// or ctx ends. The caller closes stopping when this process is about to end.
+// or ctx ends. The caller closes stopping when this process is about to end. The cause ErrCancelled ends the command
+// in both cases.
 func (a Action) Run(ctx context.Context, limit time.Duration, stopping <-chan struct{}) (Outcome, []byte) {
 	var refused []byte
 	if isRootSystemdService() {
@@ -68,28 +74,27 @@ func (a Action) runShellCommand(ctx context.Context) (Outcome, []byte) {
 		return NotCompleted("not run: " + err.Error()), nil
 	}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", a.Line)
-	cmd.Dir, cmd.Env = "/", environment
+	cmd.Dir, cmd.Env = "/", newEnvironment()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
 	isTerminated := false // needs no lock, because cmd.Run returns only after cmd.Cancel has returned
 	cmd.Cancel = func() error {
 		isTerminated = terminateGroup(cmd.Process.Pid)
 		return nil
 	}
-	cmd.WaitDelay = outputWaitTimeout
-	var output tailBuffer
-	cmd.Stdout, cmd.Stderr = &output, &output
-	err := cmd.Run()
+	output, err := runAndCollect(cmd)
 	switch state := cmd.ProcessState; {
 	case state == nil:
 		return NotCompleted("not run: " + err.Error()), nil
 	case state.Exited() && !isTerminated:
-		return Outcome{ExitCode: state.ExitCode()}, output.text
+		return Outcome{ExitCode: state.ExitCode()}, output
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return NotCompleted("killed: it took too long"), output.text
+		return NotCompleted("killed: it took too long"), output
+	case context.Cause(ctx) == ErrCancelled:
+		return NotCompleted(ErrCancelled.Error()), output
 	case ctx.Err() != nil:
-		return NotCompleted("killed: the agent is stopping"), output.text
+		return NotCompleted("killed: the agent is stopping"), output
 	}
-	return NotCompleted("ended by a signal: " + err.Error()), output.text
+	return NotCompleted("ended by a signal: " + err.Error()), output
 }
 
 // terminateGroup sends SIGTERM to a process group, and SIGKILL if the group still exists after graceTime. It reports
@@ -117,15 +122,4 @@ func setCloseOnExec() error {
 		}
 	}
 	return err
-}
-
-// tailBuffer is a writer that keeps the last maxOutput bytes.
-type tailBuffer struct{ text []byte }
-
-func (e *tailBuffer) Write(p []byte) (int, error) {
-	e.text = append(e.text, p...)
-	if more := len(e.text) - maxOutput; more > 0 {
-		e.text = e.text[:copy(e.text, e.text[more:])]
-	}
-	return len(p), nil
 }

@@ -36,6 +36,9 @@ type serviceOrder struct {
 	Line  string
 	Limit time.Duration
 	ID    string // equals orderIDVariable of the service; empty if the agent is of an earlier release
+
+	// CancelFD is the agent's descriptor of a pipe. A byte in that pipe ends the command. An earlier release omits it.
+	CancelFD int `json:",omitempty"`
 }
 
 // orderIDVariable is the environment variable that ties a service to its order. The agent reuses descriptor numbers,
@@ -71,13 +74,21 @@ func isRootSystemdService() bool {
 var errNotStarted = errors.New("systemd has not run it")
 
 // runAsService asks systemd to run an action, and waits for the report. It stops waiting when ctx ends, or
-// stopGraceTime after stopping is closed. The action then continues.
+// stopGraceTime after stopping is closed. The action then continues. If the cause of ctx is ErrCancelled, it ends the
+// action and still waits for the report.
 func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping <-chan struct{}) (serviceReport, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
 	}
-	order := serviceOrder{Line: a.Line, Limit: limit, ID: rand.Text()}
+	var cancelPipe [2]int
+	if err := unix.Pipe2(cancelPipe[:], unix.O_CLOEXEC); err != nil {
+		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
+	}
+	defer unix.Close(cancelPipe[0]) // after the order is closed; see openCancelPipe
+	cancels := os.NewFile(uintptr(cancelPipe[1]), "cancellation of an action")
+	defer cancels.Close()
+	order := serviceOrder{Line: a.Line, Limit: limit, ID: rand.Text(), CancelFD: cancelPipe[0]}
 	orders, err := writeOrder(order)
 	if err != nil {
 		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
@@ -90,8 +101,16 @@ func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping 
 	reports := os.NewFile(uintptr(pipe[0]), "report of an action")
 	defer reports.Close()
 
-	ctx, leave := context.WithTimeout(ctx, limit+reportTimeout)
+	caller := ctx
+	ctx, leave := context.WithTimeout(context.WithoutCancel(caller), limit+reportTimeout)
 	defer leave()
+	defer context.AfterFunc(caller, func() {
+		if context.Cause(caller) == ErrCancelled {
+			_, _ = cancels.Write([]byte{0}) // the action may have ended
+		} else {
+			leave()
+		}
+	})()
 	go func() {
 		select {
 		case <-ctx.Done():
@@ -183,8 +202,18 @@ func runService(agent, orders, reports string) error {
 	if o.ID != os.Getenv(orderIDVariable) {
 		return errors.New("the agent no longer waits for this action")
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), o.Limit)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	if cancels := openCancelPipe(agent, o.CancelFD, in(orders), from); cancels != nil {
+		defer cancels.Close()
+		go func() {
+			if n, _ := cancels.Read(make([]byte, 1)); n == 1 { // the end of the agent cancels nothing
+				cancel(ErrCancelled)
+			}
+		}()
+	}
+	ctx, stopTimer := context.WithTimeout(ctx, o.Limit)
+	defer stopTimer()
 	var r serviceReport
 	r.Outcome, r.Output = Action{Line: o.Line}.runAsChild(ctx)
 	text, err := json.Marshal(r)
@@ -195,6 +224,25 @@ func runService(agent, orders, reports string) error {
 		return nil // the agent has stopped waiting and logged that
 	}
 	return err
+}
+
+// openCancelPipe opens the agent's descriptor fd. It returns nil if the order has no pipe, or if the agent has closed
+// the order meanwhile. The agent may then have reused the number.
+func openCancelPipe(agent string, fd int, orderPath string, order *os.File) *os.File {
+	if fd == 0 {
+		return nil
+	}
+	pipe, err := os.OpenFile(descriptorPath(agent, fd), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return nil
+	}
+	opened, openedErr := order.Stat()
+	present, presentErr := os.Stat(orderPath)
+	if openedErr != nil || presentErr != nil || !os.SameFile(opened, present) {
+		pipe.Close()
+		return nil
+	}
+	return pipe
 }
 
 // readOrder reads an order, but only from a memory file of this user that is named orderName. If the agent

@@ -1,6 +1,7 @@
 package action
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -171,4 +172,21 @@ func TestStoppingAgentLeavesAnActionToSystemd(t *testing.T) {
 		t.Errorf("got %+v, %v after %v", r, err, time.Since(begin))
 	}
 	waitUntil(t, func() bool { _, err := os.Stat(done); return err == nil })
+}
+
+func TestCancelEndsAnActionThatSystemdRuns(t *testing.T) {
+	fakeSystemdRun(t, runGivenCommand)
+	mark := filepath.Join(t.TempDir(), "begun")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	reports := make(chan serviceReport)
+	go func() {
+		r, _ := Action{Name: "x", Line: "echo begun; touch " + mark + "; exec sleep 30"}.runAsService(ctx, time.Minute, nil)
+		reports <- r
+	}()
+	waitUntil(t, func() bool { _, err := os.Stat(mark); return err == nil })
+	cancel(ErrCancelled)
+	if r := <-reports; r.Outcome.Problem != ErrCancelled.Error() || string(r.Output) != "begun\n" {
+		t.Errorf("got %+v, want a cancelled action with its output", r)
+	}
 }

@@ -3,6 +3,7 @@ package action
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -36,6 +37,10 @@ const (
 // access to folder. Open leaves no file there.
 func Open(folder string, answer func(ctx context.Context, name string) Outcome) (*Socket, error) {
 	listener, handle, err := listenInFolder(folder)
+	if (errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)) && os.Geteuid() == 0 {
+		// A rollback must work on a full disk. No handler can enter a folder of root in this sticky folder.
+		listener, handle, err = listenInFolder("/dev/shm")
+	}
 	if err != nil {
 		return nil, fmt.Errorf("socket for actions: %w", err)
 	}
