@@ -28,17 +28,21 @@ type sharedAction struct {
 	action.Action
 	slot chan struct{} // holds a token while the next run may begin
 
-	mu      sync.Mutex
-	nextRun *actionRun // requested run that has not begun, or nil
+	mu        sync.Mutex
+	nextRun   *actionRun // requested run that has not begun, or nil
+	activeRun *actionRun // or nil
 }
 
 // actionRun is one run of a sharedAction. It serves all requests that arrived before it began.
 type actionRun struct {
+	name    string
 	limit   time.Duration // longest timeout among the requests
-	doneCh  chan struct{} // closed when outcome is set
+	cancel  func()        // ends or prevents the run
+	doneCh  chan struct{} // closed when outcome and output are set
 	outcome action.Outcome
+	output  []byte
 
-	requesters map[*actionRequests]bool // runs of handlers that have requested this run
+	requesters []*actionRequests // runs of handlers that need this run; guarded by sharedAction.mu
 }
 
 // actionPause is the minimum time between two runs of an action. Events can arrive faster than a service
@@ -61,16 +65,25 @@ func (c *sharedAction) awaitFreshOutcome(
 		return action.NotCompleted(err.Error())
 	}
 	c.mu.Lock()
+	if context.Cause(by.run.ctx) == errCancelled { // checked under the lock, so that withdrawRequests misses no request
+		c.mu.Unlock()
+		return action.NotCompleted(errCancelled.Error())
+	}
 	run := c.nextRun
 	if run == nil {
-		run = &actionRun{doneCh: make(chan struct{}), requesters: make(map[*actionRequests]bool)}
+		runCtx, cancel := context.WithCancelCause(r.ctx)
+		run = &actionRun{name: c.Name, doneCh: make(chan struct{}), cancel: func() { cancel(action.ErrCancelled) }}
 		c.nextRun = run
 		// Adding to r.workers is safe here, because the handler's run is part of r.workers and waits for this
 		// call.
-		r.workers.Go(func() { c.runAction(r, run, asker) })
+		r.workers.Go(func() { c.runAction(runCtx, r, run, asker) })
 	}
-	run.limit, run.requesters[by] = max(run.limit, limit), true
+	run.limit = max(run.limit, limit)
+	if !slices.Contains(run.requesters, by) {
+		run.requesters = append(run.requesters, by)
+	}
 	c.mu.Unlock()
+	by.actionRuns = append(by.actionRuns[max(0, len(by.actionRuns)+1-maxActionNotes):], run)
 	select {
 	case <-run.doneCh:
 		return run.outcome
@@ -81,28 +94,45 @@ func (c *sharedAction) awaitFreshOutcome(
 
 // runAction waits for the slot and executes the action. The action runs even if all requesters have stopped
 // waiting, because their changes still need it. It does not run if all their clients were revoked meanwhile.
-func (c *sharedAction) runAction(r *Runner, run *actionRun, asker []any) {
+func (c *sharedAction) runAction(ctx context.Context, r *Runner, run *actionRun, asker []any) {
 	defer close(run.doneCh)
+	defer run.cancel() // releases ctx
 	select {
 	case <-c.slot:
-	case <-r.ctx.Done():
+	case <-ctx.Done():
 		run.outcome = action.NotCompleted("not run: the agent is stopping")
+		if context.Cause(ctx) == action.ErrCancelled {
+			run.outcome = action.NotCompleted(errCancelled.Error())
+		}
 		return
 	}
 	c.mu.Lock()
-	c.nextRun = nil
-	limit := run.limit
+	if c.nextRun == run {
+		c.nextRun = nil
+	}
+	c.activeRun = run
+	limit, requesters := run.limit, slices.Clone(run.requesters)
 	c.mu.Unlock()
 	begin := time.Now()
-	defer time.AfterFunc(actionPause, func() { c.slot <- struct{}{} })
-	if err := checkRequesters(run.requesters); err != nil {
+	defer func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		pause := actionPause
+		if ctx.Err() != nil {
+			pause -= time.Since(begin) // a rollback waits
+		}
+		c.activeRun, run.requesters = nil, nil
+		time.AfterFunc(pause, func() { c.slot <- struct{}{} })
+	}()
+	if len(requesters) == 0 {
+		run.outcome = action.NotCompleted(errCancelled.Error())
+	} else if err := checkRequesters(requesters); err != nil {
 		run.outcome = action.NotCompleted(err.Error())
 	} else if err := checkActionPrograms(c.Line); err != nil {
 		run.outcome = action.NotCompleted("not run: " + err.Error())
 	} else {
-		var output []byte
-		run.outcome, output = c.Run(r.ctx, limit, r.stopCh)
-		asker = append(asker, "stdout", escapeForLog(string(output[max(0, len(output)-256):])))
+		run.outcome, run.output = c.Run(ctx, limit, r.stopCh)
+		asker = append(asker, "stdout", escapeForLog(string(run.output[max(0, len(run.output)-256):])))
 	}
 	level := slog.LevelInfo
 	if run.outcome.ExitCode != 0 {
@@ -113,6 +143,20 @@ func (c *sharedAction) runAction(r *Runner, run *actionRun, asker []any) {
 	}
 	attrs := append([]any{"action", c.Name, "exit", run.outcome.ExitCode, "duration", time.Since(begin)}, asker...)
 	r.logger().Log(context.Background(), level, "action done", attrs...)
+}
+
+// findFailedAction returns the name and the output of the last run that has ended with a failure.
+func findFailedAction(runs []*actionRun) (name string, output []byte) {
+	for _, run := range runs {
+		select {
+		case <-run.doneCh:
+			if run.outcome.ExitCode != 0 {
+				name, output = run.name, run.output
+			}
+		default:
+		}
+	}
+	return name, output
 }
 
 // actionsFor returns the actions that the handler spec may request, by name. It reuses an identical action of
@@ -135,6 +179,9 @@ func (r *Runner) actionsFor(spec Spec, others []*worker) map[string]*sharedActio
 
 // actionRequests tracks the actions that one run of a handler requests.
 type actionRequests struct {
+	handler      *handlerCounters // identifies the handler across reloads
+	run          *activeRun
+	actionRuns   []*actionRun // latest requested runs; read it after the socket is closed
 	checkClient  func() error // calls Config.Permit for the event of the run
 	socket       *action.Socket
 	firstFailure string   // name of the first failed action; read it after the socket is closed
@@ -143,13 +190,13 @@ type actionRequests struct {
 
 // openActionSocket creates the socket on which a run requests actions, and adds the socket to run. A handler
 // without actions gets no socket.
-func (w *worker) openActionSocket(r *Runner, e *Event, run *sandbox.Run) (a *actionRequests, err error) {
-	a = new(actionRequests)
+func (w *worker) openActionSocket(r *Runner, active *activeRun, run *sandbox.Run) (a *actionRequests, err error) {
+	a = &actionRequests{handler: w.handlerCounters, run: active}
 	if len(w.actions) == 0 {
 		return a, nil
 	}
-	event := *e // the worker changes e during the run
-	a.checkClient = func() error { return w.checkClient(event) }
+	e := active.event
+	a.checkClient = func() error { return w.checkClient(e) }
 	a.socket, err = action.Open(w.config.SpillDir, func(ctx context.Context, name string) action.Outcome {
 		outcome := action.NotCompleted("its handler may not ask for it; fix: add it to actions in the handler's settings")
 		outcome.Forbidden = true
@@ -196,7 +243,7 @@ func (a *actionRequests) endRequests(result *Result) {
 		a.socket.Close()
 	}
 	result.Notes = append(result.Notes, a.notes...)
-	result.failedAction = a.firstFailure
+	result.failedAction, result.actionRuns = a.firstFailure, a.actionRuns
 }
 
 // checkActions checks the programs of a handler's actions. These programs run with the agent's privileges, so

@@ -161,7 +161,7 @@ func TestSharedActionGetsTheLongestTimeout(t *testing.T) {
 	var asking sync.WaitGroup
 	for _, limit := range []time.Duration{time.Nanosecond, time.Minute} {
 		asking.Go(func() {
-			by := &actionRequests{checkClient: func() error { return nil }}
+			by := &actionRequests{run: &activeRun{ctx: t.Context()}, checkClient: func() error { return nil }}
 			if got := c.awaitFreshOutcome(t.Context(), r, by, limit, nil); got != (action.Outcome{}) {
 				t.Errorf("got %+v", got)
 			}

@@ -13,6 +13,7 @@ type handlerCounters struct {
 	failures       atomic.Uint64
 	recentFailures failures
 	values         completion.Tracker
+	active         activeRunList
 }
 
 // Totals holds sums over all handlers since New, including handlers that a reload has removed. The sums never

@@ -46,6 +46,9 @@ func (f *failures) noteResult(r Result) (changed bool) {
 	if errors.Is(r.Err, ErrLate) || errors.Is(r.Err, ErrClosed) || errors.Is(r.Err, ErrTimeout) && r.Event.isQueryExpired() {
 		return false // a stop of the agent or an expired query is no fault of the handler
 	}
+	if r.Err == errCancelled {
+		return false // the run that follows decides
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if r.Event.Kind == KindValue {

@@ -10,8 +10,8 @@ func (w *worker) checkClient(e Event) error {
 
 // checkRequesters returns nil if Config.Permit still accepts the client of one of the runs that requested an action.
 // Otherwise it returns one of the refusals.
-func checkRequesters(requesters map[*actionRequests]bool) (refusal error) {
-	for one := range requesters {
+func checkRequesters(requesters []*actionRequests) (refusal error) {
+	for _, one := range requesters {
 		if refusal = one.checkClient(); refusal == nil {
 			break
 		}

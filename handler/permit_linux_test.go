@@ -47,7 +47,7 @@ func TestSharedActionRunsWhileOneClientIsValid(t *testing.T) {
 	turn := <-c.slot // simulate an active run
 	outcomes := make(chan action.Outcome, 2)
 	for i, permit := range []func(Event) error{permitOnly(1), permitOnly(2)} {
-		by := &actionRequests{checkClient: func() error { return permit(Event{}) }}
+		by := &actionRequests{run: &activeRun{ctx: t.Context()}, checkClient: func() error { return permit(Event{}) }}
 		go func() { outcomes <- c.awaitFreshOutcome(t.Context(), r, by, time.Minute, nil) }()
 		waitUntil(t, "it has asked", func() bool {
 			c.mu.Lock()

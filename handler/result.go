@@ -1,7 +1,9 @@
 package handler
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"sync"
 	"syscall"
 	"time"
@@ -28,6 +30,7 @@ type Result struct {
 	Handler int    // index in Config.Specs, or RemovedHandler
 	Program string // absolute path or command line
 	Event   Event
+	Text    []byte // first 512 bytes of the payload of a user event or a value; History keeps them
 
 	// Started reports whether the program was executed. If it is false, Err is the reason.
 	Started bool
@@ -53,7 +56,8 @@ type Result struct {
 	Notes        []string
 	isIncomplete bool // a note reports refused or killed work
 
-	failedAction string // name of the first action that failed, or empty
+	failedAction string       // name of the first action that failed, or empty
+	actionRuns   []*actionRun // latest runs of the requested actions, which may end after this run
 
 	// answer is the complete standard output of a run for a query, or nil if it exceeded MaxAnswer. The
 	// history does not store it.
@@ -72,6 +76,14 @@ func resultOf(r sandbox.Result, omittedGroups func() []string) Result {
 
 // Done reports whether the program ran and exited with 0.
 func (r Result) Done() bool { return r.Started && r.Err == nil && r.ExitCode == 0 }
+
+// formatFailure returns why the run failed, or "" if it succeeded.
+func (r Result) formatFailure() string {
+	if r.Done() {
+		return ""
+	}
+	return cmp.Or(formatErrorForLog(r.Err), fmt.Sprintf("exit code %d", r.ExitCode))
+}
 
 // wasInterrupted reports whether a termination signal ended the program, or a shell's exit code reports such
 // a signal for its child.
@@ -93,7 +105,7 @@ func (e *eventError) Unwrap() error { return e.error }
 // isRetryable reports whether the program did not start for a possibly temporary reason, such as a missing
 // program, a full disk or a process limit.
 func (r Result) isRetryable() bool {
-	if _, unfit := errors.AsType[*eventError](r.Err); unfit || r.Started {
+	if _, unfit := errors.AsType[*eventError](r.Err); unfit || r.Started || r.Err == errCancelled {
 		return false
 	}
 	return !errors.Is(r.Err, ErrRepeated) && !errors.Is(r.Err, ErrClosed) && !errors.Is(r.Err, ErrLate) && !errors.Is(r.Err, ErrUnsupported)

@@ -146,11 +146,12 @@ type Settings struct {
 	Idempotent bool
 
 	// Cancel lets a later value or event end the run for an older value or event of the same name, as Timeout does.
-	// It also ends each action for which only that run waits. Older events that are still queued are skipped.
+	// It also ends each action for which only that run waits. Older events that are still queued are skipped. A value
+	// or event with the same text ends nothing.
 	Cancel bool
 
-	// ShowOutput lets a client that may fire an event read the output of the runs for that name. The output of a
-	// failed action is then appended to the standard error of the run.
+	// ShowOutput lets a client that may fire an event read the output of the runs for that name, including the
+	// output of a failed action. See Runner.LatestRuns.
 	ShowOutput bool
 
 	Sandbox Sandbox

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -24,7 +23,7 @@ import (
 const KindValue Kind = "set"
 
 // ErrSuperseded is passed to Config.OnDrop if a handler skips an event or a value because a later value exists,
-// or if it skips a value because it has completed a later event.
+// or if it skips a value because it has completed a later event. With Settings.Cancel, a later event is enough.
 var ErrSuperseded = errors.New("not run: a later value has replaced it")
 
 // ValueProgress is the progress of all handlers of a Runner with one value.
@@ -35,6 +34,9 @@ type ValueProgress struct {
 
 	Failure string    // why a handler has failed or cannot run; empty if none has
 	NextRun time.Time // when that handler runs again; zero if that is not known
+
+	// WaitReason names the earlier run for which a handler waits, and its start. It is usually empty.
+	WaitReason string
 
 	// LaterText is the payload of a later event, because of which a handler skips the value. It is usually empty.
 	LaterText []byte
@@ -53,7 +55,7 @@ type valueSchedule struct {
 	fileMu    sync.Mutex  // held while Config.ValuesFile is written
 	isUnsaved atomic.Bool // the latest write failed
 
-	hasAdopted atomic.Bool // an event has completed a value, and scheduleValues has not saved that yet
+	isSaveDue atomic.Bool // scheduleValues must save a change
 }
 
 // SetValues replaces the current values. Each value is an Event of KindValue, whose LTime is the number of the value
@@ -83,6 +85,8 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 			sum.Failure, sum.NextRun = "the handler cannot run: "+problem, time.Time{}
 		} else if p.CurrentValue.ID == wanted.ID && p.CurrentValue.Program == wanted.Program && p.Failure != "" {
 			sum.Failure, sum.NextRun = p.Failure, p.NextRun
+		} else {
+			sum.WaitReason = cmp.Or(sum.WaitReason, r.describeEarlierRunLocked(w, value))
 		}
 		if p.Program != wanted.Program {
 			p.Text = nil
@@ -110,6 +114,12 @@ func (r *Runner) ValueNames() (names []string) {
 
 func (s *valueSchedule) wakeUp() { pace.WakeLoop(s.wake) }
 
+// requestSave makes scheduleValues write Config.ValuesFile.
+func (s *valueSchedule) requestSave() {
+	s.isSaveDue.Store(true)
+	s.wakeUp()
+}
+
 func (s *valueSchedule) listCurrentValues() []Event {
 	if values := s.currentEvents.Load(); values != nil {
 		return *values
@@ -133,7 +143,7 @@ func (r *Runner) scheduleValues() {
 		case <-r.values.wake:
 		case <-due:
 		}
-		if r.values.hasAdopted.Swap(false) || r.values.isUnsaved.Load() {
+		if r.values.isSaveDue.Swap(false) || r.values.isUnsaved.Load() {
 			r.saveValues()
 		}
 		due = nil
@@ -156,14 +166,14 @@ func (r *Runner) queueDueValues() (pause time.Duration, isDue bool) {
 		e.sequence = r.lastSequence.Add(1)
 		for _, w := range r.matchingLocked(e) {
 			if w.values.AdoptEvent(w.identifyValue(e), e.Payload, time.Now()) {
-				r.values.hasAdopted.Store(true)
-				r.values.wakeUp()
+				r.values.requestSave()
 			}
 			if isDue, next := w.values.ClaimRun(w.identifyValue(e), time.Now()); isDue {
 				w.queueEvent(e)
 			} else if !next.IsZero() {
 				pauses = append(pauses, time.Until(next))
 			}
+			w.cancelEarlierRuns(e)
 		}
 	}
 	if len(pauses) == 0 {
@@ -202,11 +212,10 @@ func (w *worker) isSuperseded(e Event) bool {
 // noteValueResult records the result of a run for a value, or for a user event if the handler also serves values of
 // that name.
 func (w *worker) noteValueResult(r *Runner, result Result) {
-	e, failure := result.Event, ""
-	if !result.Done() {
-		failure = cmp.Or(formatErrorForLog(result.Err), fmt.Sprintf("exit code %d", result.ExitCode))
-	}
+	e, failure := result.Event, result.formatFailure()
 	switch {
+	case e.Kind == KindValue && w.wasStoppedWithAgent(result):
+		return
 	case e.Kind == KindValue:
 		if result.Started && failure != "" {
 			w.values.NoteFailedRun(e.Name, e.Payload, failure)
@@ -293,5 +302,8 @@ func (r *Runner) loadValues() {
 			records[i].Program = cmp.Or(records[i].Program, program)
 		}
 		w.values.Restore(records)
+		if w.values.Resume(time.Now()) {
+			r.values.requestSave()
+		}
 	}
 }

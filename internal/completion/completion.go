@@ -48,6 +48,10 @@ type Record struct {
 
 	LaterEvent Event      `json:",omitzero"`  // the latest completed event, if no value was completed afterwards
 	FailedRun  *FailedRun `json:",omitempty"` // the latest run, if it has failed
+
+	// Only Records sets the following fields, and only Restore reads them.
+	Retry   Retry `json:",omitzero"`
+	History []Run `json:",omitempty"`
 }
 
 // FailedRun describes a run for a value or an event that has started and failed.
@@ -66,6 +70,20 @@ type Progress struct {
 	NextRun      time.Time // earliest time of the next run after a failure
 
 	failures int
+	history  []Run // oldest first
+}
+
+// selectValue makes v the current value. A new value does not wait for the pause of an earlier value.
+func (p *Progress) selectValue(v Value) {
+	if p.CurrentValue != v {
+		p.CurrentValue, p.failures, p.Failure, p.NextRun = v, 0, "", time.Time{}
+	}
+}
+
+// noteFailure counts a failed attempt for the current value, and schedules the next run.
+func (p *Progress) noteFailure(failure string, now time.Time) {
+	pause := min(firstPause<<min(p.failures, 16), maxPause)
+	p.failures, p.Failure, p.NextRun = p.failures+1, failure, now.Add(pause-rand.N(pause/2))
 }
 
 // HasCompleted reports whether the program of v has succeeded for v. It ignores the number, which a keeper may raise
@@ -108,9 +126,7 @@ func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.progressLocked(present.Name)
-	if p.CurrentValue != present {
-		p.CurrentValue, p.failures, p.Failure, p.NextRun = present, 0, "", time.Time{}
-	}
+	p.selectValue(present)
 	switch {
 	case p.IsBusy || p.HasCompleted(present) || p.IsOvertaken(present, now):
 		return false, time.Time{}
@@ -134,8 +150,7 @@ func (t *Tracker) EndRun(v Value, text []byte, failure string, now time.Time) {
 	case failure == "":
 		p.Record, p.Failure, p.NextRun = Record{Value: v, Text: text}, "", time.Time{}
 	case v == p.CurrentValue:
-		pause := min(firstPause<<min(p.failures, 16), maxPause)
-		p.failures, p.Failure, p.NextRun = p.failures+1, failure, now.Add(pause-rand.N(pause/2))
+		p.noteFailure(failure, now)
 	}
 }
 
@@ -181,8 +196,13 @@ func (t *Tracker) Records() (records []Record) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
-		if p := t.byName[name]; p.ID != "" || p.Program != "" || p.FailedRun != nil {
-			records = append(records, p.Record)
+		if p := t.byName[name]; p.ID != "" || p.Program != "" || p.FailedRun != nil || len(p.history) > 0 {
+			record := p.Record
+			record.History = slices.Clone(p.history)
+			if p.failures > 0 && !p.HasCompleted(p.CurrentValue) {
+				record.Retry = Retry{p.CurrentValue, p.failures, p.Failure, p.NextRun}
+			}
+			records = append(records, record)
 		}
 	}
 	return records
@@ -193,6 +213,9 @@ func (t *Tracker) Restore(records []Record) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, record := range records {
-		t.progressLocked(record.Name).Record = record
+		p, retry := t.progressLocked(record.Name), record.Retry
+		p.CurrentValue, p.failures, p.Failure, p.NextRun = retry.Value, retry.Failures, retry.Failure, retry.NextRun
+		p.history, record.History, record.Retry = record.History, nil, Retry{}
+		p.Record = record
 	}
 }

@@ -9,3 +9,6 @@ const (
 	StateStarting  = "starting"   // the host has not yet compared its values with other hosts
 	StateNoHandler = "no handler" // no handler of the host matches the value
 )
+
+// MaxOutputHosts is the maximum number of hosts that one query may ask for the output of their runs.
+const MaxOutputHosts = 8

@@ -3,6 +3,7 @@ package sandbox
 import (
 	"fmt"
 	"slices"
+	"sync"
 )
 
 // KeptOutputSize is the number of bytes that are kept from each end of a stream. The beginning shows the
@@ -30,6 +31,7 @@ func (o Output) String() string {
 
 // outputCollector collects output of any length in bounded memory.
 type outputCollector struct {
+	mu          sync.Mutex
 	maxWhole    int    // maximum length of wholeOutput
 	wholeOutput []byte // complete output; nil once it exceeds maxWhole
 	head        []byte
@@ -39,6 +41,8 @@ type outputCollector struct {
 
 // Write never fails, so that a program is not stopped by writing too much.
 func (c *outputCollector) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	written := len(p)
 	c.total += int64(written)
 	if c.total <= int64(c.maxWhole) {
@@ -60,9 +64,11 @@ func (c *outputCollector) Write(p []byte) (int, error) {
 }
 
 func (c *outputCollector) collectOutput() Output {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	return Output{
 		Head:    c.head,
-		Tail:    c.tail,
+		Tail:    slices.Clone(c.tail), // Write moves these bytes
 		Omitted: c.total - int64(len(c.head)) - int64(len(c.tail)),
 	}
 }

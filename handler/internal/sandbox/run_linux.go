@@ -41,14 +41,18 @@ func (c *Confinement) Run(ctx context.Context, run Run) Result {
 
 // attemptRun runs a checked program. A self-test passes change to modify the run before it starts.
 func (c *Confinement) attemptRun(ctx context.Context, p *program, run Run, change func(*shim) error) Result {
-	dir, err := newScratch(c.scratchRoot, c.account)
+	s, err := c.prepareShim(c.scratchRoot, p, run)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		// A release may have filled the disk, and its rollback must still run.
+		if root, rootErr := resolveScratchRoot(memoryScratchRoot, c.agentUID); rootErr == nil {
+			s, err = c.prepareShim(root, p, run)
+		}
+	}
 	if err != nil {
 		return notRunResult(err)
 	}
-	s := &shim{c: c, dir: dir, run: run, program: p}
 	defer s.endShim()
-	err = s.prepareRun()
-	if err == nil && change != nil {
+	if change != nil {
 		err = change(s)
 	}
 	if err == nil {
@@ -58,6 +62,23 @@ func (c *Confinement) attemptRun(ctx context.Context, p *program, run Run, chang
 		return notRunResult(err)
 	}
 	return s.superviseRun(ctx)
+}
+
+// memoryScratchRoot holds the scratch directory of a run if the usual folder is full.
+const memoryScratchRoot = "/dev/shm"
+
+// prepareShim creates and fills a scratch directory in root. Unless it returns an error, the caller must call endShim.
+func (c *Confinement) prepareShim(root string, p *program, run Run) (*shim, error) {
+	dir, err := newScratch(root, c.account)
+	if err != nil {
+		return nil, err
+	}
+	s := &shim{c: c, dir: dir, run: run, program: p}
+	if err := s.prepareRun(); err != nil {
+		s.endShim()
+		return nil, err
+	}
+	return s, nil
 }
 
 func notRunResult(err error) Result {
@@ -99,6 +120,9 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	}
 
 	stdout, stderr := outputCollector{maxWhole: s.run.MaxStdout}, outputCollector{}
+	if s.run.Watch != nil {
+		s.run.Watch(func() (Output, Output) { return stdout.collectOutput(), stderr.collectOutput() })
+	}
 	var copies sync.WaitGroup
 	// Copy errors do not fail the run. A program need not read its input, and its exit code shows whether its
 	// output is complete.

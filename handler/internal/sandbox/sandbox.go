@@ -88,6 +88,10 @@ type Run struct {
 	// about a millisecond later. If it returns an error, the program does not start.
 	Begin func() error
 
+	// Watch, if not nil, is called when the program starts. The function read returns the output so far, and is safe
+	// for concurrent use.
+	Watch func(read func() (stdout, stderr Output))
+
 	// MaxStdout is the maximum size of Result.WholeStdout, in bytes.
 	MaxStdout int
 }

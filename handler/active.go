@@ -1,0 +1,128 @@
+package handler
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/completion"
+)
+
+// activeRun is a run from the moment at which its turn has come until its end.
+type activeRun struct {
+	event  Event
+	begin  time.Time
+	ctx    context.Context // ends with the cause errCancelled, or when the Runner is closed
+	cancel context.CancelCauseFunc
+
+	readOutput atomic.Pointer[func() (stdout, stderr Output)] // nil until the program starts
+}
+
+// activeRunList holds the active runs of one handler. The zero value is ready for use.
+type activeRunList struct {
+	mu   sync.Mutex
+	runs []*activeRun // oldest first
+}
+
+// addRun adds a run for e. The caller must call removeRun afterwards.
+func (l *activeRunList) addRun(ctx context.Context, e Event) *activeRun {
+	run := &activeRun{event: e, begin: time.Now()}
+	run.ctx, run.cancel = context.WithCancelCause(ctx)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.runs = append(l.runs, run)
+	return run
+}
+
+func (l *activeRunList) removeRun(run *activeRun) {
+	run.cancel(nil)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.runs = slices.DeleteFunc(l.runs, func(other *activeRun) bool { return other == run })
+}
+
+func (l *activeRunList) listRuns() []*activeRun {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.runs)
+}
+
+// isEventOrValue reports whether e is a user event or a value.
+func (e Event) isEventOrValue() bool { return e.Kind == KindUser || e.Kind == KindValue }
+
+// firstText returns a copy of the first 512 bytes of the payload of a user event or a value.
+func (e Event) firstText() []byte {
+	if !e.isEventOrValue() {
+		return nil
+	}
+	return slices.Clone(e.Payload[:min(len(e.Payload), completion.MaxText)])
+}
+
+// describeEarlierRunLocked returns for which run the handler waits before it can run for value, or "" if there is
+// none. It does not reveal the text of another name, because the reader may have only the grant for this name.
+func (r *Runner) describeEarlierRunLocked(w *worker, value Event) string {
+	runs := w.active.listRuns()
+	if slices.ContainsFunc(runs, func(run *activeRun) bool { return run.event.EventID == value.EventID }) {
+		return ""
+	}
+	for _, number := range r.order.listBlockingHandlers(w) {
+		if number < len(r.handlers) {
+			runs = append(runs, r.handlers[number].active.listRuns()...)
+		}
+	}
+	if len(runs) == 0 {
+		return ""
+	}
+	run, subject := runs[0], "an earlier run with another name"
+	if run.event.isEventOrValue() && run.event.Name == value.Name {
+		subject = fmt.Sprintf("the earlier run for %.64q", run.event.Payload)
+	}
+	return fmt.Sprintf("waits for %s, which began at %s", subject, run.begin.UTC().Format(time.RFC3339))
+}
+
+// RunState is an active or finished run. An active run has only its handler, its event, its start and its output.
+type RunState struct {
+	Result
+	IsActive     bool
+	IsIncomplete bool // the sandbox has refused or killed work, or an action has failed
+	ShowsOutput  bool // Settings.ShowOutput of the handler
+
+	FailedAction string // name of the latest action that failed; usually empty
+	ActionOutput []byte // last 4 KiB of the output of that action
+}
+
+// LatestRuns returns the runs for the user events and the value of a name. For each handler, it returns the latest
+// run that History holds, and the active runs.
+func (r *Runner) LatestRuns(name string) (runs []RunState) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	isWanted := func(e Event) bool { return e.isEventOrValue() && e.Name == name }
+	for number, w := range r.handlers {
+		active, first := w.active.listRuns(), len(runs) // a run enters the history before it leaves this list
+		var latest Result
+		for _, result := range r.history.listResults() {
+			if result.counters == w.handlerCounters && isWanted(result.Event) {
+				latest = result
+			}
+		}
+		if latest.counters != nil {
+			state := RunState{Result: latest, IsIncomplete: latest.isIncomplete || latest.failedAction != ""}
+			state.FailedAction, state.ActionOutput = findFailedAction(latest.actionRuns)
+			runs = append(runs, state)
+		}
+		for _, run := range active {
+			if read := run.readOutput.Load(); read != nil && isWanted(run.event) && !run.begin.Equal(latest.Begin) {
+				result := Result{Event: run.event, Text: run.event.firstText(), Begin: run.begin}
+				result.Stdout, result.Stderr = (*read)()
+				runs = append(runs, RunState{Result: result, IsActive: true})
+			}
+		}
+		for i := first; i < len(runs); i++ {
+			runs[i].Handler, runs[i].ShowsOutput = number, w.spec.Settings.ShowOutput
+		}
+	}
+	return runs
+}

@@ -1,0 +1,75 @@
+package handler
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+)
+
+// This file implements Settings.Cancel. A run enters the list of active runs and then looks for a later event. A later
+// event enters the queue and then looks for active runs. So at least one of the two finds the other.
+
+// errCancelled is the error of a run that a later value or event has ended.
+var errCancelled = errors.New("cancelled: a later value or event has replaced it")
+
+// cancels reports whether later ends or prevents the run for e. The same text cancels nothing, so that two clients that
+// deploy one release both succeed.
+func (w *worker) cancels(later, e Event) bool {
+	switch {
+	case !e.isEventOrValue() || later.Name != e.Name:
+		return false
+	case len(e.Payload) > 0 && bytes.Equal(later.Payload, e.Payload):
+		return false
+	case later.Kind == KindValue:
+		return w.isSuperseded(e)
+	}
+	return later.Kind == KindUser && later.LTime > e.LTime
+}
+
+// cancelEarlierRuns ends the runs that later replaces, and the actions that only these runs need. Such an action may
+// have outlived its run.
+func (w *worker) cancelEarlierRuns(later Event) {
+	if !w.spec.Settings.Cancel {
+		return
+	}
+	for _, run := range w.active.listRuns() {
+		if w.cancels(later, run.event) {
+			run.cancel(errCancelled)
+		}
+	}
+	for _, shared := range w.actions {
+		shared.withdrawRequests(func(by *actionRequests) bool {
+			return by.handler == w.handlerCounters && w.cancels(later, by.run.event)
+		})
+	}
+}
+
+// isCancelledByQueue reports whether a later event in the queue replaces e.
+func (w *worker) isCancelledByQueue(e Event) bool {
+	if !w.spec.Settings.Cancel {
+		return false
+	}
+	w.queue.mu.Lock()
+	defer w.queue.mu.Unlock()
+	return slices.ContainsFunc(w.queue.events, func(later queuedEvent) bool {
+		return later.event.Kind == KindUser && w.cancels(later.event, e)
+	})
+}
+
+// withdrawRequests removes the selected requesters from the active and the next run of the action. It ends a run that
+// has no requester afterwards.
+func (c *sharedAction) withdrawRequests(isSelected func(*actionRequests) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, run := range []*actionRun{c.activeRun, c.nextRun} {
+		if run == nil {
+			continue
+		}
+		if run.requesters = slices.DeleteFunc(run.requesters, isSelected); len(run.requesters) == 0 {
+			run.cancel()
+			if run == c.nextRun {
+				c.nextRun = nil
+			}
+		}
+	}
+}
