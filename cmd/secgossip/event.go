@@ -59,6 +59,9 @@ func newEventCmd(e *env) *cobra.Command {
 		if err := req.Check(); err != nil {
 			return fmt.Errorf("%w: %w", errUsage, err)
 		}
+		if err := e.checkOutputFlag(wait.isForHandlers || *rolling > 0, "--wait=done or --rolling"); err != nil {
+			return err
+		}
 		switch err := checkRollingFlag(cmd, *rolling); {
 		case err != nil:
 			return err
@@ -88,6 +91,8 @@ func newEventCmd(e *env) *cobra.Command {
 			return fmt.Errorf("%w: with --stdin, each line has the name of its event", errUsage)
 		case cmd.Flags().Changed("wait"):
 			return fmt.Errorf("%w: --wait is for one event, and --stdin for many", errUsage)
+		case e.showsOutput:
+			return fmt.Errorf("%w: --output is for one event, and --stdin for many", errUsage)
 		case cmd.Flags().Changed("rolling"):
 			return fmt.Errorf("%w: --rolling is for one event, and --stdin for many", errUsage)
 		}
@@ -98,6 +103,7 @@ func newEventCmd(e *env) *cobra.Command {
 		return useSession(e.connect, func(s *session) error { return e.fireFromStdin(cmd.Context(), s, req) })
 	}
 	rolling = addRollingFlag(cmd)
+	e.addOutputFlag(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&lines, "stdin", false, "read one event per line from stdin, as NAME PAYLOAD")
 	flags.BoolVar(&req.Coalesce, "coalesce", true, "allow a later event of the same name to replace this event")
@@ -159,7 +165,7 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 	}
 	progress := newProgress(e.stderr, time.Now())
 	stopReports := e.reportBlockedHandlers(ctx, s, wait, progress)
-	hosts, confirmed, missing, err := s.awaitEvent(ctx, event, wait, progress)
+	hosts, confirmed, missing, err := s.awaitEvent(ctx, event, wait, progress, e.newRunPrinter(s, req.Name))
 	stopReports()
 	if err == nil || len(confirmed)+len(missing) > 0 {
 		view.ConfirmedNodes, view.MissingNodes = &confirmed, &missing

@@ -158,6 +158,7 @@ type runView struct {
 	Stderr        []byte    `json:"stderr"` // base64 in JSON
 	StderrOmitted uint64    `json:"stderr_omitted,omitempty"`
 	Notes         []string  `json:"notes,omitempty"`
+	Text          string    `json:"text,omitempty"` // first 512 bytes of the payload or the value
 }
 
 // maxRuns is the maximum number of runs that an agent returns in one call.
@@ -229,7 +230,7 @@ func viewOfRun(r *secgossipv1.Run) runView {
 		Event: r.GetKind(), Name: r.GetName(), EventID: r.GetEventId(), Principal: r.GetPrincipal(),
 		HasStarted: r.GetStarted(), ExitCode: r.GetExitCode(), Error: r.GetError(),
 		Stdout: r.GetStdout(), StdoutOmitted: r.GetStdoutOmitted(), Stderr: r.GetStderr(), StderrOmitted: r.GetStderrOmitted(),
-		Notes: r.GetNotes(),
+		Notes: r.GetNotes(), Text: string(r.GetText()),
 	}
 }
 
@@ -265,12 +266,25 @@ func showRun(w io.Writer, v runView) {
 	if v.EventID != "" {
 		fmt.Fprintf(w, "  by %s  %s", safeText(v.Principal), safeText(v.EventID))
 	}
+	if v.Text != "" {
+		fmt.Fprintf(w, "  for %s", shortenText(v.Text))
+	}
 	fmt.Fprintln(w)
 	showOutput(w, "stdout", v.Stdout, v.StdoutOmitted)
 	showOutput(w, "stderr", v.Stderr, v.StderrOmitted)
 	for _, note := range v.Notes {
 		fmt.Fprintf(w, "  %s\n", safeText(note))
 	}
+}
+
+// shortenText escapes the input of a run for a terminal, and cuts a long input.
+func shortenText(text string) string {
+	const maxLength = 80 // fits the name of an image with its tag
+	text = strings.TrimSuffix(text, "\n")
+	if short := fmt.Sprintf("%.*s", maxLength, text); short != text {
+		return safeText(short) + "..."
+	}
+	return safeText(text)
 }
 
 // showOutput prints the untrusted output of a handler, indented and escaped.

@@ -13,7 +13,7 @@ import (
 // keep the released JSON names and order.
 const (
 	lastHandlerField protoreflect.FieldNumber = 15
-	lastRunField     protoreflect.FieldNumber = 16
+	lastRunField     protoreflect.FieldNumber = 17
 	lastMemberField  protoreflect.FieldNumber = 17
 )
 

@@ -61,14 +61,26 @@ func checkRollingFlag(cmd *cobra.Command, hosts int) error {
 	return nil
 }
 
-// rolloutOptions returns options that print each host when it has finished.
-func (e *env) rolloutOptions(name string, hosts int, limit time.Duration) client.RolloutOptions {
+// rolloutOptions returns options that print each host when it has finished, with the output of its run. Call finish
+// after the rollout.
+func (e *env) rolloutOptions(
+	ctx context.Context, s *session, name string, hosts int, limit time.Duration,
+) (options client.RolloutOptions, finish func(client.Rollout)) {
+	output := e.newRunPrinter(s, name)
+	stopOutput := output.follow(ctx, "")
+	finish = func(r client.Rollout) {
+		stopOutput()
+		runs := convertAll(r.Hosts, func(h client.RolloutHost) hostRun { return hostRun{h.Node, h.EventID, h.State} })
+		output.printRuns(ctx, slices.DeleteFunc(runs, func(run hostRun) bool { return !run.mayBeActive() }))
+	}
 	return client.RolloutOptions{Hosts: hosts, Limit: limit, OnChange: func(h client.RolloutHost) {
 		e.recordChange("the rollout of %s has begun, and starts no further step", name)
-		if !slices.Contains([]string{client.StateWaiting, client.StateUnknown, client.StateRunning}, h.State) {
-			fmt.Fprintf(e.stderr, "%s  %-6s %4.1f s\n", safeText(h.Node), h.State, h.Duration.Seconds())
+		run := hostRun{h.Node, h.EventID, h.State}
+		if output.noteRun(run); !run.mayBeActive() && h.State != client.StateWaiting {
+			output.print(fmt.Sprintf("%s  %-6s %4.1f s", safeText(h.Node), h.State, h.Duration.Seconds()))
+			output.printRuns(ctx, []hostRun{run})
 		}
-	}}
+	}}, finish
 }
 
 func hasSteps(r client.Rollout) bool {
@@ -80,7 +92,9 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 	hosts int, limit time.Duration,
 ) error {
 	s.warnOfNoTarget(ctx, e, req.Nodes, req.Tags)
-	rollout, err := s.FireRolling(ctx, req, e.rolloutOptions(req.Name, hosts, limit))
+	options, finish := e.rolloutOptions(ctx, s, req.Name, hosts, limit)
+	rollout, err := s.FireRolling(ctx, req, options)
+	finish(rollout)
 	if err != nil && !hasSteps(rollout) && !errors.Is(err, client.ErrRolloutStopped) {
 		return s.explainCallError(err)
 	}
@@ -127,7 +141,9 @@ func stepHints(r client.Rollout, longerWait string) (hints []string) {
 func (e *env) setRolling(ctx context.Context, s *session, req rpcauth.ValueRequest,
 	hosts int, limit time.Duration,
 ) error {
-	rollout, err := s.SetRolling(ctx, req.Name, req.Text, e.rolloutOptions(req.Name, hosts, limit))
+	options, finish := e.rolloutOptions(ctx, s, req.Name, hosts, limit)
+	rollout, err := s.SetRolling(ctx, req.Name, req.Text, options)
+	finish(rollout)
 	if err != nil {
 		if hasSteps(rollout) || errors.Is(err, client.ErrRolloutStopped) {
 			if err := e.printStoppedRollout(ctx, s, req, rollout); err != nil {

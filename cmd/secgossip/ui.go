@@ -62,13 +62,14 @@ func newUICmd(e *env) *cobra.Command {
 // pageView is the JSON data that the browser page receives.
 type pageView struct {
 	clusterView
-	Members        []mappedMember  `json:"members"`
-	FailingRuns    []failingRun    `json:"failing"`
-	Events         []eventView     `json:"events"`
-	Values         []*valueView    `json:"values"`
-	Authorities    []authorityView `json:"authorities"`
-	Refusals       []string        `json:"refused"`
-	AllowedActions []string        `json:"may"` // permitted actions; "event" is the only action
+	Members        []mappedMember           `json:"members"`
+	FailingRuns    []failingRun             `json:"failing"`
+	Events         []eventView              `json:"events"`
+	Values         []*valueView             `json:"values"`
+	Histories      map[string][]pastRunView `json:"histories"`
+	Authorities    []authorityView          `json:"authorities"`
+	Refusals       []string                 `json:"refused"`
+	AllowedActions []string                 `json:"may"` // permitted actions; "event" is the only action
 }
 
 type mappedMember struct {
@@ -90,7 +91,11 @@ type authorityView struct {
 }
 
 func pageOf(now clusterView, mayFire bool) pageView {
-	out := pageView{clusterView: now, Values: now.values, Members: projectMembers(now.Members), FailingRuns: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{}, Refusals: append([]string{}, now.warningLines...), AllowedActions: []string{}}
+	out := pageView{
+		clusterView: now, Values: now.values, Histories: now.histories, Members: projectMembers(now.Members),
+		FailingRuns: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{},
+		Refusals: append([]string{}, now.warningLines...), AllowedActions: []string{},
+	}
 	for _, event := range now.Events {
 		text, title := recordText(event), ""
 		if event.Type == "user" {

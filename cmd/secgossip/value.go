@@ -112,8 +112,12 @@ func newSetCmd(e *env) *cobra.Command {
 	limit := cmd.Flags().Duration("timeout", defaultHandlerWait, "how long --wait or a step of --rolling waits")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the handlers, and show the result on each host")
 	rolling := addRollingFlag(cmd)
+	e.addOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if err := checkRollingFlag(cmd, *rolling); err != nil {
+			return err
+		}
+		if err := e.checkOutputFlag(wait || *rolling > 0, "--wait or --rolling"); err != nil {
 			return err
 		}
 		if *limit <= 0 {

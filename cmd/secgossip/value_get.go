@@ -22,12 +22,21 @@ func newGetCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "get [NAME]",
 		Short:   "Show a value and the progress of each host",
-		Example: "  secgossip get deploy\n  secgossip get --wait deploy\n  secgossip get",
+		Example: "  secgossip get deploy\n  secgossip get --wait deploy\n  secgossip get --history deploy\n  secgossip get",
 		Args:    usageArgs(cobra.MaximumNArgs(1)),
 	}
 	wait := cmd.Flags().Bool("wait", false, "wait for the handlers, at most 5m or as long as --timeout")
+	history := cmd.Flags().Bool("history", false, "show the last 20 runs of each host for this name")
+	e.addOutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		switch {
+		switch err := e.checkOutputFlag(*wait, "--wait"); {
+		case err != nil:
+			return err
+		case *history && (len(args) == 0 || *wait):
+			return fmt.Errorf("%w: --history needs the name of a value, and does not work with --wait", errUsage)
+		case *history:
+			show := func(ctx context.Context, s *session) error { return e.showHistory(ctx, s, args[0]) }
+			return explainValueError(e.callWith(cmd.Context(), e.connectForValues, show), args[0])
 		case len(args) == 0 && *wait:
 			return fmt.Errorf("%w: --wait needs the name of a value", errUsage)
 		case len(args) == 0:

@@ -17,7 +17,10 @@ import (
 // awaitValue waits until no live host is busy with the value, the value is replaced, or the time limit
 // has passed. It prints the result.
 func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Value, view *valueView, limit time.Duration) error {
+	output := e.newRunPrinter(s, view.Name)
+	stopOutput := output.follow(ctx, view.ID)
 	hosts, err := s.WaitValue(ctx, value, limit)
+	stopOutput()
 	isReplaced := errors.Is(err, client.ErrValueReplaced)
 	if err != nil && !isReplaced {
 		return errors.Join(e.printJSON(view), &home.Problem{
@@ -25,6 +28,9 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 			Next: fmt.Sprintf("when the agent answers again, `secgossip get --wait %s` resumes the wait", view.Name),
 		})
 	}
+	output.printRuns(ctx, convertAll(hosts, func(h client.HostProgress) hostRun {
+		return hostRun{h.Node, h.ValueID, h.State}
+	}))
 	view.addHosts(hosts)
 	if err := e.printResult(view, func(w io.Writer) { writeTable(w, view.hostRows()) }); err != nil {
 		return err

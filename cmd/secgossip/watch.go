@@ -46,6 +46,7 @@ type clusterView struct {
 
 	failedRuns   []failingRun // newest first
 	values       []*valueView
+	histories    map[string][]pastRunView // by the name of the value
 	authorities  []*secgossipv1.Authority
 	warningLines []string // warnings and refusals from the agent's log, newest first
 }

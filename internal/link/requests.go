@@ -61,6 +61,23 @@ type RunsRequest struct {
 
 func (m *RunsRequest) isValid() bool { return m.Limit <= MaxRuns && len(m.EventID) <= MaxName }
 
+// OutputRequest carries a signed rpcauth.ValueQuery. The runner verifies the query, and returns the latest runs for its
+// name with the output that its client may read.
+type OutputRequest struct {
+	returns[[]*secgossipv1.RunOutput]
+	Raw []byte
+}
+
+func (m *OutputRequest) isValid() bool { return len(m.Raw) <= maxSignedMessageSize }
+
+// HistoryRequest asks for the past runs for a name, oldest first.
+type HistoryRequest struct {
+	returns[[]*secgossipv1.PastRun]
+	Name string
+}
+
+func (m *HistoryRequest) isValid() bool { return len(m.Name) <= MaxName }
+
 // ReloadRequest asks the runner to read the settings and the identity again. The result lists the changes.
 type ReloadRequest struct {
 	returns[*secgossipv1.ReloadResponse]

@@ -9,6 +9,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/link"
+	"github.com/secgossip/secgossip/secgossip"
 )
 
 // maxLatestEvents is the maximum number of names in latestEvents.
@@ -47,17 +49,34 @@ func (l *latestEvents) lookUp(name string) completion.Event {
 	return l.byName[name]
 }
 
-// answerValueQuery answers rpcauth.ValueQuery.
-func (r *runnerClient) answerValueQuery(name []byte) ([]byte, error) {
-	progress, err := r.ValueProgress(string(name))
+// answerValueQuery answers rpcauth.ValueQuery. A query that requests acknowledgements also gets the history or the
+// output of the runs. No other field can mark that request, because older members would not forward the query.
+func (r *runnerClient) answerValueQuery(q secgossip.Query) ([]byte, error) {
+	progress, err := r.readProgress(string(q.Payload))
+	switch {
+	case err != nil || !q.Ack:
+	case len(q.Nodes) == 0:
+		progress.History, err = callWithLargeResult(r, &link.HistoryRequest{Name: string(q.Payload)})
+	case len(q.Nodes) <= completion.MaxOutputHosts:
+		progress.Runs, err = callWithLargeResult(r, &link.OutputRequest{Raw: q.Raw})
+	}
 	if err != nil {
 		return nil, err
 	}
 	return proto.Marshal(progress)
 }
 
-// ValueProgress returns the state of the handlers for the named value.
+// ValueProgress returns the state of the handlers for the named value, with the history of their runs.
 func (r *runnerClient) ValueProgress(name string) (*secgossipv1.ValueProgress, error) {
+	progress, err := r.readProgress(name)
+	if err == nil {
+		progress.History, err = callWithLargeResult(r, &link.HistoryRequest{Name: name})
+	}
+	return progress, err
+}
+
+// readProgress returns the state of the handlers for the named value.
+func (r *runnerClient) readProgress(name string) (*secgossipv1.ValueProgress, error) {
 	status, err := r.Status()
 	if err != nil {
 		return nil, err

@@ -99,7 +99,7 @@ func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
 		case p.Failure != "":
 			shown.State, shown.Reason, shown.NextRun = completion.StateFailed, p.Failure, timestamp(p.NextRun)
 		default:
-			shown.State = completion.StateRunning
+			shown.State, shown.Reason = completion.StateRunning, p.WaitReason
 		}
 		shown.Reason = link.TruncateText(shown.Reason, link.MaxName)
 		all = append(all, shown)

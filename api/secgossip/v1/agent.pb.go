@@ -3330,7 +3330,9 @@ type Run struct {
 	StderrOmitted uint64 `protobuf:"varint,15,opt,name=stderr_omitted,json=stderrOmitted,proto3" json:"stderr_omitted,omitempty"`
 	// The operations that the sandbox refused, such as a write, each with the setting that would
 	// allow it.
-	Notes         []string `protobuf:"bytes,16,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []string `protobuf:"bytes,16,rep,name=notes,proto3" json:"notes,omitempty"`
+	// The first 512 bytes of the payload of a user event, or the text of a value.
+	Text          []byte `protobuf:"bytes,17,opt,name=text,proto3" json:"text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3473,6 +3475,13 @@ func (x *Run) GetStderrOmitted() uint64 {
 func (x *Run) GetNotes() []string {
 	if x != nil {
 		return x.Notes
+	}
+	return nil
+}
+
+func (x *Run) GetText() []byte {
+	if x != nil {
+		return x.Text
 	}
 	return nil
 }
@@ -6809,7 +6818,13 @@ type ValueProgress struct {
 	// True if the state is "not run" because a run has succeeded for a later event with another text.
 	Overtaken bool `protobuf:"varint,11,opt,name=overtaken,proto3" json:"overtaken,omitempty"`
 	// Absent if the agent is older than protocol 1.10. Such an agent also runs a value after a later event.
-	Rollout       *RolloutFacts `protobuf:"bytes,12,opt,name=rollout,proto3" json:"rollout,omitempty"`
+	Rollout *RolloutFacts `protobuf:"bytes,12,opt,name=rollout,proto3" json:"rollout,omitempty"`
+	// The active runs for this name, and the latest finished run of each handler. Set only if the query requests
+	// acknowledgements and names 1 to 8 hosts.
+	Runs []*RunOutput `protobuf:"bytes,20,rep,name=runs,proto3" json:"runs,omitempty"`
+	// The last 20 runs for this name, oldest first. Set only if the query requests acknowledgements and names no host,
+	// and on the host socket.
+	History       []*PastRun `protobuf:"bytes,21,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6928,6 +6943,302 @@ func (x *ValueProgress) GetRollout() *RolloutFacts {
 	return nil
 }
 
+func (x *ValueProgress) GetRuns() []*RunOutput {
+	if x != nil {
+		return x.Runs
+	}
+	return nil
+}
+
+func (x *ValueProgress) GetHistory() []*PastRun {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// RunOutput holds the end of the output of one run for a value or an event.
+type RunOutput struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of the value or the event.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The number of the handler.
+	Handler uint32 `protobuf:"varint,2,opt,name=handler,proto3" json:"handler,omitempty"`
+	// When the run began, by the agent's clock.
+	Begin *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=begin,proto3" json:"begin,omitempty"`
+	// The first 512 bytes of the input.
+	Text []byte `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	// True if the run has not ended.
+	Active bool `protobuf:"varint,5,opt,name=active,proto3" json:"active,omitempty"`
+	// True if the run has ended without success.
+	Failed bool `protobuf:"varint,6,opt,name=failed,proto3" json:"failed,omitempty"`
+	// True if the sandbox has refused or killed work of the run, or if an action has failed.
+	Incomplete bool `protobuf:"varint,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// True if the following fields are empty, because the handler lacks show-output and the client lacks monitor.
+	Hidden bool `protobuf:"varint,8,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	// The last 8 KiB of the standard output.
+	Stdout []byte `protobuf:"bytes,9,opt,name=stdout,proto3" json:"stdout,omitempty"`
+	// The number of bytes that the run has written to its standard output.
+	StdoutSize uint64 `protobuf:"varint,10,opt,name=stdout_size,json=stdoutSize,proto3" json:"stdout_size,omitempty"`
+	// The last 8 KiB of the standard error output.
+	Stderr []byte `protobuf:"bytes,11,opt,name=stderr,proto3" json:"stderr,omitempty"`
+	// The number of bytes that the run has written to its standard error output.
+	StderrSize uint64 `protobuf:"varint,12,opt,name=stderr_size,json=stderrSize,proto3" json:"stderr_size,omitempty"`
+	// The name of the latest action that has failed for this run; usually empty.
+	Action string `protobuf:"bytes,13,opt,name=action,proto3" json:"action,omitempty"`
+	// The last 4 KiB of the output of that action.
+	ActionOutput []byte `protobuf:"bytes,14,opt,name=action_output,json=actionOutput,proto3" json:"action_output,omitempty"`
+	// The notes of the run, as in Run.
+	Notes         []string `protobuf:"bytes,15,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RunOutput) Reset() {
+	*x = RunOutput{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RunOutput) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RunOutput) ProtoMessage() {}
+
+func (x *RunOutput) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RunOutput.ProtoReflect.Descriptor instead.
+func (*RunOutput) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *RunOutput) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *RunOutput) GetHandler() uint32 {
+	if x != nil {
+		return x.Handler
+	}
+	return 0
+}
+
+func (x *RunOutput) GetBegin() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Begin
+	}
+	return nil
+}
+
+func (x *RunOutput) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
+func (x *RunOutput) GetActive() bool {
+	if x != nil {
+		return x.Active
+	}
+	return false
+}
+
+func (x *RunOutput) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
+func (x *RunOutput) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
+func (x *RunOutput) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
+}
+
+func (x *RunOutput) GetStdout() []byte {
+	if x != nil {
+		return x.Stdout
+	}
+	return nil
+}
+
+func (x *RunOutput) GetStdoutSize() uint64 {
+	if x != nil {
+		return x.StdoutSize
+	}
+	return 0
+}
+
+func (x *RunOutput) GetStderr() []byte {
+	if x != nil {
+		return x.Stderr
+	}
+	return nil
+}
+
+func (x *RunOutput) GetStderrSize() uint64 {
+	if x != nil {
+		return x.StderrSize
+	}
+	return 0
+}
+
+func (x *RunOutput) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *RunOutput) GetActionOutput() []byte {
+	if x != nil {
+		return x.ActionOutput
+	}
+	return nil
+}
+
+func (x *RunOutput) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+// PastRun is a run for a value, or for an event whose handler also serves values of that name. Consecutive failures
+// for one text and one client form one entry, which describes the latest failure.
+type PastRun struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The id of the value or the event.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// True if the run was for an event.
+	Event bool `protobuf:"varint,2,opt,name=event,proto3" json:"event,omitempty"`
+	// The first 512 bytes of the input.
+	Text []byte `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// The client that set the value or fired the event.
+	Principal string `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`
+	// When the first run of the entry began, by the agent's clock.
+	Begin *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=begin,proto3" json:"begin,omitempty"`
+	// When the latest run ended; absent while it is active. For an interrupted run, the time of the next start.
+	End *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=end,proto3" json:"end,omitempty"`
+	// Why the run failed; empty if it has succeeded or is active.
+	Failure string `protobuf:"bytes,7,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The number of runs in this entry.
+	Count         uint32 `protobuf:"varint,8,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PastRun) Reset() {
+	*x = PastRun{}
+	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastRun) ProtoMessage() {}
+
+func (x *PastRun) ProtoReflect() protoreflect.Message {
+	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastRun.ProtoReflect.Descriptor instead.
+func (*PastRun) Descriptor() ([]byte, []int) {
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{102}
+}
+
+func (x *PastRun) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *PastRun) GetEvent() bool {
+	if x != nil {
+		return x.Event
+	}
+	return false
+}
+
+func (x *PastRun) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
+func (x *PastRun) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *PastRun) GetBegin() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Begin
+	}
+	return nil
+}
+
+func (x *PastRun) GetEnd() *timestamppb.Timestamp {
+	if x != nil {
+		return x.End
+	}
+	return nil
+}
+
+func (x *PastRun) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *PastRun) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 // RolloutFacts holds the facts about one name on one host that a client checks between the steps of a rollout.
 type RolloutFacts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -6946,7 +7257,7 @@ type RolloutFacts struct {
 
 func (x *RolloutFacts) Reset() {
 	*x = RolloutFacts{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6958,7 +7269,7 @@ func (x *RolloutFacts) String() string {
 func (*RolloutFacts) ProtoMessage() {}
 
 func (x *RolloutFacts) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[101]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6971,7 +7282,7 @@ func (x *RolloutFacts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RolloutFacts.ProtoReflect.Descriptor instead.
 func (*RolloutFacts) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{101}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RolloutFacts) GetHasValueHandler() bool {
@@ -7014,7 +7325,7 @@ type FollowChangesRequest struct {
 
 func (x *FollowChangesRequest) Reset() {
 	*x = FollowChangesRequest{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7026,7 +7337,7 @@ func (x *FollowChangesRequest) String() string {
 func (*FollowChangesRequest) ProtoMessage() {}
 
 func (x *FollowChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[102]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7039,7 +7350,7 @@ func (x *FollowChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowChangesRequest.ProtoReflect.Descriptor instead.
 func (*FollowChangesRequest) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{102}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *FollowChangesRequest) GetValue() string {
@@ -7062,7 +7373,7 @@ type FollowChangesResponse struct {
 
 func (x *FollowChangesResponse) Reset() {
 	*x = FollowChangesResponse{}
-	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7074,7 +7385,7 @@ func (x *FollowChangesResponse) String() string {
 func (*FollowChangesResponse) ProtoMessage() {}
 
 func (x *FollowChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_secgossip_v1_agent_proto_msgTypes[103]
+	mi := &file_secgossip_v1_agent_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7087,7 +7398,7 @@ func (x *FollowChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowChangesResponse.ProtoReflect.Descriptor instead.
 func (*FollowChangesResponse) Descriptor() ([]byte, []int) {
-	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{103}
+	return file_secgossip_v1_agent_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *FollowChangesResponse) GetStarted() []string {
@@ -7346,7 +7657,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"\b_handler\"9\n" +
 	"\x10ListRunsResponse\x12%\n" +
-	"\x04runs\x18\x01 \x03(\v2\x11.secgossip.v1.RunR\x04runs\"\xce\x03\n" +
+	"\x04runs\x18\x01 \x03(\v2\x11.secgossip.v1.RunR\x04runs\"\xe2\x03\n" +
 	"\x03Run\x120\n" +
 	"\x05begin\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x05begin\x12\x1f\n" +
 	"\vduration_us\x18\x02 \x01(\x04R\n" +
@@ -7365,7 +7676,8 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x0estdout_omitted\x18\r \x01(\x04R\rstdoutOmitted\x12\x16\n" +
 	"\x06stderr\x18\x0e \x01(\fR\x06stderr\x12%\n" +
 	"\x0estderr_omitted\x18\x0f \x01(\x04R\rstderrOmitted\x12\x14\n" +
-	"\x05notes\x18\x10 \x03(\tR\x05notes\"\x0f\n" +
+	"\x05notes\x18\x10 \x03(\tR\x05notes\x12\x12\n" +
+	"\x04text\x18\x11 \x01(\fR\x04text\"\x0f\n" +
 	"\rReloadRequest\"\x90\x01\n" +
 	"\x0eReloadResponse\x12\x14\n" +
 	"\x05added\x18\x01 \x03(\tR\x05added\x12\x18\n" +
@@ -7586,7 +7898,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\tR\x02id\x12\x1c\n" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12.\n" +
 	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x18\n" +
-	"\arevoked\x18\a \x01(\bR\arevoked\"\xae\x03\n" +
+	"\arevoked\x18\a \x01(\bR\arevoked\"\x8c\x04\n" +
 	"\rValueProgress\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
@@ -7601,7 +7913,39 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	" \x01(\fR\n" +
 	"failedText\x12\x1c\n" +
 	"\tovertaken\x18\v \x01(\bR\tovertaken\x124\n" +
-	"\arollout\x18\f \x01(\v2\x1a.secgossip.v1.RolloutFactsR\arollout\"\xa8\x01\n" +
+	"\arollout\x18\f \x01(\v2\x1a.secgossip.v1.RolloutFactsR\arollout\x12+\n" +
+	"\x04runs\x18\x14 \x03(\v2\x17.secgossip.v1.RunOutputR\x04runs\x12/\n" +
+	"\ahistory\x18\x15 \x03(\v2\x15.secgossip.v1.PastRunR\ahistory\"\xa8\x03\n" +
+	"\tRunOutput\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\ahandler\x18\x02 \x01(\rR\ahandler\x120\n" +
+	"\x05begin\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05begin\x12\x12\n" +
+	"\x04text\x18\x04 \x01(\fR\x04text\x12\x16\n" +
+	"\x06active\x18\x05 \x01(\bR\x06active\x12\x16\n" +
+	"\x06failed\x18\x06 \x01(\bR\x06failed\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\a \x01(\bR\n" +
+	"incomplete\x12\x16\n" +
+	"\x06hidden\x18\b \x01(\bR\x06hidden\x12\x16\n" +
+	"\x06stdout\x18\t \x01(\fR\x06stdout\x12\x1f\n" +
+	"\vstdout_size\x18\n" +
+	" \x01(\x04R\n" +
+	"stdoutSize\x12\x16\n" +
+	"\x06stderr\x18\v \x01(\fR\x06stderr\x12\x1f\n" +
+	"\vstderr_size\x18\f \x01(\x04R\n" +
+	"stderrSize\x12\x16\n" +
+	"\x06action\x18\r \x01(\tR\x06action\x12#\n" +
+	"\raction_output\x18\x0e \x01(\fR\factionOutput\x12\x14\n" +
+	"\x05notes\x18\x0f \x03(\tR\x05notes\"\xf1\x01\n" +
+	"\aPastRun\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05event\x18\x02 \x01(\bR\x05event\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\fR\x04text\x12\x1c\n" +
+	"\tprincipal\x18\x04 \x01(\tR\tprincipal\x120\n" +
+	"\x05begin\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05begin\x12,\n" +
+	"\x03end\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x03end\x12\x18\n" +
+	"\afailure\x18\a \x01(\tR\afailure\x12\x14\n" +
+	"\x05count\x18\b \x01(\rR\x05count\"\xa8\x01\n" +
 	"\fRolloutFacts\x12*\n" +
 	"\x11has_value_handler\x18\x01 \x01(\bR\x0fhasValueHandler\x12,\n" +
 	"\x12lacks_event_filter\x18\x02 \x01(\bR\x10lacksEventFilter\x12\x1f\n" +
@@ -7677,7 +8021,7 @@ func file_secgossip_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_secgossip_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 112)
+var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 114)
 var file_secgossip_v1_agent_proto_goTypes = []any{
 	(RotationStep)(0),                 // 0: secgossip.v1.RotationStep
 	(*FireEventRequest)(nil),          // 1: secgossip.v1.FireEventRequest
@@ -7781,41 +8125,43 @@ var file_secgossip_v1_agent_proto_goTypes = []any{
 	(*ListValuesResponse)(nil),        // 99: secgossip.v1.ListValuesResponse
 	(*Value)(nil),                     // 100: secgossip.v1.Value
 	(*ValueProgress)(nil),             // 101: secgossip.v1.ValueProgress
-	(*RolloutFacts)(nil),              // 102: secgossip.v1.RolloutFacts
-	(*FollowChangesRequest)(nil),      // 103: secgossip.v1.FollowChangesRequest
-	(*FollowChangesResponse)(nil),     // 104: secgossip.v1.FollowChangesResponse
-	nil,                               // 105: secgossip.v1.ListMembersRequest.TagsEntry
-	nil,                               // 106: secgossip.v1.Member.TagsEntry
-	nil,                               // 107: secgossip.v1.GetInfoResponse.SectionsEntry
-	nil,                               // 108: secgossip.v1.InfoSection.ValuesEntry
-	nil,                               // 109: secgossip.v1.MemberProbe.WaysEntry
-	nil,                               // 110: secgossip.v1.UpdateTagsRequest.SetEntry
-	nil,                               // 111: secgossip.v1.UpdateTagsResponse.TagsEntry
-	nil,                               // 112: secgossip.v1.Problem.CommandsEntry
-	(*timestamppb.Timestamp)(nil),     // 113: google.protobuf.Timestamp
+	(*RunOutput)(nil),                 // 102: secgossip.v1.RunOutput
+	(*PastRun)(nil),                   // 103: secgossip.v1.PastRun
+	(*RolloutFacts)(nil),              // 104: secgossip.v1.RolloutFacts
+	(*FollowChangesRequest)(nil),      // 105: secgossip.v1.FollowChangesRequest
+	(*FollowChangesResponse)(nil),     // 106: secgossip.v1.FollowChangesResponse
+	nil,                               // 107: secgossip.v1.ListMembersRequest.TagsEntry
+	nil,                               // 108: secgossip.v1.Member.TagsEntry
+	nil,                               // 109: secgossip.v1.GetInfoResponse.SectionsEntry
+	nil,                               // 110: secgossip.v1.InfoSection.ValuesEntry
+	nil,                               // 111: secgossip.v1.MemberProbe.WaysEntry
+	nil,                               // 112: secgossip.v1.UpdateTagsRequest.SetEntry
+	nil,                               // 113: secgossip.v1.UpdateTagsResponse.TagsEntry
+	nil,                               // 114: secgossip.v1.Problem.CommandsEntry
+	(*timestamppb.Timestamp)(nil),     // 115: google.protobuf.Timestamp
 }
 var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	5,   // 0: secgossip.v1.FireEventsResponse.answers:type_name -> secgossip.v1.EventAnswer
-	105, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
+	107, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
 	10,  // 2: secgossip.v1.ListMembersResponse.members:type_name -> secgossip.v1.Member
 	9,   // 3: secgossip.v1.ListMembersResponse.authorities:type_name -> secgossip.v1.Authority
-	113, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
-	113, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
+	115, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
+	115, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
 	8,   // 6: secgossip.v1.Authority.certificate:type_name -> secgossip.v1.Certificate
-	106, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
+	108, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
 	8,   // 8: secgossip.v1.Member.certificate:type_name -> secgossip.v1.Certificate
 	54,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
-	113, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
-	107, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
-	108, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
+	115, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
+	109, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
+	110, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
 	16,  // 13: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	113, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	115, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
 	17,  // 15: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
 	18,  // 16: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
 	62,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
 	77,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	113, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	113, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	115, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	115, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
 	10,  // 21: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
 	0,   // 22: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
 	23,  // 23: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
@@ -7826,124 +8172,129 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	29,  // 28: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
 	32,  // 29: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
 	32,  // 30: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	113, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	115, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
 	36,  // 32: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
 	35,  // 33: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
-	113, // 34: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
-	113, // 35: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	113, // 36: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	113, // 37: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	115, // 34: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
+	115, // 35: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	115, // 36: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	115, // 37: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
 	41,  // 38: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
 	40,  // 39: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
 	42,  // 40: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	113, // 41: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	115, // 41: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
 	45,  // 42: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	113, // 43: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	115, // 43: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
 	54,  // 44: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
 	54,  // 45: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
 	52,  // 46: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
 	53,  // 47: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	109, // 48: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	111, // 48: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
 	59,  // 49: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
 	60,  // 50: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
 	61,  // 51: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
 	60,  // 52: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	113, // 53: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	115, // 53: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
 	67,  // 54: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	110, // 55: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	111, // 56: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	112, // 55: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	113, // 56: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
 	76,  // 57: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
 	84,  // 58: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
-	113, // 59: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	115, // 59: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
 	91,  // 60: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	113, // 61: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	112, // 62: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	115, // 61: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	114, // 62: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
 	100, // 63: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
 	100, // 64: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
 	100, // 65: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
 	100, // 66: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
 	100, // 67: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
 	101, // 68: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
-	113, // 69: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	113, // 70: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	115, // 69: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	115, // 70: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
 	40,  // 71: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
-	102, // 72: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
-	13,  // 73: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 74: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 75: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 76: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 77: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	89,  // 78: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 79: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 80: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 81: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 82: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 83: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 84: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 85: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	38,  // 86: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	43,  // 87: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	46,  // 88: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	48,  // 89: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	50,  // 90: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	55,  // 91: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	57,  // 92: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	63,  // 93: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	65,  // 94: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	68,  // 95: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	70,  // 96: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	72,  // 97: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	74,  // 98: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	78,  // 99: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	80,  // 100: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	82,  // 101: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	85,  // 102: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	87,  // 103: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	92,  // 104: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	94,  // 105: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	96,  // 106: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
-	98,  // 107: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	103, // 108: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
-	2,   // 109: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 110: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 111: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 112: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	90,  // 113: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 114: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 115: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 116: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 117: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 118: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 119: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 120: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	39,  // 121: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	44,  // 122: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	47,  // 123: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	49,  // 124: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	51,  // 125: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	56,  // 126: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	58,  // 127: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	64,  // 128: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	66,  // 129: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	69,  // 130: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	71,  // 131: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	73,  // 132: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	75,  // 133: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	79,  // 134: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	81,  // 135: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	83,  // 136: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	86,  // 137: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	88,  // 138: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	93,  // 139: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	95,  // 140: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	97,  // 141: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	99,  // 142: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	104, // 143: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
-	109, // [109:144] is the sub-list for method output_type
-	74,  // [74:109] is the sub-list for method input_type
-	74,  // [74:74] is the sub-list for extension type_name
-	74,  // [74:74] is the sub-list for extension extendee
-	0,   // [0:74] is the sub-list for field type_name
+	104, // 72: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
+	102, // 73: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
+	103, // 74: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
+	115, // 75: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
+	115, // 76: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
+	115, // 77: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
+	13,  // 78: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 79: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 80: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 81: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 82: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	89,  // 83: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 84: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 85: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 86: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 87: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 88: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 89: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 90: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	38,  // 91: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	43,  // 92: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	46,  // 93: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	48,  // 94: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	50,  // 95: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	55,  // 96: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	57,  // 97: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	63,  // 98: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	65,  // 99: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	68,  // 100: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	70,  // 101: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	72,  // 102: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	74,  // 103: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	78,  // 104: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	80,  // 105: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	82,  // 106: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	85,  // 107: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	87,  // 108: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	92,  // 109: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	94,  // 110: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	96,  // 111: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	98,  // 112: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	105, // 113: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
+	2,   // 114: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 115: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 116: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 117: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	90,  // 118: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 119: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 120: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 121: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 122: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 123: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 124: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 125: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 126: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	44,  // 127: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	47,  // 128: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	49,  // 129: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	51,  // 130: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	56,  // 131: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	58,  // 132: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	64,  // 133: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	66,  // 134: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	69,  // 135: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	71,  // 136: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	73,  // 137: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	75,  // 138: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	79,  // 139: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	81,  // 140: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	83,  // 141: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	86,  // 142: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	88,  // 143: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	93,  // 144: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	95,  // 145: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	97,  // 146: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	99,  // 147: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	106, // 148: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
+	114, // [114:149] is the sub-list for method output_type
+	79,  // [79:114] is the sub-list for method input_type
+	79,  // [79:79] is the sub-list for extension type_name
+	79,  // [79:79] is the sub-list for extension extendee
+	0,   // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }
@@ -7964,7 +8315,7 @@ func file_secgossip_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_secgossip_v1_agent_proto_rawDesc), len(file_secgossip_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   112,
+			NumMessages:   114,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

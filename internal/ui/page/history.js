@@ -16,7 +16,24 @@ function listEvents() {
     key: v.id, seen: v.set_at, text: `set ${v.name} by ${v.set_by}: ${v.value}`, title: `set ${v.name} ${v.value}`,
     hosts: (v.hosts ?? []).map(h => ({node: h.node, state: h.state})),
   }));
-  return events.concat(values).sort((a, b) => Date.parse(b.seen) - Date.parse(a.seen));
+  return events.concat(values, listPastRuns()).sort((a, b) => Date.parse(b.seen) - Date.parse(a.seen));
+}
+
+// listPastRuns returns the earlier values and events from the histories of the hosts, unless the page already lists them.
+function listPastRuns() {
+  const listed = new Set([...view.events.map(e => e.event_id), ...(view.values ?? []).map(v => v.id)]), byID = new Map();
+  for (const [name, runs] of Object.entries(view.histories ?? {})) {
+    for (const run of (runs ?? []).filter(run => !listed.has(run.id))) {
+      if (!byID.has(run.id)) {
+        byID.set(run.id, {
+          key: run.id, seen: run.begin, text: `${run.kind} ${name} by ${run.client}: ${run.value}`,
+          title: `${run.kind} ${name} ${run.value}`, states: new Map(), isOld: Date.now() - Date.parse(run.begin) > 24 * 60 * minute,
+        });
+      }
+      byID.get(run.id).states.set(run.node, run.state); // the latest run of a host wins
+    }
+  }
+  return [...byID.values()].map(({states, ...e}) => ({...e, hosts: [...states].map(([node, state]) => ({node, state}))}));
 }
 
 const namesOf = hosts => hosts.slice(0, 5).map(h => h.node).join(', ') + (hosts.length > 5 ? ` and ${count(hosts.length - 5)} more` : '');
@@ -32,7 +49,7 @@ function describeHosts(hosts) {
 }
 
 function showFailedEvents(events) {
-  const failed = events.map(e => ({...e, hosts: e.hosts.filter(h => styleOf(h.state) === 'bad')})).filter(e => e.hosts.length);
+  const failed = events.map(e => ({...e, hosts: e.hosts.filter(h => styleOf(h.state) === 'bad')})).filter(e => e.hosts.length && !e.isOld);
   $('failed').closest('section').hidden = !failed.length;
   showFirst('failed', failed, e => e.key, e => element('li', {},
     element('time', {datetime: e.seen}, clock(e.seen) + ' UTC'), ' ', element('strong', {}, e.title ?? e.text), ' ', ...describeHosts(e.hosts)));

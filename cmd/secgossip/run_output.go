@@ -1,0 +1,179 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+const (
+	// outputPollInterval is the pause between two requests for the output of active runs.
+	outputPollInterval = 300 * time.Millisecond
+	// outputTimeout is how long hosts have to send their output. A healthy host needs milliseconds.
+	outputTimeout = 2 * time.Second
+	// maxNoteHosts limits the successful hosts that a command asks for notes. `status` shows the notes of all hosts.
+	maxNoteHosts = 32
+)
+
+// addOutputFlag adds the flag --output.
+func (e *env) addOutputFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&e.showsOutput, "output", false, "print the output of the handlers during the wait")
+}
+
+// checkOutputFlag returns a usage error if --output is set for a command that does not wait for handlers.
+func (e *env) checkOutputFlag(waits bool, waitFlag string) error {
+	if e.showsOutput && !waits {
+		return fmt.Errorf("%w: --output needs %s", errUsage, waitFlag)
+	}
+	return nil
+}
+
+// runPrinter prints the output and the notes of the runs that a command waits for. It uses its own queries and ignores
+// their errors, so that output never changes a result or an exit code.
+type runPrinter struct {
+	session *session
+	name    string            // of the value or the event
+	isLive  bool              // print the output of all runs, also while they are active
+	print   func(line string) // writes to standard error
+
+	mu           sync.Mutex
+	followedRuns []hostRun
+	printedRuns  map[runKey]*printedRun
+	hiddenHosts  map[string]bool // hosts whose hidden output was reported
+}
+
+// hostRun is the work of one host for a value or an event.
+type hostRun struct {
+	node, id string
+	state    string // of a client.HostResult or a client.HostProgress
+}
+
+func (e *env) newRunPrinter(s *session, name string) *runPrinter {
+	var stderrMu sync.Mutex // follow prints from its own goroutine
+	printLine := func(line string) {
+		stderrMu.Lock()
+		defer stderrMu.Unlock()
+		fmt.Fprintln(e.stderr, line)
+	}
+	return &runPrinter{
+		session: s, name: name, isLive: e.showsOutput, print: printLine,
+		printedRuns: make(map[runKey]*printedRun), hiddenHosts: make(map[string]bool),
+	}
+}
+
+// follow prints the output on the hosts that noteRun adds, until stop is called. If valueID is not empty, it first
+// adds all hosts for that value. It does nothing unless isLive is set.
+func (p *runPrinter) follow(ctx context.Context, valueID string) (stop func()) {
+	if !p.isLive || p.session.operator == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		if valueID != "" {
+			p.session.askAboutName(ctx, p.name, func(node string, _ *secgossipv1.ValueProgress) bool {
+				p.noteRun(hostRun{node, valueID, client.StateRunning})
+				return true
+			})
+		}
+		for ; ctx.Err() == nil; retry.Sleep(ctx, outputPollInterval) {
+			p.mu.Lock()
+			followed := slices.Clone(p.followedRuns)
+			p.mu.Unlock()
+			p.printHosts(ctx, followed, false)
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// noteRun makes follow ask a host for output while its handlers may be active.
+func (p *runPrinter) noteRun(run hostRun) {
+	if !p.isLive {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.followedRuns = slices.DeleteFunc(p.followedRuns, func(other hostRun) bool { return other.node == run.node })
+	if run.mayBeActive() {
+		p.followedRuns = append(p.followedRuns, run)
+	}
+}
+
+func (r hostRun) mayBeActive() bool {
+	return r.state == client.StateRunning || r.state == client.StateUnknown
+}
+
+// printRuns prints the output on the hosts that have failed or are still busy, and the notes on the hosts that are done.
+func (p *runPrinter) printRuns(ctx context.Context, runs []hostRun) {
+	if p.session.operator == nil {
+		return // a query needs the signature of a client
+	}
+	inState := func(state string) []hostRun {
+		return slices.DeleteFunc(slices.Clone(runs), func(run hostRun) bool { return run.state != state })
+	}
+	failed, done := slices.Concat(inState(client.StateFailed), inState(client.StateRunning)), inState(client.StateDone)
+	omitted := 0
+	if !p.isLive {
+		omitted = max(0, len(failed)-maxFailingHosts)
+		failed, done = failed[:len(failed)-omitted], done[:min(len(done), maxNoteHosts)]
+	}
+	p.printHosts(ctx, slices.Concat(done, failed), true)
+	if omitted > 0 {
+		p.print(fmt.Sprintf("secgossip: the output on %d more hosts is not shown; --output shows all", omitted))
+	}
+}
+
+// printHosts asks hosts once for their runs, and prints the new parts. isLast is set if the wait has ended.
+func (p *runPrinter) printHosts(ctx context.Context, hosts []hostRun, isLast bool) {
+	var hidden []string
+	for group := range slices.Chunk(hosts, completion.MaxOutputHosts) {
+		answers := p.askForOutput(ctx, convertAll(group, func(host hostRun) string { return host.node }))
+		p.mu.Lock()
+		for _, host := range group {
+			if p.printHost(host, answers[host.node], isLast) && !p.hiddenHosts[host.node] {
+				p.hiddenHosts[host.node], hidden = true, append(hidden, safeText(host.node))
+			}
+		}
+		p.mu.Unlock()
+	}
+	if len(hidden) > 0 {
+		p.print(fmt.Sprintf("secgossip: this client may not read the output and the notes on %s. "+
+			"To allow it, set show-output: yes for the handler there", strings.Join(hidden, ", ")))
+	}
+}
+
+// askForOutput returns the latest runs of each host that answers.
+func (p *runPrinter) askForOutput(ctx context.Context, nodes []string) map[string][]*secgossipv1.RunOutput {
+	answers := make(map[string][]*secgossipv1.RunOutput)
+	query := rpcauth.QueryRequest{
+		Name: rpcauth.ValueQuery, Payload: []byte(p.name), Nodes: nodes, Ack: true, Timeout: outputTimeout,
+	}
+	_, err := p.session.Ask(ctx, query, client.QueryCallbacks{Replied: func(r client.Reply) {
+		answer := new(secgossipv1.ValueProgress)
+		if r.Kind == client.Answer && proto.Unmarshal(r.Payload, answer) == nil {
+			answers[r.Node] = answer.GetRuns()
+		}
+	}})
+	if half := len(nodes) / 2; errors.Is(err, client.ErrQuery) && half > 0 { // the names do not fit next to the token
+		answers = p.askForOutput(ctx, nodes[:half])
+		maps.Copy(answers, p.askForOutput(ctx, nodes[half:]))
+	}
+	return answers
+}

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+)
+
+// This file turns the answers of hosts into lines. Each line names its host and is escaped, because a handler controls
+// its output. The caller of these methods holds runPrinter.mu.
+
+// printHost prints the runs of one host. It reports whether the client may not read a run that it would print.
+func (p *runPrinter) printHost(host hostRun, runs []*secgossipv1.RunOutput, isLast bool) (isHidden bool) {
+	node := host.node
+	isAwaited := func(run *secgossipv1.RunOutput) bool { return run.GetId() == host.id }
+	hasFailed := slices.ContainsFunc(runs, func(run *secgossipv1.RunOutput) bool {
+		return isAwaited(run) && run.GetFailed()
+	})
+	for _, run := range runs {
+		showsOutput := p.isLive || run.GetFailed() || run.GetActive() && !hasFailed // a retry would repeat the output
+		switch {
+		case !isAwaited(run):
+			if isLast && host.mayBeActive() && run.GetActive() && !slices.ContainsFunc(runs, isAwaited) {
+				p.printNote(node, fmt.Sprintf("the handler is busy with the run for %s, which began at %s. "+
+					"With cancel: yes, a later value or event ends such a run",
+					shortenText(string(run.GetText())), run.GetBegin().AsTime().Format(time.RFC3339)))
+			}
+		case run.GetHidden():
+			if !run.GetFailed() && run.GetIncomplete() && isLast {
+				p.printNote(node, "the handler may not have done all of its work")
+			}
+			isHidden = isHidden || showsOutput || run.GetIncomplete()
+		case showsOutput || run.GetIncomplete():
+			p.printRun(node, run, showsOutput, isLast || !run.GetActive())
+		}
+	}
+	return isHidden
+}
+
+// runKey identifies a run. A value may have several runs on one host.
+type runKey struct {
+	node    string
+	handler uint32
+	begin   int64 // Unix microseconds
+}
+
+// printedRun records how much of a run was printed.
+type printedRun struct {
+	stdout, stderr   uint64 // bytes
+	action, hasNotes bool
+}
+
+func (p *runPrinter) printRun(node string, run *secgossipv1.RunOutput, showsOutput, isComplete bool) {
+	key := runKey{node, run.GetHandler(), run.GetBegin().AsTime().UnixMicro()}
+	if p.printedRuns[key] == nil {
+		p.printedRuns[key] = new(printedRun)
+	}
+	printed := p.printedRuns[key]
+	if showsOutput {
+		p.printStream(node, run.GetStdout(), run.GetStdoutSize(), &printed.stdout, isComplete)
+		p.printStream(node, run.GetStderr(), run.GetStderrSize(), &printed.stderr, isComplete)
+	}
+	if run.GetAction() != "" && !printed.action {
+		printed.action = true
+		p.printLines(node+" "+run.GetAction(), run.GetActionOutput())
+	}
+	if (run.GetFailed() || run.GetIncomplete()) && !printed.hasNotes {
+		printed.hasNotes = true
+		for _, note := range run.GetNotes() {
+			p.printNote(node, note)
+		}
+	}
+}
+
+// printStream prints the bytes after *printed of a stream that has size bytes and ends with tail. Unless the stream
+// is complete, an unfinished line waits for the next call.
+func (p *runPrinter) printStream(node string, tail []byte, size uint64, printed *uint64, isComplete bool) {
+	if size <= *printed {
+		return
+	}
+	if fresh, kept := size-*printed, uint64(len(tail)); fresh > kept {
+		p.print(fmt.Sprintf("%s ... %d bytes skipped", safeText(node), fresh-kept))
+	} else {
+		tail = tail[kept-fresh:]
+	}
+	end := len(tail)
+	if !isComplete {
+		end = bytes.LastIndexByte(tail, '\n') + 1
+	}
+	p.printLines(node, tail[:end])
+	*printed = size - uint64(len(tail)-end)
+}
+
+func (p *runPrinter) printLines(source string, output []byte) {
+	for line := range strings.Lines(string(output)) {
+		p.print(safeText(source) + " | " + breakCICommands(outputText(strings.TrimSuffix(line, "\n"))))
+	}
+}
+
+func (p *runPrinter) printNote(node, note string) {
+	p.print(fmt.Sprintf("secgossip: on %s, %s", safeText(node), breakCICommands(safeText(note))))
+}
+
+// breakCICommands disarms the log commands of GitHub Actions, Azure Pipelines and TeamCity that work in the middle of
+// a line. The name of the host disarms the commands that must begin a line.
+func breakCICommands(line string) string {
+	return strings.NewReplacer("##[", `##\[`, "##vso[", `##vso\[`, "##teamcity[", `##teamcity\[`).Replace(line)
+}
