@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os/user"
 	"strconv"
+	"syscall"
 
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -22,7 +23,14 @@ func (a *agent) listenHostSocket() {
 		a.problems.SetWhile(isMissing, key, fmt.Sprintf("local-group: %v", err),
 			"create the group; or name a group that this host has, and restart the agent")
 	}
-	if a.hostPort.Listener, err = rpc.ListenHost(a.stateDir.Socket(), gid); err != nil {
+	a.hostPort.Listener, err = rpc.ListenHost(a.stateDir.Socket(), gid)
+	if gid >= 0 && errors.Is(err, syscall.EPERM) { // an ordinary user can give a file only to its own groups
+		a.logger.Warn("local-group has no access to this agent", "error", err)
+		a.problems.Set(key, "local-group: the agent's user is not a member of this group",
+			"add the user to the group, and restart the agent")
+		a.hostPort.Listener, err = rpc.ListenHost(a.stateDir.Socket(), -1)
+	}
+	if err != nil {
 		a.logger.Warn("commands on this host need a client: the socket for them cannot be opened", "error", err)
 	}
 }
