@@ -106,6 +106,9 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 	r := &run{runKey{path.Base(p.Path), number}, stateRunning, time.Now(), ltime}
 	h.world.logf("       %s runs %s for %d", h.name, r.program, number)
 	h.checkPrincipal(r, variable(p, "SECGOSSIP_PRINCIPAL"))
+	if r.program == releaseName {
+		return h.runRelease(ctx, r, p), nil, nil
+	}
 	duration, fails := h.rng.upTo(pick(h.rng, 50*time.Millisecond, time.Second)), false
 	if v := h.world.findValue(variable(p, "SERF_USER_EVENT")); v != nil {
 		h.checkValueRun(v, r)

@@ -33,6 +33,8 @@ func listKinds() []kind {
 		{"query", byUser, 5, (*step).askRandomQuery},
 		{"set", byUser, 14, (*step).setRandomValue},
 		{"get", byUser, 6, (*step).getRandomValue},
+		{"rollout", byUser, 5, (*step).rollOutRandomly},
+		{"rollback", byUser, 3, (*step).rollBackRandomly},
 		{"tags", byUser, 4, (*step).changeTags},
 		{"handlers", byUser, 6, (*step).changeHandlers},
 		{"members", byUser, 4, (*step).listRandomMembers},

@@ -57,6 +57,7 @@ func (s *step) recover() {
 		s.await("reloads succeed", rest(), func() error { return errorUnless(s.reload(h), "reload fails on %s", h.name) })
 	}
 	s.awaitValues(begun)
+	s.settleReleases()
 	s.await("members are alive", rest(), s.verifyAllMembers)
 	s.await("accepted events run", rest(), s.verifyEvents)
 	s.await("revocations spread", rest(), s.verifyRevocations)

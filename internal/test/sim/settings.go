@@ -50,6 +50,7 @@ func (h *host) writeSettings() {
 	add("ship", "user:ship", "ship", "")
 	add("ask", "query:ask", "ask", "")
 	add("config", "set:config", "config", "")
+	add(releaseName, "set:release,user:release", releaseName, "")
 	for _, program := range s.programsFor("deploy") {
 		name := ""
 		if w.traits.hasNamedDeploys {

@@ -110,7 +110,8 @@ func (h *host) hasLateRun() bool {
 
 // mayWarnOfFailure reports whether the latest result that the agent has of a handler may be a failure.
 func (h *host) mayWarnOfFailure() bool {
-	for _, program := range append(h.settings.latest().value.programsFor("deploy"), "work", "audit", "again", "ship", "ask") {
+	others := []string{"work", "audit", "again", "ship", "ask", releaseName}
+	for _, program := range append(h.settings.latest().value.programsFor("deploy"), others...) {
 		for _, r := range slices.Backward(h.started) {
 			if r.program != program {
 				continue
