@@ -44,10 +44,6 @@ func (t *Trust) chainClaim(chain []*x509.Certificate, id Identity) nodeClaim {
 	return claim
 }
 
-func (n nodeClaim) acceptedKey() acceptedKey {
-	return acceptedKey{n.signer, identityDigest(KindNode, n.name, n.key, n.notBefore, n.roles)}
-}
-
 // checkNodeList is CheckList for a node. It also refuses a listed node that escapes its revocation only by a time of
 // issue that does not count.
 func (t *Trust) checkNodeList(n nodeClaim) (isListed bool, err error) {
@@ -65,8 +61,7 @@ func (t *Trust) isGenuine(n nodeClaim) bool {
 	if t.isKeyInvalidated(n.signer) {
 		return false
 	}
-	return t.checkSignerTrusted(n.signer, n.issuer) == nil ||
-		t.acceptedIdentities.hasIdentity(n.acceptedKey(), n.notAfter.Unix())
+	return t.checkSignerTrusted(n.signer, n.issuer) == nil || t.hasAccepted(KindNode, n)
 }
 
 // countedBegin returns the NotBefore of a claim if it counts, and otherwise the begin of the cluster. Every
@@ -92,11 +87,11 @@ func (t *Trust) precedesSignerEnd(n nodeClaim) bool {
 	if n.issuer != nil {
 		root = n.issuer.AuthorityKeyId
 		// The revocation of a keeper applies to all times before its end. A ban applies to all times, so its end is
-		// unknown.
+		// unknown, unless a trust list has ended the key.
 		appliesAt := func(begin time.Time) bool {
 			return t.CheckRevoked(KindNode, Name(n.issuer.Subject.CommonName), nil, begin) != nil
 		}
-		isBanned := appliesAt(n.notAfter.Add(RootLife))
+		isBanned := !t.isKeyInvalidated(n.signer) && appliesAt(n.notAfter.Add(RootLife))
 		if t.isKeeperRevoked(n.issuer) && (isBanned || !appliesAt(n.notBefore)) {
 			return false
 		}
