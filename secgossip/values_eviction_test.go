@@ -118,3 +118,26 @@ func TestValueOutlivesItsClient(t *testing.T) {
 		}
 	})
 }
+
+// The keeper learns of the eviction after it has verified the request, while it waits for a member that is off.
+func TestClientThatIsEvictedDuringItsRequestSetsNoValue(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		k := c.host("k", pki.RoleKeeper).start().join(a)
+		c.settle()
+		c.client("alice", "event:*").setValue(a, "deploy", "v1")
+		mallory := c.client("mallory", "event:*")
+		time.Sleep(time.Second)
+		c.isolate(a)
+		eviction := c.signRevocation(k, wire.Revocation{
+			Subject: wire.Subject{Kind: wire.KindClient, Name: "mallory"}, Verb: wire.VerbEvict,
+			IssuedAt: time.Now(), IssuedBefore: time.Now(), Reason: "stolen",
+		})
+		time.AfterFunc(time.Second, func() { a.node.revocations.Learn(eviction) })
+		if _, err := mallory.trySet(a, "deploy", "", 0); !errors.Is(err, pki.ErrRevoked) {
+			t.Errorf("got %v, want ErrRevoked", err)
+		}
+		c.wantValues("after the request", "deploy=v1", a)
+	})
+}

@@ -35,8 +35,9 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 	}
 	return runDetached(ctx, s, func() (*secgossipv1.RevokeNameResponse, error) {
 		what := &revocationTarget{verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal}
-		s.findIdentity(what, kind)
-		switch {
+		switch err := s.findIdentity(what, kind); {
+		case err != nil:
+			return nil, err
 		case what.isCallerExempt && !what.isNode:
 			return nil, errRevokeSelf
 		case what.isNode && what.isClient && what.name == s.Node.Name():
@@ -140,9 +141,12 @@ func unlistedHosts(all enrollments.List, members []secgossip.Member) (hosts enro
 }
 
 // findIdentity looks up the node and the client that have the name r.name. kind restricts the result unless
-// it is anyKind.
-func (s *service) findIdentity(r *revocationTarget, kind pki.Kind) {
+// it is anyKind. It returns an error if the caller was revoked while this keeper waited for other keepers.
+func (s *service) findIdentity(r *revocationTarget, kind pki.Kind) error {
 	s.askKeepersForEnrollments(r)
+	if r.caller.Recheck() != nil {
+		return connect.NewError(connect.CodeUnauthenticated, string(rpcauth.Unauthenticated))
+	}
 	node, wasNode := s.Node.Member(r.name)
 	isNode := wasNode && node.Status != secgossip.StatusEvicted // a node that has left still has a valid certificate
 	if !isNode {
@@ -150,6 +154,7 @@ func (s *service) findIdentity(r *revocationTarget, kind pki.Kind) {
 	}
 	r.nodeKey = node.Key
 	r.chooseIdentity(kind, isNode, wasNode, s.Node.Revocations())
+	return nil
 }
 
 // chooseIdentity decides whether the name refers to a node, a client or both. An expired or revoked identity

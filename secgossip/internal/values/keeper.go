@@ -39,6 +39,10 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	}
 	x.syncWithKeepersAndSample(ctx, wait)
 	x.renewSignatures()
+	// The sync takes seconds, and a keeper that was off learns of evictions in it.
+	if err := req.Token.CheckRevoked(x.config.Trust); err != nil {
+		return Result{}, fmt.Errorf("client %q was %w: %w", req.Token.Subject, err, ErrNotSet)
+	}
 	now, stored := x.config.Now(), x.config.Store.getLatest(req.Name)
 	if stored != nil && stored.ID == req.ID {
 		return Result{CurrentValue: stored, IsAccepted: true}, nil
