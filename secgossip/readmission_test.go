@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // describeCancelled returns the cancelled revocations of a plan and its undecided keepers.
@@ -122,6 +123,47 @@ func TestPlanOffersOnlyValuesFromBeforeTheTheft(t *testing.T) {
 		got := must(plan, err)(t).SafeValues
 		if len(got) != 1 || got[0].Name != "deploy" || string(got[0].Text) != "v2" {
 			t.Errorf("got the values %q, want only deploy=v2", got)
+		}
+	})
+}
+
+// describeSafeValues returns the values that a plan on h offers.
+func (s *theft) describeSafeValues(h *host, since time.Time) (text string) {
+	_, plan, err := s.plan(h, Theft{Name: "k", Since: since})
+	for _, v := range must(plan, err)(s.t).SafeValues {
+		text += fmt.Sprintf("%s=%s(%s) ", v.Name, v.Text, v.EvictedBy)
+	}
+	return text
+}
+
+func TestPlanOffersNoValueOfAnEvictedClient(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		s := c.steal()
+		evict := func(at *host, name string) {
+			time.Sleep(5 * time.Second)
+			must(at.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Name: name, Client: true}))(t)
+		}
+		s.y.stop() // y learns of the evictions before it receives the values
+		s.mallory.setValue(s.a, "by-name", "evil")
+		s.mallory.setValue(s.a, "repeated", "v1")
+		evict(s.a, "mallory")
+		s.alice.setValue(s.a, "repeated", "v1")
+		bob := c.client("bob", "event:*")
+		bob.setValue(s.a, "by-token", "evil")
+		token := must(rpcauth.NewVerifier(s.a.node.config.Trust).VerifyToken(bob.token, time.Now()))(t)
+		evict(s.a, string(rpcauth.TokenName(token.IDText())))
+		c.client("ci", "event:*").setValue(s.a, "doubtful", "evil")
+		s.y.start().join(s.a)
+		time.Sleep(30 * time.Second)
+
+		since := time.Now()
+		evict(s.k, "ci") // either the operator or the attacker has ordered this
+		time.Sleep(5 * time.Second)
+		for _, h := range []*host{s.x, s.y} {
+			if got, want := s.describeSafeValues(h, since), "doubtful=evil(k) repeated=v1() "; got != want {
+				t.Errorf("%s: got the values %q, want %q", h.name, got, want)
+			}
 		}
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
+	"encoding/hex"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 	"github.com/secgossip/secgossip/secgossip/internal/values"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -167,12 +169,20 @@ func VerifyValue(trust *pki.Trust, raw, credential []byte, now time.Time) (Value
 	return exportValue(v, trust), nil
 }
 
+// recordValue stores a value in the records that SavedState.PlanRecovery reads.
+func (n *Node) recordValue(v Value) {
+	n.firstSeen.AddValue(v.Name, v.Text, firstseen.Client{
+		Name: pki.Name(v.Principal), Token: rpcauth.TokenName(hex.EncodeToString(v.TokenID[:])),
+		IssuedAt: v.TokenBegin.Add(pki.Backdate).UnixMilli(),
+	})
+}
+
 // onValuesChanged logs new values and passes them to Config.OnValues.
 func (n *Node) onValuesChanged(news []*values.Value) {
 	var exported []Value
 	for _, v := range news {
 		n.clocks.WitnessEvent(v.Number) // an event that is fired later must have a higher number than the value
-		n.firstSeen.AddValue(v.Name, v.Text, v.Client)
+		n.recordValue(exportValue(v, n.config.Trust))
 		n.config.Logger.Info("value changed", slog.String("value", v.Name),
 			slog.String("principal", v.Client), slog.String("event_id", fmt.Sprintf("%x", v.ID)))
 		exported = append(exported, exportValue(v, n.config.Trust))

@@ -34,6 +34,7 @@ type safeValueView struct {
 	SetBy      string    `json:"set_by"`
 	KnownSince time.Time `json:"known_since"`
 	Command    string    `json:"command,omitempty"` // sets the value again
+	EvictedBy  string    `json:"client_evicted_by,omitempty"`
 }
 
 // addCancellations adds the revocations and values that a plan ends. rootFile is the argument of --root-file.
@@ -59,7 +60,7 @@ func (view *theftView) addCancellations(plan *home.Recovery, rootFile string) {
 	}
 	for _, one := range plan.SafeValues {
 		safe := safeValueView{Name: one.Name, Value: string(one.Text), SetBy: one.Client, KnownSince: one.Since.UTC()}
-		if safe.Value != "" {
+		if safe.EvictedBy = string(one.EvictedBy); safe.Value != "" && safe.EvictedBy == "" {
 			safe.Command = (&valueView{Name: safe.Name, Value: safe.Value}).setCommand()
 		}
 		view.SafeValues = append(view.SafeValues, safe)
@@ -138,15 +139,22 @@ func (view *theftView) showValues(w io.Writer) {
 		}
 		return
 	}
-	var commands []string
+	var commands, doubtful []string
 	for _, safe := range view.SafeValues {
 		if safe.Command != "" {
 			commands = append(commands, safe.Command)
+		} else if safe.Value != "" {
+			doubtful = append(doubtful, fmt.Sprintf("# %s: %s, set by %s, evicted by %s",
+				safeText(safe.Name), safeText(safe.Value), safeText(safe.SetBy), safeText(safe.EvictedBy)))
 		}
 	}
 	if len(commands) > 0 {
 		fmt.Fprintf(w, "The trust list ends all values. These commands set the last values from before --since:\n  %s\n",
 			strings.Join(commands, "\n  "))
+	}
+	if len(doubtful) > 0 {
+		fmt.Fprintf(w, "These values from before --since end, and their clients were evicted. "+
+			"Set a value again only if the attacker has ordered that eviction:\n  %s\n", strings.Join(doubtful, "\n  "))
 	}
 	later := slices.DeleteFunc(slices.Clone(view.Values), func(v *valueView) bool {
 		return v.Value == "" || slices.ContainsFunc(view.SafeValues, func(safe safeValueView) bool {

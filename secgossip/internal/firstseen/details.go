@@ -28,9 +28,22 @@ type Value struct {
 	_      struct{} `cbor:",toarray"`
 	Name   string
 	Text   []byte // empty if the name was unset
-	Client string
+	Client Client
 	Lasted int64 // milliseconds until another value replaced this value; 0 if none has
 	observation
+}
+
+// Client identifies the token with which a client has set a value.
+type Client struct {
+	_        struct{} `cbor:",toarray"`
+	Name     pki.Name
+	Token    pki.Name // name under which a keeper revokes the token alone
+	IssuedAt int64    // when the token was issued; milliseconds since 1970
+}
+
+// RevokesClient reports whether r revokes the client or its token.
+func (r *Revocation) RevokesClient(c Client) bool {
+	return r.Kind == pki.KindClient && (r.Name == c.Name || r.Name == c.Token) && c.IssuedAt < r.IssuedBefore
 }
 
 // WasStoredAt reports whether this host had the value at the given time.
@@ -39,12 +52,12 @@ func (v *Value) WasStoredAt(then time.Time) bool {
 }
 
 // AddValue records that this host now stores a value.
-func (s *Store) AddValue(name string, text []byte, client string) {
+func (s *Store) AddValue(name string, text []byte, client Client) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := Value{Name: name, Text: bytes.Clone(text), Client: client, observation: s.newObservation()}
 	if i := slices.IndexFunc(s.values, func(v Value) bool { return v.Name == name && v.Lasted == 0 }); i >= 0 {
-		if bytes.Equal(s.values[i].Text, text) && s.values[i].Mark == next.Mark {
+		if bytes.Equal(s.values[i].Text, text) && s.values[i].Client == client && s.values[i].Mark == next.Mark {
 			return
 		}
 		s.values[i].Lasted = max(1, next.Milli-s.values[i].Milli)

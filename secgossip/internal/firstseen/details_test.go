@@ -20,17 +20,17 @@ func TestFloodOfValuesDoesNotDisplaceAnEarlierValue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t)
 		s := h.start()
-		s.AddValue("deploy", []byte("v1"), "ci")
+		s.AddValue("deploy", []byte("v1"), Client{Name: "ci"})
 		time.Sleep(time.Hour)
-		s.AddValue("deploy", []byte("v2"), "ci")
+		s.AddValue("deploy", []byte("v2"), Client{Name: "ci"})
 		safe := time.Now()
 		time.Sleep(time.Hour)
 		s.Save()
 
 		s = h.start()
-		s.AddValue("deploy", []byte("v2"), "ci") // a node records its values at each start
+		s.AddValue("deploy", []byte("v2"), Client{Name: "ci"}) // a node records its values at each start
 		for i := range 2 * maxValues {
-			s.AddValue("deploy", fmt.Append(nil, i), "mallory")
+			s.AddValue("deploy", fmt.Append(nil, i), Client{Name: "mallory"})
 			time.Sleep(time.Second)
 		}
 		s.Save()

@@ -15,21 +15,28 @@ type SafeValue struct {
 	Text   []byte    // empty if the name was unset
 	Client string    // the client that set the value
 	Since  time.Time // when this host first stored the value
+
+	// EvictedBy is the stolen keeper or another untrusted keeper, if that keeper has evicted the client. Either the
+	// operator or the attacker has ordered that eviction, so the value needs a check.
+	EvictedBy pki.Name
 }
 
 // findSafeValues fills Plan.SafeValues. It uses the clock of this host, because the attacker chooses the time in a
-// value. It omits the value of a client that an honest keeper has evicted since.
+// value. It omits the value of a client that an honest keeper has evicted.
 func (p *planner) findSafeValues() {
 	for _, v := range p.records.Values {
 		if !p.EndsClients || v.Mark != p.trust.ListMark() || !v.WasStoredAt(p.Since) {
 			continue
 		}
-		isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool {
-			return r.Kind == pki.KindClient && string(r.Name) == v.Client && r.Milli >= v.Milli
-		})
-		if !isEvicted {
-			p.SafeValues = append(p.SafeValues, SafeValue{v.Name, v.Text, v.Client, v.FirstSeenAt()})
+		revokes := func(r firstseen.Revocation) bool { return p.isRecordRelevant(r.EndedBy) && r.RevokesClient(v.Client) }
+		if slices.ContainsFunc(p.evictions, revokes) {
+			continue
 		}
+		one := SafeValue{Name: v.Name, Text: v.Text, Client: string(v.Client.Name), Since: v.FirstSeenAt()}
+		if i := slices.IndexFunc(p.records.Revocations, revokes); i >= 0 {
+			one.EvictedBy = p.records.Revocations[i].Keeper
+		}
+		p.SafeValues = append(p.SafeValues, one)
 	}
 	slices.SortFunc(p.SafeValues, func(a, b SafeValue) int { return cmp.Compare(a.Name, b.Name) })
 }
