@@ -157,6 +157,7 @@ var defences = map[string]string{
 	"K21": "TestClientNameIsNotIssuedTwice TestNameOfCommandIssuedClientIsNotIssuedAgain TestInvitedHostCannotTakeANameInUse " +
 		"TestNameIsFreeWhenItsNodeIsGoneForGood",
 	"K22": "TestQueuedEventRunsUnlessItsClientWasRevoked TestWaitingEventsOfAnEvictedClientAreDropped " +
+		"TestClientThatIsEvictedDuringItsRequestSetsNoValue TestClientThatIsEvictedDuringItsCallRevokesNothing " +
 		"TestRunOfARevokedClientGetsNoAction TestFailedValueOfARevokedClientIsNotRetried TestStoredEventKeepsItsClient " +
 		"TestStreamSendsNothingAfterTheEndOfItsClient TestRequestThatArrivesAfterTheEvictionIsRefused",
 	"K23": "TestNodeConfirmsAnEvictionOnlyAfterItIsApplied TestStoredRevocationsAreAppliedBeforeTheNodeRuns " +
@@ -164,9 +165,12 @@ var defences = map[string]string{
 	"K24": "TestTrustListEndsUnlistedNodes TestOnlyTheRootKeySignsTrustLists TestCorrectedTrustListEndsRenewedNodes " +
 		"TestTrustListRestoresControlAfterATheft TestRandomThefts",
 	"K25": "TestEndedKeyCannotUndoAnEviction TestEndedKeyCannotBringBackAnEvictedKey TestEndedKeyGivesNoRole " +
+		"TestEndedKeyCannotAddTheMarkToAnAcceptedNode " +
 		"TestRenewalCopiesNothingThatAnEndedKeyHasForged TestStoredEvictionDoesNotCountWithAnEndedKey " +
 		"TestCertificateOfAnEndedKeyDoesNotExtendAClient TestRandomThefts",
-	"K26": "TestTrustListEndsAllValues",
+	"K26": "TestTrustListEndsAllValues TestPlanOffersNoValueOfAnEvictedClient",
+	"K27": "TestPlanNamesEachHostThatReturns TestOperatorDecidesWhetherAnEvictedKeeperReturns",
+	"K28": "TestIssuedHomesStartWithTheTrustList TestEnrolledHomesStartWithTheTrustList TestEnrolledHostGetsTheTrustList",
 	"C01": "TestNobodyChangesTheTagsOfAnother TestDeadMemberStaysDead TestClaimHoldsForItsSignerAndClusterOnly " +
 		"TestEveryFlippedBitOfARecordIsRefused TestMalformedRecordIsRefusedThoughItVerifies " +
 		"TestRecordAndStatementDoNotPassForEachOther TestCredentialAndCertificateMustAgree " +

@@ -39,3 +39,24 @@ func TestIssuedHomesStartWithTheTrustList(t *testing.T) {
 		t.Errorf("with a damaged file: got %v, want that the node starts", err)
 	}
 }
+
+func TestEnrolledHomesStartWithTheTrustList(t *testing.T) {
+	keeper, now := copyOf(t, homes(t).keeper), time.Now()
+	list := newTheft(t, false, keeper).list
+	enrollWith := func(grants ...rpcauth.Grant) Home {
+		target := newTarget(t)
+		mustSucceed(t, target.Enroll(t.Context(), func(keys NewKeys) (*IssuedIdentity, error) {
+			issued := admit(t, keeper, keys, grants...)
+			issued.TrustLists = [][]byte{list}
+			return issued, nil
+		}))
+		return target
+	}
+	for name, trust := range map[string]*pki.Trust{
+		"node": must(enrollWith().LoadPublic("", now)).Trust, "client": must(enrollWith("admin").LoadClient(now)).Trust,
+	} {
+		if !trust.HoldsTrustList(list) {
+			t.Errorf("%s: got %d lists, want the list of the keeper", name, len(trust.TrustLists()))
+		}
+	}
+}
