@@ -173,7 +173,7 @@ func flagsOf(t *testing.T, dir string) (flags []string) {
 		switch {
 		case ok && len(call.Args) >= 4 && strings.HasSuffix(method(call), "Var"):
 			flags = append(flags, text(call.Args[1]))
-		case ok && len(call.Args) == 3 && method(call) == "Func":
+		case ok && len(call.Args) == 3 && slices.Contains([]string{"Func", "Bool", "Int", "Duration"}, method(call)):
 			flags = append(flags, text(call.Args[0]))
 		}
 	})

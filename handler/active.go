@@ -83,6 +83,17 @@ func (r *Runner) describeEarlierRunLocked(w *worker, value Event) string {
 	return fmt.Sprintf("waits for %s, which began at %s", subject, run.begin.UTC().Format(time.RFC3339))
 }
 
+// describeLaterRun returns the active run for an event that may replace the text of a completed value, or "".
+func (w *worker) describeLaterRun(value Event) string {
+	for _, run := range w.active.listRuns() {
+		e := run.event
+		if e.Kind == KindUser && e.Name == value.Name && len(e.Payload) > 0 && !slices.Equal(e.Payload, value.Payload) {
+			return fmt.Sprintf("a run for %.64q is active since %s", e.Payload, run.begin.UTC().Format(time.RFC3339))
+		}
+	}
+	return ""
+}
+
 // RunState is an active or finished run. An active run has only its handler, its event, its start and its output.
 type RunState struct {
 	Result

@@ -101,13 +101,27 @@ func TestValueNamesTheRunThatItWaitsForUntilAReloadAddsCancel(t *testing.T) {
 	deliver(r, deployValue("hang", 1))
 	awaitActiveOutput(t, r, "hang")
 	deliver(r, deployValue("good", 2))
-	if got := r.ValueProgress(deployValue("good", 2)).WaitReason; !strings.Contains(got, `run for "hang", which began`) {
+	if got := r.ValueProgress(deployValue("good", 2)).OtherRun; !strings.Contains(got, `run for "hang", which began`) {
 		t.Errorf("got the reason %q, want the text and the start of the earlier run", got)
 	}
 	spec.Settings.Cancel = true
 	reload(t, r, spec)
 	if first, second := receive(t, results), receive(t, results); first.Err != errCancelled || !second.Done() {
 		t.Errorf("got %v and then %v, want a cancelled run and a success", first.Err, second.Err)
+	}
+}
+
+func TestCompletedValueNamesAnActiveRunForAnotherText(t *testing.T) {
+	results := make(chan Result, 10)
+	r := launch(t, Config{
+		Specs: []Spec{valueHandler(script(t, hangingDeploy))}, OnResult: func(r Result) { results <- r },
+	})
+	deliver(r, deployValue("good", 1))
+	receive(t, results)
+	deliver(r, deployEvent("hang", 2))
+	awaitActiveOutput(t, r, "hang")
+	if got := r.ValueProgress(deployValue("good", 1)); got.Completed != 1 || !strings.Contains(got.OtherRun, `"hang"`) {
+		t.Errorf("got %+v, want a completed value and the run for hang", got)
 	}
 }
 

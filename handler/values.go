@@ -35,8 +35,9 @@ type ValueProgress struct {
 	Failure string    // why a handler has failed or cannot run; empty if none has
 	NextRun time.Time // when that handler runs again; zero if that is not known
 
-	// WaitReason names the earlier run for which a handler waits, and its start. It is usually empty.
-	WaitReason string
+	// OtherRun describes an active run for which a handler waits, or which follows the completed value with another
+	// text. It is usually empty.
+	OtherRun string
 
 	// LaterText is the payload of a later event, because of which a handler skips the value. It is usually empty.
 	LaterText []byte
@@ -79,6 +80,7 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 		}
 		if isCompleted {
 			sum.Completed++
+			sum.OtherRun = cmp.Or(sum.OtherRun, w.describeLaterRun(value))
 		} else if p.IsOvertaken(wanted, time.Now()) {
 			sum.LaterText = p.LaterEvent.Text
 		} else if problem := w.currentProblem(); problem != "" {
@@ -86,7 +88,7 @@ func (r *Runner) ValueProgress(value Event) (sum ValueProgress) {
 		} else if p.CurrentValue.ID == wanted.ID && p.CurrentValue.Program == wanted.Program && p.Failure != "" {
 			sum.Failure, sum.NextRun = p.Failure, p.NextRun
 		} else {
-			sum.WaitReason = cmp.Or(sum.WaitReason, r.describeEarlierRunLocked(w, value))
+			sum.OtherRun = cmp.Or(r.describeEarlierRunLocked(w, value), sum.OtherRun)
 		}
 		if p.Program != wanted.Program {
 			p.Text = nil

@@ -20,10 +20,11 @@ import (
 
 func newGetCmd(e *env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "get [NAME]",
-		Short:   "Show a value and the progress of each host",
-		Example: "  secgossip get deploy\n  secgossip get --wait deploy\n  secgossip get --history deploy\n  secgossip get",
-		Args:    usageArgs(cobra.MaximumNArgs(1)),
+		Use:   "get [NAME]",
+		Short: "Show a value and the progress of each host",
+		Example: "  secgossip get deploy\n  secgossip get --wait deploy\n" +
+			"  secgossip get --history deploy\n  secgossip get",
+		Args: usageArgs(cobra.MaximumNArgs(1)),
 	}
 	wait := cmd.Flags().Bool("wait", false, "wait for the handlers, at most 5m or as long as --timeout")
 	history := cmd.Flags().Bool("history", false, "show the last 20 runs of each host for this name")

@@ -46,7 +46,8 @@ func (h *historyView) addHost(node string, progress *secgossipv1.ValueProgress) 
 	for _, run := range progress.GetHistory() {
 		view := pastRunView{
 			Node: node, ID: run.GetId(), Kind: "set", Value: string(run.GetText()), Client: run.GetPrincipal(),
-			Begin: run.GetBegin().AsTime(), State: completion.StateRunning, Reason: run.GetFailure(), Runs: run.GetCount(),
+			Begin: run.GetBegin().AsTime(), Runs: run.GetCount(),
+			State: completion.StateRunning, Reason: run.GetFailure(),
 		}
 		if run.GetEvent() {
 			view.Kind = "event"
@@ -61,7 +62,7 @@ func (h *historyView) addHost(node string, progress *secgossipv1.ValueProgress) 
 	}
 }
 
-// readHistory returns the past runs for a name on all hosts. On the host socket, it returns only those of this host.
+// readHistory returns the past runs for a name on all hosts. On the host socket, it asks only this host.
 func (s *session) readHistory(ctx context.Context, name string) (historyView, error) {
 	history := historyView{Name: name, Runs: []pastRunView{}, MissingNodes: []string{}, OlderNodes: []string{}}
 	listed, err := s.ListValues(ctx, &secgossipv1.ListValuesRequest{Name: name}) // also checks the grant
@@ -104,7 +105,7 @@ func (e *env) showHistory(ctx context.Context, s *session, name string) error {
 		return err
 	}
 	if len(history.MissingNodes) > 0 {
-		e.warn("the history lacks these hosts, which did not answer: " + safeText(strings.Join(history.MissingNodes, ", ")))
+		e.warn("the history lacks these silent hosts: " + safeText(strings.Join(history.MissingNodes, ", ")))
 	}
 	if len(history.OlderNodes) > 0 {
 		e.warn("an older version keeps no history on " + safeText(strings.Join(history.OlderNodes, ", ")))
@@ -136,7 +137,8 @@ func historyRows(runs []pastRunView) [][]string {
 			i, nodes = len(nodes), append(nodes, nil)
 			rowOf[key{run.ID, result}] = i
 			rows = append(rows, []string{
-				run.Begin.Format(time.RFC3339), cmp.Or(shortenText(run.Value), "-"), safeText(run.Client), run.Kind, safeText(result),
+				run.Begin.Format(time.RFC3339), cmp.Or(shortenText(run.Value), "-"),
+				safeText(run.Client), run.Kind, safeText(result),
 			})
 		}
 		nodes[i] = append(nodes[i], safeText(run.Node))

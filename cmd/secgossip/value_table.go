@@ -36,16 +36,21 @@ func (v *valueView) addHosts(hosts []client.HostProgress) {
 	}))
 }
 
-// hostTable returns a table with the text that each host runs. After a failed run that text is unknown, because the
-// run may have done a part of its work.
+// hostTable returns a table with the text that each host runs. That text is unknown after a failed run and during a
+// run for another text, because the run may have done a part of its work.
 func hostTable(hosts []hostValueView, describe func(hostValueView) string) [][]string {
 	return tableOf([]string{"NODE", "RUNS", "STATE"}, hosts, func(h hostValueView) []string {
 		text := orDash(h.Value)
-		if h.Failure != "" || h.State == completion.StateFailed {
+		if h.Failure != "" || h.State == completion.StateFailed || h.hasOtherRun() {
 			text = "unknown"
 		}
 		return []string{safeText(h.Node), text, safeText(describe(h))}
 	})
+}
+
+// hasOtherRun reports whether Reason describes an active run that is not for the value.
+func (h hostValueView) hasOtherRun() bool {
+	return h.Reason != "" && (h.State == completion.StateRunning || h.State == completion.StateDone)
 }
 
 func (v *valueView) hostRows() [][]string {
@@ -70,7 +75,8 @@ func (v *valueView) hostRows() [][]string {
 // describeState returns the state of the host with its reason. text is the text to which the state refers.
 func (h hostValueView) describeState(text string) string {
 	state := h.State
-	if slices.Contains([]string{completion.StateFailed, completion.StateRunning, completion.StateNotRun}, state) {
+	namesText := []string{completion.StateFailed, completion.StateRunning, completion.StateNotRun}
+	if slices.Contains(namesText, state) && !h.hasOtherRun() {
 		state += " for " + text
 	}
 	if h.Reason != "" {

@@ -342,7 +342,8 @@ func TestServiceOfAnActionCanKeepWriting(t *testing.T) {
 	dir := t.TempDir()
 	line := "cd " + dir + "; (for i in $(seq 3000); do test -e go && break; sleep 0.01; done; " +
 		"head -c 1000000 /dev/zero && touch alive) & echo started"
-	if outcome, output := (Action{Line: line}).runAsChild(t.Context()); outcome != (Outcome{}) || string(output) != "started\n" {
+	outcome, output := Action{Line: line}.runAsChild(t.Context())
+	if outcome != (Outcome{}) || string(output) != "started\n" {
 		t.Fatalf("got %+v and %q, want success and the first line", outcome, output)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o600); err != nil {

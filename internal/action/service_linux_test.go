@@ -181,7 +181,8 @@ func TestCancelEndsAnActionThatSystemdRuns(t *testing.T) {
 	defer cancel(nil)
 	reports := make(chan serviceReport)
 	go func() {
-		r, _ := Action{Name: "x", Line: "echo begun; touch " + mark + "; exec sleep 30"}.runAsService(ctx, time.Minute, nil)
+		line := "echo begun; touch " + mark + "; exec sleep 30"
+		r, _ := Action{Name: "x", Line: line}.runAsService(ctx, time.Minute, nil)
 		reports <- r
 	}()
 	waitUntil(t, func() bool { _, err := os.Stat(mark); return err == nil })

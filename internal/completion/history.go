@@ -43,7 +43,8 @@ func (t *Tracker) FinishRun(name, id, failure string, now time.Time) {
 	run := &p.history[i]
 	run.End, run.Failure = now, failure
 	if i > 0 && failure != "" {
-		if before := p.history[i-1]; before.Failure != "" && before.Client == run.Client && slices.Equal(before.Text, run.Text) {
+		before := p.history[i-1]
+		if before.Failure != "" && before.Client == run.Client && slices.Equal(before.Text, run.Text) {
 			run.Begin, run.Count = before.Begin, before.Count+1
 			p.history = slices.Delete(p.history, i-1, i)
 		}

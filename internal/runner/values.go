@@ -88,7 +88,7 @@ func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
 		case p.Handlers == 0:
 			shown.State = completion.StateNoHandler
 		case p.Completed == p.Handlers:
-			shown.State = completion.StateDone
+			shown.State, shown.Reason = completion.StateDone, p.OtherRun
 		case len(p.LaterText) > 0:
 			shown.State, shown.Overtaken = completion.StateNotRun, true
 			shown.Reason = fmt.Sprintf("a later event has run for %s", p.LaterText)
@@ -99,7 +99,7 @@ func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
 		case p.Failure != "":
 			shown.State, shown.Reason, shown.NextRun = completion.StateFailed, p.Failure, timestamp(p.NextRun)
 		default:
-			shown.State, shown.Reason = completion.StateRunning, p.WaitReason
+			shown.State, shown.Reason = completion.StateRunning, p.OtherRun
 		}
 		shown.Reason = link.TruncateText(shown.Reason, link.MaxName)
 		all = append(all, shown)
