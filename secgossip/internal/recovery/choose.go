@@ -76,7 +76,7 @@ func (p *planner) exclude(name pki.Name, members map[pki.Name]*node) error {
 	}
 	if former := slices.DeleteFunc(slices.Clone(nodes), p.isInvitedAfterList); p.IsCorrection && len(former) > 0 {
 		// The operator repeats the command, and may have set up another host with this name in the meantime.
-		nodes, eviction.IssuedBefore = former, p.trust.MarkedSince()
+		nodes, eviction.IssuedBefore = former, p.listedAt
 	}
 	for _, n := range nodes {
 		n.isExcluded = true
@@ -153,6 +153,9 @@ func (p *planner) findEvictions(members map[pki.Name]*node) {
 		if !p.isRecordRelevant(one.EndedBy) || !isOld && (!isByMember && !isByRoot || p.records.IsRepetition(i)) {
 			continue
 		}
+		if p.wasVoided(&one) {
+			continue
+		}
 		p.evictions = slices.DeleteFunc(p.evictions, func(former firstseen.Revocation) bool {
 			return former.Name == one.Name && former.Kind == one.Kind && former.Key == one.Key
 		})
@@ -163,4 +166,16 @@ func (p *planner) findEvictions(members map[pki.Name]*node) {
 			n.eviction = &p.evictions[i]
 		}
 	}
+}
+
+// wasVoided reports whether the eviction of a keeper was invalid at Theft.Since, because the root key had evicted its
+// signer. The root key repeats all other revocations of that signer.
+func (p *planner) wasVoided(r *firstseen.Revocation) bool {
+	isOfKeeper := func(n *node) bool { return n.isKeeper() && n.isRevokedBy(r) }
+	evictsSigner := func(other firstseen.Revocation) bool {
+		return other.Key == r.KeeperKey && other.Mark == r.Mark && p.trust.IsRootKey(other.Signer) &&
+			!other.FirstSeenAt().After(p.Since)
+	}
+	return slices.ContainsFunc(p.nodes, isOfKeeper) && !p.trust.IsRootKey(r.Signer) &&
+		slices.ContainsFunc(p.records.Revocations, evictsSigner)
 }

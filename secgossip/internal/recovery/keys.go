@@ -29,10 +29,27 @@ func (p *planner) invalidateStolenNode() error {
 		p.IsCorrection = !slices.ContainsFunc(issuers, func(one pki.Description) bool { return !p.trust.HasEnded(one.Key) })
 	}
 	if p.IsCorrection {
-		eviction.IssuedBefore = p.trust.MarkedSince() // a later host may have the same name
+		p.listedAt = p.findFirstList(stolen)
+		eviction.IssuedBefore = p.listedAt // a later host may have the same name
 	}
 	p.EndsClients, p.Evictions = !p.IsCorrection, append(p.Evictions, eviction)
 	return nil
+}
+
+// findFirstList returns the time of the list that has ended the stolen node, which may be nil. The root key has
+// evicted the node with that list. Without a record of that eviction, the result is the time of the current list.
+func (p *planner) findFirstList(stolen *node) time.Time {
+	first := p.trust.MarkedSince()
+	if stolen == nil || stolen.EndedBy == (pki.ListMark{}) || stolen.EndedBy == p.trust.ListMark() {
+		return first
+	}
+	for _, r := range p.records.Revocations {
+		before := time.UnixMilli(r.IssuedBefore)
+		if r.Key == stolen.Key && r.Mark == stolen.EndedBy && p.trust.IsRootKey(r.Signer) && before.Before(first) {
+			first = before
+		}
+	}
+	return first
 }
 
 // findStolen returns the stolen node, or nil. Several nodes may have its name, because an attacker who has stolen a

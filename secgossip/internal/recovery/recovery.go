@@ -74,6 +74,7 @@ type planner struct {
 	records firstseen.Records
 	now     time.Time
 
+	listedAt  time.Time              // in a correction, the time of the first trust list for this theft
 	nodes     []*node                // known nodes, oldest first
 	evictions []firstseen.Revocation // trusted revocations; see findEvictions
 	isHonest  []bool                 // for each of records.Revocations, whether it is trusted
@@ -126,9 +127,12 @@ func (p *planner) isRecordRelevant(endedBy pki.ListMark) bool {
 	return endedBy == pki.ListMark{} || p.IsCorrection && endedBy == p.trust.ListMark()
 }
 
-// isInvitedAfterList reports whether a node was invited after the earlier trust list that this plan corrects.
+// isInvitedAfterList reports whether a node was invited after the first trust list for this theft. The mark shows
+// that only until a later list ends a further key. From then on, the records and the time of issue decide.
 func (p *planner) isInvitedAfterList(n *node) bool {
-	return p.IsCorrection && p.trust.IsMarked(n.credential) && p.trust.CheckListed(n.credential) == nil
+	isLater := n.FirstSeenAt().After(p.listedAt) && !n.issueTime().Before(p.listedAt) &&
+		!p.trust.SignerRevoked(n.credential.Signer())
+	return p.IsCorrection && (p.trust.IsMarked(n.credential) || isLater) && p.trust.CheckListed(n.credential) == nil
 }
 
 func (p *planner) isLocalNode(n *node) bool {
