@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/home"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -37,6 +38,21 @@ func TestQueuedEventRunsUnlessItsClientWasRevoked(t *testing.T) {
 		})
 		if err := j.checkClient(queued); !errors.Is(err, test.want) {
 			t.Errorf("after the eviction of %s: got %v, want %v", what, err, test.want)
+		}
+	}
+}
+
+// An earlier release has stored an interrupted run without the begin of its token.
+func TestRunOfAnEarlierReleaseOutlivesTheEvictionOfAFormerClient(t *testing.T) {
+	c := newCluster(t, "demo")
+	j := newEventVerifier(c.trust, "web-1", begunToday, begunToday)
+	stored := handler.Event{Kind: handler.KindUser, Principal: "ci", Expires: today.Add(rpcauth.MaxEventLife)}
+	for age, want := range map[time.Duration]error{24 * time.Hour: nil, 0: pki.ErrRevoked} {
+		c.trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, issued time.Time) bool {
+			return name == "ci" && issued.Before(today.Add(-age))
+		})
+		if err := j.checkClient(stored); !errors.Is(err, want) {
+			t.Errorf("an eviction %v before the event: got %v, want %v", age, err, want)
 		}
 	}
 }

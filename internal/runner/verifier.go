@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -95,7 +96,9 @@ func (j *eventVerifier) checkClient(e handler.Event) error {
 	var id [16]byte
 	raw, _ := hex.DecodeString(e.TokenID) // a malformed id counts as a token from before the first trust list
 	copy(id[:], raw)
-	client := rpcauth.TokenIssuance(pki.Name(e.Principal), e.ClientKey[:], id, e.Issuer, e.TokenBegin)
+	// Earlier releases store a run without TokenBegin. Its client was valid when the event arrived.
+	begin := cmp.Or(e.TokenBegin, e.Expires.Add(-rpcauth.MaxEventLife-pki.Tolerance-pki.Backdate))
+	client := rpcauth.TokenIssuance(pki.Name(e.Principal), e.ClientKey[:], id, e.Issuer, begin)
 	if err := j.trust.CheckIssuance(client); err != nil {
 		return fmt.Errorf("not run: client %q was %w", e.Principal, err)
 	}
