@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"connectrpc.com/connect/v2"
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
@@ -70,8 +71,9 @@ func followStream[T any](ctx context.Context, e *env, open func(context.Context,
 		defer stop()
 		ctx, cancel := e.untilStdoutClosed(ctx)
 		defer cancel()
-		stream, err := open(ctx, s)
-		err = readAll(s, stream, err, func(batch T) error {
+		reopen := func() (receiver[T], error) { return open(ctx, s) }
+		stream, err := reopen()
+		err = readAll(s, &renewingStream[T]{receiver: stream, reopen: reopen, warn: e.warn}, err, func(batch T) error {
 			if ctx.Err() != nil {
 				return ctx.Err() // stdout may be closed
 			}
@@ -82,6 +84,35 @@ func followStream[T any](ctx context.Context, e *env, open func(context.Context,
 		}
 		return err
 	})
+}
+
+// renewingStream is a stream that outlasts its token. The agent ends a stream when the token that opened it expires,
+// but the client has usually renewed that token by then.
+type renewingStream[T any] struct {
+	receiver[T]
+	reopen      func() (receiver[T], error)
+	warn        func(text string)
+	hasReceived bool
+}
+
+// Receive returns the next response. If the agent refuses the client after a response, Receive opens the stream again.
+// If that fails too, it returns the first refusal.
+func (r *renewingStream[T]) Receive() (T, error) {
+	batch, refusal := r.receiver.Receive()
+	if !r.hasReceived || connect.CodeOf(refusal) != connect.CodeUnauthenticated {
+		r.hasReceived = true
+		return batch, refusal
+	}
+	next, err := r.reopen()
+	if err == nil {
+		batch, err = next.Receive()
+	}
+	if err != nil {
+		return batch, refusal
+	}
+	r.receiver = next
+	r.warn("reconnected with the renewed token; records from this moment may be missing or repeated")
+	return batch, nil
 }
 
 // readAll passes each response of a stream to take, until the stream ends or take fails. err is the error from
