@@ -70,3 +70,20 @@ func TestKeeperWhoseEvictionBecameInvalidStays(t *testing.T) {
 		}
 	})
 }
+
+func TestEpochCountsAsExposedUntilAKeeperHasTheList(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		s := c.steal()
+		wantExposed := func(when string, want bool) {
+			if _, got := s.x.node.Info()["keys"]["exposed"]; got != want {
+				t.Errorf("%s: got exposed=%t, want %t", when, got, want)
+			}
+		}
+		wantExposed("without a list", false)
+		s.recoverFrom(s.x, Theft{Name: "k", Since: s.safeUntil})
+		wantExposed("at the time of the list", true)
+		time.Sleep(20 * time.Second)
+		wantExposed("after the rotation", false)
+	})
+}

@@ -60,6 +60,16 @@ func (n *Node) Info() map[string]map[string]string {
 	versionInfo := versions.Info(*n.config.version)
 	versionInfo["release"] = cmp.Or(versionInfo["release"], n.config.Release)
 	problems, causes := n.health.LegacyProblemInfo()
+	keys := map[string]string{
+		"primary": strconv.FormatUint(n.ledger.State().PrimaryEpoch, 10),
+		"highest": strconv.FormatUint(n.ledger.State().HighestEpoch, 10),
+		"age":     age,
+		"keeper":  cmp.Or(n.ActingKeeper(), "none"),
+		"kept":    kept,
+	}
+	if n.rotator.IsEpochBeforeTrustList() {
+		keys["exposed"] = "the primary epoch is from before the trust list"
+	}
 	return map[string]map[string]string{
 		"agent": {
 			"name":    string(n.config.Identity.Name),
@@ -70,14 +80,8 @@ func (n *Node) Info() map[string]map[string]string {
 
 			"certificate_until": n.health.OwnCredential().NotAfter.UTC().Format(time.RFC3339),
 		},
-		"gossip": gossip,
-		"keys": {
-			"primary": strconv.FormatUint(n.ledger.State().PrimaryEpoch, 10),
-			"highest": strconv.FormatUint(n.ledger.State().HighestEpoch, 10),
-			"age":     age,
-			"keeper":  cmp.Or(n.ActingKeeper(), "none"),
-			"kept":    kept,
-		},
+		"gossip":     gossip,
+		"keys":       keys,
 		"versions":   versionInfo,
 		"held_back":  versions.DescribeUnavailableFeatures(wire.Features),
 		"problems":   problems,

@@ -33,6 +33,7 @@ type healthView struct {
 	crashedCount int               // failed members whose hosts are reachable
 	release      string            // version of the agent's program; empty for older agents
 	isStopping   bool              // the agent is leaving the cluster or has left
+	isKeyExposed bool              // the epoch in use is from before a trust list
 	isAlone      bool              // no other member's clock was available for comparison
 	sandbox      map[string]string // the "sandbox" section of `info`
 }
@@ -121,6 +122,7 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 		sandbox: a.info.GetSections()["sandbox"].GetValues(),
 	}
 	v.crashedCount, _ = strconv.Atoi(figure("gossip", "crashed")) // 0 for an older agent
+	v.isKeyExposed = figure("keys", "exposed") != ""
 	for _, status := range statuses {
 		v.Members[status] = 0
 	}

@@ -108,8 +108,9 @@ func conditionFor(word string) (func(healthView) bool, error) {
 }
 
 // isConverged reports whether the agent is a member, reaches all live members, and shares its epoch with them.
+// After a theft, that epoch must be from after the trust list.
 func (v healthView) isConverged() bool {
-	return !v.isStopping && !v.mayBeCutOff() &&
+	return !v.isStopping && !v.mayBeCutOff() && !v.isKeyExposed &&
 		v.Epoch > 0 && len(v.BehindNodes) == 0 && len(v.SilentNodes) == v.Members["failed"]
 }
 
@@ -209,6 +210,11 @@ func (v healthView) timeoutError(wait string, timeout time.Duration) error {
 			Err: fmt.Errorf("%w: %w: this host may be cut off from %s", errNotReached, err, silent),
 			Next: "`secgossip doctor` tests the network of this host; " +
 				"if those hosts are gone for good, remove each with `secgossip force-leave NAME`",
+		}
+	case (wait == "converged" || wait == "upgraded") && v.isKeyExposed:
+		return &home.Problem{
+			Err:  fmt.Errorf("%w: the gossip key in use is from before the trust list", err),
+			Next: "run `secgossip keys rotate` on a keeper that is not too old for trust lists",
 		}
 	case wait == "converged" || wait == "upgraded":
 		err = fmt.Errorf("%w: not converged within %s: %s", errNotReached, timeout, strings.Join(slices.Concat(v.SilentNodes, v.BehindNodes), ", "))

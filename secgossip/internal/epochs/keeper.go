@@ -147,6 +147,21 @@ func (r *Rotator) isEpochExposed(now time.Time) bool {
 	return !ok || begun.RevocationsDigest != sum || r.isRotationOver(begun.IssuedAt, now)
 }
 
+// IsEpochBeforeTrustList reports whether a keeper created the primary epoch without one of this node's trust lists. A
+// stolen keeper may then have the epoch.
+func (r *Rotator) IsEpochBeforeTrustList() bool {
+	if r.ledger.PrimaryEpoch() == 0 {
+		return false
+	}
+	named := r.ledger.InstallStatement(r.ledger.PrimaryEpoch()).NamedRevocations
+	for _, list := range r.config.Trust.TrustListIDs() {
+		if !slices.ContainsFunc(named, func(one wire.NamedRevocation) bool { return one.Subject == list }) {
+			return true
+		}
+	}
+	return false
+}
+
 // isEpochOlder reports whether the primary epoch has reached the given age. It returns false if there is no
 // epoch.
 func (r *Rotator) isEpochOlder(now time.Time, age time.Duration) bool {
