@@ -1,5 +1,5 @@
-# A workflow for GitHub Actions that deploys each release as the value `deploy`, and fails unless all
-# hosts have completed it. Copy it to .github/workflows/deploy.yaml.
+# A workflow for GitHub Actions that deploys each release host by host, as in docs/deploy.md. It stops at the first
+# host that fails, and shows that host's output. Copy it to .github/workflows/deploy.yaml.
 #
 # In the settings of the repository, under "Secrets and variables", put in
 #   the secret SECGOSSIP_CLIENT: a client with the grant event:deploy alone, as docs/people.md packs it
@@ -16,7 +16,7 @@ concurrency:
 jobs:
   deploy:
     runs-on: ubuntu-latest
-    timeout-minutes: 10
+    timeout-minutes: 60 # each host may take 5 minutes
     steps:
       - name: Install secgossip
         env:
@@ -33,4 +33,4 @@ jobs:
         run: |
           mkdir -m 700 client
           printf %s "$SECGOSSIP_CLIENT" | base64 -d | tar -C client -xz
-          bin/secgossip --home client set --wait deploy -- "$VERSION"
+          bin/secgossip --home client set --rolling 1 deploy -- "$VERSION"

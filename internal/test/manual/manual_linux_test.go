@@ -236,7 +236,8 @@ func (h hosts) runQuickStart(t *testing.T) {
 			got, _ := h[name].Run("readlink", "/srv/app/current")
 			return got, got == "releases/v1.2.3"
 		})
-		h[name].MustRun("sh", "-c", "cd /srv/app/releases && mkdir v1.2.5 v1.2.6 v2 v4") // for other pages and tests
+		// Other pages and tests deploy these releases.
+		h[name].MustRun("sh", "-c", "cd /srv/app/releases && for v in v1.2.5 v1.2.6 v2 v4; do cp -r v1.2.3 $v; done")
 	}
 }
 
@@ -287,7 +288,6 @@ func TestProceduresOfTheManual(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3", "web-4")
 	tryOnOneHost(t, h["web-4"])
 	h.runQuickStart(t)
-	h.runSections(t, "docs/deploy.md", nil, "Try a release on one host", "Deploy host by host", "Roll back")
 
 	// The example service records each time that it starts.
 	for _, name := range []string{"web-2", "web-3"} {

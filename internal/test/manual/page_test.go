@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -48,7 +49,7 @@ func stepsOf(t *testing.T, page string) (steps []step) {
 
 // expectsFailure reports whether the page shows an error as the output of the commands.
 func (s step) expectsFailure() bool {
-	return len(s.expectedLines) > 0 && strings.HasPrefix(s.expectedLines[0], "secgossip: error:")
+	return slices.ContainsFunc(s.expectedLines, func(l string) bool { return strings.HasPrefix(l, "secgossip: error:") })
 }
 
 // isReadOnly reports whether the commands change nothing, so that they can be repeated until their output

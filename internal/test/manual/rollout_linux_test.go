@@ -1,0 +1,137 @@
+package manual
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+)
+
+// deployJob is a CI job with only the grant event:deploy.
+type deployJob struct {
+	t     *testing.T
+	hosts hosts
+}
+
+// set runs `secgossip set`, and checks its result and its output. It returns the duration.
+func (j deployJob) set(args string, isSuccess bool, want ...string) time.Duration {
+	j.t.Helper()
+	begun := time.Now()
+	out, err := j.hosts["web-4"].Run("sh", "-c", "cd; secgossip --home ci set "+args+" 2>&1")
+	took := time.Since(begun)
+	j.t.Logf("$ secgossip set %s\n%s\n(%.1f s)", args, out, took.Seconds())
+	if (err == nil) != isSuccess {
+		j.hosts.showLogs(j.t)
+		j.t.Fatalf("set %s: got %v, want success: %t", args, err, isSuccess)
+	}
+	for _, text := range want {
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
+			j.t.Errorf("set %s: got no %q in the output", args, text)
+		}
+	}
+	return took
+}
+
+// startProxy sends 20 requests per second from web-4 through HAProxy. The result returns the numbers of all requests
+// and of the failed requests.
+func (h hosts) startProxy(t *testing.T) (count func() (all, failed int)) {
+	if _, err := exec.LookPath("haproxy"); err != nil {
+		t.Skip(err)
+	}
+	config := "defaults\n mode http\n timeout connect 1s\n timeout client 10s\n timeout server 2s\n retries 3\n" +
+		" retry-on all-retryable-errors\n option redispatch 1\nlisten web\n bind :80\n option httpchk GET /\n"
+	for name := range h {
+		config += fmt.Sprintf(" server %s %s:8080 check inter 1s fall 2 rise 1\n", name, addresses[name])
+	}
+	m := h["web-4"]
+	m.Write("etc/haproxy/haproxy.cfg", config, 0o644)
+	m.MustRun("systemctl", "restart", "haproxy")
+	m.MustRun("systemd-run", "--quiet", "--unit=load", "--property=StandardOutput=file:/srv/requests",
+		"/usr/bin/python3", "-uc", `import os, threading, time, urllib.request
+def request():
+    try: urllib.request.urlopen("http://127.0.0.1", timeout=8).read(); os.write(1, b"ok\n")
+    except Exception: os.write(1, b"failed\n")
+while True: threading.Thread(target=request).start(); time.sleep(0.05)`)
+	return func() (all, failed int) {
+		results := m.MustRun("cat", "/srv/requests")
+		return len(strings.Fields(results)), strings.Count(results, "failed")
+	}
+}
+
+func TestBrokenReleasesReachOneHostAndAreRolledBack(t *testing.T) {
+	const page = "docs/deploy.md"
+	h := newHosts(t, "web-1", "web-2", "web-3", "web-4")
+	h.runQuickStart(t)
+	h.runSections(t, page, nil, "When a release is broken", "Roll back", "Try a release on one host")
+	h.run(t, "docs/add-host.md", nil)
+	h.runSections(t, page, []string{"web-4"}, "Set up each host", "A new host")
+	h.runSections(t, "docs/people.md", nil, "Open a port for them")
+	h["web-1"].MustRun("sh", "-c", "cd; secgossip pki issue client job --grant event:deploy --out job --rpc-addr "+
+		addresses["web-1"]+":7373 && scp -rp job root@"+addresses["web-4"]+":ci")
+	for _, m := range h {
+		m.MustRun("mkdir", "/srv/app/releases/hangs")
+		m.Write("srv/app/releases/hangs/serve", `#!/usr/bin/python3
+import signal, socket
+server = socket.create_server(("", 8080))
+signal.pause()
+`, 0o755)
+	}
+	job, count := deployJob{t, h}, h.startProxy(t)
+	// otherStarts returns when the service last started on the hosts that no broken release may reach.
+	otherStarts := func() (all string) {
+		for _, name := range []string{"web-2", "web-3", "web-4"} {
+			all += h[name].MustRun("systemctl", "show", "app", "--property=InvocationID,ActiveState")
+		}
+		return all
+	}
+	job.set("--rolling 1 deploy v1.2.4", true, "web-4 v1.2.4 done")
+	before := otherStarts()
+	for args, want := range map[string][]string{
+		"deploy v1.3.0":             {"web-1 unknown failed for v1.3.0", "start-release | cannot open the database"},
+		"deploy v9":                 {"web-1 | no such release: v9"},
+		"--timeout 8s deploy hangs": {"running for hangs"},
+	} {
+		job.set("--rolling 1 "+args, false, append(want, "web-2 v1.2.4 not started", "deploy is still v1.2.4")...)
+		// The health check of the hanging release would go on for 35 s.
+		if took := job.set("--wait deploy v1.2.4", true, "web-1 v1.2.4 done"); took > 20*time.Second {
+			t.Errorf("the rollback after %s took %v, want a few seconds", args, took)
+		}
+		h["web-1"].MustRun("curl", "-fs", "localhost:8080")
+	}
+	if now := otherStarts(); now != before {
+		t.Errorf("the other hosts have restarted their service: got %s, want %s", now, before)
+	}
+	all, failed := count()
+	if t.Logf("%d of %d requests failed", failed, all); all == 0 || failed > 0 {
+		t.Errorf("%d of %d requests failed, want none", failed, all)
+	}
+}
+
+// A script replaces docker, so the test checks only how the recipe calls it.
+func TestComposeRecipePassesOnlyAnImageTagToDocker(t *testing.T) {
+	h := newHosts(t, "web-1", "web-2", "web-3")
+	h.run(t, "README.md", nil)
+	for _, m := range h {
+		m.MustRun("mkdir", "-p", "/etc/secgossip/config.d")
+		m.Write("usr/local/bin/docker", `#!/bin/sh
+case $4 in
+up) echo "$VERSION" >> /srv/images; [ "$VERSION" != broken ] ;;
+logs) echo "log of $VERSION" ;;
+esac
+`, 0o755)
+	}
+	h.runSections(t, "docs/deploy.md", nil, "With Docker Compose")
+	h["web-1"].MustRun("secgossip", "set", "--rolling", "1", "deploy", "v1")
+	for text, want := range map[string]string{"broken": "log of broken", "v2 COMPOSE_FILE=x": "failed for v2"} {
+		out, err := h["web-1"].Run("sh", "-c", `secgossip set --rolling 1 deploy "$0" 2>&1`, text)
+		if err == nil || !strings.Contains(out, want) {
+			t.Errorf("%s: got %v and %s, want a failure with %q", text, err, out, want)
+		}
+	}
+	for name, want := range map[string]string{"web-1": "v1\nbroken", "web-3": "v1"} {
+		if got := h[name].MustRun("cat", "/srv/images"); got != want {
+			t.Errorf("docker on %s got the tags %q, want %q", name, got, want)
+		}
+	}
+}
