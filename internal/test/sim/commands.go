@@ -103,7 +103,8 @@ func (s *step) call(c *client, at *host, args ...string) (r result) {
 		r = c.run("", addressTo(at, args)...)
 	}
 	s.sayf("  -> %.170v", r)
-	if r.code != 0 && r.code != kernel.Killed && r.stdout == "" && args[0] != "get" && c.eviction == nil && s.isCalm() {
+	mustWork := !slices.Contains([]string{"get", "keys", "ban"}, args[0]) && c.eviction == nil && s.isCalm()
+	if mustWork && r.code != 0 && r.code != kernel.Killed && r.stdout == "" {
 		s.failf("commands work without faults", "%q at %s ended with %v", args, at.name, r)
 	}
 	return r

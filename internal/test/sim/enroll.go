@@ -36,6 +36,10 @@ func (s *step) found(t traits) {
 	for len(s.members) < t.hosts {
 		s.mustGrow(s.enrollHost(first))
 	}
+	if t.isAged {
+		s.await("members are alive", recoveryTime, s.verifyAllMembers)
+		s.passWeeks(1)
+	}
 	s.await("members are alive", recoveryTime, s.verifyAllMembers)
 	s.markRecovered()
 }

@@ -73,17 +73,15 @@ func (s *step) passRandomWeeks() {
 	time.Sleep(awakeTime)
 	s.isRepairing = false
 	s.users.Wait()
-	visits := pick(s, 1, 2, 4)
+	visits := pick(s, 1, 3, 3)
 	if s.had(weeksPass, s.recoveredAt) {
-		return // a host could be away for longer than its certificate can be renewed
+		return // members forget a host that is away for 30 days
 	}
-	if !s.had(anyTrouble, time.Now()) && s.oneIn(4) {
+	if !s.had(anyTrouble, time.Now()) && s.oneIn(8) {
 		visits = 12
 	}
 	s.passWeeks(visits)
-	if s.oneIn(2) {
-		s.inviteHost()
-	}
+	s.inviteHost()
 }
 
 // passWeeks freezes all hosts for frozenTime and lets them run for awakeTime, several times.

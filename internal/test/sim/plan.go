@@ -88,6 +88,7 @@ type traits struct {
 	hasNAT          bool // some hosts are behind NAT
 	hasNamedDeploys bool // handlers of values have the setting name
 	hasInterrupts   bool // users end some commands early
+	isAged          bool // days pass before the first step, so that certificates are older
 	focus           int  // see pickHost
 }
 
@@ -99,6 +100,7 @@ func plainTraits(hosts, keepers int) traits {
 func (s *step) pickTraits() traits {
 	t := plainTraits(pick(s, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6+s.IntN(3)), pick(s, 1, 1, 2, 2, 3))
 	t.hasNAT, t.hasNamedDeploys, t.hasInterrupts, t.focus = s.oneIn(5), s.oneIn(2), s.oneIn(3), s.IntN(t.hosts)
+	t.isAged = s.oneIn(4)
 	if s.oneIn(6) {
 		t.roundTrip, t.lossRate = pick(s, 200*time.Millisecond, 600*time.Millisecond, time.Second), pick(s, 0, 0.02)
 	} else if s.oneIn(3) {
@@ -196,6 +198,9 @@ func (w *world) advance(d time.Duration) {
 // repair ends all faults, and waits for all steps.
 func (w *world) repair() {
 	w.isRepairing = true
+	for _, t := range w.tasks {
+		t.slowHost = nil
+	}
 	w.release(func(*hold) bool { return true })
 	w.fault.Wait()
 	w.users.Wait()

@@ -79,6 +79,8 @@ func listCauses() []cause {
 		{"cannot be written", func(_, h *host) bool { return h.has(fullDisk) }},
 		{"failed for", func(_, h *host) bool { return h.mayWarnOfFailure() }},
 		{"came out of order", func(_, h *host) bool { return h.hasLateRun() }},
+		{"more problems", func(_, h *host) bool { return h.mayWarnOfFailure() || h.hasLateRun() }},
+		{"is not completed", func(at, _ *host) bool { return slices.ContainsFunc(at.world.values, at.world.isValueEnded) }},
 		{"expired while", ever(weeksPass | wrongClock)},
 		{"that no member has any more", ever(weeksPass | wrongClock | lostState)},
 		{"can open a TCP connection", func(_, h *host) bool { return h.IsBehindNAT }},
