@@ -61,8 +61,7 @@ func (a *agent) renewAtIssuer(request []byte) ([]byte, error) {
 // awaitRenewalIfExpired waits until a keeper renews this node's certificate, if the certificate expired while
 // the host was off. Members would reject the expired certificate.
 func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {
-	own := a.credential.Load().Credential
-	if !errors.Is(pki.CheckTime(own.NotBefore, own.NotAfter, time.Now()), pki.ErrExpired) {
+	if !a.hasExpired() {
 		return nil
 	}
 	a.dispatcher.setWaitReason("the agent is not running yet: its certificate has expired, and it waits for a keeper to renew it")
@@ -72,6 +71,22 @@ func (a *agent) awaitRenewalIfExpired(ctx context.Context) error {
 	}
 	a.dispatcher.setWaitReason("")
 	return nil
+}
+
+// hasExpired reports whether the certificate of the node has expired.
+func (a *agent) hasExpired() bool {
+	own := a.credential.Load().Credential
+	return errors.Is(pki.CheckTime(own.NotBefore, own.NotAfter, time.Now()), pki.ErrExpired)
+}
+
+// requestRenewal sends the request of a running node to a keeper. A node that was cut off for weeks may have forgotten
+// all members, so an expired node also tries the join addresses.
+func (a *agent) requestRenewal(ctx context.Context, request []byte) ([]byte, error) {
+	answer, err := a.node.AskKeeper(ctx, request)
+	if err != nil && a.hasExpired() {
+		return a.requestRenewalAfterExpiry(ctx, request)
+	}
+	return answer, err
 }
 
 // requestRenewalAfterExpiry sends a renewal request before the node runs. On a keeper it tries the local
