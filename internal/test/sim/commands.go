@@ -53,8 +53,9 @@ func (m machine) runFor(limit time.Duration, stdin string, args ...string) resul
 	<-p.Done
 	timer.Stop()
 	r := result{p.Code, stdout.String(), stderr.String(), begun}
-	m.world.detailf("     %s$ %.200s -> %d %s %s", m.name, strings.Join(args, " "), r.code, compact(r.stdout), compact(r.stderr))
-	if r.code == 0 && slices.Contains(args, "--json") && !slices.Contains(args, "--stdin") && !json.Valid(stdout.Bytes()) {
+	m.world.detailf("     %s$ %.200s -> %d %s %s",
+		m.name, strings.Join(args, " "), r.code, compact(r.stdout), compact(r.stderr))
+	if r.code == 0 && slices.Contains(args, "--json") && !json.Valid(stdout.Bytes()) {
 		m.world.failf("output is JSON", "%q printed %q", args, r.stdout)
 	}
 	return r
@@ -120,7 +121,7 @@ func (s *step) pickClient() *client {
 
 // isCalm reports whether nothing has disturbed the cluster between its latest recovery and now.
 func (w *world) isCalm() bool {
-	return !w.had(anyTrouble, w.recoveredAt) && !slices.ContainsFunc(w.evictions, (*eviction).isOpen)
+	return !w.had(anyTrouble, w.recoveredAt) && !w.hasOpenEviction()
 }
 
 // checkExitCode checks that the exit code of a command fits its output.

@@ -134,7 +134,8 @@ func (s *step) tryNewHost(h *host) {
 	for tries := 0; h != nil && h.isMember() && tries < 5; tries++ {
 		time.Sleep(2 * time.Second)
 		listed, _ := s.listMembers(h, filter{})
-		if slices.ContainsFunc(s.members, func(m *host) bool { return !m.knownAt.IsZero() && listed[m.name].Status == "alive" }) {
+		isMet := func(m *host) bool { return !m.knownAt.IsZero() && listed[m.name].Status == "alive" }
+		if slices.ContainsFunc(s.members, isMet) {
 			time.Sleep(2*time.Second + 10*s.traits.roundTrip)
 			if !h.had(anyTrouble, h.createdAt.Add(time.Millisecond)) && !s.had(lostState, s.recoveredAt) {
 				h.joinedAt = time.Now()

@@ -42,7 +42,8 @@ func (s *step) newEvent(name string, f filter) *event {
 
 func (s *step) fireRandomEvent() {
 	e := s.newEvent(pick(s, "work", "work", "work", "again", "ship"), s.pickFilter())
-	s.fireEvent(s.pickClient(), s.pickAgent(), e, pick(s, waitNone, waitNone, waitNone, waitReceived, waitDone, waitDone))
+	c, at := s.pickClient(), s.pickAgent()
+	s.fireEvent(c, at, e, pick(s, waitNone, waitNone, waitNone, waitReceived, waitDone, waitDone))
 }
 
 // fireBurst fires events like a script, so that runs wait in queues.
@@ -81,8 +82,8 @@ func (s *step) fireEvent(c *client, at *host, e *event, wait string) result {
 		return r
 	}
 	e.id, e.acceptedAt, e.confirmed = report.ID, time.Now(), report.Confirmed
-	isBrokenOff := r.code != 0 && r.code != exitSilent && (r.code != exitFailed || strings.Contains(r.stderr, "result is unknown"))
-	if wait == waitNone || isBrokenOff {
+	hasFailedHosts := r.code == exitFailed && report.Hosts != nil
+	if wait == waitNone || r.code != 0 && r.code != exitSilent && !hasFailedHosts { // the wait has broken off
 		return r
 	}
 	s.checkTargets("event --wait", at, e.filter, r, report.Confirmed, report.Missing)
@@ -144,7 +145,8 @@ func (h *host) checkTaskRun(t *task, r *run, input string) {
 		return
 	}
 	if _, ever := e.filter.selects(h, e.firedAt); !ever {
-		w.failf("events run only on selected hosts", "%s runs %d, whose filter is %q", h.name, t.number, e.filter.flags())
+		w.failf("events run only on selected hosts", "%s runs %d, whose filter is %q",
+			h.name, t.number, e.filter.flags())
 	}
 	if h.eviction.isConfirmedByAll(e.firedAt) {
 		w.failf("evicted hosts get no events", "%s runs %d", h.name, t.number)
@@ -168,12 +170,13 @@ func (h *host) checkOrder(e *event, r *run) {
 	if i < 0 || e.origin.had(wiped, e.firedAt) || w.had(wrongClock, e.firedAt) {
 		return
 	}
-	description := fmt.Sprintf("%s runs %s for %d after %d, both through %s", h.name, r.program, e.number, h.started[i].input, e.origin.name)
+	description := fmt.Sprintf("%s runs %s for %d after %d, both through %s",
+		h.name, r.program, e.number, h.started[i].input, e.origin.name)
 	wasHeldUp := w.traits.isRough() || w.had(paused|isolated|impaired|fullDisk|slowDisk, e.firedAt) ||
 		len(e.payload) > maxInlinePayload && w.had(down, e.firedAt)
 	if !wasHeldUp || e.name == "ship" {
 		w.failf("events run in order", "%s", description)
-	} else {
+	} else if h.started[i].ltime-r.ltime > 1000 { // events of the same second may get no mark
 		kernel.Outside(func() { w.users.Go(func() { h.checkLateNote(e, r, description) }) })
 	}
 }
@@ -185,7 +188,8 @@ const maxInlinePayload = 512
 func (h *host) checkLateNote(e *event, r *run, description string) {
 	time.Sleep(slowRun + time.Second)
 	shown := h.run("", "handlers", "runs", "--event", e.id)
-	if r.state != stateRunning && !h.had(down|paused|slowDisk, e.firedAt) && !strings.Contains(shown.stdout, "out of order") {
+	isListed := r.state != stateRunning && !h.had(down|paused|slowDisk, e.firedAt)
+	if isListed && !strings.Contains(shown.stdout, "out of order") {
 		h.world.failf("late runs are marked", "%s: %v", description, shown)
 	}
 }

@@ -43,25 +43,30 @@ func (e *eviction) isConfirmedByAll(at time.Time) bool {
 	})
 }
 
+// canEvict reports whether the clocks allow an eviction. An identity can count as issued after its eviction if the
+// clocks of two keepers differ by more than its age. So no clock goes wrong while an eviction is open, either.
+func (w *world) canEvict(m machine) bool {
+	isOld := time.Since(m.addedAt) > 3*maxSkew
+	return !w.had(wrongClock, m.addedAt) && (isOld || !w.had(skewedClock, m.addedAt))
+}
+
+func (w *world) hasOpenEviction() bool { return slices.ContainsFunc(w.evictions, (*eviction).isOpen) }
+
 // evictHost evicts a member, which may be a keeper. Its agent keeps running until the next recovery.
 func (s *step) evictHost() {
 	h, keeper := pick(s, s.members[1:]...), pick(s, s.keepers()...)
 	if s.oneIn(2) {
 		h = pick(s, s.keepers()...)
 	}
-	if h == keeper || h == s.members[0] || h.isPinned || len(s.members) < 3 || s.had(wrongClock, time.Now()) {
+	if h == keeper || h == s.members[0] {
 		return
 	}
 	if h.isKeeper && s.oneIn(2) {
 		s.changeValue(s.admin, h, s.pickValue(), "set")
-		if !h.isMember() || !keeper.isMember() || h.isPinned || len(s.members) < 3 {
-			return
-		}
 	}
-	s.evictMember(h, keeper)
-}
-
-func (s *step) evictMember(h, keeper *host) {
+	if !h.isMember() || !keeper.isMember() || h.isPinned || len(s.members) < 3 || !s.canEvict(h.machine) {
+		return
+	}
 	keeper.isPinned = true
 	h.eviction = s.beginEviction("node", h.name)
 	s.members = s.membersWhere((*host).isMember)
@@ -71,10 +76,9 @@ func (s *step) evictMember(h, keeper *host) {
 // evictClient evicts the client of the deploy jobs, while its runs wait and its values are open.
 func (s *step) evictClient() {
 	c := s.ci
-	if c == nil || s.had(wrongClock, time.Now()) {
+	if c == nil {
 		return
 	}
-	s.ci = nil
 	at, slowHost := s.pickAgent(), s.pickHost()
 	for range s.IntN(4) {
 		e := s.newEvent("work", filter{})
@@ -84,12 +88,16 @@ func (s *step) evictClient() {
 	if s.oneIn(2) {
 		s.changeValue(c, at, s.pickValue(), "set")
 	}
+	if s.ci != c || !s.canEvict(c.machine) {
+		return
+	}
 	keeper := pick(s, s.keepers()...)
-	keeper.isPinned = true
+	keeper.isPinned, s.ci = true, nil
 	c.eviction = s.beginEviction("client", c.name)
 	s.evict(c.eviction, keeper)
 	at = s.pickAgent()
-	if r := s.fireEvent(c, at, s.newEvent("work", filter{}), waitNone); r.code == 0 && c.eviction.isConfirmedBy(at, r.begunAt) {
+	r := s.fireEvent(c, at, s.newEvent("work", filter{}), waitNone)
+	if r.code == 0 && c.eviction.isConfirmedBy(at, r.begunAt) {
 		s.failf("evicted clients are refused", "%s accepts an event of %s", at.name, c.name)
 	}
 }
@@ -132,7 +140,8 @@ func (s *step) banNames() {
 func (h *host) checkPrincipal(r *run, principal string) {
 	for _, e := range h.world.evictions {
 		if e.kind == "client" && e.name == principal && e.isConfirmedBy(h, time.Now()) {
-			h.world.failf("evicted clients start nothing", "%s runs %s for %d of %s", h.name, r.program, r.input, principal)
+			h.world.failf("evicted clients start nothing", "%s runs %s for %d of %s",
+				h.name, r.program, r.input, principal)
 		}
 	}
 }
@@ -183,7 +192,8 @@ func (w *world) verifyRevocations() error {
 // noteEvictionWarnings adds the output of `status` to the open evictions, because it may name a value that has ended.
 func (w *world) noteEvictionWarnings() {
 	for _, e := range w.evictions {
-		if h := w.findHost(e.name); e.isOpen() && h != nil && h.isKeeper && !strings.Contains(e.output, "secgossip set") {
+		h := w.findHost(e.name)
+		if e.isOpen() && h != nil && h.isKeeper && !strings.Contains(e.output, "secgossip set") {
 			e.output += w.ask(w.members[0], "status").stdout
 		}
 	}

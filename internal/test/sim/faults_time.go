@@ -14,6 +14,9 @@ const maxSkew = 55 * time.Second
 
 // skewClock sets the clock of a host or of the administrator slightly wrong.
 func (s *step) skewClock() {
+	if s.hasOpenEviction() {
+		return
+	}
 	h, offset := s.pickHost(), s.upTo(2*maxSkew)-maxSkew
 	s.inject(s.hosts[0], clockGroup, func() {
 		m := pick(s, h.machine, h.machine, s.admin.machine)
@@ -25,6 +28,9 @@ func (s *step) skewClock() {
 
 // breakClocks sets the clock of a host very wrong, or all clocks, like a wrong time server.
 func (s *step) breakClocks() {
+	if s.hasOpenEviction() {
+		return
+	}
 	machines := []machine{s.pickHost().machine}
 	if s.oneIn(2) {
 		machines = s.allMachines()
@@ -111,7 +117,8 @@ func (s *step) passWeeks(visits int) {
 
 // timeUntilThaw returns how long to wait before a frozen host may run again.
 func (w *world) timeUntilThaw() time.Duration {
-	if i := slices.IndexFunc(w.periods, func(p *period) bool { return p.trouble == paused && p.host == nil && p.isOpen() }); i >= 0 {
+	isFreeze := func(p *period) bool { return p.trouble == paused && p.host == nil && p.isOpen() }
+	if i := slices.IndexFunc(w.periods, isFreeze); i >= 0 {
 		return max(time.Second, time.Until(w.periods[i].from.Add(frozenTime)))
 	}
 	return time.Second

@@ -30,9 +30,10 @@ type runKey struct {
 // run is one start of a program.
 type run struct {
 	runKey
-	state     string
-	startedAt time.Time
-	ltime     int // Lamport time of the event
+	state      string
+	startedAt  time.Time
+	isInStatus bool // `status` has reported its failure
+	ltime      int  // Lamport time of the event
 }
 
 // States of a run. Commands use the same words.
@@ -103,7 +104,7 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 	word, _, _ := strings.Cut(input, " ")
 	number, _ := strconv.Atoi(word)                          // the comparison with the payload finds a damaged input
 	ltime, _ := strconv.Atoi(variable(p, "SERF_USER_LTIME")) // 0 for a query
-	r := &run{runKey{path.Base(p.Path), number}, stateRunning, time.Now(), ltime}
+	r := &run{runKey: runKey{path.Base(p.Path), number}, state: stateRunning, startedAt: time.Now(), ltime: ltime}
 	h.world.logf("       %s runs %s for %d", h.name, r.program, number)
 	h.checkPrincipal(r, variable(p, "SECGOSSIP_PRINCIPAL"))
 	if r.program == releaseName {

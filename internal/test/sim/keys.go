@@ -47,7 +47,8 @@ func (w *world) verifyEpoch(hosts []*host, isAlone bool) error {
 			want = primary
 		}
 		if primary != want || primary.Number < max(1, w.lastEpoch) || isAlone && len(held) > 1 {
-			return fmt.Errorf("%s holds %v, %s uses %v, and the cluster has used epoch %d", h.name, held, hosts[0].name, want, w.lastEpoch)
+			return fmt.Errorf("%s holds %v, %s uses %v, and the cluster has used epoch %d",
+				h.name, held, hosts[0].name, want, w.lastEpoch)
 		}
 	}
 	for _, h := range w.hosts {

@@ -59,7 +59,7 @@ func Main(command Command) int {
 	flag.StringVar(&one.steps, "steps", "", "take only these steps, as in 3,7-12")
 	flag.StringVar(&one.without, "without", "", "leave out these kinds of steps, as in pause,split")
 	isShrinking := flag.Bool("shrink", false, "with -seed: find fewer steps that fail the same check")
-	hasDetails := flag.Bool("details", false, "with -seed: also print the logs of agents and the output of all commands")
+	hasDetails := flag.Bool("details", false, "with -seed: also print the logs of agents and all commands")
 	isJSON := flag.Bool("json", false, "with -seed: print a report in JSON instead of the timeline")
 	profile := flag.String("cpuprofile", "", "with -seed: write a profile to this `file`")
 	seeds := flag.String("seeds", "", "search these seeds, as in 1-100 (default: the fixed suite)")

@@ -17,6 +17,9 @@ func (h *host) mustKnow(other *host, since time.Time) bool {
 	if h.joinedAt.IsZero() || h.joinedAt.After(since) || other.knownAt.IsZero() || other.knownAt.After(since) {
 		return false
 	}
+	if time.Since(other.knownAt) > 29*day { // members forget a host after 30 days
+		return false
+	}
 	learnedAt := slices.MaxFunc([]time.Time{h.joinedAt, other.knownAt}, time.Time.Compare)
 	hasEndedEarly := slices.ContainsFunc(h.world.periods, func(p *period) bool {
 		return p.host == h && p.trouble == down && !p.from.Before(learnedAt) && p.from.Sub(learnedAt) < saveTime
@@ -85,7 +88,8 @@ func (w *world) listMembers(at *host, f filter) (map[string]member, result) {
 		case h.eviction == nil && at.isMember():
 			w.checkMember(at, h, m, r)
 		case h.eviction.isConfirmedBy(at, r.begunAt) && m.Status != "evicted":
-			w.failf("evictions last", "%s has confirmed the eviction of %s, and lists it as %s", at.name, h.name, m.Status)
+			w.failf("evictions last", "%s has confirmed the eviction of %s, and lists it as %s",
+				at.name, h.name, m.Status)
 		}
 	}
 	if f.role == "" || !at.knownAt.IsZero() { // a list by tags cannot include a host with unknown tags
@@ -97,7 +101,8 @@ func (w *world) listMembers(at *host, f filter) (map[string]member, result) {
 // checkMember checks the entry of a host that is not evicted. The entry may be old, but not older than the latest
 // recovery.
 func (w *world) checkMember(at, h *host, m member, r result) {
-	if m.Status == "evicted" || (m.Status == "left" || m.Status == "leaving") && !w.had(down, h.knownAt) && !at.had(wiped, h.knownAt) {
+	mayHaveLeft := h.had(down, h.knownAt) || w.had(lostState, h.knownAt)
+	if m.Status == "evicted" || (m.Status == "left" || m.Status == "leaving") && !mayHaveLeft {
 		w.failf("honest hosts stay members", "%s lists %s as %s", at.name, h.name, m.Status)
 	}
 	// If a host has many tags, the shortest arrive first, so only two tags are certain.

@@ -74,7 +74,8 @@ func (w *world) checkResult(command string, e *event, h *host, state string, has
 	before := e.results[h]
 	switch {
 	case !isTrue:
-		w.failf(fmt.Sprintf("%q is true", state), "%s reports that for %d on %s, and the runs are %q", command, e.number, h.name, facts)
+		w.failf(fmt.Sprintf("%q is true",
+			state), "%s reports that for %d on %s, and the runs are %q", command, e.number, h.name, facts)
 	case before.state != "" && before.at.Before(r.begunAt) && before.state != state && !canForget && e.name != "again":
 		w.failf("results last", "%s reports %q for %d on %s, after %q", command, state, e.number, h.name, before.state)
 	case state == stateDone || state == stateFailed:
@@ -157,7 +158,8 @@ func (w *world) verifyEvents() error {
 			}
 			isReported := state == stateFailed || state == stateRestarted || state == stateNotRun
 			if !isReported && !(h.had(forgetful, e.firedAt) && !slices.Contains(facts, "")) {
-				return fmt.Errorf("the runs for %s %d on %s are %q, and commands report %q", e.name, e.number, h.name, facts, state)
+				return fmt.Errorf("the runs for %s %d on %s are %q, and commands report %q",
+					e.name, e.number, h.name, facts, state)
 			}
 		}
 	}
@@ -168,7 +170,8 @@ func (w *world) verifyEvents() error {
 func (s *step) checkPastEvents() {
 	for _, e := range s.events {
 		if ran := s.membersWhere(e.hasBegunOn); e.isRefused && len(ran) > 0 {
-			s.failf("refused events do not run", "%d was reported as not sent, and has run on %s", e.number, ran[0].name)
+			s.failf("refused events do not run", "%d was reported as not sent, and has run on %s",
+				e.number, ran[0].name)
 		}
 		if s.had(down, e.firedAt) && (e.failingHost != nil || s.oneIn(4)) && time.Since(e.firedAt) < time.Hour/2 {
 			s.askOutcome(pick(s, s.members...), e)

@@ -81,15 +81,15 @@ func findKind(name string) *kind {
 
 // traits holds the choices of a seed that last for the whole run.
 type traits struct {
-	hosts, keepers  int
-	profile         string
-	roundTrip       time.Duration // longest round trip between hosts
-	lossRate        float64
-	hasNAT          bool // some hosts are behind NAT
-	hasNamedDeploys bool // handlers of values have the setting name
-	hasInterrupts   bool // users end some commands early
-	isAged          bool // days pass before the first step, so that certificates are older
-	focus           int  // see pickHost
+	hosts, keepers int
+	profile        string
+	roundTrip      time.Duration // longest round trip between hosts
+	lossRate       float64
+	hasNAT         bool // some hosts are behind NAT
+	hasNames       bool // handlers have the setting name
+	hasInterrupts  bool // users end some commands early
+	isAged         bool // days pass before the first step, so that certificates are older
+	focus          int  // see pickHost
 }
 
 // plainTraits returns the traits of a cluster in a good network.
@@ -99,7 +99,7 @@ func plainTraits(hosts, keepers int) traits {
 
 func (s *step) pickTraits() traits {
 	t := plainTraits(pick(s, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6+s.IntN(3)), pick(s, 1, 1, 2, 2, 3))
-	t.hasNAT, t.hasNamedDeploys, t.hasInterrupts, t.focus = s.oneIn(5), s.oneIn(2), s.oneIn(3), s.IntN(t.hosts)
+	t.hasNAT, t.hasNames, t.hasInterrupts, t.focus = s.oneIn(5), s.oneIn(2), s.oneIn(3), s.IntN(t.hosts)
 	t.isAged = s.oneIn(4)
 	if s.oneIn(6) {
 		t.roundTrip, t.lossRate = pick(s, 200*time.Millisecond, 600*time.Millisecond, time.Second), pick(s, 0, 0.02)

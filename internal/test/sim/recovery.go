@@ -4,8 +4,6 @@ package sim
 
 import (
 	"errors"
-	"fmt"
-	"slices"
 	"time"
 )
 
@@ -48,13 +46,12 @@ func (s *step) recover() {
 	s.logf("all steps have ended")
 	begun := time.Now()
 	rest := func() time.Duration { return max(time.Until(begun.Add(recoveryTime)), 15*time.Second) }
-	hasEvictions := slices.ContainsFunc(s.evictions, (*eviction).isOpen)
-	if hasEvictions {
+	if s.hasOpenEviction() {
 		s.await("evictions succeed", recoveryTime, s.completeEvictions)
 		begun = time.Now()
 	}
 	for _, h := range s.membersWhere((*host).hasOpenSettings) {
-		s.await("reloads succeed", rest(), func() error { return errorUnless(s.reload(h), "reload fails on %s", h.name) })
+		s.await("reloads succeed", rest(), func() error { return s.reload(h) })
 	}
 	s.awaitValues(begun)
 	s.settleReleases()
@@ -66,13 +63,6 @@ func (s *step) recover() {
 	s.checkPastEvents()
 	s.probe()
 	s.markRecovered()
-}
-
-func errorUnless(isGood bool, format string, args ...any) error {
-	if isGood {
-		return nil
-	}
-	return fmt.Errorf(format, args...)
 }
 
 // awaitValues waits until each member has completed each value. It reloads a host whose handler has failed, because the
@@ -90,8 +80,9 @@ func (s *step) awaitValues(begun time.Time) {
 			s.failf("status names hosts without a value", "after %v, %v: %v", valueTime, err, r)
 		}
 		for _, h := range s.members {
-			if last := h.lastRun(h.settings.latest().value.programsFor("deploy")[0]); last != nil && last.state != stateDone {
-				s.reload(h)
+			last := h.lastRun(h.settings.latest().value.programsFor("deploy")[0])
+			if last != nil && last.state != stateDone {
+				_ = s.reload(h) // the next attempt repeats it
 			}
 		}
 		return err
@@ -143,8 +134,8 @@ func (s *step) inspect() {
 	s.sayf("the operator waits, and inspects the cluster")
 	time.Sleep(detectionTime)
 	isKnown := func(h *host) bool { return !h.knownAt.IsZero() && !h.had(lostState, h.knownAt) }
-	if s.had(impaired|slowDisk|wrongClock|weeksPass|paused, s.recoveredAt) || len(s.membersWhere(isKnown)) < len(s.members) ||
-		slices.ContainsFunc(s.evictions, (*eviction).isOpen) || s.traits.isRough() {
+	isUnclear := s.had(impaired|slowDisk|wrongClock|weeksPass|paused, s.recoveredAt) || s.traits.isRough()
+	if isUnclear || s.hasOpenEviction() || len(s.membersWhere(isKnown)) < len(s.members) {
 		return
 	}
 	for _, at := range s.membersWhere(func(h *host) bool { return !h.had(down, time.Now().Add(-detectionTime)) }) {

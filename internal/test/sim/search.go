@@ -32,7 +32,7 @@ func listScenarios(base scenario, seeds []int) (all []scenario) {
 		for _, name := range slices.Sorted(maps.Keys(stories)) {
 			all = append(all, scenario{seed: 1, story: name})
 		}
-		seeds = suiteSeeds()
+		seeds, _ = parseNumbers(fixedSeeds) // a constant
 	} else if len(seeds) == 0 {
 		seeds = []int{1}
 	}
@@ -66,7 +66,7 @@ func (s *search) run(all []scenario) error {
 	fmt.Printf("%d runs, %d steps and %d commands in %.0f s of processor time: %.0f steps per second\n",
 		len(all), s.total.Steps, s.total.Commands, seconds, float64(s.total.Steps)/seconds)
 	if len(s.failed) > 0 {
-		return fmt.Errorf("%d of %d runs failed; add -shrink to the command of a run to get fewer steps", len(s.failed), len(all))
+		return fmt.Errorf("%d of %d runs failed; -shrink reduces the steps of a run", len(s.failed), len(all))
 	}
 	return nil
 }
@@ -75,7 +75,7 @@ func (s *search) try(one scenario) report {
 	r := runChild(one)
 	if s.isReplaying {
 		if again := runChild(one); again.Hash != r.Hash {
-			r.Violations = append(r.Violations, violation{"replay", fmt.Sprintf("got the hashes %s and %s", r.Hash, again.Hash)})
+			r.Violations = append(r.Violations, violation{"replay", r.Hash + " differs from " + again.Hash})
 		}
 	}
 	return r
@@ -113,7 +113,8 @@ func runChild(one scenario) (r report) {
 		err = json.Unmarshal(out, &r)
 	}
 	if err != nil {
-		r.Violations, r.LastStep = []violation{{"crash", fmt.Sprintf("%v: %s", err, &stderr)}}, maxRounds*maxStepsPerRound
+		r.Violations = []violation{{"crash", fmt.Sprintf("%v: %s", err, &stderr)}}
+		r.LastStep = maxRounds * maxStepsPerRound
 	}
 	if state := cmd.ProcessState; state != nil {
 		r.processorTime = (state.UserTime() + state.SystemTime()).Round(time.Millisecond)

@@ -38,7 +38,7 @@ func (h *host) writeSettings() {
 	}
 	text.WriteString("handlers:\n")
 	add := func(name, filter, program, more string) {
-		if name != "" {
+		if w.traits.hasNames {
 			more += ", name: " + name
 		}
 		fmt.Fprintf(&text, "- {on: '%s', run: /opt/%s, timeout: 5m%s}\n", filter, program, more)
@@ -52,11 +52,7 @@ func (h *host) writeSettings() {
 	add("config", "set:config", "config", "")
 	add(releaseName, "set:release,user:release", releaseName, "")
 	for _, program := range s.programsFor("deploy") {
-		name := ""
-		if w.traits.hasNamedDeploys {
-			name = strings.TrimRight(program, "0123456789")
-		}
-		add(name, "set:deploy", program, "")
+		add(strings.TrimRight(program, "0123456789"), "set:deploy", program, "")
 	}
 	h.writeFile(home+"/config.d/simulator.yaml", text.String(), 0o600)
 }
@@ -77,23 +73,30 @@ func (s *step) changeHandlers() {
 		return
 	}
 	s.sayf("%s gets the handlers %+v", h.name, next)
-	h.settings.propose(next)
-	h.note(reconfigured)
-	h.writeSettings()
+	h.configure(next)
 	if s.oneIn(2) {
-		s.reload(h)
+		_ = s.reload(h) // after a failure, the next recovery reloads
 	} else if h.isMember() && h.agent.IsRunning() {
 		s.fault.Go(func() { s.inject(h, runGroup, func() { s.stopFor(h, 0) }) })
 	}
 }
 
-func (s *step) reload(h *host) bool {
+// configure writes new settings, which the agent has yet to read.
+func (h *host) configure(next settings) {
+	h.settings.propose(next)
+	h.note(reconfigured)
+	h.writeSettings()
+}
+
+// reload makes the agent read its settings.
+func (s *step) reload(h *host) error {
 	latest := h.settings.latest()
 	r := s.call(s.admin, h, "reload")
-	if h.note(reconfigured); r.code == 0 {
-		h.settings.confirm(latest)
+	if h.note(reconfigured); r.code != 0 {
+		return fmt.Errorf("reload at %s ended with %v", h.name, r)
 	}
-	return r.code == 0
+	h.settings.confirm(latest)
+	return nil
 }
 
 // hasOpenSettings reports whether the agent may not have read its latest settings.

@@ -22,13 +22,15 @@ type warning struct {
 
 // isAbout reports whether a warning in the status of one host concerns a host.
 func (w warning) isAbout(at, h *host) bool {
-	return slices.Contains(w.Nodes, h.name) || len(w.Nodes) == 0 && at == h ||
-		slices.Contains(strings.FieldsFunc(w.What, func(r rune) bool { return strings.ContainsRune(" ,:;()", r) }), h.name)
+	words := strings.FieldsFunc(w.What, func(r rune) bool { return strings.ContainsRune(" ,:;()", r) })
+	return slices.Contains(w.Nodes, h.name) || len(w.Nodes) == 0 && at == h || slices.Contains(words, h.name)
 }
 
 // hasWarning reports whether a warning about a host contains a text.
 func (r statusReport) hasWarning(at, h *host, text string) bool {
-	return slices.ContainsFunc(r.Warnings, func(w warning) bool { return w.isAbout(at, h) && strings.Contains(w.What, text) })
+	return slices.ContainsFunc(r.Warnings, func(w warning) bool {
+		return w.isAbout(at, h) && strings.Contains(w.What, text)
+	})
 }
 
 // askStatus runs `status`, and checks its exit code.
@@ -47,7 +49,11 @@ func (s *step) askRandomStatus() {
 		s.awaitConverged(at)
 	} else {
 		s.sayf("admin at %s: status", at.name)
-		s.askStatus(at)
+		last := at.lastRun("work")
+		hasFailed := last != nil && last.state == stateFailed && !at.had(down|fullDisk|slowDisk, last.startedAt)
+		if report, _ := s.askStatus(at); hasFailed && report.hasWarning(at, at, failureText) {
+			last.isInStatus = true
+		}
 	}
 }
 
@@ -61,6 +67,9 @@ func (s *step) awaitConverged(at *host) {
 		s.failf("isolated hosts have not converged", "status --wait converged at %s: %v", at.name, r)
 	}
 }
+
+// failureText is a part of the warning about the handler work.
+const failureText = "failed for user:work"
 
 // cause connects a warning with the facts that justify it.
 type cause struct {
@@ -80,7 +89,9 @@ func listCauses() []cause {
 		{"failed for", func(_, h *host) bool { return h.mayWarnOfFailure() }},
 		{"came out of order", func(_, h *host) bool { return h.hasLateRun() }},
 		{"more problems", func(_, h *host) bool { return h.mayWarnOfFailure() || h.hasLateRun() }},
-		{"is not completed", func(at, _ *host) bool { return slices.ContainsFunc(at.world.values, at.world.isValueEnded) }},
+		{"is not completed", func(at, _ *host) bool {
+			return slices.ContainsFunc(at.world.values, at.world.isValueEnded)
+		}},
 		{"expired while", ever(weeksPass | wrongClock)},
 		{"that no member has any more", ever(weeksPass | wrongClock | lostState)},
 		{"can open a TCP connection", func(_, h *host) bool { return h.IsBehindNAT }},
@@ -112,8 +123,8 @@ func (h *host) hasLateRun() bool {
 
 // mayWarnOfFailure reports whether the latest result that the agent has of a handler may be a failure.
 func (h *host) mayWarnOfFailure() bool {
-	others := []string{"work", "audit", "again", "ship", "ask", releaseName}
-	for _, program := range append(h.settings.latest().value.programsFor("deploy"), others...) {
+	deploys := h.settings.latest().value.programsFor("deploy")
+	for _, program := range append(deploys, "work", "audit", "again", "ship", "ask", releaseName) {
 		for _, r := range slices.Backward(h.started) {
 			if r.program != program {
 				continue
@@ -127,6 +138,13 @@ func (h *host) mayWarnOfFailure() bool {
 		}
 	}
 	return false
+}
+
+// mustWarnOf reports whether the agent must have the failure of a run. A stop may hide the result of a run from the
+// agent, but not a failure that `status` has already reported.
+func (h *host) mustWarnOf(r *run) bool {
+	return r != nil && r.state == stateFailed && (r.isInStatus || !h.had(down, r.startedAt)) &&
+		!h.had(fullDisk|wiped|reconfigured|weeksPass|wrongClock, r.startedAt)
 }
 
 // verifyStatus returns an error unless `status` warns of each silent host and each failed event, and only of problems
@@ -148,8 +166,7 @@ func (w *world) verifyStatus(at *host) error {
 			return fmt.Errorf("status at %s must name %s as silent: %t; got %v", at.name, h.name, want, r)
 		}
 		last := h.lastRun("work")
-		isCertain := last != nil && !h.had(down|fullDisk|wiped|reconfigured|weeksPass, last.startedAt) && !w.had(wrongClock, last.startedAt)
-		if isCertain && at.canReach(h) && last.state == stateFailed && !report.hasWarning(at, h, "failed for user:work") {
+		if h.mustWarnOf(last) && at.canReach(h) && !report.hasWarning(at, h, failureText) {
 			return fmt.Errorf("status at %s lacks the failure of %d on %s: %v", at.name, last.input, h.name, r)
 		}
 	}
@@ -165,5 +182,6 @@ func (w *world) justifies(c cause, at *host, warning warning) bool {
 	if len(about) == 0 {
 		about = []*host{at}
 	}
-	return strings.Contains(warning.What, c.text) && !slices.ContainsFunc(about, func(h *host) bool { return !c.isJustified(at, h) })
+	lacksCause := func(h *host) bool { return !c.isJustified(at, h) }
+	return strings.Contains(warning.What, c.text) && !slices.ContainsFunc(about, lacksCause)
 }

@@ -36,7 +36,8 @@ func (w *world) findValue(name string) *value {
 func (s *step) pickValue() *value { return pick(s, s.values[0], s.values[0], s.values[0], s.values[1]) }
 
 func (s *step) setRandomValue() {
-	s.changeValue(s.pickClient(), s.pickAgent(), s.pickValue(), pick(s, "unset", "set", "set", "set", "set", "wait", "wait"))
+	c, at := s.pickClient(), s.pickAgent()
+	s.changeValue(c, at, s.pickValue(), pick(s, "unset", "set", "set", "set", "set", "wait", "wait"))
 }
 
 // valueReport is the output of `set` and `get`.
@@ -123,8 +124,8 @@ func (h *host) hasCompleted(s settings, v *value, release int) bool {
 // canReorderValues reports whether an earlier set may win. That needs a wrong clock of a client, and a keeper that
 // lacks the earlier value.
 func (w *world) canReorderValues() bool {
-	hasOneMemory := !slices.ContainsFunc(w.hosts[1:], func(h *host) bool { return h.isKeeper }) && !w.had(lostState, w.begunAt)
-	return !hasOneMemory && w.had(skewedClock|wrongClock, w.begunAt)
+	hasSecondKeeper := slices.ContainsFunc(w.hosts[1:], func(h *host) bool { return h.isKeeper })
+	return (hasSecondKeeper || w.had(lostState, w.begunAt)) && w.had(skewedClock|wrongClock, w.begunAt)
 }
 
 // checkValueRun checks the start of a run for a value.
@@ -136,10 +137,10 @@ func (h *host) checkValueRun(v *value, r *run) {
 	}
 	for _, earlier := range h.started {
 		switch {
-		case earlier.program != r.program || h.had(wiped, earlier.startedAt):
-		case earlier.input > r.input && !w.canReorderValues() && !h.had(forgetful, earlier.startedAt):
+		case earlier.program != r.program || h.had(wiped, earlier.startedAt) || w.canReorderValues():
+		case earlier.input > r.input && !h.had(forgetful, earlier.startedAt):
 			w.failf("values run in order", "%s runs %s for %d after %d", h.name, r.program, r.input, earlier.input)
-		case earlier.input == r.input && earlier.state == stateDone && !h.had(down|reconfigured, earlier.startedAt) && !w.canReorderValues():
+		case earlier.input == r.input && earlier.state == stateDone && !h.had(down|reconfigured, earlier.startedAt):
 			w.failf("completed values do not run again", "%s runs %s for %d again", h.name, r.program, r.input)
 		}
 	}
@@ -214,7 +215,8 @@ func (w *world) verifyValues() error {
 			case !slices.Contains(want, release):
 				return fmt.Errorf("%s stores %s %d, want one of %d; -1 is no value", h.name, v.name, release, want)
 			case release != agreed[v]:
-				return fmt.Errorf("%s stores %s %d, and %s stores %d", h.name, v.name, release, w.members[0].name, agreed[v])
+				return fmt.Errorf("%s stores %s %d, and %s stores %d",
+					h.name, v.name, release, w.members[0].name, agreed[v])
 			case release >= 0 && !h.hasCompleted(h.settings.latest().value, v, release):
 				return incompleteError{h, v, release}
 			}

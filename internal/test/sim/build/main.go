@@ -76,7 +76,8 @@ func (o *overlay) write(folder string) (string, error) {
 		if replace[path] = ""; text == "" {
 			continue
 		}
-		replace[path] = filepath.Join(folder, fmt.Sprintf("%s-%s.txt", filepath.Base(filepath.Dir(path)), filepath.Base(path)))
+		name := fmt.Sprintf("%s-%s.txt", filepath.Base(filepath.Dir(path)), filepath.Base(path))
+		replace[path] = filepath.Join(folder, name)
 		if err := os.WriteFile(replace[path], []byte(text), 0o644); err != nil {
 			return "", err
 		}

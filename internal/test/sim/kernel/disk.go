@@ -116,7 +116,8 @@ func (d *Disk) persist(isSelected func(*change) bool) {
 
 // sync makes the changes of an inode durable, except for changes that are made while it waits.
 func (d *Disk) sync(n *inode) {
-	earlier := slices.DeleteFunc(slices.Clone(d.unsynced), func(c *change) bool { return !slices.Contains(c.inodes, n) })
+	isOfOtherInode := func(c *change) bool { return !slices.Contains(c.inodes, n) }
+	earlier := slices.DeleteFunc(slices.Clone(d.unsynced), isOfOtherInode)
 	if !d.isPerfect {
 		time.Sleep(time.Duration(d.rng.Int64N(int64(d.SyncTime))))
 	}

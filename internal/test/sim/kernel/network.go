@@ -108,7 +108,8 @@ func (p *Process) Dial(ctx context.Context, timeout time.Duration, network, addr
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if to := p.Machine.network.machines[at.Addr()]; to != nil && to != p.Machine && to.IsBehindNAT && at.Port() != RPCPort {
+	to := p.Machine.network.machines[at.Addr()]
+	if to != nil && to != p.Machine && to.IsBehindNAT && at.Port() != RPCPort {
 		<-ctx.Done()
 		return nil, &net.OpError{Op: "dial", Net: network, Addr: net.TCPAddrFromAddrPort(at), Err: ctx.Err()}
 	}

@@ -1,0 +1,97 @@
+//go:build linux
+
+package sim
+
+import (
+	"time"
+)
+
+// This file has stories about keepers and long times.
+
+// killRotatingKeeper kills a keeper as soon as another host has its new epoch. The other keeper must finish the
+// rotation (threat N17).
+func (s *step) killRotatingKeeper() {
+	s.found(plainTraits(3, 2))
+	keeper, others := s.members[0], s.members[1:]
+	_, before := keeper.listEpochs()
+	s.users.Go(func() { s.call(s.admin, keeper, "keys", "rotate") })
+	for tries := 0; ; tries++ {
+		if held, _ := others[1].listEpochs(); len(held) > 1 {
+			break
+		} else if tries == 1000 {
+			s.abortf("commands work without faults", "%s gets no new epoch", others[1].name)
+		}
+		time.Sleep(2 * time.Millisecond)
+	}
+	keeper.kill()
+	s.lastEpoch = before.Number + 1
+	s.await("another keeper finishes a rotation", time.Minute, func() error { return s.verifyEpoch(others, true) })
+	keeper.start()
+	s.recover()
+}
+
+// fillDiskOfKeeper evicts a host while the disk of the acting keeper is full, and interrupts the command. The other
+// members must get a new epoch anyway.
+func (s *step) fillDiskOfKeeper() {
+	s.found(plainTraits(5, 3))
+	full, victim := s.members[0], s.members[4]
+	p := s.beginPeriod(fullDisk, full)
+	full.Disk.IsFull = true
+	victim.eviction = s.beginEviction("node", victim.name)
+	s.members = s.members[:4]
+	_, before := victim.listEpochs()
+	s.admin.runFor(20*time.Millisecond, "", addressTo(s.members[1], []string{"evict", "node", victim.name})...)
+	s.lastEpoch = before.Number + 1
+	s.await("revocations spread", 10*time.Second, s.verifyRevocations)
+	s.await("one epoch is in use", recoveryTime, func() error { return s.verifyEpoch(s.members[1:], false) })
+	s.fireBurst()
+	full.Disk.IsFull = false
+	p.end()
+	s.await("one epoch is in use", 10*time.Second, func() error { return s.verifyEpoch(s.members, false) })
+	s.recover()
+}
+
+// stopOnlyKeeper checks that set changes nothing while the only keeper is off for 10 minutes.
+func (s *step) stopOnlyKeeper() {
+	s.found(plainTraits(3, 1))
+	s.members[0].kill()
+	for range 10 {
+		time.Sleep(time.Minute)
+		v := s.values[0]
+		if r := s.changeValue(s.admin, pick(s, s.members[1:]...), v, "set"); !v.changes[len(v.changes)-1].isRefused {
+			s.failf("values need a keeper", "got %v, want that nothing was changed", r)
+		}
+	}
+	s.members[0].start()
+	s.recover()
+}
+
+// isolateForFiveWeeks cuts a running host off until its certificate has expired and it has forgotten all members.
+func (s *step) isolateForFiveWeeks() {
+	s.found(plainTraits(3, 1))
+	h := s.members[2]
+	p := s.beginPeriod(isolated, h)
+	h.isCutOff = true
+	s.applyNetworkRules()
+	s.passWeeks(4)
+	h.isCutOff = false
+	s.applyNetworkRules()
+	p.end()
+	s.recover()
+}
+
+// passTwoYears checks that hosts and clients stay accepted through many renewals, also of the issuing keys. A new host
+// must then get a value from the first day.
+func (s *step) passTwoYears() {
+	s.found(plainTraits(3, 2))
+	s.changeValue(s.ci, s.members[0], s.values[1], "wait")
+	for range 3 {
+		s.passWeeks(27)
+		s.recover()
+	}
+	s.mustGrow(s.enrollHost(s.members[1]))
+	s.recover()
+	if r := s.fireEvent(s.ci, s.members[3], s.newEvent("work", filter{}), waitDone); r.code != 0 {
+		s.failf("honest clients stay accepted", "got %v", r)
+	}
+}

@@ -1,0 +1,37 @@
+//go:build linux
+
+package sim
+
+// stories holds fixed sequences of steps. They use the same checks as random steps. A change of the product or of the
+// simulator changes the run of a seed, but a story keeps its meaning. README.md lists the fault behind each story.
+var stories = map[string]func(*step){
+	"origin-restarts":        (*step).restartOrigin,
+	"member-behind-nat":      (*step).joinWithNAT,
+	"slow-link":              (*step).setOverSlowLink,
+	"replaced-handler":       (*step).replaceHandler,
+	"changed-filter":         (*step).changeFilter,
+	"unseen-tags":            (*step).fireForUnseenTags,
+	"failure-and-power-cut":  (*step).cutPowerAfterFailure,
+	"expired-member":         (*step).expireMember,
+	"empty-success":          (*step).waitWithoutHosts,
+	"many-names":             (*step).unsetManyNames,
+	"set-with-a-wrong-clock": (*step).setWithWrongClock,
+	"crash-in-a-run":         (*step).crashInRuns,
+
+	"five-weeks-isolated":     (*step).isolateForFiveWeeks,
+	"keeper-dies-in-rotation": (*step).killRotatingKeeper,
+	"keeper-with-a-full-disk": (*step).fillDiskOfKeeper,
+	"only-keeper-is-off":      (*step).stopOnlyKeeper,
+	"two-years":               (*step).passTwoYears,
+
+	"rollback-in-a-rollout":       (*step).rollBackDuringRollout,
+	"rollback-of-a-failing-value": (*step).rollBackFailingValue,
+	"rollback-with-skewed-clocks": (*step).rollBackWithSkewedClocks,
+	"hosts-come-in-a-rollout":     (*step).changeHostsDuringRollout,
+	"client-dies-in-a-rollout":    (*step).killClientOfRollout,
+	"agent-dies-in-a-rollout":     (*step).restartAgentDuringRollout,
+	"same-text-twice":             (*step).setSameTextTwice,
+}
+
+// fixedSeeds lists the seeds of the fixed suite. They include each seed that has shown a fault of the product.
+const fixedSeeds = "1-13,19,20,22,23,39,43,50,57,59"
