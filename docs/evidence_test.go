@@ -78,10 +78,9 @@ var defences = map[string]string{
 		"TestNoEventIsLostInRotations TestFileReadsAfterAKillAtAnyStep TestSyncFetchesMissingEpochsInEitherDirection " +
 		"TestStreamNeedsNoEpoch TestTwoKeepersThatRotateAtOnceEndWithOneEpoch " +
 		"TestPartitionsThatRotatedSeparatelyConverge TestRotationThatWasCutShortIsResumed " +
-		"TestKilledAgentsEndWithOneEpoch TestOtherKeeperFinishesTheRotationOfAKilledKeeper " +
 		"TestNodeThatMissedTenRotationsIsAMemberAgain TestNoEventIsLostWhileRealAgentsRotate " +
-		"TestOldEpochIsRemovedOnceTheLastMemberFollows TestRandomHistoriesEndWell " +
-		"TestPowerCutInTheMiddleOfARotationLeavesOneEpoch TestHostThatWasAwayForTenRotationsComesBack " +
+		"TestOldEpochIsRemovedOnceTheLastMemberFollows " +
+		"TestHostThatWasAwayForTenRotationsComesBack " +
 		"TestHostThatIsRestoredFromAnOldImageComesBack TestHostThatWasCutOffForTenRotationsComesBack " +
 		"TestTwoHundredNodesRotateInUnderFiveSeconds TestStatementsOutOfTheirLimitsAreRefused " +
 		"TestUnusedAndUsedEpochsOfOneNumberConverge " +

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
@@ -266,4 +267,23 @@ func TestFiguresFollowTheCluster(t *testing.T) {
 			t.Errorf("when one is gone and an epoch was replaced: %+v", f)
 		}
 	})
+}
+
+// skewedNow returns the result of time.Now on a host whose clock is ahead. The result has a correct monotonic
+// reading, as on a real host. It is built with unsafe, because time.Now has no monotonic reading in a bubble,
+// and package time cannot add one.
+func skewedNow(ahead time.Duration) time.Time {
+	const (
+		hasMonotonic = 1 << 63 // see the fields of time.Time
+		secondsShift = 30
+	)
+	now := time.Now()
+	wrong := now.Add(ahead)
+	fields := (*struct {
+		wall uint64
+		ext  int64
+	})(unsafe.Pointer(&wrong))
+	since1885 := wrong.Unix() - time.Date(1885, 1, 1, 0, 0, 0, 0, time.UTC).Unix()
+	fields.wall, fields.ext = hasMonotonic|uint64(since1885)<<secondsShift|uint64(wrong.Nanosecond()), now.UnixNano()
+	return wrong
 }

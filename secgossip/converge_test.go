@@ -12,6 +12,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 )
 
+// convergeDeadline is the time after a fault within which all hosts use one epoch and list each other as alive.
+const convergeDeadline = 10 * time.Second
+
 // primaryEpochs returns the distinct epochs that the hosts encrypt with, as number and fingerprint.
 func primaryEpochs(hosts ...*host) (all []string) {
 	for _, h := range hosts {

@@ -2,7 +2,7 @@
 // the facts.
 //
 // The tests of package handler kill each step of a run in turn. These tests use the whole program and its disk. Agents
-// listen on loopback, or in network namespaces of the test.
+// listen on loopback.
 package crashes
 
 import (

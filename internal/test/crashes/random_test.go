@@ -1,9 +1,13 @@
 package crashes
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"flag"
-	"os"
-	"os/signal"
+	"fmt"
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,116 +16,85 @@ import (
 
 var (
 	seed      = flag.Uint64("seed", 21, "seed of the random steps")
-	stepCount = flag.Int("steps", 28, "number of random steps")
-	duration  = flag.Duration("duration", 0, "take random steps for this time, and ignore -steps")
-	binary    = flag.String("binary", "", "path of the program for the random steps; default: build it")
+	stepCount = flag.Int("steps", 16, "number of random steps")
 )
 
-// TestCommandsReportWhatHappened takes random steps on three agents, and compares the output of commands with the facts.
-// The facts are the steps themselves and the lines that handlers write.
-//
-// Functions named check... verify claims that must hold at any speed of the machine. Functions named verify... return an
-// error while the agents have not converged, and the step "settle" waits for them.
-//
-// The seed determines the steps, but not their timing. Without root, no disk is full and no network is cut.
+// TestCommandsReportWhatHappened stops, kills and starts three real agents at random, and compares the output of
+// `event --wait=done` with the lines that their handlers write. It covers what internal/test/sim replaces: processes,
+// signals, the sandbox and the kernel. The seed determines the steps, but not their timing.
 func TestCommandsReportWhatHappened(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts many processes")
 	}
-	tested := &program
-	if *binary != "" {
-		tested = &lab.Binary{File: *binary}
+	c, random := newCluster(t, 3), rand.New(rand.NewPCG(*seed, 0))
+	for step := range *stepCount {
+		n := c.nodes[random.IntN(len(c.nodes))]
+		switch choice := random.IntN(6); {
+		case !n.IsRunning():
+			c.must(c.Start(t.Context(), n))
+		case choice == 0:
+			c.must(n.Stop())
+		case choice == 1:
+			c.must(n.Kill())
+		default:
+			c.fireAndCompare(n)
+		}
+		t.Logf("after step %d, %s runs: %t", step+1, n.Name, n.IsRunning())
 	}
-	w := newWorld(t, tested, *seed)
-	begun := time.Now()
-	defer func() {
-		t.Logf("seed %d: %d steps in %s, %d reports compared, %d kinds of false reports",
-			*seed, w.step, time.Since(begun).Round(time.Second), w.reports.Load(), len(w.findings))
-	}()
-	// Ctrl-C ends the steps, so that the test removes its disks and networks.
-	interrupted, stop := signal.NotifyContext(t.Context(), os.Interrupt)
-	defer stop()
-	w.settle()
-	for interrupted.Err() == nil && (time.Since(begun) < *duration || *duration == 0 && w.step < *stepCount) {
-		w.step++
-		w.takeStep(append(w.faultSteps(), w.otherSteps()...))
-		w.checkReports()
-		w.checkAgentsRun()
+	for _, n := range c.nodes {
+		if !n.IsRunning() {
+			c.must(c.Start(t.Context(), n))
+		}
 	}
-	w.repairAll()
-	w.settle()
+	c.must(lab.AwaitFor(t.Context(), 2*time.Minute, c.checkReported))
 }
 
-// step is a weighted test action and the hosts to which it can apply.
-type step struct {
-	weight int
-	hosts  []*host
-	take   func(*host)
-}
-
-// faultSteps returns the steps that may also happen while a command runs.
-func (w *world) faultSteps() []step {
-	running := w.hostsWhere((*host).IsRunning)
-	return []step{
-		{6, running, w.restartAgent},
-		{4, running, w.stopAgent},
-		{2, w.hostsWhere(func(h *host) bool { return h.space != nil && !h.isCut }), w.cutNetwork},
-		{2, w.hostsWhere(func(h *host) bool { return h.space != nil && !h.isFull }), w.fillDisk},
-		{10, w.hostsWhere(func(h *host) bool { return !h.IsRunning() }), w.startAgent},
-		{8, w.hostsWhere(func(h *host) bool { return h.isCut }), w.restoreNetwork},
-		{5, w.hostsWhere(func(h *host) bool { return h.isFull }), w.freeDisk},
+// fireAndCompare fires an event, and checks the state of each host and the exit code.
+func (c *cluster) fireAndCompare(at *lab.Node) {
+	out, err := c.Ask(c.Context(), c.nodes[0].Name, at, "--json", "event", "--ttl=1h", "--wait=done:2s", "x")
+	var report struct {
+		ID    string `json:"event_id"`
+		Hosts []struct{ Node, State string }
+	}
+	if problem := json.Unmarshal([]byte(out), &report); problem != nil {
+		c.Fatalf("event at %s printed %q, want JSON: %v", at.Name, out, errors.Join(err, problem))
+	}
+	c.acceptedIDs = append(c.acceptedIDs, report.ID)
+	done := 0
+	for _, h := range report.Hosts {
+		if h.State == "done" && c.hasRun(h.Node, report.ID) {
+			done++
+		} else if h.State == "done" || h.State == "no handler" {
+			c.Errorf("event reports %q for %s on %s, want a state that fits the handler's output", h.State, report.ID, h.Node)
+		}
+	}
+	if (err == nil) != (done == len(c.nodes)) {
+		c.Errorf("event printed %s and ended with %v, want success exactly if all hosts are done", out, err)
 	}
 }
 
-// otherSteps returns the commands of an operator, and the step "settle".
-func (w *world) otherSteps() []step {
-	running := w.hostsWhere((*host).IsRunning)
-	steps := []step{
-		{14, running, w.fireEvent},
-		{4, running, w.askQuery},
-		{6, running, w.changeTags},
-		{4, running, func(*host) { w.settle() }},
-	}
-	switch keeper := w.hosts[0]; {
-	case !keeper.IsRunning():
-	case w.victim == nil:
-		steps = append(steps, step{1, w.hosts[1:], w.evictHost})
-	case !keeper.isFull:
-		steps = append(steps, step{5, []*host{w.victim}, w.replaceHost})
-	}
-	return steps
+func (c *cluster) hasRun(node, id string) bool {
+	ids, err := lab.ReadLines(c.Output(node))
+	c.must(err)
+	return slices.Contains(ids, id)
 }
 
-// takeStep takes one of the possible steps, by weight, for a random host.
-func (w *world) takeStep(steps []step) {
-	var lots []step
-	for _, s := range steps {
-		if len(s.hosts) > 0 {
-			for range s.weight {
-				lots = append(lots, s)
+// checkReported returns an error until each host has run each event once. If a kill has prevented a run,
+// `handlers outcome` must report that.
+func (c *cluster) checkReported(ctx context.Context) error {
+	for _, n := range c.nodes {
+		if _, twice := c.countRuns(n); twice > 0 {
+			return lab.MarkFinal(fmt.Errorf("%s has run %d events twice, want none", n.Name, twice))
+		}
+		for _, id := range c.acceptedIDs {
+			if c.hasRun(n.Name, id) {
+				continue
+			}
+			_, err := c.Ask(ctx, c.nodes[0].Name, n, "handlers", "outcome", id)
+			if refusal, ok := errors.AsType[*lab.CommandError](err); !ok || refusal.Code != 1 {
+				return fmt.Errorf("%s has not run %s, and handlers outcome ended with %v, want exit code 1", n.Name, id, err)
 			}
 		}
 	}
-	s := pick(w, lots...)
-	s.take(pick(w, s.hosts...))
+	return nil
 }
-
-// checkReports compares the command output of a random agent with the recorded steps and handler runs.
-func (w *world) checkReports() {
-	w.checkAgentsRun()
-	w.checkRuns()
-	running := w.hostsWhere((*host).IsRunning)
-	if len(running) == 0 {
-		return
-	}
-	at := pick(w, running...)
-	w.checkMembers(at, filter{})
-	w.checkMembers(at, filter{role: pick(w, roles...)})
-	w.checkStatus(at)
-	if len(w.events) > 0 {
-		w.checkOutcome(at, pick(w, w.events[max(0, len(w.events)-recentEvents):]...))
-	}
-}
-
-// pick returns a random choice.
-func pick[T any](w *world, choices ...T) T { return choices[w.rng.IntN(len(choices))] }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,4 +64,56 @@ func (c *cluster) copyHome(from, to string) {
 	if said, err := exec.CommandContext(c.Context(), "cp", "-a", from, to).CombinedOutput(); err != nil {
 		c.Fatalf("%v: %s", err, said)
 	}
+}
+
+// awaitOneEpoch waits until all nodes are alive and have the same primary epoch, and returns its number. It
+// fails the test if an agent has logged a keyring problem.
+func (c *cluster) awaitOneEpoch() (primary uint64) {
+	c.Helper()
+	c.await(lab.Patience, c.checkAllAlive)
+	c.await(lab.Patience, func(ctx context.Context) error {
+		primary = 0
+		for _, n := range c.nodes {
+			_, its, err := c.epochs(ctx, n)
+			if err != nil {
+				return fmt.Errorf("%s: %w", n.Name, err)
+			}
+			if primary == 0 {
+				primary = its
+			}
+			if its != primary {
+				return fmt.Errorf("%s seals with epoch %d, %s with %d", n.Name, its, c.nodes[0].Name, primary)
+			}
+		}
+		return nil
+	})
+	for _, n := range c.nodes {
+		lines, err := lab.ReadLines(c.Lab.Log(n.Name))
+		c.must(err)
+		if i := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, "keyring") }); i >= 0 {
+			c.Errorf("%s: %s", n.Name, lines[i])
+		}
+	}
+	return primary
+}
+
+// oneEventReachesAll fires an event at one agent and waits until it has arrived at all agents.
+func (c *cluster) oneEventReachesAll(at *lab.Node) {
+	c.Helper()
+	var listeners []*listener
+	for _, n := range c.nodes {
+		l := c.listen(n)
+		defer l.end()
+		listeners = append(listeners, l)
+	}
+	id, err := c.newEventSender(at).fireEvent(c.Context())
+	c.must(err)
+	c.await(lab.Patience, func(context.Context) error {
+		for _, l := range listeners {
+			if err := l.check([]string{id}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

@@ -1,5 +1,5 @@
 // Package rotations tests key rotation with real agents. It rotates while events are fired and while agents
-// are killed, and it scans the agents' memory for old keys.
+// are away, and it scans the agents' memory for old keys.
 //
 // These tests cover the program, its disk and its processes, which tests in virtual time cannot. Agents
 // listen on loopback. The benchmarks measure the duration of rotations.
