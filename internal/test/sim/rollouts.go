@@ -4,6 +4,7 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -203,7 +204,10 @@ func (s *step) settleReleases() {
 	if len(s.releases) > 0 {
 		s.await("a rollback wins", recoveryTime, func() error {
 			r := s.deploy(s.admin, s.members[0], s.newRelease(bySet, 0))
-			return errorUnless(r.result.code == 0, "got %v", r.result)
+			if r.result.code != 0 {
+				return fmt.Errorf("got %v", r.result)
+			}
+			return nil
 		})
 	}
 }
