@@ -11,8 +11,8 @@ var evictionRemovals = []removal{
 	{
 		id: "K22", effect: "a waiting action does not check its clients",
 		file: "handler/actions.go", test: "TestRunOfARevokedClientGetsNoAction",
-		old: "checkRequesters(run.requesters); err != nil",
-		new: "checkRequesters(run.requesters); false",
+		old: "checkRequesters(requesters); err != nil",
+		new: "checkRequesters(requesters); false",
 	},
 	{
 		id: "K22", effect: "the messages of a stream are not checked",
