@@ -30,7 +30,9 @@ func TestStreamContinuesOnlyWithARenewedToken(t *testing.T) {
 		want          []string
 		wantErr       error
 	}{
-		"renewed": {fakeStream{[]string{"a"}, refusal}, fakeStream{[]string{"b"}, io.EOF}, []string{"a", "!", "b"}, io.EOF},
+		"renewed": {
+			fakeStream{[]string{"a"}, refusal}, fakeStream{[]string{"b"}, io.EOF}, []string{"a", "!", "b"}, io.EOF,
+		},
 		"evicted": {fakeStream{[]string{"a"}, refusal}, fakeStream{nil, io.ErrClosedPipe}, []string{"a"}, refusal},
 		"stopped": {fakeStream{[]string{"a"}, io.EOF}, fakeStream{[]string{"b"}, io.EOF}, []string{"a"}, io.EOF},
 		"refused": {fakeStream{nil, refusal}, fakeStream{[]string{"b"}, io.EOF}, nil, refusal},
