@@ -1,11 +1,13 @@
 package secgossip
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 )
 
 // reinstall starts a new host with the name of a former host. Keeper a issues it.
@@ -85,5 +87,29 @@ func TestEpochCountsAsExposedUntilAKeeperHasTheList(t *testing.T) {
 		wantExposed("at the time of the list", true)
 		time.Sleep(20 * time.Second)
 		wantExposed("after the rotation", false)
+	})
+}
+
+// Host b applies the eviction only after the keeper has stopped waiting for the installation of the new epoch.
+func TestSlowHostIsConfirmedOrMissing(t *testing.T) {
+	skipIfShort(t)
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a, b := c.host("a"), c.host("b")
+		readyAt := time.Now().Add(time.Minute + epochs.RotateDeadline + 100*time.Millisecond)
+		b.settings = func(config *Config) {
+			config.ApplyRevocations = func(signed [][]byte) error {
+				if len(signed) > 0 && time.Now().Before(readyAt) {
+					return errors.New("no answer")
+				}
+				return nil
+			}
+		}
+		a.start()
+		b.start().join(a)
+		time.Sleep(time.Until(readyAt) - epochs.RotateDeadline - 100*time.Millisecond)
+		done := must(a.node.Revoke(t.Context(), RevocationRequest{Verb: VerbEvict, Client: true, Name: "alice"}))(t)
+		if got := slices.Concat(done.Confirmed, done.Missing); !slices.Equal(got, []string{"a", "b"}) {
+			t.Errorf("got %q confirmed and %q missing, want a and b once", done.Confirmed, done.Missing)
+		}
 	})
 }
