@@ -271,7 +271,8 @@ func (s *session) explainRefusal(err error) error {
 	if s.operator == nil {
 		return err
 	}
-	if problem := s.operator.CheckToken(time.Now()); problem != nil {
+	// A long command may have renewed the token since its start.
+	if problem := home.RereadClient(s.operator, time.Now()).CheckToken(time.Now()); problem != nil {
 		next = problem.Error()
 		if hint := hintOf(problem); hint != "" {
 			next += "; " + hint
