@@ -28,14 +28,14 @@ const (
 	dayRest = 2 * time.Minute
 )
 
-// measureDay fires the events of a day and then measures the memory of the idle agents.
-func measureDay(ctx context.Context, s system) ([]figure, error) {
+// fireSteadily fires count events at dayRate.
+func fireSteadily(ctx context.Context, s system, count int) error {
 	problems := make([]error, dayCallers)
 	var firing sync.WaitGroup
 	begun := time.Now()
 	for caller := range dayCallers {
 		firing.Go(func() {
-			for number := caller; number < dayEvents && problems[caller] == nil; number += dayCallers {
+			for number := caller; number < count && problems[caller] == nil; number += dayCallers {
 				payload := padded(fmt.Sprintf("day-%d-", number), ratePayload)
 				problems[caller] = wait(ctx, time.Until(begun.Add(time.Duration(number)*time.Second/dayRate)))
 				if err := s.fire(ctx, payload); err != nil && !errors.Is(err, errBusy) {
@@ -45,7 +45,12 @@ func measureDay(ctx context.Context, s system) ([]figure, error) {
 		})
 	}
 	firing.Wait()
-	if err := errors.Join(append(problems, wait(ctx, dayRest))...); err != nil {
+	return errors.Join(problems...)
+}
+
+// measureDay fires the events of a day and then measures the memory of the idle agents.
+func measureDay(ctx context.Context, s system) ([]figure, error) {
+	if err := errors.Join(fireSteadily(ctx, s, dayEvents), wait(ctx, dayRest)); err != nil {
 		return nil, err
 	}
 	_, memory, share, err := sampleIdle(ctx, s)

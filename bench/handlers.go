@@ -67,11 +67,14 @@ func measureHandlers(ctx context.Context, s system) ([]figure, error) {
 		{what + ", p99", "ms", milliseconds(percentile(took, 99))},
 		{what + ", longest", "ms", milliseconds(percentile(took, 100))},
 		{what + ": not run within " + handlerWait.String(), "%", 100 * float64(silent) / float64(handlerEvents*s.size())},
-		{fmt.Sprintf("processor time of one handler's run, %d agents", s.size()), "ms", milliseconds(after-before) / float64(handlerEvents*s.size())},
+		{
+			fmt.Sprintf("processor time of one handler's run with the agent's share, %d agents", s.size()), "ms",
+			milliseconds(after-before) / float64(handlerEvents*s.size()),
+		},
 	}, nil
 }
 
-// busyHandlers returns the CPU time of all finished handler runs, including their sandbox processes.
+// busyHandlers returns the CPU time of all finished handler runs, including their sandbox processes and the agents.
 func busyHandlers(s system) (busy time.Duration, err error) {
 	for agent := range s.size() {
 		ended, err := endedChildren(s.pid(agent))
@@ -80,7 +83,7 @@ func busyHandlers(s system) (busy time.Duration, err error) {
 		}
 		busy += ended
 	}
-	return busy, nil
+	return busy + threadTime(s), nil
 }
 
 // outputWatcher waits for handlers to write to their files. It uses inotify, because polling would take CPU

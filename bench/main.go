@@ -1,7 +1,8 @@
-// Command bench compares secgossip and Serf on this machine and prints one table. Both use encryption.
+// Command bench compares secgossip with Serf and with ssh on this machine, and prints tables. Serf uses encryption.
 //
 //	cd bench && go run . -bin ../bin/secgossip
 //	cd bench && go run . -bin ../bin/secgossip -parts kills,seal
+//	cd bench && go run . -bin ../bin/secgossip -parts footprint -former /opt/old/secgossip
 //
 // It is a separate module, so that Serf's dependencies stay out of the product's go.sum.
 package main
@@ -65,6 +66,7 @@ type setup struct {
 
 	life            time.Duration // lifetime of each event, if the system has one; 0 for the default
 	hasStoredEvents bool          // storeEvents runs before the measurements
+	hasWaitHandlers bool          // the handlers also run for values, and a second handler sleeps
 }
 
 // noteScript returns the handler for both systems, which appends its payload to a file. It uses only shell
@@ -99,16 +101,19 @@ var parts = []part{
 		[]setup{{agents: 1, life: dayLife}, {agents: 1, life: dayLife, hasStoredEvents: true}}, []measurement{{"start", measureStartCost}}, 21,
 	}}},
 	{"handlers", []trial{
+		{[]setup{{agents: 1, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 3},
 		{[]setup{{agents: 3, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 3},
 		{[]setup{{agents: 30, handlers: true}}, []measurement{{"events to handlers", measureHandlers}}, 0},
 	}},
 	{"rate", []trial{{[]setup{{agents: 3}}, []measurement{
 		{"one event at a time", measureRate(1)},
 		{"64 events at a time", measureRate(64)},
-	}, 0}}},
+	}, 5}}},
 	{"killed", []trial{{[]setup{{agents: 3, handlers: true}}, []measurement{{"killed under load", measureKilled}}, 0}}},
 	{"kills", []trial{{[]setup{{agents: 10}}, []measurement{{"kill -9", measureKills}}, 0}}},
-	{"seal", nil}, // needs no agents; see measureSealing
+	{"seal", nil},      // needs no agents; see measureSealing
+	{"wait", nil},      // has its own tables; see measureWaits
+	{"footprint", nil}, // has its own table; see measureFootprint
 }
 
 func partNames() (names []string) {
@@ -124,14 +129,15 @@ func main() {
 	bin := flag.String("bin", "", "the program secgossip, built")
 	chosen := flag.String("parts", strings.Join(partNames(), ","), "what is measured")
 	systems := flag.String("systems", "secgossip,serf", "of which systems")
+	former := flag.String("former", "", "another build of secgossip for the part footprint")
 	flag.Parse()
-	if err := run(ctx, *bin, strings.Split(*chosen, ","), strings.Split(*systems, ",")); err != nil {
+	if err := run(ctx, *bin, *former, strings.Split(*chosen, ","), strings.Split(*systems, ",")); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, bin string, chosen, systems []string) (err error) {
+func run(ctx context.Context, bin, former string, chosen, systems []string) (err error) {
 	if bin == "" {
 		return errors.New("-bin is missing: build secgossip first, with `make build`")
 	}
@@ -149,7 +155,7 @@ func run(ctx context.Context, bin string, chosen, systems []string) (err error) 
 	}
 	defer os.RemoveAll(folder)
 	serf := filepath.Join(folder, "serf")
-	if !slices.Contains(systems, "serf") {
+	if !slices.Contains(systems, "serf") || slices.Equal(chosen, []string{"wait"}) {
 		// Serf is not measured, so skip its build.
 	} else if out, err := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", serf, "github.com/hashicorp/serf/cmd/serf").CombinedOutput(); err != nil {
 		return fmt.Errorf("building serf: %w: %s", err, out)
@@ -163,6 +169,7 @@ func run(ctx context.Context, bin string, chosen, systems []string) (err error) 
 	startTheirs := func(want setup) (system, error) {
 		return startSerf(ctx, serf, filepath.Join(folder, rand.Text()), want)
 	}
+	var tables []table
 	for _, p := range parts {
 		if !slices.Contains(chosen, p.name) {
 			continue
@@ -183,9 +190,37 @@ func run(ctx context.Context, bin string, chosen, systems []string) (err error) 
 				return err
 			}
 		}
+		if p.name == "wait" {
+			more, err := measureWaits(ctx, bin)
+			if err != nil {
+				return err
+			}
+			tables = append(tables, more...)
+		}
+		if p.name == "footprint" {
+			want := setup{agents: 3, life: dayLife}
+			subjects := []subject{{"secgossip", want, startOurs, nil}}
+			if slices.Contains(systems, "serf") {
+				subjects = append(subjects, subject{"Serf", want, startTheirs, nil})
+			}
+			if former != "" {
+				startFormer := func(want setup) (system, error) { return startSecgossip(ctx, former, want) }
+				subjects = append(subjects, subject{"former build", want, startFormer, nil})
+			}
+			one, err := measureFootprint(ctx, subjects)
+			if err != nil {
+				return err
+			}
+			tables = append(tables, one)
+		}
 	}
 	fmt.Printf("%s; load before %s, after %s\n\n", hardware(), before, load())
-	printTable(os.Stdout, ours, theirs)
+	for _, t := range tables {
+		t.print(os.Stdout)
+	}
+	if len(ours) > 1 || len(theirs) > 1 { // the first figure is the size
+		printTable(os.Stdout, ours, theirs)
+	}
 	return nil
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
@@ -32,17 +33,18 @@ func measureRate(inFlight int) func(context.Context, system) ([]figure, error) {
 		if err != nil {
 			return nil, err
 		}
+		mark := rand.Text()[:8] // Serf may still deliver events of an earlier turn
 		counts := make([]deliveries, len(streams))
 		var hearing sync.WaitGroup
 		for agent, events := range streams {
-			hearing.Go(func() { counts[agent] = countDeliveries(ctx, events) })
+			hearing.Go(func() { counts[agent] = countDeliveries(ctx, events, mark) })
 		}
 		before, err := totalCPUTime(s)
 		if err != nil {
 			return nil, err
 		}
 		begun := time.Now()
-		taken, err := fireAll(ctx, s, inFlight, begun.Add(rateTime))
+		taken, err := fireAll(ctx, s, inFlight, mark, begun.Add(rateTime))
 		took := time.Since(begun)
 		if err != nil {
 			return nil, err
@@ -72,14 +74,14 @@ func measureRate(inFlight int) func(context.Context, system) ([]figure, error) {
 
 // fireAll fires events until the deadline and returns the number of accepted events. Each caller numbers its
 // own events.
-func fireAll(ctx context.Context, s system, callers int, deadline time.Time) (int, error) {
+func fireAll(ctx context.Context, s system, callers int, mark string, deadline time.Time) (int, error) {
 	var taken atomic.Int64
 	problems := make([]error, callers)
 	var firing sync.WaitGroup
 	for caller := range callers {
 		firing.Go(func() {
 			for number := 0; time.Now().Before(deadline); number++ {
-				payload := padded(fmt.Sprintf("%d %d ", caller, number), ratePayload)
+				payload := padded(fmt.Sprintf("%d %d %s", caller, number, mark), ratePayload)
 				switch err := s.fire(ctx, payload); {
 				case err == nil:
 					taken.Add(1)
@@ -101,8 +103,8 @@ type deliveries struct {
 	unordered int // events that arrived after a later event of the same caller
 }
 
-// countDeliveries records events until none has arrived for rateTime.
-func countDeliveries(ctx context.Context, events <-chan string) deliveries {
+// countDeliveries records the events with this mark until none has arrived for rateTime.
+func countDeliveries(ctx context.Context, events <-chan string, mark string) deliveries {
 	h := deliveries{seen: make(map[[2]int]bool)}
 	last := make(map[int]int)
 	for {
@@ -112,7 +114,7 @@ func countDeliveries(ctx context.Context, events <-chan string) deliveries {
 				return h
 			}
 			fields := strings.Fields(payload)
-			if len(fields) != 3 {
+			if len(fields) != 3 || !strings.HasPrefix(fields[2], mark) {
 				continue // event of an earlier measurement
 			}
 			caller, _ := strconv.Atoi(fields[0])

@@ -61,7 +61,7 @@ func startSecgossip(ctx context.Context, bin string, want setup) (_ system, err 
 			node.Flags = []string{"--retry-join", s.nodes[0].Gossip}
 		}
 		if want.handlers {
-			if err := s.giveHandler(node); err != nil {
+			if err := s.giveHandler(node, want); err != nil {
 				return nil, err
 			}
 		}
@@ -79,16 +79,26 @@ func startSecgossip(ctx context.Context, bin string, want setup) (_ system, err 
 
 // giveHandler gives a node the handler that records its payloads, with all sandbox layers that this machine
 // supports. It raises the process limit, because the handlers of all agents share one user here.
-func (s *secgossip) giveHandler(node *lab.Node) error {
+func (s *secgossip) giveHandler(node *lab.Node, want setup) error {
 	// Give each script its own folder, as on separate hosts, because the sandbox links all files in a
 	// script's folder for each run.
-	program, output := filepath.Join(node.Name, "note"), s.Output(node.Name)
-	settings := fmt.Sprintf("handlers:\n- {on: \"user:bench\", run: %q, writable: [%q], processes: 1024}\n", s.Program(program), output)
-	return errors.Join(
-		os.Mkdir(filepath.Dir(s.Program(program)), 0o755), os.Chmod(filepath.Dir(s.Program(program)), 0o755),
-		s.WriteProgram(program, noteScript(output)), s.Handlers.Create(output),
-		os.WriteFile(filepath.Join(s.PathOf(node.Name), "config.yaml"), []byte(settings), 0o600),
-	)
+	settings, output := "handlers:\n", s.Output(node.Name)
+	add := func(folder, filter, script string) error {
+		program := filepath.Join(folder, "note")
+		settings += fmt.Sprintf("- {on: %q, run: %q, writable: [%q], processes: 1024}\n",
+			filter, s.Program(program), output)
+		return errors.Join(os.Mkdir(s.Program(folder), 0o755), os.Chmod(s.Program(folder), 0o755),
+			s.WriteProgram(program, script))
+	}
+	var err error
+	if want.hasWaitHandlers {
+		err = errors.Join(add(node.Name, "user:bench,set:bench", noteScript(output)),
+			add(node.Name+"-sleep", "user:sleep,set:sleep", sleepScript(output)))
+	} else {
+		err = add(node.Name, "user:bench", noteScript(output))
+	}
+	config := filepath.Join(s.PathOf(node.Name), "config.yaml")
+	return errors.Join(err, s.Handlers.Create(output), os.WriteFile(config, []byte(settings), 0o600))
 }
 
 func (s *secgossip) size() int { return len(s.callers) }
