@@ -6,7 +6,10 @@ import secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 // clients receive unchanged. A new field of a handler or a run is therefore only declared in agent.proto.
 
 // StatusRequest asks for the status of the runner and its handlers.
-type StatusRequest struct{ returns[Report] }
+type StatusRequest struct {
+	returns[Report]
+	IsOnlyValues bool // the report has only Values, for which the runner reads no file
+}
 
 // Report is the status of the runner.
 type Report struct {

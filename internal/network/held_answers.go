@@ -6,6 +6,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/await"
 	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/link"
 	"github.com/secgossip/secgossip/internal/outcome"
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -51,7 +52,7 @@ func (r *runnerClient) valueState(node *secgossip.Node, q secgossip.Query) reply
 	if value.Number < q.LTime {
 		return reply.Busy
 	}
-	status, err := r.Status()
+	status, err := callWithLargeResult(r, &link.StatusRequest{IsOnlyValues: true})
 	if err != nil {
 		return reply.Answer
 	}

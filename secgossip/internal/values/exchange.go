@@ -71,6 +71,7 @@ type Exchange struct {
 	startupCh  chan struct{}    // signals to syncAtStartup that a member or a value has changed
 	candidates chan *guard.Peer // holds a member whose digest differs
 	syncing    sync.Map         // set of the names of the candidates with a running sync
+	pushed     chan [][]byte    // values from packets, each with its credential
 	lag        lag
 }
 
@@ -79,9 +80,11 @@ func NewExchange(ctx context.Context, config Config) *Exchange {
 	x := &Exchange{
 		config: config, ctx: ctx,
 		changeCh: make(chan struct{}, 1), startupCh: make(chan struct{}, 1), candidates: make(chan *guard.Peer, 1),
+		pushed:   make(chan [][]byte, pushQueueSize),
 		verifier: sync.OnceValue(func() *rpcauth.Verifier { return rpcauth.NewVerifier(config.Trust) }),
 	}
 	config.Transport.HandlePackets(x.receiveDigest, wire.PacketValuesDigest)
+	config.Transport.HandlePackets(x.receivePushedValue, wire.PacketValue)
 	config.Transport.HandleStreams(x.serveStream, wire.PurposeValues)
 	return x
 }
@@ -106,6 +109,7 @@ func (x *Exchange) Run(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { x.syncCandidates(ctx) })
 	running.Go(func() { x.syncAtStartup(ctx) })
+	running.Go(func() { x.storePushedValues(ctx) })
 	for rounds := 0; ; rounds = max(0, rounds-1) {
 		pause := announceInterval
 		if rounds > 0 {
@@ -228,6 +232,16 @@ func (x *Exchange) publishChanges(changes ...change) {
 	if len(changes) == 0 {
 		return
 	}
+	isPushed := len(changes) == 1 && x.pushValue(changes[0].value)
+	if x.reportChanges(changes); isPushed {
+		x.announceAfterPush()
+	} else {
+		x.announceSoon()
+	}
+}
+
+// reportChanges forwards newly stored values to the node.
+func (x *Exchange) reportChanges(changes []change) {
 	var news []*Value
 	for _, c := range changes {
 		if c.formerValue == nil || c.formerValue.ID != c.value.ID { // otherwise only the signature is new
@@ -237,7 +251,6 @@ func (x *Exchange) publishChanges(changes ...change) {
 	x.lag.reset()
 	x.config.OnChange(news)
 	pace.WakeLoop(x.startupCh)
-	x.announceSoon()
 }
 
 func (x *Exchange) announceSoon() { pace.WakeLoop(x.changeCh) }

@@ -53,11 +53,13 @@ const (
 	PacketValuesDigest PacketType = 31 // the digest of the values that the sender stores
 
 	PacketReverse PacketType = 32 // empty; asks the receiver to open a stream to the sender
+
+	PacketValue PacketType = 33 // a value that the sender has signed
 )
 
 // IsKnown reports whether t is a defined packet type.
 func (t PacketType) IsKnown() bool {
-	return t >= PacketGossip && t <= PacketSummaryReply || t >= PacketQueries && t <= PacketReverse
+	return t >= PacketGossip && t <= PacketSummaryReply || t >= PacketQueries && t <= PacketValue
 }
 
 // A Header is the decrypted first block of a datagram. It contains the values that the receiver needs to

@@ -1,0 +1,63 @@
+package values
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// A keeper sends each value that it has signed to all members in a packet, because a sync costs a TLS handshake.
+// Digests and syncs still reach the members that miss the packet. Protocol 3.14.
+
+// pushQueueSize is the maximum number of pushed values that wait for verification. Further values are dropped.
+const pushQueueSize = 16
+
+// pushValue sends a value to the live members that can read the packet. It reports whether all members could.
+func (x *Exchange) pushValue(v *Value) (isComplete bool) {
+	if v.Keeper != string(x.config.Name) || len(v.Raw) > wire.MaxPayload {
+		return false
+	}
+	isComplete = true
+	for _, member := range x.config.Members.Peers() {
+		canRead := member.Record.Version().HasFeature(wire.ValueIndex)
+		if !canRead || x.config.Transport.Send(member, wire.PacketValue, v.Raw) != nil {
+			isComplete = false
+		}
+	}
+	return isComplete
+}
+
+// receivePushedValue queues a value with the credential of its sender, which must be the keeper that signed it.
+func (x *Exchange) receivePushedValue(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+	if _, err := wire.ParseValue(payload); err != nil {
+		return guard.ErrMalformed
+	}
+	if x.isKeeper(from) {
+		select {
+		case x.pushed <- [][]byte{bytes.Clone(payload), from.Record.Credential}:
+		default:
+		}
+	}
+	return nil
+}
+
+// storePushedValues verifies and stores the queued values until ctx ends.
+func (x *Exchange) storePushedValues(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case items := <-x.pushed:
+			if changes := x.config.Store.merge(items, x.config.Now()).changes; len(changes) > 0 {
+				x.reportChanges(changes)
+				x.announceAfterPush()
+			}
+		}
+	}
+}
+
+// announceAfterPush delays the first digests, because they would cause syncs with members that still store the value.
+func (x *Exchange) announceAfterPush() { time.AfterFunc(spreadPause, x.announceSoon) }
