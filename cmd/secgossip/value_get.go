@@ -129,7 +129,7 @@ func (e *env) resumeValueWait(ctx context.Context, s *session, name string, limi
 		return err
 	}
 	others := namesWhere(*view.Hosts, func(h hostValueView) (string, bool) {
-		hasOtherText := h.Failure != "" || h.Value != "" && h.Value != view.Value
+		hasOtherText := h.Failure != "" || h.hasOtherRun() || h.Value != "" && h.Value != view.Value
 		return safeText(h.Node), h.State == completion.StateDone && hasOtherText
 	})
 	if len(others) == 0 {

@@ -37,11 +37,11 @@ func (v *valueView) addHosts(hosts []client.HostProgress) {
 }
 
 // hostTable returns a table with the text that each host runs. That text is unknown after a failed run and during a
-// run for another text, because the run may have done a part of its work.
+// run, because the run may have done a part of its work.
 func hostTable(hosts []hostValueView, describe func(hostValueView) string) [][]string {
 	return tableOf([]string{"NODE", "RUNS", "STATE"}, hosts, func(h hostValueView) []string {
 		text := orDash(h.Value)
-		if h.Failure != "" || h.State == completion.StateFailed || h.hasOtherRun() {
+		if h.Failure != "" || h.State == completion.StateFailed || h.State == completion.StateRunning || h.hasOtherRun() {
 			text = "unknown"
 		}
 		return []string{safeText(h.Node), text, safeText(describe(h))}
@@ -57,6 +57,8 @@ func (v *valueView) hostRows() [][]string {
 	return hostTable(*v.Hosts, func(h hostValueView) string {
 		state := h.describeState(v.Value)
 		switch {
+		case h.State == completion.StateDone && h.hasOtherRun():
+			return h.Reason
 		case h.State == completion.StateDone && h.Failure != "":
 			return h.describeFailure() + "; not repeated"
 		case h.State == completion.StateDone && h.Value == "":

@@ -90,7 +90,7 @@ signal.pause()
 	for args, want := range map[string][]string{
 		"deploy v1.3.0":             {"web-1 unknown failed for v1.3.0", "start-release | cannot open the database"},
 		"deploy v9":                 {"web-1 | no such release: v9"},
-		"--timeout 8s deploy hangs": {"running for hangs"},
+		"--timeout 8s deploy hangs": {"web-1 unknown running for hangs"},
 	} {
 		job.set("--rolling 1 "+args, false, append(want, "web-2 v1.2.4 not started", "deploy is still v1.2.4")...)
 		// The health check of the hanging release would go on for 35 s.
