@@ -31,6 +31,8 @@ var stories = map[string]func(*step){
 	"client-dies-in-a-rollout":    (*step).killClientOfRollout,
 	"agent-dies-in-a-rollout":     (*step).restartAgentDuringRollout,
 	"same-text-twice":             (*step).setSameTextTwice,
+	"rollback-of-a-hanging-run":   (*step).rollBackHangingRelease,
+	"release-crashes-its-host":    (*step).deployCrashingRelease,
 }
 
 // fixedSeeds lists the seeds of the fixed suite. They include each seed that has shown a fault of the product.
