@@ -138,7 +138,9 @@ func (h *host) checkTaskRun(t *task, r *run, input string) {
 		w.failf("payloads arrive unchanged", "%s runs %s with %.40q, want %.40q", h.name, r.program, input, t.payload)
 	}
 	earlier := h.runsSinceWipe(r.runKey)
-	if len(earlier) > 0 && (r.program != "again" || !h.had(down, earlier[len(earlier)-1].startedAt)) {
+	// A clock that is far ahead makes the agent delete the records of its runs as expired.
+	hasRecord := len(earlier) > 0 && !w.had(wrongClock, earlier[len(earlier)-1].startedAt)
+	if hasRecord && (r.program != "again" || !h.had(down, earlier[len(earlier)-1].startedAt)) {
 		w.failf("events run at most once", "%s runs %s for %d again", h.name, r.program, t.number)
 	}
 	if e == nil {

@@ -117,7 +117,7 @@ func (w *world) askOutcome(at *host, e *event) map[*host]string {
 			states[h] = o.state()
 			w.checkResult("handlers outcome", e, h, o.state(), slices.Contains(begun, h), r)
 		}
-		if o.Runs > len(e.statesOn(at)) && e.name != "again" {
+		if o.Runs > len(e.statesOn(at)) && e.name != "again" && !w.had(wrongClock, e.firedAt) {
 			w.failf("outcomes count each run once", "handlers outcome for %d: %v", e.number, r)
 		}
 	}

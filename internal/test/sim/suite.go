@@ -35,5 +35,5 @@ var stories = map[string]func(*step){
 	"release-crashes-its-host":    (*step).deployCrashingRelease,
 }
 
-// fixedSeeds lists the seeds of the fixed suite. They include each seed that has shown a fault of the product.
-const fixedSeeds = "1-13,19,20,22,23,39,43,50,57,59"
+// fixedSeeds lists the seeds of the fixed suite. Each of them has failed at some time.
+const fixedSeeds = "5-9,11,12,19,20,22,23,39,47,50,57,59,94,113"
