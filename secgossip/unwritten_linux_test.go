@@ -1,6 +1,7 @@
 package secgossip
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip/internal/events"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
@@ -78,6 +80,22 @@ func TestJournalErrorOfAQueryIsReported(t *testing.T) {
 		}
 		if got := a.node.Info()["disk"][persist.JournalFile]; got == "" {
 			t.Errorf("Info reports no journal error: %q", a.node.Info()["disk"])
+		}
+	})
+}
+
+// A command that waits for a rollback needs the answer of a host whose disk the bad release has filled.
+func TestBuiltinQueryIsAnsweredOnceOnAFullDisk(t *testing.T) {
+	inBubble(t, func(t *testing.T, c *cluster) {
+		a := c.host("a").start()
+		client := c.client("memo", "event:*")
+		defer fillDisk(t, filepath.Join(a.state, persist.JournalFile))()
+		raw := client.signQuery(a, rpcauth.ValueQuery, func(r *rpcauth.QueryRequest) { r.Payload = []byte("deploy") })
+		if got := collect(must(a.node.Ask(raw, client.publicKey()))(t), time.Now()); len(got.answers) != 1 {
+			t.Errorf("got %v, want one answer", got)
+		}
+		if _, err := a.node.Ask(raw, client.publicKey()); !errors.Is(err, persist.ErrDuplicate) {
+			t.Errorf("a replay returns %v, want %v", err, persist.ErrDuplicate)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/secgossip/secgossip/pki"
@@ -177,7 +178,7 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	if (h.isForThisNode || query.Relay > 0) && !x.trackQuery(h) {
 		return &refusal{"too many queries at once; try again", persist.ErrBusy}
 	}
-	fresh, err := x.journal.Accept(query.ID, query.Expires, x.config.Now())
+	fresh, err := x.recordQuery(query)
 	if err != nil || !fresh {
 		x.forgetQuery(h)
 		if err == nil {
@@ -193,6 +194,18 @@ func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 		x.acknowledgeAndDeliver(h)
 	}
 	return nil
+}
+
+// recordQuery records a query in the journal, and reports whether it is new. If the write fails, it records a built-in
+// query only in memory, so that a host with a full disk still reports its rollback. A built-in query runs no handler,
+// so its replay after a restart changes nothing.
+func (x *Exchange) recordQuery(query Query) (bool, error) {
+	fresh, err := x.journal.Accept(query.ID, query.Expires, x.config.Now())
+	if isBuiltin := strings.HasPrefix(query.Name, "_"); err == nil || !isBuiltin || errors.Is(err, persist.ErrBusy) {
+		return fresh, err
+	}
+	x.journal.Remember([]persist.Entry{{Key: query.ID, ExpiresAt: query.Expires}})
+	return true, nil
 }
 
 // trackQuery tracks a query until its deadline. It returns false if the total limit or the client's share is
