@@ -73,6 +73,7 @@ func TestBrokenReleasesReachOneHostAndAreRolledBack(t *testing.T) {
 		m.MustRun("mkdir", "/srv/app/releases/hangs")
 		m.Write("srv/app/releases/hangs/serve", `#!/usr/bin/python3
 import signal, socket
+signal.signal(signal.SIGTERM, signal.SIG_IGN)
 server = socket.create_server(("", 8080))
 signal.pause()
 `, 0o755)
