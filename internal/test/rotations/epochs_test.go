@@ -121,13 +121,6 @@ func (c *cluster) must(err error) {
 	}
 }
 
-func (c *cluster) check(err error) {
-	c.Helper()
-	if err != nil {
-		c.Error(err)
-	}
-}
-
 // await polls until complaint returns nil, and returns how long that took.
 func (c *cluster) await(patience time.Duration, complaint func(ctx context.Context) error) time.Duration {
 	c.Helper()
