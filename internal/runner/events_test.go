@@ -42,6 +42,7 @@ func TestOutcomesOfManyEventsArriveBeforeTheirEventsHaveBegun(t *testing.T) {
 		const events = 10_000 // more than one message and the outcome.Book hold
 		runner, network := newLinks(t)
 		p := &progress{link: func() *link.Link { return runner }, unstartedInBatch: make(map[uint64]int)}
+		p.earlyReportAt = time.Now().Add(reportPause) // an early report would run during the loop
 		for i := range events {
 			e := handler.Event{Kind: handler.KindUser, EventID: fmt.Sprintf("%032x", i), Number: uint64(i + 1)}
 			p.noteDispatched(e, 3)
