@@ -48,7 +48,7 @@ handler-timeout: 2s
 	fire("rights")
 	own := m.MustRun("grep", "-h", "-e", "^CapBnd", "/proc/1/status")
 	line := done("rights")
-	for _, want := range []string{"exit=7", strings.Fields(own)[1], `NoNewPrivs:\t0`, `Seccomp:\t0`, `\n/ /bin/sh\nHOME=/\nLANG=C.UTF-8\nPATH=`} {
+	for _, want := range []string{"exit=7", strings.Fields(own)[1], `NoNewPrivs:\t0`, `Seccomp:\t0`, `\n/root /bin/sh\nHOME=/root\nLANG=C.UTF-8\nPATH=`} {
 		if !strings.Contains(line, want) {
 			t.Errorf("got %s, want %s", line, want)
 		}

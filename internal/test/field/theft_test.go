@@ -44,7 +44,11 @@ func TestRootKeyRestoresControlAfterATheft(t *testing.T) {
 			// member.
 			f.must(own.Stop())
 			f.must(f.Start(t.Context(), own.Node))
-			said, err := f.EvictStolen(t.Context(), own.Node, keeper, since)
+			var flags []string
+			if hasSecondKeeper { // an evicted keeper returns only if the operator names it
+				flags = []string{"--stay", "web-2"}
+			}
+			said, err := f.EvictStolen(t.Context(), own.Node, keeper, since, flags...)
 			refusal, ok := errors.AsType[*lab.CommandError](err)
 			if !ok || refusal.Code != 5 {
 				t.Fatalf("got %q (%v), want exit code 5 for web-5", said, err)
