@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 )
 
@@ -27,6 +28,27 @@ func (s *step) killRotatingKeeper() {
 	s.lastEpoch = before.Number + 1
 	s.await("another keeper finishes a rotation", time.Minute, func() error { return s.verifyEpoch(others, true) })
 	keeper.start()
+	s.recover()
+}
+
+// cutPowerAfterRotation checks that no host returns to the old epoch after `keys rotate` has succeeded.
+func (s *step) cutPowerAfterRotation() {
+	s.found(plainTraits(3, 1))
+	_, before := s.members[0].listEpochs()
+	if err := s.verifyRotation(); err != nil {
+		s.abortf("commands work without faults", "%v", err)
+	}
+	for _, h := range s.members {
+		h.end(powerCut)
+	}
+	for _, h := range slices.Backward(s.members) {
+		<-h.agent.Done
+		h.start()
+		time.Sleep(time.Second)
+		if held, _ := h.listEpochs(); len(held) != 1 || held[0].Number <= before.Number {
+			s.failf("a rotation survives a power cut", "%s holds %v, want one epoch after %d", h.name, held, before.Number)
+		}
+	}
 	s.recover()
 }
 
@@ -73,6 +95,7 @@ func (s *step) isolateForFiveWeeks() {
 	p := s.beginPeriod(isolated, h)
 	h.isCutOff = true
 	s.applyNetworkRules()
+	time.Sleep(5 * detectionTime) // the 30 days until the host forgets a member begin at its failure
 	s.passWeeks(4)
 	h.isCutOff = false
 	s.applyNetworkRules()

@@ -22,6 +22,7 @@ var stories = map[string]func(*step){
 	"keeper-dies-in-rotation": (*step).killRotatingKeeper,
 	"keeper-with-a-full-disk": (*step).fillDiskOfKeeper,
 	"only-keeper-is-off":      (*step).stopOnlyKeeper,
+	"blackout-after-rotation": (*step).cutPowerAfterRotation,
 	"two-years":               (*step).passTwoYears,
 
 	"rollback-in-a-rollout":       (*step).rollBackDuringRollout,
