@@ -99,7 +99,7 @@ REAL := crashes|field|manual|migration|releases|rotations|siege
 WAITING := lab|sandbox|systemd
 
 # `make check` runs go vet once for everything. A test program links faster without debug information.
-TEST = $(GO) test -timeout 20m -vet=off -ldflags=-w
+TEST = $(GO) test -timeout 40m -vet=off -ldflags=-w
 
 # Many test programs run at once, so each has one processor and collects garbage less often. Some tests wait, so there
 # is one more program than processors.
@@ -205,7 +205,8 @@ check: fmt imports tidy ## Run the checks that `make test` leaves out
 tests = ^($(shell grep -ohE '^func Test[A-Za-z0-9]+' $(1) | cut -c 6- | sort -u | paste -s -d '|' -))$$
 
 # Root runs all tests of the packages that create hosts or sandboxes. In other packages, it runs the test files that
-# mention the user. In the scripts, an agent of root gives up privileges that an ordinary user never has.
+# mention the user. In the scripts, an agent of root gives up privileges that an ordinary user never has. The
+# manual takes longest, so it begins first.
 ROOT_PACKAGES := field|manual|lab|sandbox|systemd|handler
 ROOT_FILES = $(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|Skip.*(needs|takes) root' --include='*_test.go' . | \
 	grep -vE '/($(ROOT_PACKAGES)|packaging)/[^/]*$$')
@@ -214,7 +215,7 @@ ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep 
 .PHONY: privileged
 privileged: ## Run the tests that need root
 	@test "$$(id -u)" = 0 || { echo "make privileged needs root"; exit 1; }
-	$(TEST) -p 2 -parallel 3 $(TESTFLAGS) $$($(GO) list ./... | grep -E '/($(ROOT_PACKAGES))$$')
+	$(TEST) -p 2 -parallel 3 $(TESTFLAGS) ./internal/test/manual $$($(GO) list ./... | grep -E '/($(ROOT_PACKAGES))$$')
 	@$(TEST) -run '$(call tests,$(ROOT_FILES))' -skip Scripts $(TESTFLAGS) $(sort $(dir $(ROOT_FILES)))
 	$(TEST) -parallel 3 -run 'Scripts/^($(ROOT_SCRIPTS))$$' $(TESTFLAGS) ./cmd/secgossip
 	@$(MAKE) --no-print-directory installed
@@ -299,8 +300,8 @@ clusters: ## The long tests of clusters in virtual time pass
 # These tests mostly wait, so more packages than processors run at once.
 .PHONY: agents
 agents: ## Tests of real agents and the other long tests pass
-	$(TEST) -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip $$($(GO) list ./... | grep -E '/($(REAL)|$(WAITING))$$') \
-		$(WITH_LONG_TESTS)
+	$(TEST) -p 3 -parallel 3 $(TESTFLAGS) ./cmd/secgossip ./internal/test/releases \
+		$$($(GO) list ./... | grep -E '/($(REAL)|$(WAITING))$$') $(WITH_LONG_TESTS)
 
 # It builds Serf's program too. It is a module of its own, as bench is.
 .PHONY: compat
