@@ -204,10 +204,10 @@ check: fmt imports tidy ## Run the checks that `make test` leaves out
 # $(call tests,FILES) is a pattern for the tests in these files.
 tests = ^($(shell grep -ohE '^func Test[A-Za-z0-9]+' $(1) | cut -c 6- | sort -u | paste -s -d '|' -))$$
 
-# Root runs all tests of the packages that create hosts or sandboxes. In other packages, it runs the test files that
+# Root runs all tests of the packages that create hosts, sandboxes or mounts. Elsewhere, it runs the test files that
 # mention the user. In the scripts, an agent of root gives up privileges that an ordinary user never has. The
 # manual takes longest, so it begins first.
-ROOT_PACKAGES := field|manual|lab|sandbox|systemd|handler
+ROOT_PACKAGES := field|manual|lab|sandbox|systemd|handler|disk
 ROOT_FILES = $(shell grep -rlE 'Geteuid|NeedRoot|WhyNo|Skip.*(needs|takes) root' --include='*_test.go' . | \
 	grep -vE '/($(ROOT_PACKAGES)|packaging)/[^/]*$$')
 ROOT_SCRIPTS = $(MAIN_SCRIPTS)|$(shell cd cmd/secgossip/testdata/script && grep -l 'root\]' * | cut -d . -f 1 | paste -s -d '|' -)

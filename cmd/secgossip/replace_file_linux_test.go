@@ -53,7 +53,7 @@ func mountHosts(t *testing.T, content string) (file string) {
 	runtime.LockOSThread() // the thread and its mount namespace end with the test
 	etc, outside := t.TempDir(), t.TempDir()
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		t.Skip("nothing can be mounted here: ", err)
+		t.Skip("mounting needs root: ", err)
 	}
 	check(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
 	for folder, options := range map[string]string{etc: "", outside: "size=1"} {
