@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -198,12 +199,19 @@ func TestRollbackRunsOnAFullDisk(t *testing.T) {
 		Specs: []Spec{spec}, OnResult: func(r Result) { results <- r },
 		ScratchRoot: full, SpillDir: full, ValuesFile: filepath.Join(full, "values"),
 	})
-	for i := range 100 {
-		_ = os.Mkdir(filepath.Join(full, strings.Repeat("x", i+1)), 0o700) // fails when no inode is left
-	}
-	deliver(r, deployValue("good", 2))
-	if got := receive(t, results); got.Stdout.String() != "good\n0 \n" || !r.values.isUnsaved.Load() {
-		t.Errorf("got %q and %v, want a run with its action although nothing can be saved", got.Stdout, got.Err)
+	// The start of the runner can free an inode after the disk was filled. The next round takes that inode too.
+	for round := 1; round == 1 || !r.values.isUnsaved.Load(); round++ {
+		if round > 5 {
+			t.Fatal("the values were saved in each round, want a full disk")
+		}
+		for i := range 100 {
+			_ = os.Mkdir(filepath.Join(full, strings.Repeat("x", i+1)), 0o700) // fails when no inode is left
+		}
+		text := "good-" + strconv.Itoa(round)
+		deliver(r, deployValue(text, uint64(round)))
+		if got := receive(t, results); got.Stdout.String() != text+"\n0 \n" {
+			t.Fatalf("got %q and %v, want a run with its action although nothing can be saved", got.Stdout, got.Err)
+		}
 	}
 }
 

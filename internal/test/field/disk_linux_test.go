@@ -203,6 +203,7 @@ func TestAgentWithAFullStateDiskReportsItAndStaysAMember(t *testing.T) {
 	f.fire(a, "while the disk is full")
 	empty()
 	f.checkEventsArrive("with space")
+	f.checkEventsArrive("in order", a) // ends the warning if b has run the stored event late
 	f.await(lab.Patience, func(ctx context.Context) error {
 		_, err := f.Ask(ctx, operator, b.Node, "status")
 		return err
