@@ -196,9 +196,11 @@ api: ## Record the exported API and the RPC, as a part of each release
 # Tests of real agents mostly wait. The other checks need only a processor, so they run meanwhile at low priority.
 .PHONY: check
 check: fmt imports tidy ## Run the checks that `make test` leaves out
-	@nice -n 19 $(MAKE) --no-print-directory vet lint clusters simulate race & background=$$!; \
+	@nice -n 19 $(MAKE) --no-print-directory vet lint simulate race & tools=$$!; \
+	nice -n 19 $(MAKE) --no-print-directory clusters & clusters=$$!; \
 	$(MAKE) --no-print-directory agents compat || failed=yes; \
-	wait $$background && test -z "$$failed"
+	wait $$tools || failed=yes; \
+	wait $$clusters && test -z "$$failed"
 	@echo "check passed"
 
 # $(call tests,FILES) is a pattern for the tests in these files.
