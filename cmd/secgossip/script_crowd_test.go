@@ -115,10 +115,17 @@ func cmdFiles(ts *testscript.TestScript, args []string) {
 
 // processesOf returns the process IDs of a daemon and its network process.
 func processesOf(ts *testscript.TestScript, d *daemon) []int {
+	all := append([]int{d.cmd.Process.Pid}, findNetworkProcesses(d)...)
+	if len(all) != 2 {
+		ts.Fatalf("the processes of the daemon are %d, want two", all)
+	}
+	return all
+}
+
+// findNetworkProcesses returns the ID of a daemon's network process, if it has one.
+func findNetworkProcesses(d *daemon) (all []int) {
 	own := d.cmd.Process.Pid
-	all := []int{own}
-	tasks, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", own))
-	ts.Check(err)
+	tasks, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", own)) // the daemon may have ended
 	for _, task := range tasks {
 		children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%s/children", own, task.Name()))
 		for _, child := range strings.Fields(string(children)) {
@@ -128,10 +135,20 @@ func processesOf(ts *testscript.TestScript, d *daemon) []int {
 			}
 		}
 	}
-	if len(all) != 2 {
-		ts.Fatalf("the processes of the daemon are %d, want two", all)
-	}
 	return all
+}
+
+// awaitExit waits until all threads of a process have ended, so that its sockets are closed. A zombie counts as ended.
+func awaitExit(ts *testscript.TestScript, pid int) {
+	tick := time.NewTicker(2 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(scriptTimeout); time.Now().Before(deadline); <-tick.C {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		if text := string(status); err != nil || strings.Contains(text, "State:\tZ") && strings.Contains(text, "Threads:\t1\n") {
+			return
+		}
+	}
+	ts.Fatalf("process %d has not ended", pid)
 }
 
 func cmdMemory(ts *testscript.TestScript, args []string) {

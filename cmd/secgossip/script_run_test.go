@@ -106,7 +106,13 @@ func cmdSignal(ts *testscript.TestScript, args []string) {
 		}
 		return
 	}
+	children := findNetworkProcesses(d)
 	ts.Check(d.cmd.Process.Signal(signal))
+	if signal == syscall.SIGKILL { // the network process ends a moment after its parent
+		for _, pid := range children {
+			awaitExit(ts, pid)
+		}
+	}
 }
 
 func cmdEnded(ts *testscript.TestScript, args []string) {
