@@ -72,7 +72,7 @@ func (c *Client) FireRolling(ctx context.Context, req rpcauth.EventRequest, opti
 		return Rollout{}, fmt.Errorf("%w: %w", ErrEvent, err)
 	}
 	r := &rollout{client: c, request: req, options: options}
-	return r.result(r.run(ctx))
+	return r.result(r.takeSteps(ctx))
 }
 
 // SetRolling runs the handlers for a text as FireRolling does, and then stores the value for hosts that join or return
@@ -86,7 +86,7 @@ func (c *Client) SetRolling(ctx context.Context, name string, text []byte, optio
 	}
 	step := rpcauth.EventRequest{Name: name, Payload: text}
 	r := &rollout{client: c, request: step, options: options, isForValue: true}
-	err := r.run(ctx)
+	err := r.takeSteps(ctx)
 	if err == nil && !r.isStoredByOther() {
 		err = r.storeValue(ctx)
 	}
@@ -128,13 +128,13 @@ func (r *rollout) listHosts(states ...string) []string {
 	})
 }
 
-// run takes steps until each live target has had a step.
-func (r *rollout) run(ctx context.Context) error {
+// takeSteps takes steps until each live target has had a step.
+func (r *rollout) takeSteps(ctx context.Context) error {
 	size := cmp.Or(r.options.Hosts, 1)
 	if size < 1 || size > rpcauth.MaxEventNodes {
 		return fmt.Errorf("%w: steps of %d hosts: want 1 to %d", ErrEvent, size, rpcauth.MaxEventNodes)
 	}
-	if err := r.start(ctx); err != nil {
+	if err := r.reserveTimes(ctx); err != nil {
 		return err
 	}
 	for {
@@ -159,8 +159,8 @@ func (r *rollout) run(ctx context.Context) error {
 	}
 }
 
-// start reads the present value, and reserves the Lamport times of the rollout.
-func (r *rollout) start(ctx context.Context) error {
+// reserveTimes reads the present value, and reserves the Lamport times of the rollout.
+func (r *rollout) reserveTimes(ctx context.Context) error {
 	clock := &r.client.clock
 	_, err := r.readValue(ctx)
 	if err == nil {

@@ -18,8 +18,8 @@ type earlyRequests struct {
 	byEvent map[persist.Key]*guard.Peer
 }
 
-// add stores a request. If the set is full, it drops all earlier requests, which their senders repeat.
-func (e *earlyRequests) add(key persist.Key, sender *guard.Peer) {
+// storeRequest stores a request. If the set is full, it drops all earlier requests, which their senders repeat.
+func (e *earlyRequests) storeRequest(key persist.Key, sender *guard.Peer) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.byEvent == nil || len(e.byEvent) >= maxEarlyRequests {
@@ -39,7 +39,7 @@ func (e *earlyRequests) take(key persist.Key) *guard.Peer {
 
 // answerRequest sends a receipt now, or stores the request until the event is accepted.
 func (b *Bus) answerRequest(key persist.Key, sender *guard.Peer) {
-	b.followCalls.early.add(key, sender) // first, because the event may be accepted at any moment
+	b.followCalls.early.storeRequest(key, sender) // first, because the event may be accepted at any moment
 	if b.journal.Has(key) {
 		b.followCalls.early.take(key)
 		b.sendReceipt(key, sender)
