@@ -14,7 +14,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/rpcauth"

@@ -14,7 +14,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
-	internalhome "github.com/secgossip/secgossip/internal/home"
+	internalhome "github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

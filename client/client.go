@@ -35,7 +35,7 @@ import (
 
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/home"
+	files "github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/shell"
 )

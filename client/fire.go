@@ -11,7 +11,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/home"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/issuer"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/issuer"
 )
 
 // keeperAgent is a fake agent that counts renewal requests.

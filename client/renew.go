@@ -8,7 +8,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/home"
+	files "github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/pki"
 )
 

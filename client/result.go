@@ -1,6 +1,6 @@
 package client
 
-import "github.com/secgossip/secgossip/internal/outcome"
+import "github.com/secgossip/secgossip/internal/runs/outcome"
 
 // HostResult is the result of an event on one host.
 type HostResult struct {

@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	files "github.com/secgossip/secgossip/internal/home"
+	files "github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/cose"
-	"github.com/secgossip/secgossip/internal/outcome"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"

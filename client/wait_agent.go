@@ -7,8 +7,8 @@ import (
 	"io"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/await"
-	"github.com/secgossip/secgossip/internal/outcome"
+	"github.com/secgossip/secgossip/internal/runs/await"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

@@ -3,8 +3,8 @@ package client
 import (
 	"context"
 
-	"github.com/secgossip/secgossip/internal/await"
-	"github.com/secgossip/secgossip/internal/outcome"
+	"github.com/secgossip/secgossip/internal/runs/await"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

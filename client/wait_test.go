@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/home"
+	files "github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/await"
-	"github.com/secgossip/secgossip/internal/completion"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/runs/await"
+	"github.com/secgossip/secgossip/internal/runs/completion"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
 func TestDocumentsNameTestsThatExist(t *testing.T) {
@@ -170,7 +170,7 @@ func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 		name, _, _ := strings.Cut(cell, "{")
 		got = append(got, name)
 	}
-	compare(t, "metrics", got, allMatches(`(?:NewSingle\(|Name: )"(secgossip_[a-z_]+)"`, read(t, "../internal/network/metrics.go")))
+	compare(t, "metrics", got, allMatches(`(?:NewSingle\(|Name: )"(secgossip_[a-z_]+)"`, read(t, "../internal/agent/network/metrics.go")))
 }
 
 func TestAlertsAreThoseOfTheRules(t *testing.T) {
@@ -223,8 +223,8 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 		{"add-host.md", "for this name, within 10 minutes", "../rpcauth", "InvitationLife", int64(10 * time.Minute)},
 		{"certificates.md", "| client | 90 days |", "../pki", "ClientLife", int64(90 * 24 * time.Hour)},
 		{"remove-host.md", "as `evicted` for 24 hours", "../secgossip", "DefaultReap", int64(24 * time.Hour)},
-		{"certificates.md", "or 90 with `pki issue`", "../internal/home", "NodeLife", int64(90 * 24 * time.Hour)},
-		{"certificates.md", "| 30 days, or 90", "../internal/issuer", "NodeLife", int64(30 * 24 * time.Hour)},
+		{"certificates.md", "or 90 with `pki issue`", "../internal/identity/home", "NodeLife", int64(90 * 24 * time.Hour)},
+		{"certificates.md", "| 30 days, or 90", "../internal/identity/issuer", "NodeLife", int64(30 * 24 * time.Hour)},
 		{"certificates.md", "| a year |", "../pki", "IssuerLife", int64(365 * 24 * time.Hour)},
 		{"certificates.md", "| 10 years |", "../pki", "RootLife", int64(10 * 365 * 24 * time.Hour)},
 		{"configuration.md", "at most 128, and 4 KiB in all", "../secgossip/internal/members", "MaxTagsSize", 4096},
@@ -248,11 +248,11 @@ func TestCommandsAreThoseOfTheProgram(t *testing.T) {
 // settingKeys returns the keys in the table of the agent's settings.
 func settingKeys(t *testing.T) []string {
 	t.Helper()
-	return allMatches(`(?m)^\t\t\{"([a-z][a-z-]*)", `, read(t, "../internal/settings/settings.go"))
+	return allMatches(`(?m)^\t\t\{"([a-z][a-z-]*)", `, read(t, "../internal/agent/settings/settings.go"))
 }
 
 func TestSettingsAreThoseOfTheAgent(t *testing.T) {
-	source := read(t, "../internal/settings/settings.go")
+	source := read(t, "../internal/agent/settings/settings.go")
 	compare(t, "settings", firstColumn(t, "configuration.md", "## Settings"), settingKeys(t))
 	for _, row := range rows(t, "configuration.md", "## Settings") {
 		value := row[1]
@@ -263,7 +263,7 @@ func TestSettingsAreThoseOfTheAgent(t *testing.T) {
 }
 
 func TestSettingsOfHandlersAreThoseOfTheAgent(t *testing.T) {
-	source := read(t, "../internal/settings/handlers.go")
+	source := read(t, "../internal/agent/settings/handlers.go")
 	var got []string
 	defaults := make(map[string]string)
 	for _, row := range rows(t, "handlers.md", "## A handler with settings of its own") {
@@ -321,12 +321,12 @@ func TestKeysOfTheDocumentAreThoseOfTheHandlers(t *testing.T) {
 }
 
 func TestFilesAreThoseOfAHome(t *testing.T) {
-	source := read(t, "../internal/home/home.go")
+	source := read(t, "../internal/identity/home/home.go")
 	compare(t, "files of a home", firstColumn(t, "configuration.md", "## Files"), allMatches(`(?m)^\t(?:file|dir)\w+\s+= "(.+)"$`, source))
 }
 
 func TestLogKeysAreThoseOfTheCode(t *testing.T) {
-	dirs := []string{"../internal/agent", "../internal/runner", "../internal/network", "../internal/service", "../internal/logs", "../internal/rpc", "../handler", "../handler/internal/sandbox", "../secgossip"}
+	dirs := []string{"../internal/agent", "../internal/agent/runner", "../internal/agent/network", "../internal/agent/service", "../internal/agent/logs", "../internal/rpc", "../handler", "../handler/internal/sandbox", "../secgossip"}
 	core, err := filepath.Glob("../secgossip/internal/*")
 	if err != nil || len(core) == 0 {
 		t.Fatalf("the parts of the core: %q, %v", core, err)

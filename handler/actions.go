@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
-	"github.com/secgossip/secgossip/internal/action"
+	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
 // Threat L14: an action runs with the agent's privileges. A run can therefore only send the name of an action

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/runs/completion"
 )
 
 // activeRun is a run from the moment at which its turn has come until its end.

@@ -3,7 +3,7 @@ package handler
 import (
 	"sync/atomic"
 
-	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/runs/completion"
 )
 
 // handlerCounters holds the statistics of one handler. If a reload changes the handler, the new worker shares

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/pace"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 )
 
 // drainPollInterval is how often Drain checks whether the handlers are idle.

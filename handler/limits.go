@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
-	"github.com/secgossip/secgossip/internal/pattern"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 )
 
 // limit is a resource limit that a run can reach. The kernel reports most limits only to the program, so they

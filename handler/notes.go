@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
-	"github.com/secgossip/secgossip/internal/pattern"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 )
 
 // collectNotes returns notes about the work that the sandbox refused or discarded, each with a fix. Notes

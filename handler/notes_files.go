@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
-	"github.com/secgossip/secgossip/internal/pattern"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 )
 
 // knownRefusals lists errors of common programs for which the general advice about paths would mislead.

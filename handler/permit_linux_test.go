@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/action"
+	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
 var errEvicted = errors.New("not run: the client was evicted")

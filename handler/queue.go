@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/pace"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 )
 
 // queue holds the events that wait for one handler. Threat C14: pushEvent never waits for space, because a

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
-	"github.com/secgossip/secgossip/internal/action"
+	"github.com/secgossip/secgossip/internal/runs/action"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 

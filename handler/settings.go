@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
-	"github.com/secgossip/secgossip/internal/action"
+	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
 // Sandbox selects the behavior on a host that cannot enforce all sandbox layers.

@@ -10,7 +10,7 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
-	"github.com/secgossip/secgossip/internal/accounts"
+	"github.com/secgossip/secgossip/internal/host/accounts"
 )
 
 // maxLine is the maximum length of a command line, in bytes. The parser needs up to 4 KiB of stack per byte

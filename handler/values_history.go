@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/runs/completion"
 )
 
 // eventSaveDelay is how long a run for an event is active before its start is stored. Short runs need only one write.

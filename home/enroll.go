@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/secgossip/secgossip/internal/enroll"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/issuer"
+	files "github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/issuer"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"

@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/renewal"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/renewal"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
-	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/host/disk"
 )
 
 // previousSuffix is the file name suffix of the previous version of a keyring file.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
-	"github.com/secgossip/secgossip/internal/textfile"
+	"github.com/secgossip/secgossip/internal/parse/textfile"
 )
 
 // A passphrase is one line of text without surrounding white space. It is the same whether it is typed at a

@@ -6,7 +6,7 @@ import (
 	"encoding/pem"
 	"fmt"
 
-	"github.com/secgossip/secgossip/internal/textfile"
+	"github.com/secgossip/secgossip/internal/parse/textfile"
 )
 
 // A stored private key is PKCS #8 (RFC 8410, section 7) in PEM. For both key types, that is a fixed 16-byte

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/secgossip/secgossip/internal/textfile"
+	"github.com/secgossip/secgossip/internal/parse/textfile"
 )
 
 const (

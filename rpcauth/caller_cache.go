@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/slots"
+	"github.com/secgossip/secgossip/internal/limit/slots"
 )
 
 // callerCacheLife is how long the gate reuses the verification of a certificate and token. It saves three

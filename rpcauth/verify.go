@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
-	"github.com/secgossip/secgossip/internal/slots"
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/pki"
 )
 

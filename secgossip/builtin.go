@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/outcome"
-	"github.com/secgossip/secgossip/internal/succession"
+	"github.com/secgossip/secgossip/internal/identity/succession"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/issuer"
+	"github.com/secgossip/secgossip/internal/identity/issuer"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"

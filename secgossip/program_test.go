@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/outcome"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/issuer"
-	"github.com/secgossip/secgossip/internal/renewal"
+	"github.com/secgossip/secgossip/internal/identity/issuer"
+	"github.com/secgossip/secgossip/internal/identity/renewal"
 	"github.com/secgossip/secgossip/pki"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/issue"
+	"github.com/secgossip/secgossip/internal/identity/issue"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"

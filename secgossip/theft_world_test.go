@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/issue"
+	"github.com/secgossip/secgossip/internal/identity/issue"
 	"github.com/secgossip/secgossip/internal/test/memnet"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"

@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/home"
+	files "github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/action"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/runs/action"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 

@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 // defaultRPC is the default RPC address of an agent.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 // The flag overrides the home, and the home overrides SERF_RPC_ADDR. An ignored variable causes a warning.

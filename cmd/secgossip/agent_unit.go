@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 

@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/audit"
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/outcome"
+	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 // writeBundle writes a support bundle with the findings, settings, statistics and log to a new file.

@@ -6,7 +6,7 @@ import (
 	"io"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 )
 
 // askReachability asks the members, through the agent, whether they can reach the agent's host and each

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 // fault is a deliberate misconfiguration of a host, with the expected finding.

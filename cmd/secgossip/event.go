@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

@@ -11,8 +11,8 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/parse/textfile"
 	"github.com/secgossip/secgossip/internal/rpc"
-	"github.com/secgossip/secgossip/internal/textfile"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

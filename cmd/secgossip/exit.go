@@ -9,8 +9,8 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/secgossip/secgossip/internal/agent"
-	"github.com/secgossip/secgossip/internal/enroll"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"

@@ -19,7 +19,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/secgossip/secgossip/internal/agent"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"

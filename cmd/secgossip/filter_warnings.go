@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

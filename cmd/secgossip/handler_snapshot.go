@@ -7,8 +7,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/snapshot"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/runs/snapshot"
 )
 
 // snapshotVariable is the environment variable with the path of the cluster snapshot that the agent gives to

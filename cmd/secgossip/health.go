@@ -9,7 +9,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 

@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 // withHome returns a RunE function that selects the home and passes it to f.

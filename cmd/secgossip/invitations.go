@@ -9,8 +9,8 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/enroll"
-	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

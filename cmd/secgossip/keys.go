@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 func newKeysCmd(e *env) *cobra.Command {

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/agent"
-	"github.com/secgossip/secgossip/internal/systemd"
+	"github.com/secgossip/secgossip/internal/host/systemd"
 )
 
 func main() {

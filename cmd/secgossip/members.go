@@ -17,7 +17,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
-	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

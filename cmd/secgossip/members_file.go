@@ -8,8 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/secgossip/secgossip/internal/disk"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 // updateListFile writes text to the file of `members --write` if the content differs, and then runs the shell

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/secgossip/secgossip/internal/pattern"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 	"github.com/spf13/pflag"
 )
 

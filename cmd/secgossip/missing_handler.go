@@ -13,7 +13,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/completion"
+	"github.com/secgossip/secgossip/internal/runs/completion"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/rpcauth"
 )

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/keyring"
 )
 

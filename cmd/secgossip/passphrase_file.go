@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/secgossip/secgossip/internal/disk"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 // randomPassphraseSize is the number of random bytes in a generated passphrase.

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
 // acceptPayloadArgument gives cmd the arguments NAME [PAYLOAD]. A payload may look like a flag, because scripts pass

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/host/disk"
 )
 
 // replaceFile replaces a file atomically, because other programs read it. If the file is a mount point, as /etc/hosts

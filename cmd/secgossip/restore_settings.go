@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/rpc"
-	"github.com/secgossip/secgossip/internal/settings"
 )
 
 // restoredSettings holds the settings of a restored home that administrators usually change after the first backup.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 // moveRoot creates a home and moves its root key to a backup. It returns the home, the backup and the

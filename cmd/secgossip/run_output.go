@@ -15,8 +15,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/completion"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/runs/completion"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

@@ -19,12 +19,12 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent"
-	"github.com/secgossip/secgossip/internal/logs"
+	"github.com/secgossip/secgossip/internal/agent/logs"
+	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/serf"
 	"github.com/secgossip/secgossip/internal/serf/command"
 	"github.com/secgossip/secgossip/internal/serf/config"
-	"github.com/secgossip/secgossip/internal/settings"
 )
 
 // isSerf reports whether the program was started under the name "serf", usually through a symbolic link.

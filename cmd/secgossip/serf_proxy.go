@@ -11,11 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/parse/textfile"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/serf"
 	"github.com/secgossip/secgossip/internal/serf/proxy"
-	"github.com/secgossip/secgossip/internal/textfile"
 )
 
 // proxyView is the JSON output of `serf-proxy`.

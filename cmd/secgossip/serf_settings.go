@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/serf/config"
-	"github.com/secgossip/secgossip/internal/settings"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 

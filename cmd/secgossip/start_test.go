@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 func TestHintsNameTheServiceIfItIsInstalled(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/systemd"
+	"github.com/secgossip/secgossip/internal/host/systemd"
 )
 
 // untilStdoutClosed returns a context that ends when the reader closes the pipe or socket at stdout. Without

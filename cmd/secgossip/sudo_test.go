@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 func TestMissingClientOfRootNamesTheUserOfSudo(t *testing.T) {

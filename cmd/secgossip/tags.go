@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
 func newTagsCmd(e *env) *cobra.Command {

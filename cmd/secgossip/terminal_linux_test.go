@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/enroll"
+	"github.com/secgossip/secgossip/internal/identity/enroll"
 )
 
 // newTerminal opens a pseudo-terminal. Bytes written to keyboard arrive as input of terminal.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/secgossip"
 )
 

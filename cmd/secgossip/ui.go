@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/ui"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/rpc"
-	"github.com/secgossip/secgossip/internal/ui"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

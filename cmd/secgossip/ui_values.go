@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/completion"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/runs/completion"
 )
 
 // historyRounds is the number of polls after which the history of a finished value is read again, because events add

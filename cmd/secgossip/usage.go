@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
 // commandGroup is a titled section of the command list in the help.

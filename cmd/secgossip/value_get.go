@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/completion"
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/completion"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 

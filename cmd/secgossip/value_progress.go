@@ -10,8 +10,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/completion"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/runs/completion"
 )
 
 // awaitValue waits until no live host is busy with the value, the value is replaced, or the time limit

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/completion"
-	"github.com/secgossip/secgossip/internal/scalar"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/runs/completion"
 )
 
 // hostValueView is the --json form of the state of one host's handlers for a value.

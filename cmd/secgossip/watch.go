@@ -12,10 +12,10 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/outcome"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 

@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/network"
-	"github.com/secgossip/secgossip/internal/runner"
-	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/network"
+	"github.com/secgossip/secgossip/internal/agent/runner"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 // ErrSetup is returned if an agent did not start because of its settings or its home. A retry would fail in

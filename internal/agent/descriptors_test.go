@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 func TestEightHandlersFitInTheDefaultLimit(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/secgossip/secgossip/internal/home"
-	"github.com/secgossip/secgossip/internal/metrics"
+	"github.com/secgossip/secgossip/internal/agent/metrics"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/secgossip"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 )
 
 // TestMain lets the test binary act as the network process and as the shim.

@@ -10,12 +10,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/confine"
-	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/logs"
-	"github.com/secgossip/secgossip/internal/network"
-	"github.com/secgossip/secgossip/internal/runner"
-	"github.com/secgossip/secgossip/internal/systemd"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/logs"
+	"github.com/secgossip/secgossip/internal/agent/network"
+	"github.com/secgossip/secgossip/internal/agent/runner"
+	"github.com/secgossip/secgossip/internal/host/confine"
+	"github.com/secgossip/secgossip/internal/host/systemd"
 )
 
 // networkName is the argv[0] that makes this executable run as the network process.

@@ -7,9 +7,9 @@ import (
 	"net"
 	"os"
 
-	"github.com/secgossip/secgossip/internal/link"
-	"github.com/secgossip/secgossip/internal/network"
-	"github.com/secgossip/secgossip/internal/runner"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/network"
+	"github.com/secgossip/secgossip/internal/agent/runner"
 )
 
 // networkMain does nothing, because an agent is a single process on this platform.

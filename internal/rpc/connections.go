@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/secgossip/secgossip/internal/sockets"
+	"github.com/secgossip/secgossip/internal/host/sockets"
 )
 
 // ErrClosed is returned by calls on a closed Client.

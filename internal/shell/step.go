@@ -3,7 +3,7 @@ package shell
 import (
 	"strings"
 
-	"github.com/secgossip/secgossip/internal/pattern"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 )
 
 // A hint describes how to fix an error or a problem. Its commands are in backquotes. If a command must run on another

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strconv"
 
-	"github.com/secgossip/secgossip/internal/accounts"
+	"github.com/secgossip/secgossip/internal/host/accounts"
 )
 
 // account is the Unix user under which programs run.

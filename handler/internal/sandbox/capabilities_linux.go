@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/confine"
+	"github.com/secgossip/secgossip/internal/host/confine"
 )
 
 // These are the securebits of a thread, from linux/securebits.h. The next higher bit of each flag locks that

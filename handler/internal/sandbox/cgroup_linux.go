@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/confine"
+	"github.com/secgossip/secgossip/internal/host/confine"
 )
 
 // cgroups is a cgroup v2 subtree that systemd has delegated to the agent. Each run gets its own group in the

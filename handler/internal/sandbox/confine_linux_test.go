@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/secgossip/secgossip/internal/confine"
+	"github.com/secgossip/secgossip/internal/host/confine"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 	"golang.org/x/sys/unix"
 )

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/confine"
+	"github.com/secgossip/secgossip/internal/host/confine"
 	"github.com/secgossip/secgossip/internal/test/fixture"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/landlock-lsm/go-landlock/landlock"
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/confine"
+	"github.com/secgossip/secgossip/internal/host/confine"
 )
 
 // restrictFiles applies the Landlock rules. The program may read and execute below spec.Roots, except for

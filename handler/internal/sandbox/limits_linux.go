@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/confine"
+	"github.com/secgossip/secgossip/internal/host/confine"
 )
 
 // HostMemory returns the total memory of this host in bytes, or 0 if it is unknown.

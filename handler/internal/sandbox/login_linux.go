@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/secgossip/secgossip/internal/accounts"
+	"github.com/secgossip/secgossip/internal/host/accounts"
 )
 
 // applyLogin adds the parts of a login that config asks for: the groups and the home of the program's user.

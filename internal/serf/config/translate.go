@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/pattern"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 )
 
 // Remark explains a Serf setting that was dropped or changed in the translation.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/serf/coordinate"
 
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/serf"
 )
 

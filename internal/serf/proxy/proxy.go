@@ -23,10 +23,10 @@ import (
 
 	"github.com/hashicorp/serf/coordinate"
 
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/serf"
-	"github.com/secgossip/secgossip/internal/slots"
 )
 
 // Limits on connections. A connection is unauthenticated until it has completed the handshake and sent the

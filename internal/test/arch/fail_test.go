@@ -23,12 +23,12 @@ var soundTree = map[string]string{
 	"secgossip/a.go":                    "// Package secgossip gossips.\npackage secgossip\nimport \"github.com/hashicorp/memberlist\"\nfunc f(c *memberlist.Config) { c.EnableCompression, c.SecretKey, c.Label = false, nil, \"\" }",
 	"secgossip/c.go":                    "package secgossip\nimport _ \"" + module + "/secgossip/internal/transport\"",
 	"secgossip/internal/transport/a.go": "// Package transport moves bytes.\npackage transport\nimport _ \"net\"",
-	"internal/runner/a.go":              "// Package runner runs.\npackage runner\nimport _ \"" + module + "/secgossip\"",
+	"internal/agent/runner/a.go":        "// Package runner runs.\npackage runner\nimport _ \"" + module + "/secgossip\"",
 	"secgossip/b.go":                    "package secgossip\nvar s = struct{ Label string }{Label: \"no memberlist here\"}",
 	"tools/go.mod":                      "module tools",
 	"tools/tool/a.go":                   "package tool\nimport _ \"example.com/anything\"\nfunc init() {}",
 	"pki/testdata/broken.go":            "not Go at all",
-	"docs/a.md":                         "internal/home/a.go, ./root/x, ${dir}/home/x, framework/x",
+	"docs/a.md":                         "internal/identity/home/a.go, ./root/x, ${dir}/home/x, framework/x",
 	"internal/test/demo/b_test.go":      "// Package demo_test has tests only.\npackage demo_test\ntype init int",
 }
 
@@ -86,13 +86,13 @@ func TestBrokenTreesAreFound(t *testing.T) {
 			"sets memberlist's Label"},
 		{"memberlist's keyring", "secgossip/a.go", "// Package secgossip x.\npackage secgossip\nimport \"github.com/hashicorp/memberlist\"\nvar k, _ = memberlist.NewKeyring(nil, nil)",
 			"uses memberlist.NewKeyring"},
-		{"a node in the runner", "internal/runner/b.go", "package runner\nimport \"" + module + "/secgossip\"\nvar _ = secgossip.New",
-			"internal/runner/b.go uses secgossip.New: that package can open sockets"},
-		{"a node in the runner, by another name", "internal/runner/b.go", "package runner\nimport s \"" + module + "/secgossip\"\nvar _ = s.New",
-			"internal/runner/b.go uses s.New: that package can open sockets"},
-		{"a node in the runner, without a name", "internal/runner/b.go", "package runner\nimport . \"" + module + "/secgossip\"\nvar _ = New",
-			"internal/runner/b.go uses ..."},
-		{"what else the runner may use", "internal/runner/b.go", "package runner\nimport \"" + module + "/secgossip\"\nvar _ = secgossip.CheckTags", ""},
+		{"a node in the runner", "internal/agent/runner/b.go", "package runner\nimport \"" + module + "/secgossip\"\nvar _ = secgossip.New",
+			"internal/agent/runner/b.go uses secgossip.New: that package can open sockets"},
+		{"a node in the runner, by another name", "internal/agent/runner/b.go", "package runner\nimport s \"" + module + "/secgossip\"\nvar _ = s.New",
+			"internal/agent/runner/b.go uses s.New: that package can open sockets"},
+		{"a node in the runner, without a name", "internal/agent/runner/b.go", "package runner\nimport . \"" + module + "/secgossip\"\nvar _ = New",
+			"internal/agent/runner/b.go uses ..."},
+		{"what else the runner may use", "internal/agent/runner/b.go", "package runner\nimport \"" + module + "/secgossip\"\nvar _ = secgossip.CheckTags", ""},
 		{"a token from another package", "cmd/secgossip/b.go", "package main\nvar sign = rpcauth.Mint",
 			"cmd/secgossip/b.go signs an identity with Mint"},
 		{"a certificate from another package", "cmd/secgossip/b.go", "package main\nvar _, _ = by.Node(request, now)",
@@ -102,10 +102,10 @@ func TestBrokenTreesAreFound(t *testing.T) {
 		{"a check of trust lists alone", "cmd/secgossip/b.go", "package main\nvar _ = trust.CheckListed(credential)",
 			"cmd/secgossip/b.go calls CheckListed"},
 		{"the whole check of a token", "cmd/secgossip/b.go", "package main\nvar _ = token.CheckRevoked(trust)", ""},
-		{"a socket in the runner", "internal/runner/b.go", "package runner\nimport _ \"net\"",
-			"internal/runner imports net, which the layout does not allow"},
-		{"a program in the runner", "internal/runner/b.go", "package runner\nimport _ \"os/exec\"",
-			"internal/runner imports os/exec, which the layout does not allow"},
+		{"a socket in the runner", "internal/agent/runner/b.go", "package runner\nimport _ \"net\"",
+			"internal/agent/runner imports net, which the layout does not allow"},
+		{"a program in the runner", "internal/agent/runner/b.go", "package runner\nimport _ \"os/exec\"",
+			"internal/agent/runner imports os/exec, which the layout does not allow"},
 		{"unknown name at the top", "scripts/a.sh", "x",
 			"scripts is not a name of the top level"},
 		{"path of a machine", "docs/b.md", "see " + "/" + "work/notes.txt",
@@ -120,7 +120,7 @@ func TestBrokenTreesAreFound(t *testing.T) {
 	var rows []row
 	for _, r := range layout {
 		switch r.pkg {
-		case "pki", "handler", "cmd/secgossip", "api/secgossip/v1", "secgossip", "secgossip/internal/transport", "internal/runner":
+		case "pki", "handler", "cmd/secgossip", "api/secgossip/v1", "secgossip", "secgossip/internal/transport", "internal/agent/runner":
 			rows = append(rows, r)
 		}
 	}

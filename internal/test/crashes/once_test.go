@@ -21,7 +21,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/pki"

@@ -53,13 +53,13 @@ var generalRemovals = []removal{
 	},
 	{
 		id: "N08", effect: "one address may hold all connections",
-		file: "internal/slots/pool.go", test: "TestFullPoolEvictsTheRightConnection",
+		file: "internal/limit/slots/pool.go", test: "TestFullPoolEvictsTheRightConnection",
 		old: "same >= share",
 		new: "false && same >= share",
 	},
 	{
 		id: "N09", effect: "any number of handshakes compute at once",
-		file: "internal/slots/semaphore.go", test: "TestHandshakeThatWaitsHasNoTurn",
+		file: "internal/limit/slots/semaphore.go", test: "TestHandshakeThatWaitsHasNoTurn",
 		old: "acquireHandshakePermit() error {",
 		new: "acquireHandshakePermit() error { return nil;",
 	},
@@ -113,13 +113,13 @@ var generalRemovals = []removal{
 	},
 	{
 		id: "N18", effect: "a used invitation works again",
-		file: "internal/issuer/issuer.go", test: "TestOneInvitationMakesAtMostOneIdentity",
+		file: "internal/identity/issuer/issuer.go", test: "TestOneInvitationMakesAtMostOneIdentity",
 		old: "case one.UsedAt == 0:",
 		new: "case true:",
 	},
 	{
 		id: "N19", effect: "the keeper need not prove that it has the invitation",
-		file: "internal/enroll/host.go", test: "TestEnrolleeSendsNoRequestToUnverifiedKeeper",
+		file: "internal/identity/enroll/host.go", test: "TestEnrolleeSendsNoRequestToUnverifiedKeeper",
 		old: "!hmac.Equal(hello.Proof[:],",
 		new: "false && !hmac.Equal(hello.Proof[:],",
 	},
@@ -131,7 +131,7 @@ var generalRemovals = []removal{
 	},
 	{
 		id: "N21", effect: "an invitation for several hosts does not count the hosts",
-		file: "internal/issuer/shared.go", test: "TestInvitationForSeveralHostsCountsThemExactly",
+		file: "internal/identity/issuer/shared.go", test: "TestInvitationForSeveralHostsCountsThemExactly",
 		old: "case one.isUsed():",
 		new: "case false:",
 	},
@@ -221,13 +221,13 @@ var generalRemovals = []removal{
 	},
 	{
 		id: "K20", effect: "an invitation outlives the client that made it",
-		file: "internal/issuer/issuer.go", test: "TestInvitationOfRevokedClientIsRefused",
+		file: "internal/identity/issuer/issuer.go", test: "TestInvitationOfRevokedClientIsRefused",
 		old: "len(one.Order) == 0",
 		new: "true",
 	},
 	{
 		id: "K21", effect: "a client's name is issued to a second key",
-		file: "internal/issuer/enrollments.go", test: "TestClientNameIsNotIssuedTwice",
+		file: "internal/identity/issuer/enrollments.go", test: "TestClientNameIsNotIssuedTwice",
 		old: "holder != nil && holder.Key != [32]byte(key)",
 		new: "false && holder != nil && holder.Key != [32]byte(key)",
 	},
@@ -287,7 +287,7 @@ var generalRemovals = []removal{
 	},
 	{
 		id: "C10", effect: "one sender may fill a whole queue",
-		file: "internal/slots/queue.go", test: "TestFloodingSenderLeavesRoomForOthers",
+		file: "internal/limit/slots/queue.go", test: "TestFloodingSenderLeavesRoomForOthers",
 		old: "most * 3 / 4",
 		new: "most",
 	},
@@ -323,7 +323,7 @@ var generalRemovals = []removal{
 	},
 	{
 		id: "C16", effect: "an audit log is not compared with the hashes that other hosts store",
-		file: "internal/audit/witness.go", test: "TestWitnessesRevealRewrittenRecords",
+		file: "internal/agent/audit/witness.go", test: "TestWitnessesRevealRewrittenRecords",
 		old: "kept && hash != head.Hash",
 		new: "false && kept && hash != head.Hash",
 	},
@@ -419,7 +419,7 @@ var generalRemovals = []removal{
 	},
 	{
 		id: "L10", effect: "metrics may listen on all addresses",
-		file: "internal/metrics/listen.go", test: "TestMetricsAddressMustBeSpecific",
+		file: "internal/agent/metrics/listen.go", test: "TestMetricsAddressMustBeSpecific",
 		old: "at.Addr().IsUnspecified()",
 		new: "false",
 	},
@@ -431,7 +431,7 @@ var generalRemovals = []removal{
 	},
 	{
 		id: "L12", effect: "the runner runs an event again if the network process repeats it",
-		file: "internal/runner/verifier.go", test: "TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce",
+		file: "internal/agent/runner/verifier.go", test: "TestRunnerAcceptsOnlyFreshSignedEventsForThisNodeOnce",
 		old: "case seen:",
 		new: "case false && seen:",
 	},
@@ -443,7 +443,7 @@ var generalRemovals = []removal{
 	},
 	{
 		id: "L14", effect: "a handler may send any text as the name of an action",
-		file: "internal/action/socket_linux.go", test: "FuzzRequestIsANameOrNothing",
+		file: "internal/runs/action/socket_linux.go", test: "FuzzRequestIsANameOrNothing",
 		old: "CheckName(name); err != nil",
 		new: "CheckName(name); false",
 	},

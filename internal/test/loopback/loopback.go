@@ -4,7 +4,7 @@ package loopback
 import (
 	"strings"
 
-	"github.com/secgossip/secgossip/internal/settings"
+	"github.com/secgossip/secgossip/internal/agent/settings"
 )
 
 // Settings returns settings for an agent on free loopback ports. Each flag has the form KEY=TEXT and must be valid.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 

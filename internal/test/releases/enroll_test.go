@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/home"
+	"github.com/secgossip/secgossip/internal/identity/home"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"

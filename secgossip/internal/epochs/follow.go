@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/pace"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/pace"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )

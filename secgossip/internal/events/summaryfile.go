@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
-	"github.com/secgossip/secgossip/internal/pace"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )

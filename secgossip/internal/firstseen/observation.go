@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/suspend"
+	"github.com/secgossip/secgossip/internal/host/suspend"
 	"github.com/secgossip/secgossip/pki"
 )
 

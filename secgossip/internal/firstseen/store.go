@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
-	"github.com/secgossip/secgossip/internal/suspend"
+	"github.com/secgossip/secgossip/internal/host/suspend"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/pace"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/pace"
-	"github.com/secgossip/secgossip/internal/retry"
+	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 )

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/pattern"
-	"github.com/secgossip/secgossip/internal/slots"
+	"github.com/secgossip/secgossip/internal/limit/slots"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/sockets"
+	"github.com/secgossip/secgossip/internal/host/sockets"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"

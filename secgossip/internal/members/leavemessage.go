@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/pace"
+	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )

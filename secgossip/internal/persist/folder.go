@@ -17,7 +17,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/pki"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/pki"
 )
 

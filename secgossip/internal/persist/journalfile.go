@@ -14,7 +14,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/pki"
 )
 

@@ -3,7 +3,7 @@ package persist
 import (
 	"time"
 
-	"github.com/secgossip/secgossip/internal/suspend"
+	"github.com/secgossip/secgossip/internal/host/suspend"
 )
 
 // steadyClock provides the time at which events expire from the journal. The host's clock may be ahead

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/disk"
+	"github.com/secgossip/secgossip/internal/host/disk"
 )
 
 // WriteFailures tracks the state files whose last write failed. Their content is still in effect in memory, but

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/slots"
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/pki"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/suspend"
+	"github.com/secgossip/secgossip/internal/host/suspend"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )

@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/netip"
 
-	"github.com/secgossip/secgossip/internal/sockets"
+	"github.com/secgossip/secgossip/internal/host/sockets"
 )
 
 // Network opens sockets. Host implements it with real sockets, and tests use a network in memory.

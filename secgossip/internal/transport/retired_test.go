@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/slots"
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"
 )
 

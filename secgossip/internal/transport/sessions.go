@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/slots"
+	"github.com/secgossip/secgossip/internal/limit/slots"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/seal"

@@ -1,0 +1,82 @@
+// Package doctor finds out why a host does not start or does not join its cluster.
+//
+// Every result is a Finding: a problem, its cause, and the command that fixes it. CheckHost runs the agent's own
+// startup checks, and adds checks of the certificate, the disk, DNS and the clock. CheckReachability
+// interprets the probes that other members sent to this host. Bundle collects settings, files and logs
+// without secrets, so that the user can share them.
+package doctor
+
+import (
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/identity/home"
+)
+
+// The categories of findings.
+const (
+	Settings    = "settings"    // the settings files
+	Home        = "home"        // missing, damaged or mismatched files in the home
+	Permissions = "permissions" // owners and modes of files
+	Certificate = "certificate" // an expired or revoked certificate
+	Clock       = "clock"
+	Limits      = "limits"    // limits of locked memory and open files
+	Addresses   = "addresses" // addresses that the agent listens on or advertises
+	Names       = "names"     // DNS names of the members to join
+	Disk        = "disk"
+	Handlers    = "handlers" // handler programs and their sandbox
+	Agent       = "agent"    // whether the agent runs and answers
+	Client      = "client"   // the client identity that calls the agent
+	Network     = "network"  // connectivity to and from other hosts
+	Cluster     = "cluster"  // other problems that the agent reports
+)
+
+// Finding is one problem with its cause and the next step. The commands doctor, status, top and ui all show this type.
+type Finding struct {
+	Check       string `json:"check,omitempty"` // category of doctor, such as Settings or Disk
+	Description string `json:"what"`
+	Cause       string `json:"cause,omitempty"`
+	NextStep    string `json:"next"` // has the host labels of package shell until it is shown
+
+	// Only the problems that an agent reports have the remaining fields.
+	Nodes        []string  `json:"nodes,omitempty"` // affected hosts; empty for the whole cluster or the agent's host
+	Severity     string    `json:"severity,omitempty"`
+	StartTime    time.Time `json:"since,omitzero"`
+	Kind         string    `json:"-"` // category of the agent, such as "handlers"
+	IsUnanswered bool      `json:"-"` // the problem is only that members do not answer
+}
+
+// FormatHints replaces the next step of each finding with the result of format.
+func FormatHints(format func(hint string) string, lists ...[]Finding) {
+	for _, list := range lists {
+		for i := range list {
+			list[i].NextStep = format(list[i].NextStep)
+		}
+	}
+}
+
+// splitErrors returns the individual errors that errors.Join has combined in err.
+func splitErrors(err error) (all []error) {
+	if err == nil {
+		return nil
+	}
+	// Drop a hint that covers several errors, because each error gets a more specific hint.
+	if problem, ok := err.(*home.Problem); ok {
+		if parts := splitErrors(problem.Err); len(parts) > 1 {
+			return parts
+		}
+	}
+	joined, ok := err.(interface{ Unwrap() []error })
+	if !ok {
+		return []error{err}
+	}
+	var texts []string
+	for _, one := range joined.Unwrap() {
+		texts = append(texts, one.Error())
+		all = append(all, splitErrors(one)...)
+	}
+	if err.Error() != strings.Join(texts, "\n") { // created by fmt.Errorf with several %w, so keep it whole
+		return []error{err}
+	}
+	return all
+}

@@ -1,0 +1,47 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/home"
+)
+
+// Check reports all problems that would prevent the runner from starting the network process, a handler or a
+// provider. It changes nothing.
+func Check(at home.Home, chosen settings.Settings) error {
+	chosen = withFolderHandlers(at, chosen)
+	_, err := chooseAccount(at, chosen)
+	problems := []error{err, checkStateDir(at, chosen.StateDir)}
+	r := &Runner{home: at, stateDir: at.StateDir(chosen.StateDir), settings: chosen, logger: slog.New(slog.DiscardHandler)}
+	handlers, err := handler.New(handler.Config{
+		Specs: chosen.Handlers, Settings: chosen.HandlerDefaults, Private: r.privatePaths(chosen),
+	})
+	problems = append(problems, addMissingProgramHint(err))
+	_, askedErr := r.newProviders(chosen.Providers(), chosen, false)
+	problems = append(problems, addMissingProgramHint(askedErr))
+	// Start the timeout only now, because the self-tests of many sandboxes can take longer than CloseTimeout.
+	ctx, cancel := context.WithTimeout(context.Background(), link.CloseTimeout)
+	defer cancel()
+	if err == nil {
+		problems = append(problems, handlers.Close(ctx))
+	}
+	return errors.Join(problems...)
+}
+
+// checkStateDir returns an error if the agent of another home uses the state directory.
+func checkStateDir(at home.Home, setting string) error {
+	dir := at.StateDir(setting)
+	if by := home.Home(dir).LockedBy(); dir != at.DefaultStateDir() && by != "" && by != at.LockedBy() {
+		return &home.Problem{
+			Err:  fmt.Errorf("another agent is running with %s: process %s", dir, by),
+			Next: "two homes cannot share a state directory: name another by --state-dir",
+		}
+	}
+	return nil
+}

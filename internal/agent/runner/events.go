@@ -1,0 +1,208 @@
+package runner
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// runEvent verifies a client's event and dispatches it to the handlers.
+func (r *Runner) runEvent(m *link.SignedEvent) error {
+	r.beginOnce.Do(r.beginRuns) // events from before the restart arrive before ReadyNotice
+	e, err := r.verifier.verifyEvent(m.Raw, m.Payload, r.tags)
+	if err == nil && m.Origin != "" {
+		_, err = pki.ParseName(m.Origin) // it becomes an environment variable of the handler
+	}
+	if err != nil {
+		r.countRefusal(err)
+		r.progress.noteRefused(m.Raw)
+		r.progress.noteHandlersBegun(m.Number) // no handler will run, so acknowledge the event
+		return nil
+	}
+	all := e.Each()
+	r.progress.expectHandlers(m.Number, len(all))
+	for _, one := range all {
+		event := r.toHandlerEvent(one)
+		event.Origin, event.Number = m.Origin, m.Number
+		r.folder.awaitUpdate()
+		if r.handlers.Matching(event) > 0 && r.progress.mustSkip(one, time.Now()) {
+			r.skipLateEvent(event)
+		} else {
+			r.handlers.Dispatch(event)
+		}
+	}
+	return nil
+}
+
+// dispatchEvent passes an event to the handlers, including a program that was just copied to the folder of handlers.
+func (r *Runner) dispatchEvent(e handler.Event) {
+	r.folder.awaitUpdate()
+	r.handlers.Dispatch(e)
+}
+
+// maxFilterNames is the maximum number of names in a link.EventFilter. With more names, all events are forwarded.
+const maxFilterNames = 128
+
+// sendEventFilter sends the names of the user events that have a handler, so that the network process forwards only
+// these events. If a filter matches several names, or there are more than maxFilterNames, it requests all events.
+func sendEventFilter(l *link.Link, handlers []handler.Spec) error {
+	m := new(link.EventFilter)
+	for _, spec := range handlers {
+		for _, filter := range spec.Filters {
+			switch only := (handler.Spec{Filters: []handler.Filter{filter}}); {
+			case only.Matches(handler.Event{Kind: handler.KindUser}), // the filter matches every name
+				filter.Kind == handler.KindUser && strings.ContainsAny(filter.Name, "*?"):
+				m.All = true
+			case filter.Kind == handler.KindUser && len(filter.Name) <= link.MaxName && !slices.Contains(m.Names, filter.Name):
+				m.Names = append(m.Names, filter.Name)
+			}
+		}
+	}
+	if m.All = m.All || len(m.Names) > maxFilterNames; m.All {
+		m.Names = nil
+	}
+	return l.Send(m)
+}
+
+// countRefusal counts and logs an event or query that failed verification.
+func (r *Runner) countRefusal(err error) {
+	r.refusedCount++
+	// Log at most once per second, so that the network process cannot fill the log.
+	if now := time.Now(); now.Sub(r.lastWarn) >= time.Second {
+		r.lastWarn = now
+		r.logger.Warn("no handler is run for an event", "error", err)
+	}
+}
+
+func (r *Runner) toHandlerEvent(e *rpcauth.Event) handler.Event {
+	return handler.Event{
+		Kind:      handler.KindUser,
+		Name:      e.Name,
+		LTime:     e.LTime,
+		Payload:   e.Payload,
+		Principal: string(e.Token.Subject),
+		TokenID:   hex.EncodeToString(e.Token.ID[:]),
+		Issuer:    e.Token.Signer(),
+		EventID:   e.IDText(),
+		Expires:   e.Expires,
+		SelfName:  string(r.publicIdentity.Name),
+		SelfTags:  r.tags,
+
+		ClientKey:  [32]byte(e.Token.Key),
+		TokenBegin: e.Token.NotBefore,
+	}
+}
+
+// runQuery verifies a query and dispatches it to the handlers. If verification fails, it sends a failure to
+// the network process at once.
+func (r *Runner) runQuery(m *link.Query) error {
+	q, err := r.verifier.verifyQuery(m.Raw, r.tags)
+	if err == nil && q.ID.String() != m.QueryID {
+		err = fmt.Errorf("query %q: the id in the message differs from the signed id", q.Name)
+	}
+	if err != nil {
+		r.countRefusal(err)
+		r.sendQueryAnswer(handler.Answer{QueryID: m.QueryID, Failure: "refused by the agent; see its log for the reason"})
+		return nil
+	}
+	// The network process may shorten the deadline, because it saw the query arrive. It cannot exceed the
+	// timeout that the client signed.
+	deadline := r.verifier.now().Add(q.Timeout)
+	if told := time.UnixMilli(m.Deadline); told.Before(deadline) {
+		deadline = told
+	}
+	r.dispatchEvent(handler.Event{
+		Kind:      handler.KindQuery,
+		Name:      q.Name,
+		LTime:     q.LTime,
+		Payload:   q.Payload,
+		Principal: string(q.Token.Subject),
+		TokenID:   hex.EncodeToString(q.Token.ID[:]),
+		Issuer:    q.Token.Signer(),
+		EventID:   q.ID.String(),
+		Origin:    string(q.Origin),
+		Expires:   q.Expires,
+		Deadline:  deadline,
+		SelfName:  string(r.publicIdentity.Name),
+		SelfTags:  r.tags,
+
+		ClientKey:  [32]byte(q.Token.Key),
+		TokenBegin: q.Token.NotBefore,
+	})
+	return nil
+}
+
+// sendQueryAnswer sends the handlers' answer to the network process. If that process is too slow, the answer
+// may be lost, and the query ends at its deadline.
+func (r *Runner) sendQueryAnswer(a handler.Answer) {
+	if l := r.link.Load(); l != nil {
+		_ = l.Offer(&link.Answer{QueryID: a.QueryID, Output: a.Output, Found: a.Found, Failure: a.Failure})
+	}
+}
+
+// sendQueryDelay reports that a query has no answer yet. The message may be lost if the network process is
+// too slow.
+func (r *Runner) sendQueryDelay(queryID string, busy bool) {
+	if l := r.link.Load(); l != nil {
+		_ = l.Offer(&link.QueryDelay{QueryID: queryID, IsBusy: busy})
+	}
+}
+
+// runMemberEvent updates the member list and dispatches a member event. Member events are not signed, so a
+// compromised network process can forge them.
+func (r *Runner) runMemberEvent(m *link.Members) error {
+	kind := handler.Kind(m.Event)
+	if !kind.OfMembers() && m.Event != link.EventRememberedMembers {
+		return fmt.Errorf("%w: unknown member event %q", link.ErrInvalid, m.Event)
+	}
+	e := handler.Event{Kind: kind, SelfName: string(r.publicIdentity.Name), SelfTags: r.tags}
+	for _, member := range m.Members {
+		_, err := pki.ParseName(member.Name)
+		if err = errors.Join(err, secgossip.CheckTags(member.Tags)); err != nil {
+			return fmt.Errorf("%w: %w", link.ErrInvalid, err)
+		}
+		addr, _ := netip.AddrFromSlice(member.Addr) // the zero Addr if the address is unknown
+		e.Members = append(e.Members, handler.Member{Name: member.Name, Addr: addr, Role: member.Tags["role"], Tags: member.Tags})
+	}
+	if len(e.Members) == 0 {
+		return fmt.Errorf("%w: a member event without members", link.ErrInvalid)
+	}
+	for _, member := range m.Members {
+		r.members.noteMemberEvent(kind, member)
+	}
+	if m.Event != link.EventRememberedMembers {
+		r.dispatchEvent(e)
+	}
+	return nil
+}
+
+// runEpochEvent dispatches an epoch event. The runner cannot verify the event, because it has no gossip keys.
+func (r *Runner) runEpochEvent(m *link.Epoch) error {
+	switch secgossip.EpochAction(m.Action) {
+	case secgossip.EpochInstall, secgossip.EpochUse, secgossip.EpochRemove:
+	default:
+		return fmt.Errorf("%w: unknown epoch action %q", link.ErrInvalid, m.Action)
+	}
+	if m.Keeper != "" {
+		if _, err := pki.ParseName(m.Keeper); err != nil {
+			return fmt.Errorf("%w: %w", link.ErrInvalid, err)
+		}
+	}
+	r.dispatchEvent(handler.Event{
+		Kind:     handler.KindEpoch,
+		Epoch:    handler.Epoch{Number: m.Number, Action: m.Action, Reason: m.Reason, Keeper: m.Keeper},
+		SelfName: string(r.publicIdentity.Name),
+		SelfTags: r.tags,
+	})
+	return nil
+}

@@ -1,0 +1,108 @@
+package runner
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/limit/pace"
+)
+
+// handlerFolder holds the state of the home's folder of handlers, whose programs need no setting and no reload.
+type handlerFolder struct {
+	changeCh   chan struct{}          // signals that the folder may have changed
+	files      []settings.FolderEntry // content at the latest update; only serveReloads uses it
+	hasUpdated bool                   // updateFolder has run
+	failure    atomic.Pointer[error]  // result of the latest update; nil after a reload
+
+	// updateMu is held during an update. Events wait for it, so that an event finds a program that was just copied.
+	updateMu sync.Mutex
+}
+
+// A file may be in the middle of a copy, or an editor may be replacing it. An update therefore waits until the folder
+// has been unchanged for folderStableTime.
+const (
+	folderStableTime      = 200 * time.Millisecond
+	maxFolderStableChecks = 10
+)
+
+// withFolderHandlers returns the settings with the handlers in the folder of the home.
+func withFolderHandlers(at home.Home, chosen settings.Settings) settings.Settings {
+	chosen, _ = chosen.WithFolderHandlers(settings.ListFolder(at)) // updateFolder logs the warnings
+	return chosen
+}
+
+func (f *handlerFolder) noteChange() { pace.WakeLoop(f.changeCh) }
+
+// describeFailure returns the folder as an unused file if the latest update has failed.
+func (f *handlerFolder) describeFailure(at home.Home) []settings.UnusedFile {
+	err := f.failure.Load()
+	if err == nil || *err == nil {
+		return nil
+	}
+	return []settings.UnusedFile{{
+		Path: at.Handlers(), Reason: "the changes in the folder of handlers have no effect: " + summarizeMistakes(*err),
+		Fix: "correct this, and run `secgossip reload`", Filters: settings.FiltersForAllNames(),
+	}}
+}
+
+// awaitUpdate waits for the end of an update that is in progress.
+func (f *handlerFolder) awaitUpdate() {
+	f.updateMu.Lock()
+	defer f.updateMu.Unlock()
+}
+
+// updateFolder adds and removes handlers if the folder has changed. It does not read the settings files, because an
+// administrator may not have finished editing them. A program that cannot run becomes a degraded handler.
+func (r *Runner) updateFolder(l *link.Link) error {
+	r.reloadMu.Lock()
+	defer r.reloadMu.Unlock()
+	files, isFirst := settings.ListFolder(r.home), !r.folder.hasUpdated
+	r.folder.hasUpdated = true
+	if slices.Equal(files, r.folder.files) {
+		return nil
+	}
+	if isFirst { // the handlers have just started from these files, so events and calls need not wait
+		return r.applyFolderHandlers(l, files)
+	}
+	r.folder.updateMu.Lock()
+	defer r.folder.updateMu.Unlock()
+	// The network process must not discard an event for a new program meanwhile.
+	if err := l.Send(&link.EventFilter{All: true}); err != nil {
+		return err
+	}
+	for range maxFolderStableChecks {
+		time.Sleep(folderStableTime)
+		before := files
+		if files = settings.ListFolder(r.home); slices.Equal(files, before) {
+			return r.applyFolderHandlers(l, files)
+		}
+	}
+	r.folder.files = nil // the next change or health report starts another update
+	return nil
+}
+
+// applyFolderHandlers replaces the handlers of the folder with the programs in files.
+func (r *Runner) applyFolderHandlers(l *link.Link, files []settings.FolderEntry) (err error) {
+	r.folder.files = files
+	defer func() { r.folder.failure.Store(&err) }()
+	chosen, skipped := r.currentSettings.Load().WithFolderHandlers(files)
+	for _, file := range skipped {
+		if !file.MayBeIntended {
+			r.logger.Warn("file in the folder of handlers ignored", "reason", file.String())
+		}
+	}
+	if err := r.host.CheckDescriptors(chosen.MaxConcurrentRuns()); err != nil {
+		return err
+	}
+	changes, err := r.handlers.Update(chosen.Handlers, chosen.HandlerDefaults)
+	if err != nil {
+		return err
+	}
+	ReloadResult{Handlers: changes}.logChanges(r.logger)
+	return sendEventFilter(l, chosen.Handlers)
+}

@@ -1,0 +1,189 @@
+package runner
+
+import (
+	"cmp"
+	"encoding/hex"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// An event is late if it arrives after a later event of the same name was passed to the handlers. Gossip cannot prevent
+// that, for example while the network is split. The runner skips a late event that allows coalescing. It runs any other
+// late event, and reports the run.
+
+const (
+	// concurrencyWindow is the time within which two events count as simultaneous, if they were both fired and both
+	// received within it. Such events have no order that an operator could rely on.
+	concurrencyWindow = time.Second
+
+	// lateRunLifetime is how long after the expiry of its event a late run is reported.
+	lateRunLifetime = 24 * time.Hour
+
+	// maxOrderEntries limits the names and the ids that an eventOrder stores.
+	maxOrderEntries = maxStoredOutcomes
+
+	// maxReportedLateRuns limits the late runs in a status report.
+	maxReportedLateRuns = 16
+
+	lateRunNote = "the event came out of order: a later event of this name had already started"
+)
+
+// errLate is the reason for skipping a late event.
+var errLate = errors.New("a later event of this name has already started")
+
+// eventOrder finds late events. The file of outcomes restores it after a restart. The zero value is ready to use.
+type eventOrder struct {
+	mu           sync.Mutex
+	latestByName map[string]latestEvent
+	lateIDs      []outcome.ID             // recent late events, oldest first
+	lateRuns     map[string]storedOutcome // by name, if the last event that ran under this name was late
+}
+
+// latestEvent describes the event with the highest Lamport time among the events of one name.
+type latestEvent struct {
+	ltime     uint64
+	issuedAt  time.Time // never after arrivedAt, because the client's clock may be ahead
+	arrivedAt time.Time
+}
+
+// addEvent records a new event, and reports whether it is late.
+func (o *eventOrder) addEvent(e *rpcauth.Event, now time.Time) (isLate bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	latest := o.latestByName[e.Name]
+	// After a correction of the clocks, new events cannot exceed the Lamport times from before.
+	if e.LTime >= latest.ltime || latest.ltime > uint64(now.Add(pki.Tolerance).UnixMilli()) {
+		latest = latestEvent{ltime: e.LTime, issuedAt: e.Issued, arrivedAt: now}
+		if now.Before(e.Issued) {
+			latest.issuedAt = now
+		}
+		o.storeLatestLocked(e.Name, latest)
+		return false
+	}
+	// Clients reserve Lamport times in advance, so a lower time alone does not prove an earlier event.
+	lead := latest.issuedAt.Sub(e.Issued)
+	isSimultaneous := lead < concurrencyWindow && now.Sub(latest.arrivedAt) < concurrencyWindow
+	if lead <= 0 || isSimultaneous && !e.Coalesce {
+		return false
+	}
+	o.markLateLocked(e.ID)
+	return true
+}
+
+// storeLatestLocked stores the latest event of a name. If there are too many names, it removes the oldest name.
+func (o *eventOrder) storeLatestLocked(name string, e latestEvent) {
+	if o.latestByName == nil {
+		o.latestByName = make(map[string]latestEvent)
+	}
+	if o.latestByName[name] = e; len(o.latestByName) > maxOrderEntries {
+		oldest := name
+		for other, one := range o.latestByName {
+			if one.ltime < o.latestByName[oldest].ltime {
+				oldest = other
+			}
+		}
+		delete(o.latestByName, oldest)
+	}
+}
+
+func (o *eventOrder) markLateLocked(id outcome.ID) {
+	o.lateIDs = append(o.lateIDs[max(0, len(o.lateIDs)+1-maxOrderEntries):], id)
+}
+
+// isLate reports whether a recent event was late.
+func (o *eventOrder) isLate(id outcome.ID) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Contains(o.lateIDs, id)
+}
+
+// noteOutcome records whether the last event that ran under a name was late. It ignores events that have not run.
+func (o *eventOrder) noteOutcome(s storedOutcome) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch {
+	case s.value.Runs == 0:
+	case !s.isLate:
+		delete(o.lateRuns, s.name)
+	case o.lateRuns == nil:
+		o.lateRuns = map[string]storedOutcome{s.name: s}
+	case len(o.lateRuns) < maxOrderEntries:
+		o.lateRuns[s.name] = s
+	}
+}
+
+// restore loads the outcomes from before a restart, oldest change first. If the file was too short for all outcomes,
+// waiting events do not count as latest. Earlier events may then be delivered again without an outcome.
+func (o *eventOrder) restore(all []storedOutcome) {
+	for _, s := range all {
+		o.noteOutcome(s)
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, s := range all {
+		if s.isLate {
+			o.markLateLocked(s.id)
+		}
+		if s.ltime > o.latestByName[s.name].ltime && (len(all) < maxStoredOutcomes || s.value.WaitingCount == 0) {
+			o.storeLatestLocked(s.name, latestEvent{ltime: s.ltime, issuedAt: time.UnixMilli(int64(s.ltime))})
+		}
+	}
+}
+
+// listLateRuns returns the late events that were the last to run under their names, sorted by name.
+func (o *eventOrder) listLateRuns(now time.Time) []storedOutcome {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	maps.DeleteFunc(o.lateRuns, func(_ string, s storedOutcome) bool { return now.Sub(s.expiresAt) >= lateRunLifetime })
+	byName := func(a, b storedOutcome) int { return cmp.Compare(a.name, b.name) }
+	return slices.SortedFunc(maps.Values(o.lateRuns), byName)
+}
+
+// mustSkip records the arrival of an event that has a handler. It reports whether the event is late and allows
+// coalescing. An event that is delivered again after a restart gets the same result as before.
+func (p *progress) mustSkip(e *rpcauth.Event, now time.Time) bool {
+	if p.outcomes.Lookup(e.ID) != (outcome.Outcome{}) {
+		return e.Coalesce && p.order.isLate(e.ID)
+	}
+	return p.order.addEvent(e, now) && e.Coalesce
+}
+
+// skipLateEvent records that no handler runs for a late event.
+func (r *Runner) skipLateEvent(e handler.Event) {
+	r.logger.Info("event skipped", "event", e.Name, "event_id", e.EventID, "error", errLate)
+	r.progress.changeOutcome(e, func(_ outcome.ID, o *outcome.Outcome) { o.DroppedCount = 1 })
+	r.progress.noteHandlersBegun(e.Number)
+}
+
+// addLateNote adds a note to a run if its event was late, and returns the run.
+func (r *Runner) addLateNote(run *secgossipv1.Run) *secgossipv1.Run {
+	if id, ok := parseEventID(run.GetEventId()); ok && r.progress.order.isLate(id) {
+		run.Notes = append(run.Notes[:min(len(run.Notes), maxNotes-1)], lateRunNote)
+	}
+	return run
+}
+
+// reportLateRuns returns the late runs for the status. It omits a run if a later value of that name exists, because
+// the handler then applies that value.
+func (r *Runner) reportLateRuns() (all []link.LateRun) {
+	for _, s := range r.progress.order.listLateRuns(time.Now()) {
+		hasLaterValue := slices.ContainsFunc(r.values.verifiedValues, func(v verifiedValue) bool {
+			return v.event.Name == s.name && v.event.LTime > s.ltime && r.handlers.Matching(v.event) > 0
+		})
+		if !hasLaterValue && len(all) < maxReportedLateRuns {
+			name := link.TruncateText(s.name, link.MaxName)
+			all = append(all, link.LateRun{Name: name, EventID: hex.EncodeToString(s.id[:])})
+		}
+	}
+	return all
+}

@@ -1,0 +1,136 @@
+package runner
+
+import (
+	"io"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// deployAt returns an event with the given number as its id.
+func deployAt(number int, issued time.Time, canCoalesce bool) *rpcauth.Event {
+	return &rpcauth.Event{
+		ID: outcomeNumber(number), Name: "deploy", LTime: uint64(issued.UnixMilli()), Issued: issued,
+		Expires: issued.Add(time.Hour), Coalesce: canCoalesce,
+	}
+}
+
+// runDeploy records the arrival and a successful run of an event.
+func runDeploy(t *testing.T, p *progress, e *rpcauth.Event) {
+	t.Helper()
+	if p.mustSkip(e, time.Now()) {
+		t.Fatalf("event %s is skipped, want a run", e.IDText())
+	}
+	run := handler.Event{Kind: handler.KindUser, Name: e.Name, LTime: e.LTime, EventID: e.IDText(), Expires: e.Expires}
+	p.noteDispatched(run, 1)
+	p.noteRunEnded(handler.Result{Event: run, Started: true})
+}
+
+func TestOnlyAnEventFromBeforeTheLatestOfItsNameIsLate(t *testing.T) {
+	now := time.Now()
+	otherName, reservedTime := deployAt(2, now.Add(-time.Minute), true), deployAt(2, now.Add(time.Second), true)
+	otherName.Name, reservedTime.LTime = "restart", 1
+	for name, test := range map[string]struct {
+		latest time.Time
+		next   *rpcauth.Event
+		delay  time.Duration
+		isLate bool
+	}{
+		"earlier":                     {now, deployAt(2, now.Add(-time.Minute), false), 0, true},
+		"later":                       {now, deployAt(2, now.Add(time.Second), false), time.Second, false},
+		"another name":                {now, otherName, 0, false},
+		"simultaneous":                {now, deployAt(2, now.Add(-time.Millisecond), false), 0, false},
+		"simultaneous and coalescing": {now, deployAt(2, now.Add(-time.Millisecond), true), 0, true},
+		"simultaneous but delayed":    {now, deployAt(2, now.Add(-time.Millisecond), false), time.Minute, true},
+		"only its Lamport time":       {now, reservedTime, time.Second, false},
+		"after a clock that is ahead": {now.Add(time.Minute), deployAt(2, now.Add(time.Second), true), 0, false},
+		"after all clocks were ahead": {now, deployAt(2, now.Add(-time.Hour), true), -time.Hour, false},
+	} {
+		var order eventOrder
+		order.addEvent(deployAt(1, test.latest, false), now)
+		if got := order.addEvent(test.next, now.Add(test.delay)); got != test.isLate {
+			t.Errorf("%s: late is %t, want %t", name, got, test.isLate)
+		}
+	}
+}
+
+func TestLateRunIsReportedAcrossRestartsUntilTheNextRun(t *testing.T) {
+	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
+	runDeploy(t, storedProgress(path), deployAt(1, now, false))
+	p, _ := restartProgress(t, path)
+	late := deployAt(2, now.Add(-time.Minute), false)
+	runDeploy(t, p, late)
+
+	r := new(Runner)
+	r.progress.order.restore(readOutcomes(t, p))
+	want := []link.LateRun{{Name: "deploy", EventID: late.IDText()}}
+	if got := r.reportLateRuns(); !slices.Equal(got, want) {
+		t.Errorf("the status has %v, want %v", got, want)
+	}
+	if got := r.addLateNote(&secgossipv1.Run{EventId: late.IDText()}).GetNotes(); !slices.Contains(got, lateRunNote) {
+		t.Errorf("the run has the notes %q, want %q", got, lateRunNote)
+	}
+	if got := r.progress.order.listLateRuns(late.Expires.Add(lateRunLifetime)); len(got) > 0 {
+		t.Errorf("after a day the status has %v, want nothing", got)
+	}
+	runDeploy(t, p, deployAt(3, now.Add(time.Second), false))
+	if got := p.order.listLateRuns(now); len(got) > 0 {
+		t.Errorf("after the next run the status has %v, want nothing", got)
+	}
+}
+
+func readOutcomes(t *testing.T, p *progress) []storedOutcome {
+	t.Helper()
+	all, err := p.file.read()
+	check(t, err)
+	return all
+}
+
+func TestLateCoalescingEventIsSkippedAlsoIfItIsDeliveredAgain(t *testing.T) {
+	at, now := newHome(t), time.Now()
+	var newer, older []byte
+	for _, when := range []string{"at first", "after a restart"} {
+		r, err := newRunner(at, io.Discard, "event-handler=user:deploy=/bin/true")
+		check(t, err)
+		all := readOutcomes(t, &r.progress)
+		r.progress.order.restore(all)
+		for _, one := range all {
+			r.progress.outcomes.Change(one.id, func(o *outcome.Outcome) { *o = one.value })
+		}
+		if newer == nil {
+			operator, token := operatorOf(t, r)
+			req := rpcauth.EventRequest{Cluster: r.publicIdentity.Trust.Cluster(), Name: "deploy", Coalesce: true}
+			newer = must(t)(rpcauth.SignEvent(operator.Key, token, req, now))
+			older = must(t)(rpcauth.SignEvent(operator.Key, token, req, now.Add(-time.Second)))
+			check(t, r.runEvent(&link.SignedEvent{Raw: newer}))
+		}
+		check(t, r.runEvent(&link.SignedEvent{Raw: older}))
+		text, err := rpcauth.EventID(older)
+		check(t, err)
+		id, _ := parseEventID(text)
+		got, want := r.progress.outcomes.Lookup(id), outcome.Outcome{DroppedCount: 1}
+		if got != want || r.refusedCount > 0 {
+			t.Errorf("%s: got %+v and %d refusals, want %+v and none", when, got, r.refusedCount, want)
+		}
+		check(t, r.Close())
+	}
+}
+
+func TestWaitingEventThatIsDeliveredAgainIsNotLate(t *testing.T) {
+	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
+	first := deployAt(1, now.Add(-time.Minute), true)
+	p := storedProgress(path)
+	p.noteDispatched(eventNumber(1), 1)
+	runDeploy(t, p, deployAt(2, now, true))
+
+	if p, _ = restartProgress(t, path); p.mustSkip(first, now) {
+		t.Error("the event is skipped, want a run")
+	}
+}

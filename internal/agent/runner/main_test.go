@@ -1,0 +1,41 @@
+package runner
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/test/loopback"
+)
+
+// TestMain lets the test binary act as the shim.
+func TestMain(m *testing.M) {
+	handler.ShimMain()
+	os.Exit(m.Run())
+}
+
+// newHome creates a home with a new cluster.
+func newHome(t *testing.T) home.Home {
+	t.Helper()
+	return newHomeCreatedAt(t, time.Now())
+}
+
+// newHomeCreatedAt creates a home whose certificates were issued at the time then.
+func newHomeCreatedAt(t *testing.T, then time.Time) home.Home {
+	t.Helper()
+	at := home.Home(filepath.Join(t.TempDir(), "home"))
+	check(t, at.Init(context.Background(), home.InitRequest{
+		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15,
+	}, then))
+	return at
+}
+
+// newRunner returns a Runner with loopback.Settings.
+func newRunner(at home.Home, log io.Writer, flags ...string) (*Runner, error) {
+	return New(at, loopback.Settings(flags...), Account{}, log)
+}

@@ -1,0 +1,66 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+const (
+	// maxOutputRuns limits the runs in an answer, so that the answer fits into the 1 MiB of a reply.
+	maxOutputRuns = 6
+	// maxOutputTail is the number of bytes that an answer holds from the end of each stream.
+	maxOutputTail = 8 << 10
+)
+
+// listOutput returns the latest runs for the name in a signed query.
+func (r *Runner) listOutput(_ context.Context, m *link.OutputRequest) (list []*secgossipv1.RunOutput, _ error) {
+	q, err := r.verifier.signatures.VerifyQuery(m.Raw, r.verifier.now())
+	if err != nil {
+		return nil, err
+	}
+	if q.Name != rpcauth.ValueQuery { // VerifyQuery has checked the grant only for this query
+		return nil, fmt.Errorf("query %q does not ask for output", q.Name)
+	}
+	canMonitor := q.Token.Require(rpcauth.Grant(rpcauth.Monitor)) == nil
+	runs := r.handlers.LatestRuns(string(q.Payload))
+	for _, run := range runs[:min(len(runs), maxOutputRuns)] {
+		list = append(list, encodeOutput(run, canMonitor || run.ShowsOutput))
+	}
+	return list, nil
+}
+
+// encodeOutput converts a run. The notes count as output, because they quote its paths and messages.
+func encodeOutput(run handler.RunState, isReadable bool) *secgossipv1.RunOutput {
+	shown := &secgossipv1.RunOutput{
+		Id: run.Event.EventID, Handler: uint32(run.Handler), Begin: timestamp(run.Begin), Text: run.Text,
+		Active: run.IsActive, Failed: !run.IsActive && !run.Done(), Incomplete: run.IsIncomplete, Hidden: !isReadable,
+	}
+	if isReadable {
+		shown.Stdout, shown.StdoutSize = cutTail(run.Stdout)
+		shown.Stderr, shown.StderrSize = cutTail(run.Stderr)
+		shown.Action, shown.ActionOutput, shown.Notes = run.FailedAction, run.ActionOutput, truncateNotes(run.Notes)
+	}
+	return shown
+}
+
+// cutTail returns the last maxOutputTail bytes of a stream, and the size of the whole stream.
+func cutTail(output handler.Output) (tail []byte, size uint64) {
+	kept := output.Bytes()
+	return kept[max(0, len(kept)-maxOutputTail):], uint64(len(kept)) + uint64(output.Omitted)
+}
+
+// listHistory returns the past runs for a name, oldest first.
+func (r *Runner) listHistory(_ context.Context, m *link.HistoryRequest) (list []*secgossipv1.PastRun, _ error) {
+	for _, run := range r.handlers.ValueHistory(m.Name) {
+		list = append(list, &secgossipv1.PastRun{
+			Id: run.ID, Event: run.IsEvent, Text: run.Text, Principal: run.Client, Count: uint32(run.Count),
+			Begin: timestamp(run.Begin), End: timestamp(run.End), Failure: link.TruncateText(run.Failure, link.MaxName),
+		})
+	}
+	return list, nil
+}

@@ -1,0 +1,64 @@
+package runner
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/identity/home"
+)
+
+// networkProcess starts and stops the network process. That process uses no file before it receives link.StartConfig.
+type networkProcess struct {
+	host     Host
+	home     home.Home
+	homeLock *os.File
+	log      io.Writer
+
+	*Network  // nil until the process has started
+	link      *link.Link
+	stateDir  home.StateDir
+	stateLock *os.File // nil if the state is in the home
+}
+
+// startProcess locks the state directory with lockDir and starts the process, unless it has started already.
+func (n *networkProcess) startProcess(dir home.StateDir, lockDir func(home.Home) (*os.File, error)) (err error) {
+	if n.Network != nil {
+		return nil
+	}
+	if dir != n.home.DefaultStateDir() && n.stateLock == nil {
+		if n.stateLock, err = lockDir(home.Home(dir)); err != nil {
+			return err
+		}
+	}
+	if n.Network, err = n.host.Spawn(n.homeLock, cmp.Or(n.stateLock, n.homeLock), n.log); err != nil {
+		return fmt.Errorf("starting the network process: %w", err)
+	}
+	n.link, n.stateDir = link.New(n.Pipe, link.Runner), dir
+	return nil
+}
+
+// stopProcess closes the link, waits for the process and releases the state directory. It kills a process that does not
+// exit in time.
+func (n *networkProcess) stopProcess() error {
+	defer n.stateLock.Close()
+	if n.Network == nil {
+		return nil
+	}
+	// The runner removes the socket, because the network process may have lost write access to the folder.
+	defer os.Remove(n.stateDir.Socket())
+	_ = n.link.Close() // an error means that the other end is already closed
+	for range 2 {
+		select {
+		case <-n.ExitCh:
+			return nil
+		case <-time.After(link.CloseTimeout):
+			n.Kill()
+		}
+	}
+	return errors.New("the network process could not be killed")
+}

@@ -1,0 +1,355 @@
+package runner
+
+import (
+	"encoding/hex"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// reportPause is how long changes are collected before they are sent to the network process.
+const reportPause = 100 * time.Millisecond
+
+// endReportPause is the minimum time between two early reports. The end of an event's handlers causes an early report,
+// because a client may wait for it. Each report syncs the file of outcomes.
+const endReportPause = 20 * time.Millisecond
+
+// progress counts the handler results of clients' events and reports them to the network process.
+//
+// It also reports when all handlers of an event have begun, so that the network process can discard the
+// event. If that report is lost, the event is delivered again after a restart, and the run journal prevents a
+// second run. The outcomes are on disk before that report, so that a power cut cannot turn a run into "no handler".
+type progress struct {
+	link     func() *link.Link // returns nil before Serve
+	outcomes outcome.Book
+	order    eventOrder
+	reportMu sync.Mutex // held during a report, so that reports keep their order
+
+	mu            sync.Mutex
+	file          outcomeFile
+	interruptions map[outcome.ID]interruption // events whose handlers had not ended at the last stop of the agent
+	activeEvents  map[outcome.ID]activeEvent  // events whose handlers have not ended
+
+	numbers          []uint64           // unreported numbers of events whose handlers have all begun
+	changedOutcomes  []link.Outcome     // outcomes that changed since the latest report
+	outcomeIndex     map[outcome.ID]int // position of each event in changedOutcomes
+	unstartedInBatch map[uint64]int     // per batch number, how many events have not begun
+	isScheduled      bool               // a report is scheduled
+	earlyReportAt    time.Time          // time of the latest early report, which may be in the future
+}
+
+// interruption counts the handlers of an event that had not ended when the agent stopped. The network process delivers
+// the event again until it expires.
+type interruption struct {
+	handlers uint32
+	line     storedOutcome
+}
+
+// activeEvent describes an event whose handlers have not ended.
+type activeEvent struct {
+	handlers uint32 // number of matching handlers; 0 if the event was not dispatched since the restart
+	hasBegun bool   // all handlers have begun, so the network process may have discarded the event
+}
+
+func (p *progress) setActiveLocked(id outcome.ID, e activeEvent) {
+	if p.activeEvents == nil {
+		p.activeEvents = make(map[outcome.ID]activeEvent)
+	}
+	p.activeEvents[id] = e
+}
+
+// noteBegun records that all handlers of an event have begun, and schedules the report.
+func (p *progress) noteBegun(e handler.Event) {
+	if id, ok := parseEventID(e.EventID); ok && p.outcomes.Lookup(id).WaitingCount > 0 {
+		p.changeOutcome(e, func(id outcome.ID, _ *outcome.Outcome) {
+			p.setActiveLocked(id, activeEvent{p.activeEvents[id].handlers, true})
+		})
+	}
+	p.noteHandlersBegun(e.Number)
+}
+
+// endLostRuns counts the runs as cut short that began before the restart and left neither a result nor a trace. Call
+// it after handler.Runner.Repeat, which accounts for the other runs.
+func (p *progress) endLostRuns() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, one := range p.interruptions {
+		if one.line.hasBegun {
+			delete(p.interruptions, id)
+			p.changeLocked(one.line, func(o *outcome.Outcome) {
+				o.WaitingCount -= min(o.WaitingCount, one.handlers)
+				o.Runs, o.MissedCount = o.Runs+one.handlers, 1
+			})
+		}
+	}
+}
+
+// expectHandlers registers a batch of count events under one signature. The batch is reported after count
+// calls of noteHandlersBegun with its number.
+func (p *progress) expectHandlers(number uint64, count int) {
+	if count > 1 {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.unstartedInBatch[number] = count
+	}
+}
+
+// noteHandlersBegun schedules the report that all handlers of an event have begun. For a batch, only the last
+// event schedules the report.
+func (p *progress) noteHandlersBegun(number uint64) {
+	if number == 0 {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if left := p.unstartedInBatch[number]; left > 1 {
+		p.unstartedInBatch[number]--
+		return
+	}
+	delete(p.unstartedInBatch, number)
+	p.numbers = append(p.numbers, number)
+	p.reportSoonLocked()
+}
+
+func (p *progress) reportSoonLocked() {
+	if !p.isScheduled {
+		p.isScheduled = true
+		time.AfterFunc(reportPause, p.sendReport)
+	}
+}
+
+// reportEarlyLocked schedules a report as soon as endReportPause allows.
+func (p *progress) reportEarlyLocked() {
+	if now := time.Now(); !p.earlyReportAt.After(now) {
+		pause := max(0, endReportPause-now.Sub(p.earlyReportAt))
+		p.earlyReportAt = now.Add(pause)
+		time.AfterFunc(pause, p.sendReport)
+	}
+}
+
+// sendReport sends the changed outcomes, and then the begun events. The order matters, because the network process
+// assumes that a begun event without an outcome has no handler. An error means that the agent is ending.
+func (p *progress) sendReport() {
+	p.reportMu.Lock()
+	defer p.reportMu.Unlock()
+	l := p.link()
+	p.mu.Lock()
+	outcomes, begun := p.changedOutcomes, p.numbers
+	if p.isScheduled = false; l != nil {
+		p.changedOutcomes, p.outcomeIndex, p.numbers = nil, nil, nil
+	}
+	p.mu.Unlock()
+	if l == nil {
+		return
+	}
+	if !p.file.sync() && len(begun) > 0 && len(begun) < maxStoredOutcomes {
+		p.postponeBegun(begun)
+		begun = nil
+	}
+	_ = sendProgress(l, outcomes, begun)
+}
+
+// postponeBegun keeps begun events for a later report, because their outcomes are not on disk.
+func (p *progress) postponeBegun(numbers []uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.numbers = append(numbers, p.numbers...)
+	p.reportSoonLocked()
+}
+
+func sendProgress(l *link.Link, outcomes []link.Outcome, begun []uint64) (err error) {
+	for err == nil && len(outcomes)+len(begun) > 0 {
+		m := &link.Progress{Outcomes: outcomes[:min(len(outcomes), link.MaxList)]}
+		if outcomes = outcomes[len(m.Outcomes):]; len(outcomes) == 0 {
+			m.BegunEvents = begun[:min(len(begun), link.MaxList)]
+			begun = begun[len(m.BegunEvents):]
+		}
+		err = l.Send(m)
+	}
+	return err
+}
+
+// restoreOutcomes reads the outcomes from before the restart and sends them to the network process. It must
+// run before that process joins the cluster, so that no host receives an answer without them.
+func (p *progress) restoreOutcomes(l *link.Link) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	all, err := p.file.read()
+	if err != nil {
+		p.file.logger.Warn("cannot read the handler results from before the restart", "file", p.file.path, "error", err)
+		return nil
+	}
+	p.order.restore(all)
+	p.interruptions = make(map[outcome.ID]interruption)
+	var outcomes []link.Outcome
+	for _, one := range all {
+		p.outcomes.Change(one.id, func(o *outcome.Outcome) { *o = one.value })
+		if one.value.WaitingCount > 0 {
+			p.interruptions[one.id] = interruption{one.value.WaitingCount, one}
+			p.setActiveLocked(one.id, activeEvent{hasBegun: one.hasBegun})
+		}
+		outcomes = append(outcomes, link.Outcome{Event: one.id, Now: one.value})
+	}
+	return sendProgress(l, outcomes, nil)
+}
+
+// takeInterrupted subtracts up to handlers from the count of an event's handlers that the last stop
+// interrupted. It returns the subtracted number, so that each handler counts once.
+func (p *progress) takeInterrupted(id outcome.ID, handlers uint32) uint32 {
+	one := p.interruptions[id]
+	taken := min(handlers, one.handlers)
+	if one.handlers -= taken; one.handlers > 0 {
+		p.interruptions[id] = one
+	} else {
+		delete(p.interruptions, id)
+	}
+	return taken
+}
+
+// closeFile closes the file of outcomes.
+func (p *progress) closeFile() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.file.close()
+}
+
+// expireInterrupted marks interrupted handlers as missed if their event has expired, because the event will not
+// be delivered again.
+func (p *progress) expireInterrupted(now time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, one := range p.interruptions {
+		if now.After(one.line.expiresAt) {
+			delete(p.interruptions, id)
+			p.changeLocked(one.line, func(o *outcome.Outcome) {
+				o.WaitingCount -= min(o.WaitingCount, one.handlers)
+				o.MissedCount = 1
+			})
+		}
+	}
+}
+
+// noteDispatched records the number of handlers that wait for an event.
+func (p *progress) noteDispatched(e handler.Event, handlers int) {
+	if handlers > 0 {
+		p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
+			o.WaitingCount += uint32(handlers) - p.takeInterrupted(id, uint32(handlers))
+			active := p.activeEvents[id]
+			p.setActiveLocked(id, activeEvent{max(active.handlers, uint32(handlers)), active.hasBegun})
+		})
+	}
+}
+
+// noteCutShort records a run that the last stop or crash interrupted and that is not repeated.
+func (p *progress) noteCutShort(e handler.Event) {
+	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
+		if o.WaitingCount == 0 && o.Runs > 0 && o.MissedCount == 0 {
+			return // all runs have a result, and a power cut has restored the trace file
+		}
+		o.WaitingCount -= min(o.WaitingCount, p.takeInterrupted(id, 1))
+		o.Runs++
+		o.MissedCount = 1
+	})
+}
+
+// noteRefused records an event as dropped because it failed verification, unless the event already has an outcome.
+func (p *progress) noteRefused(raw []byte) {
+	id, err := rpcauth.EventID(raw)
+	if err != nil {
+		return
+	}
+	p.changeOutcome(handler.Event{Kind: handler.KindUser, EventID: id}, func(_ outcome.ID, o *outcome.Outcome) {
+		if *o == (outcome.Outcome{}) { // a duplicate keeps the existing outcome
+			o.DroppedCount = 1
+		}
+	})
+}
+
+// noteRunEnded records the result of a run. It ignores a run that ended because the agent is stopping.
+func (p *progress) noteRunEnded(result handler.Result) {
+	if errors.Is(result.Err, handler.ErrClosed) {
+		return // after the restart, the run is repeated or counted as missed
+	}
+	if result.Event.Kind == handler.KindValue {
+		p.reportValueChange()
+	}
+	p.finishHandler(result.Event, func(id outcome.ID, o *outcome.Outcome) {
+		counted := o.WaitingCount + o.Runs + o.DroppedCount + o.RemovedCount
+		switch isRepeated := errors.Is(result.Err, handler.ErrRepeated); {
+		case isRepeated && counted >= max(1, p.activeEvents[id].handlers):
+		case isRepeated: // the run began before the restart, and its result is lost
+			o.Runs, o.MissedCount = o.Runs+1, 1
+		case result.Done():
+			o.Runs++
+		default:
+			o.Runs, o.Failures = o.Runs+1, o.Failures+1
+		}
+	})
+}
+
+// noteHandlerDropped records that a handler will never run for an event.
+func (p *progress) noteHandlerDropped(e handler.Event, why error) {
+	p.finishHandler(e, func(_ outcome.ID, o *outcome.Outcome) {
+		if errors.Is(why, handler.ErrRemoved) {
+			o.RemovedCount++
+		} else {
+			o.DroppedCount++
+		}
+	})
+}
+
+// finishHandler decrements the waiting handlers of an event and applies f to its outcome.
+func (p *progress) finishHandler(e handler.Event, f func(outcome.ID, *outcome.Outcome)) {
+	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
+		o.WaitingCount = max(1, o.WaitingCount) - 1 // WaitingCount is 0 if the Book has evicted the event
+		f(id, o)
+	})
+}
+
+// changeOutcome applies f to the outcome of a user event. It ignores other events.
+func (p *progress) changeOutcome(e handler.Event, f func(outcome.ID, *outcome.Outcome)) {
+	id, ok := parseEventID(e.EventID)
+	if !ok || e.Kind != handler.KindUser {
+		return
+	}
+	line := storedOutcome{id: id, expiresAt: e.Expires, name: e.Name, ltime: e.LTime, isLate: p.order.isLate(id)}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.changeLocked(line, func(o *outcome.Outcome) { f(id, o) })
+}
+
+// parseEventID decodes the id of a user event from hexadecimal digits.
+func parseEventID(text string) (id outcome.ID, ok bool) {
+	raw, err := hex.DecodeString(text)
+	if err != nil || len(raw) != len(id) {
+		return id, false
+	}
+	return outcome.ID(raw), true
+}
+
+// changeLocked applies f to the outcome of the event in line, and stores and reports the result.
+func (p *progress) changeLocked(line storedOutcome, f func(*outcome.Outcome)) {
+	id := line.id
+	line.value = p.outcomes.Change(id, f)
+	if line.value.WaitingCount == 0 {
+		delete(p.activeEvents, id)
+		p.reportEarlyLocked()
+	}
+	line.hasBegun = p.activeEvents[id].hasBegun
+	p.file.appendOutcome(line)
+	p.order.noteOutcome(line)
+	if p.outcomeIndex == nil {
+		p.outcomeIndex = make(map[outcome.ID]int)
+	}
+	if _, isListed := p.outcomeIndex[id]; !isListed {
+		p.outcomeIndex[id] = len(p.changedOutcomes)
+		p.changedOutcomes = append(p.changedOutcomes, link.Outcome{Event: id})
+	}
+	p.changedOutcomes[p.outcomeIndex[id]].Now = line.value
+	p.reportSoonLocked()
+}

@@ -1,0 +1,58 @@
+package runner
+
+import (
+	"crypto/ed25519"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// Threat K22: the runner checks the client of a queued event again. Only a revocation counts, and not the expiry.
+func TestQueuedEventRunsUnlessItsClientWasRevoked(t *testing.T) {
+	c, now := newCluster(t, "demo"), today
+	j := newEventVerifier(c.trust, "web-1", begunToday, func() time.Time { return now })
+	verified, err := j.verifyEvent(c.event(t, c.root, "alice", "event:deploy", nil, today), nil, nil)
+	check(t, err)
+	queued := (&Runner{publicIdentity: new(home.PublicIdentity)}).toHandlerEvent(verified)
+	token := verified.Token
+	now = token.NotAfter.Add(time.Hour)
+	for what, test := range map[string]struct {
+		name   pki.Name
+		key    ed25519.PublicKey
+		before time.Time
+		want   error
+	}{
+		"its name":                   {"alice", nil, today, pki.ErrRevoked},
+		"its key under another name": {"mallory", token.Key, today, pki.ErrRevoked},
+		"its token":                  {rpcauth.TokenName(token.IDText()), nil, today, pki.ErrRevoked},
+		"a former client":            {"alice", nil, token.NotBefore, nil},
+		"another client":             {"bob", nil, today, nil},
+	} {
+		c.trust.SetRevoked(func(_ pki.Kind, name pki.Name, key ed25519.PublicKey, issued time.Time) bool {
+			return (name == test.name || key != nil && key.Equal(test.key)) && issued.Before(test.before)
+		})
+		if err := j.checkClient(queued); !errors.Is(err, test.want) {
+			t.Errorf("after the eviction of %s: got %v, want %v", what, err, test.want)
+		}
+	}
+}
+
+// An earlier release has stored an interrupted run without the begin of its token.
+func TestRunOfAnEarlierReleaseOutlivesTheEvictionOfAFormerClient(t *testing.T) {
+	c := newCluster(t, "demo")
+	j := newEventVerifier(c.trust, "web-1", begunToday, begunToday)
+	stored := handler.Event{Kind: handler.KindUser, Principal: "ci", Expires: today.Add(rpcauth.MaxEventLife)}
+	for age, want := range map[time.Duration]error{24 * time.Hour: nil, 0: pki.ErrRevoked} {
+		c.trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, issued time.Time) bool {
+			return name == "ci" && issued.Before(today.Add(-age))
+		})
+		if err := j.checkClient(stored); !errors.Is(err, want) {
+			t.Errorf("an eviction %v before the event: got %v, want %v", age, err, want)
+		}
+	}
+}

@@ -1,0 +1,116 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// errCleanExit ends the link after the network process has reported a clean exit.
+var errCleanExit = errors.New("the network process has ended")
+
+// Serve runs the functions that the network process may call, until that process reports its exit. It returns the
+// reported *link.Error, or nil. It returns another error if the link ends first or a message is invalid. releaseLog is
+// called when the agent is ready, or when its startup has to wait.
+func (r *Runner) Serve(l *link.Link, releaseLog func()) error {
+	r.link.Store(l)
+	ctx, cancel := context.WithCancel(context.Background())
+	var serving sync.WaitGroup
+	serving.Go(func() { r.serveReloads(ctx, l) })
+	if os.Getpid() == 1 {
+		serving.Go(func() { reapOrphans(ctx, orphansPause) })
+	}
+	if r.settings.LocalGroup != "" {
+		serving.Go(func() { r.admitLocalGroup(ctx, l) })
+	}
+	if mustSendNameServers {
+		serving.Go(func() { sendNameServers(ctx, l, resolvConf, resolvConfInterval, r.logger) })
+	}
+	defer serving.Wait()
+	defer cancel()
+	r.issuer.sendInvitations()
+	issuing := link.NewPool(maxIssuerCalls, "the issuer is overloaded: try again")
+	err := l.Serve(
+		link.OnMessage(func(m *link.ReadyNotice) error { releaseLog(); return r.handleReady(m) }),
+		link.OnMessage(func(m *link.WaitNotice) error { releaseLog(); return r.handleWait(m) }),
+		link.OnMessage(r.handleHealth),
+		link.OnMessage(handleExit),
+		link.OnMessage(r.runEvent),
+		link.OnMessage(r.runQuery),
+		link.OnMessage(r.runMemberEvent),
+		link.OnMessage(r.runEpochEvent),
+		link.OnMessage(r.setTags),
+		link.OnMessage(r.setValues),
+		link.OnMessage(r.addIssuer),
+		link.OnMessage(r.addRevocation),
+		link.OnMessage(func(m *link.AcceptedIdentities) error { return r.publicIdentity.Trust.Accept(m.All, time.Now()) }),
+		link.OnCall(nil, r.confirmTrust),
+		link.OnCall(nil, r.reportStatus),
+		link.OnCall(nil, r.listRuns),
+		link.OnCall(nil, r.listOutput),
+		link.OnCall(nil, r.listHistory),
+		link.OnCall(nil, r.storeIdentity),
+		link.OnCall(nil, r.client.renewClient),
+		link.OnCall(link.NewPool(maxReloads, "too many reloads are in progress; try again"), r.reloadForClient),
+		link.OnCall(link.NewPool(link.MaxProviders+1, errProviderBusy.Error()), r.runProvider),
+		link.OnCall(issuing, r.issuer.addInvitation),
+		link.OnCall(issuing, r.issuer.enrollRequester),
+		link.OnCall(issuing, r.issuer.renewRequester),
+		link.OnCall(issuing, r.issuer.exchangeEnrollments),
+	)
+	if err == errCleanExit {
+		return nil
+	}
+	return err
+}
+
+func handleExit(m *link.ExitStatus) error {
+	if m.Error != nil {
+		return m.Error
+	}
+	return errCleanExit
+}
+
+func (r *Runner) handleReady(m *link.ReadyNotice) error {
+	r.members.noteMemberEvent(handler.KindMemberJoin, link.Member{Name: string(r.publicIdentity.Name), Addr: m.Addr, Port: m.Port, Tags: r.tags})
+	r.beginOnce.Do(r.beginRuns)
+	r.manager.NotifyReady(r.statusLine())
+	r.endStartup()
+	return nil
+}
+
+func (r *Runner) setTags(m *link.Tags) error {
+	if err := secgossip.CheckTags(m.Tags); err != nil {
+		return fmt.Errorf("%w: %w", link.ErrInvalid, err)
+	}
+	r.tags = m.Tags
+	r.members.setTags(m.Tags)
+	r.applyValues()
+	return nil
+}
+
+// addIssuer ignores an invalid certificate. The events that depend on the certificate are refused later.
+func (r *Runner) addIssuer(m *link.Issuer) error {
+	r.revocations.LearnIssuers([][]byte{m.Certificate})
+	return nil
+}
+
+func (r *Runner) addRevocation(m *link.Revocation) error {
+	r.revocations.Learn([][]byte{m.Statement, m.Credential})
+	r.client.nextCheck = time.Time{} // the revoked keeper may have issued the client
+	return nil
+}
+
+// confirmTrust returns after all earlier messages, because Serve keeps their order. The keeper of a value may be
+// among the revoked identities, so it verifies the values again.
+func (r *Runner) confirmTrust(context.Context, *link.ConfirmTrust) (struct{}, error) {
+	r.applyValues()
+	return struct{}{}, nil
+}

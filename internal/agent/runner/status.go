@@ -1,0 +1,172 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+)
+
+// reportStatus returns the status of the runner and its handlers.
+func (r *Runner) reportStatus(_ context.Context, request *link.StatusRequest) (link.Report, error) {
+	if request != nil && request.IsOnlyValues {
+		return link.Report{Values: r.listValueProgress()}, nil
+	}
+	r.folder.awaitUpdate()
+	totals, stats := r.handlers.Totals(), r.handlers.Stats()
+	report := link.Report{
+		RefusedCount: r.refusedCount, HasRoot: r.home.HasRoot(), HasRootCopies: r.home.HasRootCopies(),
+		Runs: totals.Runs, Failures: totals.Failures, DroppedCount: totals.Dropped,
+		Values: r.listValueProgress(),
+	}
+	if inner := r.home.NestedHome(); inner != "" {
+		report.NestedHome = link.TruncateText(filepath.Base(string(inner)), link.MaxName)
+	}
+	r.reportUnusedFiles(&report)
+	for _, s := range stats[:min(len(stats), link.MaxHandlers)] {
+		report.Handlers = append(report.Handlers, encodeHandlerStatus(s))
+	}
+	report.LateRuns = r.reportLateRuns()
+	return report, nil
+}
+
+// Limits for the status of a handler and for a run.
+const (
+	maxReportedFailures = 16      // failures of a handler
+	maxNotes            = 16      // notes of a run
+	maxDetail           = 1 << 10 // bytes in the detail text of a sandbox layer
+)
+
+func encodeHandlerStatus(s handler.Stats) link.Handler {
+	shown := &secgossipv1.Handler{
+		Number: uint32(s.Handler), Name: link.TruncateText(s.Title(), link.MaxText),
+		Program: link.TruncateText(s.Spec.Program, link.MaxText), User: link.TruncateText(effectiveHandlerUser(s.Spec.Settings.User), link.MaxName),
+		Running: uint32(s.Running), Waiting: uint32(s.Waiting), Runs: s.Runs, Failures: s.Failures, Dropped: s.Dropped, BySpare: s.BySpare,
+		Degraded: link.TruncateText(s.Degraded, link.MaxText), Layers: encodeLayers(s.Layers), LastRun: timestamp(s.Last),
+	}
+	for _, number := range s.WaitsFor {
+		if number < link.MaxHandlers {
+			shown.WaitsFor = append(shown.WaitsFor, uint32(number))
+		}
+	}
+	for _, filter := range s.Spec.Filters {
+		shown.Filters = append(shown.Filters, filter.String())
+	}
+	shown.Filters = link.TruncateNames(shown.Filters[:min(len(shown.Filters), link.MaxName)])
+	m := link.Handler{Record: shown, Spec: link.TruncateText(s.Spec.String(), link.MaxText)}
+	for _, one := range s.Failing[:min(len(s.Failing), maxReportedFailures)] {
+		m.Failures = append(m.Failures, link.Failure{
+			Event: link.TruncateText(one.Event, link.MaxName), Time: one.At.UnixMicro(),
+			Reason: link.TruncateText(one.Why, link.MaxName), IsOutdated: one.IsOutdated,
+		})
+	}
+	if !s.LastDropped.IsZero() {
+		m.LastDropped = s.LastDropped.UnixMicro()
+	}
+	return m
+}
+
+// timestamp converts t for the API, truncated to microseconds. It returns nil for the zero time.
+func timestamp(t time.Time) *timestamppb.Timestamp {
+	if t.IsZero() {
+		return nil
+	}
+	return timestamppb.New(t.Truncate(time.Microsecond))
+}
+
+func encodeLayers(layers []handler.Layer) (out []*secgossipv1.Layer) {
+	for _, layer := range layers {
+		out = append(out, &secgossipv1.Layer{
+			Name: link.TruncateText(layer.Name, link.MaxName), Enforced: layer.Enforced, Detail: link.TruncateText(layer.Detail, maxDetail),
+		})
+	}
+	return out
+}
+
+// effectiveHandlerUser returns the user under which a handler runs, or "" for the agent's own user.
+func effectiveHandlerUser(user string) string {
+	if user == "" && os.Geteuid() == 0 {
+		return settings.DefaultHandlerUser
+	}
+	return user
+}
+
+// listRuns returns the latest runs that match the request, newest first.
+func (r *Runner) listRuns(_ context.Context, ask *link.RunsRequest) (list []*secgossipv1.Run, _ error) {
+	results := r.handlers.History()
+	if ask.IsFailing {
+		results = failingResults(results)
+	}
+	for i := len(results) - 1; i >= 0 && len(list) < ask.Limit; i-- {
+		res := results[i]
+		if ask.EventID != "" && !strings.EqualFold(ask.EventID, res.Event.EventID) || ask.Handler >= 0 && ask.Handler != res.Handler {
+			continue
+		}
+		list = append(list, r.addLateNote(encodeRun(res)))
+	}
+	return list, nil
+}
+
+// failingResults returns the unresolved failures. For each handler and event name, it returns the latest run
+// if that run failed or has notes. Both lists are sorted oldest first.
+func failingResults(results []handler.Result) (failing []handler.Result) {
+	type work struct {
+		handler     int
+		kind, event string
+	}
+	latest := make(map[work]int)
+	of := func(res handler.Result) work { return work{res.Handler, string(res.Event.Kind), res.Event.Name} }
+	for i, res := range results {
+		latest[of(res)] = i
+	}
+	for i, res := range results {
+		if latest[of(res)] == i && res.Handler != handler.RemovedHandler && (!res.Done() || len(res.Notes) > 0) {
+			failing = append(failing, res)
+		}
+	}
+	return failing
+}
+
+func encodeRun(res handler.Result) *secgossipv1.Run {
+	shown := &secgossipv1.Run{
+		Handler: uint32(res.Handler), Program: link.TruncateText(res.Program, link.MaxText),
+		Kind: string(res.Event.Kind), Name: link.TruncateText(res.Event.Name, link.MaxName),
+		EventId: res.Event.EventID, Principal: res.Event.Principal, Text: res.Text,
+		Started: res.Started, ExitCode: int32(res.ExitCode),
+		Begin: timestamp(res.Begin), DurationUs: uint64(max(0, res.Duration.Microseconds())),
+		Stdout: res.Stdout.Bytes(), StdoutOmitted: uint64(res.Stdout.Omitted),
+		Stderr: res.Stderr.Bytes(), StderrOmitted: uint64(res.Stderr.Omitted),
+	}
+	shown.Notes = truncateNotes(res.Notes)
+	if res.Err != nil {
+		shown.Error = link.TruncateText(res.Err.Error(), link.MaxText)
+	}
+	return shown
+}
+
+func truncateNotes(notes []string) (shown []string) {
+	for _, note := range notes[:min(len(notes), maxNotes)] {
+		shown = append(shown, link.TruncateText(note, link.MaxText))
+	}
+	return shown
+}
+
+// degradedText lists the degraded handlers for the startup banner.
+func (r *Runner) degradedText() string {
+	text := ""
+	for _, s := range r.handlers.Stats() {
+		if s.Degraded != "" {
+			text += fmt.Sprintf("\n%17sDEGRADED: %q: %s", "", s.Title(), strings.ReplaceAll(s.Degraded, "\n", "; "))
+		}
+	}
+	return text
+}

@@ -1,0 +1,122 @@
+package runner
+
+import (
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// maxNamesWithoutValue limits the names without a value in a status report. As many names can have a value.
+const maxNamesWithoutValue = 64
+
+// valueSet holds the values that the network process has sent. Only the goroutine of Serve uses it.
+type valueSet struct {
+	message        link.Values
+	verifiedValues []verifiedValue
+}
+
+// verifiedValue is a value with the result of its verification.
+type verifiedValue struct {
+	event   handler.Event
+	refusal string // why no handler may run for the value; empty if handlers may run
+}
+
+func (r *Runner) setValues(m *link.Values) error {
+	r.beginOnce.Do(r.beginRuns)
+	r.values.message = *m
+	r.applyValues()
+	return nil
+}
+
+// applyValues verifies the values and passes them to the handlers. It does not trust the network process: a value needs
+// the signature of a keeper, and its client must not be evicted. Call it again when the tags have changed.
+func (r *Runner) applyValues() {
+	var runnable []handler.Event
+	r.values.verifiedValues = nil
+	for pair := range slices.Chunk(r.values.message.Items, 2) {
+		v, err := secgossip.VerifyValue(r.publicIdentity.Trust, pair[0], pair[1], time.Now())
+		one := verifiedValue{event: handler.Event{
+			Kind: handler.KindValue, Name: v.Name, Payload: v.Text, LTime: v.Number, EventID: hex.EncodeToString(v.ID[:]),
+			Principal: v.Principal, TokenID: hex.EncodeToString(v.TokenID[:]), Origin: v.Keeper,
+			ClientKey: v.ClientKey, Issuer: v.Issuer, TokenBegin: v.TokenBegin,
+			SelfName: string(r.publicIdentity.Name), SelfTags: r.tags,
+		}}
+		switch {
+		case err != nil:
+			one.refusal = fmt.Sprintf("the value does not verify: %v", err)
+		case v.IsRevoked:
+			one.refusal = fmt.Sprintf("its client %s was evicted", v.Principal)
+		case r.values.message.IsCurrent && len(v.Text) > 0:
+			runnable = append(runnable, one.event)
+		}
+		r.values.verifiedValues = append(r.values.verifiedValues, one)
+	}
+	r.folder.awaitUpdate()
+	r.handlers.SetValues(runnable)
+	r.progress.reportValueChange()
+}
+
+// reportValueChange makes the network process check the answers that it holds for values. That process also checks
+// them periodically, so the message may be dropped.
+func (p *progress) reportValueChange() {
+	if l := p.link(); l != nil {
+		_ = l.Offer(&link.Progress{HasValueChange: true})
+	}
+}
+
+// retryRefusedValues verifies the values again if one was refused, because the clock may have been wrong.
+func (r *Runner) retryRefusedValues() {
+	if slices.ContainsFunc(r.values.verifiedValues, func(v verifiedValue) bool { return v.refusal != "" }) {
+		r.applyValues()
+	}
+}
+
+// listValueProgress returns the progress of the handlers with each value. It adds a record without an id and a state
+// for names that have no value, if a handler for such a value has run for an event.
+func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
+	for _, v := range r.values.verifiedValues {
+		p := r.handlers.ValueProgress(v.event)
+		shown := newProgressRecord(v.event, p)
+		switch {
+		case p.Handlers == 0:
+			shown.State = completion.StateNoHandler
+		case p.Completed == p.Handlers:
+			shown.State, shown.Reason = completion.StateDone, p.OtherRun
+		case len(p.LaterText) > 0:
+			shown.State, shown.Overtaken = completion.StateNotRun, true
+			shown.Reason = fmt.Sprintf("a later event has run for %s", p.LaterText)
+		case v.refusal != "":
+			shown.State, shown.Reason = completion.StateNotRun, v.refusal
+		case !r.values.message.IsCurrent:
+			shown.State = completion.StateStarting
+		case p.Failure != "":
+			shown.State, shown.Reason, shown.NextRun = completion.StateFailed, p.Failure, timestamp(p.NextRun)
+		default:
+			shown.State, shown.Reason = completion.StateRunning, p.OtherRun
+		}
+		shown.Reason = link.TruncateText(shown.Reason, link.MaxName)
+		all = append(all, shown)
+	}
+	withoutValue := slices.DeleteFunc(r.handlers.ValueNames(), func(name string) bool {
+		return slices.ContainsFunc(r.values.verifiedValues, func(v verifiedValue) bool { return v.event.Name == name })
+	})
+	for _, name := range withoutValue[:min(len(withoutValue), maxNamesWithoutValue)] {
+		event := handler.Event{Kind: handler.KindValue, Name: name}
+		all = append(all, newProgressRecord(event, r.handlers.ValueProgress(event)))
+	}
+	return all
+}
+
+func newProgressRecord(value handler.Event, p handler.ValueProgress) *secgossipv1.ValueProgress {
+	return &secgossipv1.ValueProgress{
+		Name: link.TruncateText(value.Name, link.MaxName), Id: value.EventID, CompletedText: p.Text,
+		Failure: link.TruncateText(p.LastFailure, link.MaxName), FailedText: p.FailedText,
+	}
+}

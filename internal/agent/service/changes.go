@@ -1,0 +1,87 @@
+package service
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+const (
+	// maxChangeStreams is the maximum number of FollowChanges calls. One client may use half of them.
+	maxChangeStreams = 64
+
+	// changeInterval is the time between two comparisons of the members in memory. A quick restart causes no member
+	// event, so the stream cannot use the Hub.
+	changeInterval = 250 * time.Millisecond
+)
+
+// FollowChanges streams the changes after which a waiting client must ask hosts again.
+func (s *service) FollowChanges(ctx context.Context, req *secgossipv1.FollowChangesRequest,
+	stream secgossipv1connect.AgentServiceFollowChangesServerStream,
+) error {
+	principal, ok := rpcauth.PrincipalFrom(ctx)
+	if !ok {
+		return connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
+	}
+	if name := req.GetValue(); name != "" {
+		if err := rpcauth.CheckEventName(name); err != nil {
+			return connect.NewError(connect.CodeInvalidArgument, err.Error())
+		}
+		if err := principal.Token.RequireValueRead(name); err != nil {
+			return s.toAuditedRPCError(ctx, err)
+		}
+	}
+	if !s.changeStreams.Take([32]byte(principal.Key)) {
+		return connect.NewError(connect.CodeResourceExhausted, "too many waits at once")
+	}
+	defer s.changeStreams.GiveBack([32]byte(principal.Key))
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.Context, cancel)()
+	var sequences map[string]uint64
+	var valueID [16]byte
+	for isFirst := true; isFirst || retry.Sleep(ctx, changeInterval); isFirst = false {
+		var change *secgossipv1.FollowChangesResponse
+		sequences, change = compareMembers(sequences, s.Node.Members())
+		value, _ := s.Node.Value(req.GetValue())
+		if isFirst || len(change.Started)+len(change.Absent) > 0 || value.ID != valueID {
+			if err := stream.Send(change); err != nil {
+				return err
+			}
+		}
+		valueID = value.ID
+	}
+	return ctx.Err()
+}
+
+// compareMembers returns the sequence numbers of the records of the live members, and the difference to before. Each
+// run of an agent has a new record.
+func compareMembers(before map[string]uint64, members []secgossip.Member) (
+	now map[string]uint64, change *secgossipv1.FollowChangesResponse,
+) {
+	now, change = make(map[string]uint64, len(before)), new(secgossipv1.FollowChangesResponse)
+	for _, m := range members {
+		if !m.Status.IsLive() {
+			continue
+		}
+		now[m.Name] = m.Sequence
+		if sequence, wasLive := before[m.Name]; !wasLive || sequence != m.Sequence {
+			change.Started = append(change.Started, m.Name)
+		}
+	}
+	for name := range before {
+		if _, isLive := now[name]; !isLive {
+			change.Absent = append(change.Absent, name)
+		}
+	}
+	slices.Sort(change.Absent)
+	return now, change
+}

@@ -1,0 +1,177 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/agent/discover"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// Limits for Join and ListMembers requests.
+const (
+	maxJoinAddresses = 64
+	maxAddress       = discover.MaxAddressLength
+	maxTagFilters    = 32
+)
+
+// Join contacts the given addresses.
+func (s *service) Join(ctx context.Context, req *secgossipv1.JoinRequest) (*secgossipv1.JoinResponse, error) {
+	addresses := req.GetAddresses()
+	if len(addresses) == 0 || len(addresses) > maxJoinAddresses {
+		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("%d addresses: 1 to %d", len(addresses), maxJoinAddresses))
+	}
+	for _, address := range addresses {
+		if address == "" || len(address) > maxAddress {
+			return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("address %.64q: 1 to %d bytes", address, maxAddress))
+		}
+		// Clients must not be able to run programs on this host. Only the settings may name a discovery
+		// provider.
+		if _, _, ok := discover.ParseProviderTarget(address); ok {
+			return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("address %.64q: %v", address, discover.ErrProviderNotAllowed))
+		}
+	}
+	problems := make([]error, len(addresses))
+	var running sync.WaitGroup
+	for i, address := range addresses { // concurrently, so that dead addresses do not use up the client's timeout
+		running.Go(func() {
+			found, err := discover.Finder{}.Find(ctx, []string{address})
+			if len(found) > 0 {
+				_, err = s.Node.Join(ctx, found)
+			}
+			problems[i] = err
+		})
+	}
+	running.Wait()
+	out := new(secgossipv1.JoinResponse)
+	for i, err := range problems {
+		if err != nil {
+			out.Failures = append(out.Failures, &secgossipv1.JoinFailure{Address: addresses[i], Reason: err.Error()})
+			continue
+		}
+		out.Contacted++
+	}
+	return out, nil
+}
+
+// UpdateTags changes the node's tags.
+func (s *service) UpdateTags(_ context.Context, req *secgossipv1.UpdateTagsRequest) (*secgossipv1.UpdateTagsResponse, error) {
+	tags, err := s.SetTags(req.GetSet(), req.GetDelete())
+	if errors.Is(err, secgossip.ErrTags) {
+		return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
+	}
+	if err != nil {
+		return nil, s.toRPCError(err)
+	}
+	return &secgossipv1.UpdateTagsResponse{Tags: tags}, nil
+}
+
+// ForceLeave broadcasts a signed request to remove a member. The caller must be the signer of the request.
+func (s *service) ForceLeave(ctx context.Context, req *secgossipv1.ForceLeaveRequest) (*secgossipv1.ForceLeaveResponse, error) {
+	principal, ok := rpcauth.PrincipalFrom(ctx)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
+	}
+	status, err := s.Node.ForceLeave(req.GetRemoval(), principal.Key)
+	switch {
+	case errors.Is(err, secgossip.ErrUnknownMember):
+		return nil, connect.NewError(connect.CodeNotFound, err.Error())
+	case errors.Is(err, secgossip.ErrAlive):
+		return nil, connect.NewError(connect.CodeFailedPrecondition, err.Error())
+	case err != nil:
+		return nil, s.toAuditedRPCError(ctx, err)
+	}
+	return &secgossipv1.ForceLeaveResponse{Status: string(status)}, nil
+}
+
+// memberFilter selects members by regular expressions for name, status and tags.
+type memberFilter struct {
+	name, status *regexp.Regexp
+	tags         map[string]*regexp.Regexp
+}
+
+func newMemberFilter(req *secgossipv1.ListMembersRequest) (c memberFilter, err error) {
+	if c.name, err = rpcauth.WholeMatch("name", req.GetName()); err != nil {
+		return c, err
+	}
+	if c.status, err = rpcauth.WholeMatch("status", req.GetStatus()); err != nil {
+		return c, err
+	}
+	if len(req.GetTags()) > maxTagFilters {
+		return c, fmt.Errorf("expressions for %d tags: at most %d", len(req.GetTags()), maxTagFilters)
+	}
+	c.tags = make(map[string]*regexp.Regexp)
+	for name, expression := range req.GetTags() {
+		if c.tags[name], err = rpcauth.WholeMatch(fmt.Sprintf("tag %.64q", name), expression); err != nil {
+			return c, err
+		}
+	}
+	return c, nil
+}
+
+// filterTimeout limits the time for filtering the members in one request. In a large cluster, many slow
+// expressions could otherwise occupy a CPU for minutes.
+const filterTimeout = 5 * time.Second
+
+func (c memberFilter) apply(ctx context.Context, members []secgossip.Member) (chosen []secgossip.Member, err error) {
+	ctx, cancel := context.WithTimeout(ctx, filterTimeout)
+	defer cancel()
+	for _, m := range members {
+		if ctx.Err() != nil {
+			return nil, connect.NewError(connect.CodeResourceExhausted, fmt.Sprintf("choosing members took more than %v: use fewer or simpler expressions", filterTimeout))
+		}
+		if c.matches(m) {
+			chosen = append(chosen, m)
+		}
+	}
+	return chosen, nil
+}
+
+func (c memberFilter) matches(m secgossip.Member) bool {
+	if !c.name.MatchString(m.Name) || !c.status.MatchString(string(m.Status)) {
+		return false
+	}
+	for name, expression := range c.tags {
+		if value, ok := m.Tags[name]; !ok || !expression.MatchString(value) {
+			return false
+		}
+	}
+	return true
+}
+
+// ListMembers lists the members that match the request.
+func (s *service) ListMembers(ctx context.Context, req *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
+	chooser, err := newMemberFilter(req)
+	if err != nil {
+		return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
+	}
+	s.Node.AwaitMembers(ctx) // just after a start, the list would show live members as absent
+	out := new(secgossipv1.ListMembersResponse)
+	chosen, err := chooser.apply(ctx, s.Node.Members())
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range chosen {
+		message := memberMessage(m)
+		if at, err := s.Node.Coordinate(m.Name); err == nil {
+			message.Coordinate = coordinateMessage(at)
+		}
+		out.Members = append(out.Members, message)
+	}
+	now := time.Now()
+	for _, one := range s.Node.Authorities() {
+		out.Authorities = append(out.Authorities, &secgossipv1.Authority{
+			Class: one.Class, Name: string(one.Name), PrincipalKey: keyDigest([32]byte(one.Key)),
+			Certificate: certificateMessage(one.Term.Signed, one.NotAfter, one.Term.Overdue(one.NotAfter, now)),
+		})
+	}
+	return out, nil
+}

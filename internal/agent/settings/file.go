@@ -1,0 +1,143 @@
+package settings
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
+	"github.com/secgossip/secgossip/internal/parse/textfile"
+)
+
+// maxFileSize limits the size of one settings file in bytes.
+const maxFileSize = 1 << 20
+
+// ReadTrusted reads a secgossip or Serf settings file. It fails if other users could change the file, because
+// the settings decide which programs run. See home.OpenTrusted.
+func ReadTrusted(path string) ([]byte, error) {
+	file, err := home.OpenTrusted(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return readText(file)
+}
+
+// ReadUnchecked is like ReadTrusted, but does not check permissions. An agent must not run with the result.
+func ReadUnchecked(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return readText(file)
+}
+
+func readText(file *os.File) ([]byte, error) {
+	content, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
+	if err == nil && len(content) > maxFileSize {
+		err = fmt.Errorf("%s: larger than %d bytes", file.Name(), maxFileSize)
+	}
+	if err != nil {
+		return nil, err
+	}
+	text, err := textfile.Decode(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file.Name(), err)
+	}
+	return text, nil
+}
+
+// onlyCommentsPattern matches a file with only comments and whitespace, which package yaml rejects.
+var onlyCommentsPattern = pattern.New(`^(\s*(#.*)?\n)*\s*(#.*)?$`)
+
+// Mistakes is the error for files that could be read only in part. Functions return it together with the valid part,
+// so that a check can report all other problems in the same run.
+type Mistakes struct{ text string }
+
+func (m *Mistakes) Error() string { return m.text }
+
+// decodeFile decodes settings in YAML or JSON. It reports all unknown keys, duplicate keys and wrong forms with their
+// line numbers. An empty file is valid. The values name path as their source, unless path is empty.
+func decodeFile(path string, content []byte) (Values, error) {
+	if onlyCommentsPattern().Match(content) {
+		return nil, nil
+	}
+	root, err := parseRootNode(content)
+	if err != nil {
+		return nil, err
+	}
+	d := decoder{path: path}
+	values := d.decodeMapping(root, new(Settings).keys(), "settings, KEY: VALUE")
+	if len(d.mistakes) == 0 {
+		return values, nil
+	}
+	if root.Kind == yaml.ScalarNode { // the file contains no key at all
+		if slips := findCommonTypos(content, len(content)); len(slips) > 0 {
+			return nil, errors.New(formatMistakes(slips))
+		}
+	}
+	return values, &Mistakes{formatMistakes(append(findNoBreakSpaces(content), d.mistakes...))}
+}
+
+// codeFencePattern matches Markdown code fences, which users copy together with an example.
+var codeFencePattern = pattern.New("(?m)^```.*$")
+
+// parseRootNode parses a file and returns its root node. If the file is not valid YAML, it tries JSON, and then YAML
+// without Markdown fences.
+func parseRootNode(content []byte) (*yaml.Node, error) {
+	var document yaml.Node
+	err := yaml.Load(content, &document)
+	if err == nil {
+		if document.Kind == yaml.DocumentNode && len(document.Content) == 1 {
+			return resolveAlias(document.Content[0]), nil
+		}
+		return &document, nil
+	}
+	if root, ok := parseJSONRootNode(content); ok {
+		return root, nil
+	}
+	if plain := codeFencePattern().ReplaceAll(content, []byte("#")); !bytes.Equal(plain, content) {
+		return parseRootNode(plain)
+	}
+	return nil, errors.New(formatMistakes(explainSyntaxError(content, err)))
+}
+
+// mistake is a single error in a settings file.
+type mistake struct {
+	line        int // 0 if unknown
+	description string
+}
+
+func (m mistake) String() string {
+	if m.line == 0 {
+		return m.description
+	}
+	return fmt.Sprintf("line %d: %s", m.line, m.description)
+}
+
+// maxMistakes limits the mistakes that an error lists. More would not fit on a screen, and a boot script can
+// repeat a bad line thousands of times.
+const maxMistakes = 20
+
+// formatMistakes returns one line per mistake, sorted by line number and without repetitions.
+func formatMistakes(mistakes []mistake) string {
+	slices.SortStableFunc(mistakes, func(a, b mistake) int { return a.line - b.line })
+	mistakes = slices.Compact(mistakes)
+	var lines []string
+	for i, m := range mistakes {
+		if i == maxMistakes {
+			lines = append(lines, fmt.Sprintf("and %d more", len(mistakes)-i))
+			break
+		}
+		lines = append(lines, m.String())
+	}
+	return strings.Join(lines, "\n")
+}

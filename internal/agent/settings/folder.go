@@ -1,0 +1,137 @@
+package settings
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
+	"github.com/secgossip/secgossip/internal/shell"
+)
+
+// FolderEntry is a file in the folder of handlers of a home. Each program there runs for the event with the same
+// name.
+type FolderEntry struct {
+	Path       string
+	Mode       fs.FileMode
+	Size       int64
+	ModifiedAt int64 // in Unix nanoseconds
+}
+
+// maxFolderHandlers limits the handlers of the folder, because each handler needs descriptors and a self-test.
+const maxFolderHandlers = 256
+
+// programNamePattern matches the names of the programs that run. As in cron.daily, a name has no dot and no tilde. So
+// the copies that editors and package managers leave never run.
+var programNamePattern = pattern.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
+
+// ListFolder returns the entries in the folder of handlers, sorted by name. It follows links, and returns a broken link
+// with the mode fs.ModeSymlink.
+func ListFolder(at home.Home) (files []FolderEntry) {
+	folder, _ := filepath.Abs(at.Handlers()) // if Abs fails, ReadDir fails too
+	entries, _ := os.ReadDir(folder)         // the folder is optional
+	for _, entry := range entries[:min(len(entries), maxFiles)] {
+		file := FolderEntry{Path: filepath.Join(folder, entry.Name()), Mode: entry.Type()}
+		if info, err := os.Stat(file.Path); err == nil && info.Mode().IsRegular() {
+			file.Mode, file.Size, file.ModifiedAt = info.Mode(), info.Size(), info.ModTime().UnixNano()
+		} else if err == nil {
+			file.Mode = info.Mode()
+		} else if file.Mode.IsRegular() {
+			continue // the file was just removed
+		}
+		files = append(files, file)
+	}
+	return files
+}
+
+// WithFolderHandlers returns s with a handler for each program in files, except for programs that the settings name. These
+// handlers replace the handlers of an earlier call. WithFolderHandlers also returns the files that do not run, except
+// for backup copies.
+func (s Settings) WithFolderHandlers(files []FolderEntry) (_ Settings, skipped []UnusedFile) {
+	var specs []handler.Spec
+	for _, file := range files {
+		name := filepath.Base(file.Path)
+		if isIgnoredName(name) || s.referencesProgram("handlers", name) {
+			continue
+		}
+		stem, _, _ := strings.Cut(name, ".")
+		reason, fix := file.findObstacle(stem)
+		if reason == "" && len(specs) == maxFolderHandlers {
+			reason = fmt.Sprintf("the folder has more than %d programs", maxFolderHandlers)
+			fix = "name it in the settings"
+		}
+		if reason == "" {
+			specs = append(specs, handler.Spec{
+				Name: "handlers/" + name, Program: file.Path, Filters: filtersForName(name), Settings: s.handlerRights,
+			})
+			continue
+		}
+		hasDataName := !programNamePattern().MatchString(name) || documentNamePattern().MatchString(name)
+		skipped = append(skipped, UnusedFile{
+			Path: file.Path, Reason: fmt.Sprintf("%q does not run, because %s", file.Path, reason), Fix: fix,
+			Filters: filtersForName(stem), MayBeIntended: hasDataName && file.Mode&0o111 == 0 || file.Mode.IsDir(),
+		})
+	}
+	s.Handlers, s.folderHandlers = slices.Concat(s.Handlers[:len(s.Handlers)-s.folderHandlers], specs), len(specs)
+	return s, skipped
+}
+
+// documentNamePattern matches the names of files such as README, which a folder of scripts often has.
+var documentNamePattern = pattern.New(`^([A-Z]+|Makefile)$`)
+
+// findObstacle returns why the file does not run, and the fix. The reason is empty if the file runs. stem is the name
+// of the file before its first dot.
+func (f FolderEntry) findObstacle(stem string) (reason, fix string) {
+	isExecutable := f.Mode&0o111 != 0
+	switch {
+	case f.Mode&fs.ModeSymlink != 0:
+		return "it is a link to a missing file", "correct the link"
+	case !f.Mode.IsRegular():
+		return "it is not a regular file", "put the program itself there"
+	case isSettingsFile(filepath.Base(f.Path)) && !isExecutable:
+		return "it is not a program", "if it holds settings, move it to config.d, and run `secgossip reload`"
+	case !programNamePattern().MatchString(stem):
+		return "of its name", "use up to 64 letters, digits, dashes and underscores, or name the file in the settings"
+	case stem != filepath.Base(f.Path) && isExecutable:
+		return "its name has a dot", "rename it to " + stem
+	case stem != filepath.Base(f.Path):
+		return "its name has a dot, and it is not executable", "rename it to " + stem + ", and run chmod +x on it"
+	case !isExecutable:
+		return "it is not executable", "chmod +x " + shell.Quote(f.Path)
+	case f.Size == 0:
+		// A file is empty when a copy begins. An empty script would succeed, so a value would count as completed.
+		return "it is empty", "copy the program again"
+	}
+	return "", ""
+}
+
+// filtersForName returns the filters of the program with this name. A program for queries needs a prefix, because a
+// client that may only ask queries must not start the program for an event.
+func filtersForName(name string) []handler.Filter {
+	if query, ok := strings.CutPrefix(name, "query-"); ok && query != "" {
+		return []handler.Filter{{Kind: handler.KindQuery, Name: query}}
+	}
+	if kind := handler.Kind(name); kind.OfMembers() {
+		return []handler.Filter{{Kind: kind}}
+	}
+	return []handler.Filter{{Kind: handler.KindUser, Name: name}, {Kind: handler.KindValue, Name: name}}
+}
+
+// referencesProgram reports whether a handler, an action or a provider in the settings uses the program with this name in
+// a folder with this name. Such a program runs only as the settings specify.
+func (s Settings) referencesProgram(folder, name string) bool {
+	lines := slices.Collect(maps.Values(s.actions))
+	for _, item := range s.values.programItems() {
+		lines = append(lines, item.text)
+	}
+	words := strings.FieldsFunc(strings.Join(lines, " "), func(r rune) bool { return strings.ContainsRune(" \t\n\"'`=:;&|<>()", r) })
+	return slices.ContainsFunc(words, func(word string) bool {
+		return strings.HasSuffix(filepath.Clean("/"+word), filepath.Join("/", folder, name))
+	})
+}

@@ -1,0 +1,178 @@
+package settings
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+)
+
+// handlerKeys returns the table of the settings in one entry of handlers. actions receives the names of its actions.
+func handlerKeys(spec *handler.Spec, actions *[]string) []key {
+	own := &spec.Settings
+	return []key{
+		{name: "name", field: singleField(&spec.Name, parseHandlerName, "")},
+		{name: "on", field: listField(&spec.Filters, scalar.SplitWords, parseFilter)},
+		{name: "run", field: singleField(&spec.Program, parseProgram, "")},
+		{name: "user", field: singleField(&own.User, acceptAnyText, "")},
+		{name: "groups", field: booleanField(&own.Groups)},
+		{name: "home", field: booleanField(&own.Home)},
+		{name: "writable", field: listField(&own.Writable, scalar.SplitPaths, parsePath)},
+		{name: "readable", field: listField(&own.Readable, scalar.SplitPaths, parsePath)},
+		{name: "network", field: booleanField(&own.Network)},
+		{name: "client", field: singleField(&own.Client, parsePath, "")},
+		{name: "actions", field: listField(actions, scalar.SplitWords, acceptAnyText)},
+		{name: "timeout", field: singleField(&own.Timeout, parseTimeout, "")},
+		{name: "concurrency", field: singleField(&own.Concurrency, parseCount, "")},
+		{name: "queue", field: singleField(&own.Queue, parseCount, "")},
+		{name: "memory", field: singleField(&own.Memory, scalar.ParseSize, "")},
+		{name: "processes", field: singleField(&own.Processes, parseCount, "")},
+		{name: "open-files", field: singleField(&own.OpenFiles, parseCount, "")},
+		{name: "file-size", field: singleField(&own.FileSize, scalar.ParseSize, "")},
+		{name: "scratch-size", field: singleField(&own.ScratchSize, scalar.ParseSize, "")},
+		{name: "input", field: singleField(&own.Input, parseWord[handler.Input], "")},
+		{name: "idempotent", field: booleanField(&own.Idempotent)},
+		{name: "cancel", field: booleanField(&own.Cancel)},
+		{name: "show-output", field: booleanField(&own.ShowOutput)},
+		{name: "sandbox", field: singleField(&own.Sandbox, parseWord[handler.Sandbox], "")},
+	}
+}
+
+// parseHandlers appends the valid entries of handlers to s.Handlers.
+func (s *Settings) parseHandlers(entries Values, note noteFunc) {
+	if isTooLong(len(entries), entries, note) {
+		return
+	}
+	isTaken := make(map[string]bool)
+	for i, entry := range entries {
+		label, name, isValid := fmt.Sprintf("number %d", i+1), entry.items.Text("name"), true
+		if name != "" {
+			label = strconv.Quote(name)
+		}
+		noteWithLabel := func(place string, err error) {
+			if err != nil {
+				isValid = false
+				note(place, fmt.Errorf("%s: %w", label, err))
+			}
+		}
+		spec := s.parseHandler(entry.items, noteWithLabel)
+		if name != "" && isTaken[name] {
+			noteWithLabel(entry.items.locationOf("name"), errors.New("two handlers have that name"))
+		}
+		if isTaken[name] = true; isValid {
+			s.Handlers = append(s.Handlers, spec)
+		}
+	}
+}
+
+// parseHandler converts one entry of handlers, and records all its problems.
+func (s *Settings) parseHandler(v Values, note noteFunc) handler.Spec {
+	if len(v.itemsOf("on")) == 0 {
+		v = v.Add("on", "*")
+	}
+	spec := handler.Spec{Settings: s.handlerRights}
+	var actions []string
+	v.parseKeys(handlerKeys(&spec, &actions), note)
+	if spec.Program == "" {
+		note(v.locationOf("run"), errors.New("run: names no program"))
+	}
+	for _, name := range actions {
+		line, ok := s.actions[name]
+		if !ok {
+			note(v.locationOf("actions"), fmt.Errorf("actions: %q: there is no such action; name its command in `actions` of the file, at the same level as `handlers`", name))
+			continue
+		}
+		if spec.Settings.Actions == nil {
+			spec.Settings.Actions = make(map[string]string)
+		}
+		spec.Settings.Actions[name] = line
+	}
+	if err := spec.Settings.Check(); err != nil {
+		for problem := range strings.SplitSeq(err.Error(), "\n") {
+			key, _, _ := strings.Cut(problem, " ")
+			note(v.locationOf(key), errors.New(problem))
+		}
+	}
+	return spec
+}
+
+// parseEventHandler parses [FILTER=]PROGRAM.
+func (s *Settings) parseEventHandler(text string) (handler.Spec, error) {
+	spec, err := handler.ParseSpec(text)
+	if err == nil && secondHandlerPattern().MatchString(spec.Program) {
+		err = fmt.Errorf("%q: it looks like several handlers in one text; write a list, with each on a line of its own after a dash", text)
+	}
+	spec.Settings = s.handlerRights
+	return spec, err
+}
+
+// secondHandlerPattern matches a second handler specification after the program of the first.
+var secondHandlerPattern = pattern.New(`[,;]\s+(user|query|member-[a-z]+|epoch|\*)(:[^\s=]*)?\s*=\s*[/~]`)
+
+// maxHandlerName limits the length of a handler name in bytes, because tables show the name.
+const maxHandlerName = 64
+
+func parseHandlerName(name string) (string, error) {
+	if len(name) > maxHandlerName || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return "", fmt.Errorf("%q: want up to %d letters, digits and signs of ASCII without spaces", name, maxHandlerName)
+	}
+	return name, nil
+}
+
+func parseProgram(text string) (string, error) {
+	if strings.ContainsRune(text, 0) {
+		return text, errors.New("a path cannot hold a zero byte")
+	}
+	return text, nil
+}
+
+// parseFilter parses KIND or KIND:NAME. Only the kind may have another spelling.
+func parseFilter(text string) (handler.Filter, error) {
+	kind, _, _ := strings.Cut(text, ":")
+	return handler.ParseFilter(scalar.NormalizeName(kind) + text[len(kind):])
+}
+
+// parseWord normalizes the spelling of a word that handler.Settings.Check validates.
+func parseWord[T ~string](text string) (T, error) { return T(scalar.NormalizeName(text)), nil }
+
+// CheckFilters reports each handler with an empty `on` or an empty event name. Such a handler runs for all events or
+// names, but the usual cause is a template with an unset variable. Earlier releases accepted these settings, so the
+// agent starts with a warning.
+func (v Values) CheckFilters() error {
+	var problems []error
+	for i, entry := range v.itemsOf("handlers") {
+		place, filters := entry.items.locationOf("on"), entry.items.itemsOf("on")
+		label := fmt.Sprintf("%shandlers: number %d: on", place, i+1)
+		if place != "" && len(filters) == 0 {
+			problems = append(problems, fmt.Errorf(`%s: the list is empty; name the events, or write "*" for all`, label))
+		}
+		for _, filter := range filters.split(scalar.SplitWords) {
+			if kind, isCut := strings.CutSuffix(filter.text, ":"); isCut && !strings.Contains(kind, ":") {
+				problems = append(problems, fmt.Errorf("%s: %q has no name after the colon; write %s for all names", label, filter.text, kind))
+			}
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// HandlersText describes the number of handlers, their user and their sandbox, for the banner.
+func (s Settings) HandlersText() string {
+	user := "the agent's own user"
+	if os.Geteuid() == 0 {
+		user = fmt.Sprintf("user '%s'", cmp.Or(s.HandlerDefaults.User, DefaultHandlerUser))
+		if slices.ContainsFunc(s.Handlers, func(s handler.Spec) bool { return s.Settings.User != "" }) {
+			user += " or one of their own"
+		}
+	}
+	if len(s.Handlers) == 0 {
+		return "none"
+	}
+	return fmt.Sprintf("%d, as %s, sandbox %s", len(s.Handlers), user, s.HandlerDefaults.Sandbox)
+}

@@ -1,0 +1,105 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/discover"
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// InitialConfig holds the settings that init, enroll and pki issue write into a new home.
+type InitialConfig struct {
+	Advertise       []string `yaml:"advertise,omitempty"`
+	RetryJoin       []string `yaml:"retry-join,omitempty"`
+	RPCAddr         string   `yaml:"rpc-addr,omitempty"`
+	Profile         string   `yaml:"profile,omitempty"`
+	EventHandlers   []string `yaml:"event-handler,omitempty"`
+	HandlerWritable []string `yaml:"handler-writable,omitempty"`
+	HandlerNetwork  bool     `yaml:"handler-network,omitempty"`
+}
+
+// Marshal validates the settings and returns them as the content of config.yaml. It returns nil if no setting is set.
+func (c InitialConfig) Marshal() ([]byte, error) {
+	var problems []error
+	note := func(_ any, err error) { problems = append(problems, err) }
+	if c.Profile != "" {
+		note(secgossip.ParseProfile(c.Profile))
+	}
+	if c.RPCAddr != "" {
+		note(parseRPCAddr(c.RPCAddr))
+	}
+	for _, text := range c.Advertise {
+		note(parseAdvertise(text))
+	}
+	for _, text := range c.EventHandlers {
+		note(handler.ParseSpec(text))
+	}
+	for _, target := range c.RetryJoin {
+		// Reject providers, because the issuer of an identity must not choose which programs another host runs.
+		if _, _, ok := discover.ParseProviderTarget(target); ok {
+			return nil, fmt.Errorf("%.64q: %w", target, discover.ErrProviderNotAllowed)
+		}
+	}
+	text, err := yaml.Dump(c)
+	if err = errors.Join(append(problems, err)...); err != nil || string(text) == "{}\n" {
+		return nil, err
+	}
+	return text, nil
+}
+
+// ReadAdvertise returns the advertise setting of a home, as the user wrote it.
+func ReadAdvertise(at home.Home) (addresses []string, err error) {
+	values, err := NewFiles(at, nil).Read()
+	for _, item := range values.itemsOf("advertise").split(scalar.SplitWords) {
+		addresses = append(addresses, item.text)
+	}
+	return addresses, err
+}
+
+// readLocalSettings returns the settings with which a command finds the agent and the keys of a home. It parses no
+// other setting, because a home may have a thousand handlers. The error does not include invalid values.
+func readLocalSettings(at home.Home) (s Settings, err error) {
+	s.values, err = NewFiles(at, nil).Read()
+	needed := []string{"rpc-addr", "state-dir", "keyring", "unlock-passphrase-file", "unlock-identity-file"}
+	s.values.parseKeys(slices.DeleteFunc(s.keys(), func(k key) bool { return !slices.Contains(needed, k.name) }), ignoreProblem)
+	return s, err
+}
+
+// RPCAddrOf returns the address at which local clients reach the agent of a home. It returns "" if rpc-addr is not set
+// or cannot be read.
+func RPCAddrOf(at home.Home) string {
+	if s, _ := readLocalSettings(at); s.values.Text("rpc-addr") != "" && s.RPC.IsValid() {
+		return s.LocalRPCAddr()
+	}
+	return ""
+}
+
+// StateDirOf returns the state directory that the settings of a home select.
+func StateDirOf(at home.Home) (home.StateDir, error) {
+	order, err := KeeperOrderOf(at)
+	return order.StateDir, err
+}
+
+// KeeperOrderOf returns the settings of a home that locate and decrypt its keys. It ignores mistakes in single
+// settings, because the agent may have started before the mistakes were made.
+func KeeperOrderOf(at home.Home) (home.KeeperOptions, error) {
+	s, err := readLocalSettings(at)
+	if _, isPartial := errors.AsType[*Mistakes](err); err != nil && !isPartial {
+		return home.KeeperOptions{}, err
+	}
+	return home.KeeperOptions{Unlock: s.Unlock, StateDir: at.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory}, nil
+}
+
+// UnlockOf returns the unlock settings of a home. It fails for any mistake in the files, because a misspelled key may
+// hide the secret that the user has chosen.
+func UnlockOf(at home.Home) (home.Unlock, error) {
+	s, err := readLocalSettings(at) // the caller validates the unlock settings
+	return s.Unlock, err
+}

@@ -1,0 +1,142 @@
+package settings
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+)
+
+// settingsExtensions lists the extensions of settings files. They are matched case-insensitively.
+var settingsExtensions = []string{".yaml", ".yml", ".json"}
+
+// isSettingsFile reports whether a file with this name in a settings folder is read. Hidden files are not
+// read, because macOS creates ._x.yaml next to x.yaml.
+func isSettingsFile(name string) bool {
+	return !isIgnoredName(name) && slices.Contains(settingsExtensions, strings.ToLower(filepath.Ext(name)))
+}
+
+// isIgnoredName reports whether name looks like a hidden, backup, disabled or example file, such as editors
+// and package managers create.
+func isIgnoredName(name string) bool {
+	name = strings.ToLower(name)
+	ending := filepath.Ext(name)
+	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "#") || strings.HasSuffix(name, "~") ||
+		slices.Contains(strings.Fields(".bak .backup .old .orig .save .off .disabled .example .sample .template .dist .new .tmp .swp .md"), ending) ||
+		strings.Contains(ending, "-") || strings.HasPrefix(ending, ".rpm") || strings.HasPrefix(ending, ".pac") ||
+		ending != ".txt" && slices.Contains(settingsExtensions, filepath.Ext(strings.TrimSuffix(name, ending))) // for example x.yaml.1
+}
+
+// MainConfigPath returns the path of a home's main settings file. That is config.yaml or, if it is missing, a
+// variant such as config.yml or config.json.
+func MainConfigPath(at home.Home) string {
+	if _, err := os.Lstat(at.Config()); err == nil {
+		return at.Config()
+	}
+	entries, _ := os.ReadDir(string(at)) // an unreadable home falls back to config.yaml
+	chosen := at.Config()
+	for _, entry := range slices.Backward(entries) {
+		name := entry.Name()
+		// A copy such as config.bak.yaml must not take the place of config.yml.
+		if isSettingsFile(name) && isConfig(name) && !entry.IsDir() && (chosen == at.Config() || !isCopyName(name) || isCopyName(filepath.Base(chosen))) {
+			chosen = filepath.Join(string(at), name)
+		}
+	}
+	return chosen
+}
+
+// isCopyName reports whether name has further parts before or after its extension, as in config.old.yaml or
+// web.yaml.bak.20261223. A final .txt does not count, because some editors append it automatically.
+func isCopyName(name string) bool {
+	return strings.Count(strings.TrimSuffix(strings.ToLower(name), ".txt"), ".") > 1 && slices.ContainsFunc(settingsExtensions, func(extension string) bool {
+		return strings.Contains(strings.ToLower(name)+".", extension+".")
+	})
+}
+
+// isConfig reports whether name is "config" without its extensions, ignoring case.
+func isConfig(name string) bool {
+	name, _, _ = strings.Cut(scalar.NormalizeName(name), ".")
+	return name == "config"
+}
+
+// CheckMisnamedFiles returns an error for each file that contains settings but is not read because of its name. It
+// skips copies; see ListIgnoredCopies.
+func (f *Files) CheckMisnamedFiles() error {
+	var problems []error
+	for _, file := range f.listMisnamedFiles() {
+		problems = append(problems, errors.New(file.String()))
+	}
+	return errors.Join(problems...)
+}
+
+func (f *Files) listMisnamedFiles() (files []UnusedFile) {
+	for _, path := range f.listUnread() {
+		if name := filepath.Base(path); !isCopyName(name) {
+			files = append(files, UnusedFile{
+				Path: path, Reason: path + " holds settings and is not read, because of its name",
+				Fix: "rename it to " + f.suggestName(filepath.Dir(path), name), Filters: FiltersForAllNames(),
+			})
+		}
+	}
+	return files
+}
+
+// ListIgnoredCopies returns the files with settings that are not read, and whose names look like copies. They cause only a
+// warning, because they usually hold old settings.
+func (f *Files) ListIgnoredCopies() []string {
+	return slices.DeleteFunc(f.listUnread(), func(path string) bool { return !isCopyName(filepath.Base(path)) })
+}
+
+// listUnread returns the files that contain settings but are not read because of their names.
+func (f *Files) listUnread() (paths []string) {
+	look := func(folder string, ignored func(name string) bool) {
+		entries, _ := os.ReadDir(folder) // Read reports unreadable folders
+		for _, entry := range entries[:min(len(entries), maxFiles)] {
+			name, path := entry.Name(), filepath.Join(folder, entry.Name())
+			if entry.Type().IsRegular() && !isIgnoredName(name) && ignored(name) && containsSettings(path) {
+				paths = append(paths, path)
+			}
+		}
+	}
+	if f.home != "" {
+		chosen := filepath.Base(MainConfigPath(f.home))
+		look(string(f.home), func(name string) bool { return isConfig(name) && name != chosen })
+	}
+	for _, path := range f.paths {
+		if path != f.home.Config() {
+			look(path, func(name string) bool { return !isSettingsFile(name) })
+		}
+	}
+	return paths
+}
+
+// suggestName returns a name under which an ignored file in folder would be read.
+func (f *Files) suggestName(folder, name string) string {
+	name = strings.TrimSuffix(name, filepath.Ext(name))
+	if !isSettingsFile(name) {
+		name += ".yaml"
+	}
+	if f.home != "" && folder == filepath.Clean(string(f.home)) {
+		return filepath.Join(filepath.Base(f.home.ConfigDir()), name)
+	}
+	return name
+}
+
+// containsSettings reports whether any line of the file begins with a known settings key.
+func containsSettings(path string) bool {
+	content, err := ReadUnchecked(path)
+	if err != nil {
+		return false // unreadable, too large or not text
+	}
+	names := namesOf(new(Settings).keys())
+	for line := range strings.Lines(string(content)) {
+		if part := settingLinePattern().FindStringSubmatch(line); part != nil && slices.Contains(names, scalar.NormalizeName(part[1])) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,178 @@
+package settings
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/serf/config"
+	"github.com/secgossip/secgossip/internal/shell"
+)
+
+// Files reads and merges the settings files of an agent, at startup and at every reload.
+type Files struct {
+	paths []string  // files and folders in merge order
+	home  home.Home // set if paths are this home's defaults, which may be missing
+
+	hadSettings map[string]bool // whether each file contained settings at the last read, by file.key
+}
+
+// maxFiles limits the files in one folder, and maxTotalSize limits the size of all files. Otherwise a script
+// that adds a file at each boot could exhaust the agent's memory.
+const (
+	maxFiles     = 1000
+	maxTotalSize = 4 << 20 // in bytes
+)
+
+// NewFiles returns a reader for the given files and folders. As in Serf, the settings files in a folder are
+// merged in name order. If paths is empty, it reads config.yaml and config.d of the home, which may be
+// missing.
+func NewFiles(at home.Home, paths []string) *Files {
+	if len(paths) == 0 {
+		return &Files{paths: []string{at.Config(), at.ConfigDir()}, home: at}
+	}
+	return &Files{paths: paths}
+}
+
+// Read reads and merges the files at startup. If the error is a [Mistakes], the values hold the rest of the files.
+func (f *Files) Read() (Values, error) {
+	all, err := f.readAllFiles()
+	if err != nil {
+		return nil, err
+	}
+	return f.merge(all)
+}
+
+// A file may be in the middle of a write during a reload. Reread accepts the content only after it has been
+// unchanged for stableTime.
+const (
+	stableTime      = 100 * time.Millisecond
+	maxStableChecks = 20
+)
+
+// Reread reads and merges the files for a reload. A partly written file may be valid YAML but lack some
+// handlers. Reread therefore returns an error if a file keeps changing, has become empty or is missing.
+// Removing a file from a folder is allowed.
+func (f *Files) Reread() (Values, error) {
+	if err := f.CheckMisnamedFiles(); err != nil {
+		return nil, err
+	}
+	before, err := f.readAllFiles()
+	for range maxStableChecks {
+		time.Sleep(stableTime)
+		var now []file
+		now, err = f.readAllFiles()
+		if err == nil && slices.EqualFunc(before, now, file.equal) {
+			return f.mergeUnlessEmptied(now)
+		}
+		before = now
+	}
+	if err == nil {
+		err = fmt.Errorf("%s: it is being written; try again when that has ended", strings.Join(f.paths, ", "))
+	}
+	return nil, err
+}
+
+func (f *Files) mergeUnlessEmptied(all []file) (Values, error) {
+	for _, one := range all {
+		if f.hadSettings[one.key] && onlyCommentsPattern().Match(one.content) {
+			return nil, fmt.Errorf("%s: it is empty or gone, and was not before; to take all handlers out, write `handlers: []`", one.path)
+		}
+	}
+	return f.merge(all)
+}
+
+// file holds the content of a settings file.
+type file struct {
+	path    string
+	key     string // same as path, but always config.yaml for the home's main file
+	content []byte
+}
+
+func (f file) equal(other file) bool {
+	return f.path == other.path && bytes.Equal(f.content, other.content)
+}
+
+// readAllFiles reads all files.
+func (f *Files) readAllFiles() (all []file, err error) {
+	size := 0
+	for _, path := range f.paths {
+		names := []string{path}
+		if path == f.home.Config() {
+			names[0] = MainConfigPath(f.home)
+		} else if info, err := os.Stat(path); err == nil && info.IsDir() {
+			if names, err = filesIn(path); err != nil {
+				return nil, err
+			}
+		}
+		for _, name := range names {
+			content, err := ReadTrusted(name)
+			if err != nil && (f.home == "" || !errors.Is(err, fs.ErrNotExist)) {
+				return nil, err
+			}
+			known := name
+			if len(names) == 1 && path == f.home.Config() {
+				known = path
+			}
+			all = append(all, file{name, known, content})
+			if size += len(content); size > maxTotalSize {
+				return nil, fmt.Errorf("%s: the settings files together are larger than %d bytes", name, maxTotalSize)
+			}
+		}
+	}
+	return all, nil
+}
+
+// filesIn returns the paths of the settings files in a folder, sorted by name.
+func filesIn(folder string) (files []string, err error) {
+	entries, err := os.ReadDir(folder)
+	for _, entry := range entries {
+		if !entry.IsDir() && isSettingsFile(entry.Name()) {
+			files = append(files, filepath.Join(folder, entry.Name()))
+		}
+	}
+	if len(files) > maxFiles {
+		return nil, fmt.Errorf("%s: %d settings files; at most %d are read", folder, len(files), maxFiles)
+	}
+	return files, err
+}
+
+// merge parses and merges all files. It reports the mistakes of several files in one error.
+func (f *Files) merge(all []file) (Values, error) {
+	var merged Values
+	said := make(map[string]bool)
+	var mistakes []string
+	for _, one := range all {
+		values, err := decodeFile(one.path, one.content)
+		if err != nil {
+			err = fmt.Errorf("%s: %w", one.path, err)
+			if _, isPartial := errors.AsType[*Mistakes](err); !isPartial {
+				return nil, err
+			}
+			if len(mistakes) < maxMistakes {
+				mistakes = append(mistakes, err.Error())
+			}
+		}
+		for i := range values {
+			values[i].file = one.path
+		}
+		merged = merged.Merge(values)
+		said[one.key] = !onlyCommentsPattern().Match(one.content)
+	}
+	if len(mistakes) > 0 {
+		problem := &shell.Problem{Err: &Mistakes{strings.Join(mistakes, "\n")}}
+		if strings.Contains(problem.Error(), config.HintPrefix) {
+			problem.Next = "`secgossip import-serf FILE` translates settings of Serf"
+		}
+		return merged, problem
+	}
+	f.hadSettings = said
+	return merged, nil
+}

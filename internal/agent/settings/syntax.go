@@ -1,0 +1,144 @@
+package settings
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/parse/pattern"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+)
+
+// explainSyntaxError converts a YAML syntax error to mistakes. It first searches for common typos, because
+// package yaml often reports them several lines too late.
+func explainSyntaxError(content []byte, err error) []mistake {
+	var list *yaml.LoadErrors
+	if errors.As(err, &list) && len(list.Errors) > 0 {
+		err = list.Errors[0]
+	}
+	var one *yaml.LoadError
+	if !errors.As(err, &one) {
+		return []mistake{{0, strings.TrimPrefix(err.Error(), "yaml: ")}}
+	}
+	if slips := findCommonTypos(content, one.Mark.Line); len(slips) > 0 {
+		return slips
+	}
+	found := mistake{one.Mark.Line, strings.TrimPrefix(one.Message, "yaml: ")}
+	if strings.Contains(found.description, "cannot start any token") {
+		found.description += "; if it is a tab, indent with spaces; if it is ` or @, put quotes around the text"
+	}
+	if strings.Contains(found.description, "mapping values are not allowed") || strings.Contains(found.description, "did not find expected") && !strings.HasPrefix(one.ContextMsg, "while parsing a flow") {
+		found.description += "; keys of one level begin in the same column, each on a line of its own, and a text that contains a colon and a space needs quotes"
+	}
+	// The parser notices an unclosed bracket or quote only later, so report the line where it was opened.
+	begins := strings.HasPrefix(one.ContextMsg, "while scanning") || strings.HasPrefix(one.ContextMsg, "while parsing a flow")
+	if begins && one.ContextMark.Line > 0 && one.ContextMark.Line < found.line {
+		found = mistake{one.ContextMark.Line, fmt.Sprintf("%s, %s that begins here", found.description, strings.TrimPrefix(one.ContextMsg, "while "))}
+	}
+	return append(findNoBreakSpaces(content), found)
+}
+
+// settingLinePattern matches a line of the form "key: value" or "key=value". It captures the key, the
+// separator, the following spaces and the value.
+var settingLinePattern = pattern.New(`^\s*["']?([A-Za-z][A-Za-z_-]*)["']?\s*([:=])(\s*)(.*?)\s*$`)
+
+// findCommonTypos searches the lines up to lastLine for // comments, and for known keys that are not followed
+// by a colon and a space.
+func findCommonTypos(content []byte, lastLine int) (slips []mistake) {
+	names := namesOf(append(new(Settings).keys(), handlerKeys(new(handler.Spec), nil)...))
+	number := 0
+	for line := range strings.Lines(string(content)) {
+		if number++; number > lastLine || len(slips) > maxMistakes {
+			break
+		}
+		if strings.HasPrefix(strings.TrimSpace(line), "//") {
+			slips = append(slips, mistake{number, "a comment begins with #, not with //"})
+		}
+		part := settingLinePattern().FindStringSubmatch(line)
+		if part == nil || !slices.Contains(names, scalar.NormalizeName(part[1])) {
+			continue
+		}
+		if part[2] == "=" || part[3] == "" && part[4] != "" {
+			content, _, more := strings.Cut(scalar.Trim(part[4]), " ")
+			if more {
+				content += " ..." // the arguments of a program may be secret
+			}
+			slips = append(slips, mistake{number, fmt.Sprintf("write `%s: %s`, with a colon and a space after the key", part[1], content)})
+		}
+	}
+	return slips
+}
+
+// findNoBreakSpaces returns a mistake for each line with a no-break space, which looks like a space but is
+// not whitespace in YAML.
+func findNoBreakSpaces(content []byte) (found []mistake) {
+	number := 0
+	for line := range bytes.Lines(content) {
+		if number++; bytes.ContainsRune(line, '\u00a0') && len(found) < maxMistakes {
+			found = append(found, mistake{number, "it has a no-break space, which YAML does not treat as a space: type a normal space"})
+		}
+	}
+	return found
+}
+
+// parseJSONRootNode parses JSON into YAML nodes. Most JSON is valid YAML, but package yaml rejects the surrogate
+// pair escapes that Python writes for characters above U+FFFF.
+func parseJSONRootNode(content []byte) (*yaml.Node, bool) {
+	if !json.Valid(content) {
+		return nil, false
+	}
+	j := jsonReader{content: content, tokens: json.NewDecoder(bytes.NewReader(content)), line: 1}
+	j.tokens.UseNumber()
+	root := j.nextValue()
+	return root, !j.hasInvalidEscape
+}
+
+// jsonReader converts valid JSON to YAML nodes with line numbers.
+type jsonReader struct {
+	content          []byte
+	tokens           *json.Decoder
+	countedBytes     int // prefix of content whose newlines are included in line
+	line             int
+	hasInvalidEscape bool // a string contains U+FFFD, usually from an unpaired surrogate
+}
+
+// nextValue returns the next value, or nil at the end of a list or an object.
+func (j *jsonReader) nextValue() *yaml.Node {
+	token, err := j.tokens.Token()
+	if err != nil {
+		return nil
+	}
+	end := int(j.tokens.InputOffset())
+	j.line += bytes.Count(j.content[j.countedBytes:end], []byte("\n"))
+	j.countedBytes = end
+	node := &yaml.Node{Kind: yaml.ScalarNode, Line: j.line}
+	switch token := token.(type) {
+	case json.Delim:
+		if token == ']' || token == '}' {
+			return nil
+		}
+		node.Kind, node.Tag = yaml.SequenceNode, "!!seq"
+		if token == '{' {
+			node.Kind, node.Tag = yaml.MappingNode, "!!map"
+		}
+		for item := j.nextValue(); item != nil; item = j.nextValue() {
+			node.Content = append(node.Content, item)
+		}
+	case string:
+		node.Tag, node.Style, node.Value = "!!str", yaml.DoubleQuotedStyle, token
+		j.hasInvalidEscape = j.hasInvalidEscape || strings.ContainsRune(token, '\uFFFD')
+	case json.Number:
+		node.Tag, node.Value = "!!float", token.String()
+	case bool:
+		node.Tag, node.Value = "!!bool", fmt.Sprint(token)
+	case nil:
+		node.Tag, node.Value = "!!null", "null"
+	}
+	return node
+}

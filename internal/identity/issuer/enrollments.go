@@ -1,0 +1,114 @@
+package issuer
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/identity/enrollments"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// errNameTaken is returned if another client already has the name in an invitation.
+var errNameTaken = errors.New("the name is taken")
+
+// recordEnrollment adds the holder of a new certificate to the list of enrollments, and returns the entry. by
+// is the inviting client, or nil if it is unknown.
+func (i *Issuer) recordEnrollment(who enrollments.Enrollment, chain [][]byte, by *rpcauth.Token, now time.Time) enrollments.Enrollment {
+	cert, err := x509.ParseCertificate(chain[0])
+	if err != nil {
+		return who // cannot happen: this issuer has just signed the certificate
+	}
+	who.Begin, who.End, who.FirstBegin = cert.NotBefore.Unix(), cert.NotAfter.Unix(), cert.NotBefore.Unix()
+	if by != nil {
+		who.Inviter, who.InviterKey = by.Subject, by.Key
+	}
+	i.enrollmentBook.Add(now, who)
+	return who
+}
+
+// pendingUse is the use of an invitation by a host that has not received its answer yet.
+type pendingUse struct {
+	previousState invitation // the invitation before the use
+	enrollment    enrollments.Enrollment
+}
+
+// saveInvitationUseLocked replaces the open invitation at index at with its used state, and saves the change. On an error
+// nothing changes. After success, Enroll must call finishInvitationUse.
+func (i *Issuer) saveInvitationUseLocked(at int, one invitation, who enrollments.Enrollment) error {
+	former := i.book.openInvitations[at]
+	next := i.book
+	next.openInvitations = slices.Clone(next.openInvitations)
+	next.openInvitations[at] = one
+	if err := i.saveLocked(next); err != nil {
+		i.enrollmentBook.Remove(who)
+		return err
+	}
+	i.pendingUses[who.Key] = pendingUse{former, who}
+	return nil
+}
+
+// finishInvitationUse completes a pending use. After a failure it frees the invitation and the name, because the host's
+// next attempt has other keys.
+func (i *Issuer) finishInvitationUse(key [32]byte, failure error) {
+	i.mu.Lock()
+	made, isPending := i.pendingUses[key]
+	delete(i.pendingUses, key)
+	if isPending && failure != nil {
+		i.enrollmentBook.Remove(made.enrollment)
+		if err := i.saveLocked(i.book.withoutUse(made)); err != nil {
+			// The write failed again. Undo the use in memory, which lasts until the next restart.
+			i.book, i.onDisk = i.book.withoutUse(made), i.onDisk.withoutUse(made)
+		}
+	}
+	i.mu.Unlock()
+	if failure != nil {
+		_ = i.enrollmentBook.Save() // the next successful Save also writes the removal
+	}
+}
+
+// withoutUse returns a copy of the book in which the pending use is undone.
+func (b invitationBook) withoutUse(made pendingUse) invitationBook {
+	b.openInvitations = slices.Clone(b.openInvitations)
+	for at, one := range b.openInvitations {
+		switch {
+		case !slices.Equal(one.Host, made.previousState.Host):
+		case one.Hosts > 0:
+			b.openInvitations[at].Uses = slices.DeleteFunc(slices.Clone(one.Uses), func(by invitationUse) bool { return by.Key == made.enrollment.Key })
+		default:
+			b.openInvitations[at] = made.previousState
+		}
+	}
+	return b
+}
+
+// checkClientName returns errNameTaken if a valid client with another key has the name. Logs and handlers
+// identify clients by name, so names must be unique.
+func (i *Issuer) checkClientName(name pki.Name, key []byte, now time.Time) error {
+	if holder := i.enrollmentBook.All().Holder(name, i.authority.Trust(), now); holder != nil && holder.Key != [32]byte(key) {
+		return fmt.Errorf("%w: %s", errNameTaken, holder.NameTakenReason())
+	}
+	return nil
+}
+
+// ExchangeEnrollments merges the enrollment list of another keeper and the clients that commands have issued on this
+// host. It returns the encoded list of this keeper.
+func (i *Issuer) ExchangeEnrollments(theirs []byte, byCommands []*rpcauth.Token) ([]byte, error) {
+	more, err := enrollments.Parse(theirs)
+	if err != nil {
+		return nil, err
+	}
+	for _, token := range byCommands {
+		one := enrollments.FromToken(token)
+		one.ByCommand = true
+		more = append(more, one)
+	}
+	i.enrollmentBook.Add(i.now(), more...)
+	if err := i.enrollmentBook.Save(); err != nil {
+		return nil, err
+	}
+	return i.enrollmentBook.All().Encode()
+}

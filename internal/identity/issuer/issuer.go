@@ -1,0 +1,438 @@
+// Package issuer issues and renews identities on a keeper, a node that has an issuing key.
+//
+// An [Issuer] stores invitations ([Issuer.Invite]), answers enrolling hosts ([Issuer.Enroll]) and renews
+// identities ([Issuer.Renew]). It runs in the runner, the agent process without network access, and does not
+// trust the network process that forwards the requests. A client signs each invitation, and the host signs
+// its request with the key of the invitation. So an attacker in the network process of a keeper cannot get a
+// certificate.
+package issuer
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/identity/enrollments"
+	"github.com/secgossip/secgossip/internal/identity/issue"
+	"github.com/secgossip/secgossip/internal/identity/tokenlist"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// NodeLife is the lifetime of the certificate of an invited node, unless the invitation sets another
+// lifetime.
+const NodeLife = 30 * 24 * time.Hour
+
+const (
+	// MaxInvitations is the maximum number of open invitations. Each costs the keeper one MAC for every
+	// connection of an unauthenticated peer.
+	MaxInvitations = 64
+	// maxUsedInvitations is the maximum number of closed invitations, which are stored until they expire to prevent a
+	// replay. The limit allows a whole cluster to enroll within ten minutes.
+	maxUsedInvitations = 4096
+)
+
+var (
+	// ErrBanned is returned if the name or key to issue is banned, so that no member would accept the
+	// identity.
+	ErrBanned = errors.New("banned")
+	// ErrFull is returned if there are too many unexpired invitations.
+	ErrFull = errors.New("too many invitations at once")
+)
+
+// Issuer issues identities with the issuing key of a keeper. It is safe for concurrent use.
+type Issuer struct {
+	authority      *pki.Authority
+	verifier       *rpcauth.Verifier
+	file           invitationFile
+	issuedTokens   tokenlist.Folder // tokens issued on this host
+	enrollmentBook *enrollments.Book
+	now            func() time.Time
+
+	mu     sync.Mutex     // released while the invitation file is written
+	book   invitationBook // includes changes that are not on disk yet
+	onDisk invitationBook
+	writer writer
+
+	pendingUses map[[32]byte]pendingUse // keyed by the signing key of the host
+	loadErr     error                   // error from reading the files of an earlier run
+}
+
+// invitationBook holds all invitations that the issuer knows.
+type invitationBook struct {
+	openInvitations []invitation // invitations whose preambles the keeper accepts
+	usedInvitations []usedInvitation
+}
+
+// usedInvitation is the remainder of a closed invitation, stored to prevent a replay.
+type usedInvitation struct {
+	_    struct{} `cbor:",toarray"`
+	Host []byte
+	Ends int64 // expiry in seconds since 1970
+}
+
+// invitation is the stored form of an open invitation.
+type invitation struct {
+	Kind   pki.Kind        `cbor:"1,keyasint"`
+	Name   pki.Name        `cbor:"2,keyasint"`
+	Grants []rpcauth.Grant `cbor:"3,keyasint,omitempty"`
+	Life   time.Duration   `cbor:"4,keyasint,omitempty"`
+	Ends   int64           `cbor:"5,keyasint"` // expiry in seconds since 1970
+	Knock  [32]byte        `cbor:"6,keyasint"`
+	Keeper [32]byte        `cbor:"7,keyasint"`
+	Host   []byte          `cbor:"8,keyasint"`
+
+	// Order holds the signed request with which the client created this invitation. The issuer clears the field
+	// when a host uses a single-host invitation. It is also empty in invitations from earlier versions.
+	Order      []byte `cbor:"13,keyasint,omitempty"`
+	MayReplace bool   `cbor:"14,keyasint,omitempty"` // the host may replace an absent member of the same name
+
+	Inviter pki.Name `cbor:"15,keyasint,omitempty"` // name of the inviting client
+
+	// Hosts, Names and Uses describe an invitation for several hosts, whose Name is empty. See shared.go.
+	Hosts int             `cbor:"16,keyasint,omitempty"`
+	Names string          `cbor:"17,keyasint,omitempty"`
+	Uses  []invitationUse `cbor:"18,keyasint,omitempty"`
+
+	Mark []byte `cbor:"19,keyasint,omitempty"` // trust list mark at creation; see trustListMark
+
+	// The remaining fields describe the host that has used the invitation.
+	UsedAt     int64    `cbor:"9,keyasint,omitempty"` // seconds since 1970; 0 if unused
+	SigningKey [32]byte `cbor:"10,keyasint"`
+	Agreement  [32]byte `cbor:"11,keyasint"`
+	Answer     []byte   `cbor:"12,keyasint,omitempty"` // encoded enroll.Answer, for a repeated request
+}
+
+// New returns an issuer that signs with by and stores its invitations at path. It stores issued tokens and
+// enrollments in the same directory. The Trust of by must know the revocations.
+func New(by *pki.Authority, path string, now func() time.Time) *Issuer {
+	i := &Issuer{
+		authority: by, verifier: rpcauth.NewVerifier(by.Trust()), file: invitationFile{path, by.Trust().Cluster(), disk.Write},
+		issuedTokens: tokenlist.Folder(filepath.Join(filepath.Dir(path), "issued")), now: now, pendingUses: make(map[[32]byte]pendingUse),
+	}
+	i.writer = newWriter(&i.mu)
+	i.book, i.loadErr = i.file.readBook()
+	i.book.closeUsedInvitations() // earlier versions stored closed invitations with the open ones
+	i.onDisk = i.book
+	var lost error
+	i.enrollmentBook, lost = enrollments.Open(filepath.Join(filepath.Dir(path), "enrollments"), by.Trust().Cluster())
+	i.loadErr = errors.Join(i.loadErr, lost)
+	issued, _ := i.issuedTokens.List(now()) // an earlier version did not record the clients of these tokens
+	var clients []enrollments.Enrollment
+	for _, token := range issued {
+		clients = append(clients, enrollments.FromToken(token))
+	}
+	i.enrollmentBook.Add(now(), clients...)
+	return i
+}
+
+// Destroy wipes the issuing key. Signing fails afterwards.
+func (i *Issuer) Destroy() {
+	if key, ok := i.authority.Signer().(interface{ Destroy() }); ok {
+		key.Destroy()
+	}
+}
+
+// LoadError returns the error from reading the invitations and enrollments of an earlier run, or nil.
+func (i *Issuer) LoadError() error { return i.loadErr }
+
+// Invite verifies and stores an invitation that a client has signed. It replaces an unused invitation for the same name.
+func (i *Issuer) Invite(raw []byte) error {
+	now, mark := i.now(), i.trustListMark()
+	order, err := i.verifier.VerifyInvitation(raw, now)
+	if err != nil {
+		return err
+	}
+	if err := checkInvitationExpiry(order, now); err != nil {
+		return err
+	}
+	if order.Hosts == 0 {
+		if err := i.checkNotBanned(order.Kind, order.Name, order.Host, now); err != nil {
+			return err
+		}
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	next := invitationBook{
+		slices.DeleteFunc(slices.Clone(i.book.openInvitations), func(old invitation) bool {
+			return old.isInvitationExpired(now) || order.Hosts == 0 && old.UsedAt == 0 && old.Kind == order.Kind && old.Name == order.Name
+		}),
+		slices.DeleteFunc(slices.Clone(i.book.usedInvitations), func(old usedInvitation) bool {
+			return old.Ends <= now.Add(-pki.Tolerance).Unix() // keep it a little longer, in case the clock is set back
+		}),
+	}
+	if next.hasHostKey(order.Host) {
+		return fmt.Errorf("invitation of %q: %w: it was used already", order.Name, rpcauth.ErrExpired)
+	}
+	next.openInvitations = append(next.openInvitations, invitation{
+		Kind: order.Kind, Name: order.Name, Grants: order.Grants, Life: order.Life, Ends: order.Ends.Unix(),
+		Knock: order.Knock, Keeper: order.Keeper, Host: order.Host,
+		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, Inviter: order.Token.Subject, Mark: mark,
+	})
+	if next.closeUsedInvitations(); len(next.openInvitations) > MaxInvitations || len(next.usedInvitations) > maxUsedInvitations {
+		return fmt.Errorf("%w: %d are open", ErrFull, len(next.openInvitations)-1)
+	}
+	return i.saveLocked(next)
+}
+
+// trustListMark returns the pki.ListMark that identifies the stored trust lists, or nil if there is no list. An invitation
+// becomes invalid if that value changes.
+func (i *Issuer) trustListMark() []byte {
+	if mark := i.authority.Trust().ListMark(); mark != (pki.ListMark{}) {
+		return mark[:]
+	}
+	return nil
+}
+
+// checkInvitationExpiry returns an error if an invitation lasts too long, or outlasts the inviting client by more than enroll.Life.
+// An invitation for a client may last only enroll.Life.
+func checkInvitationExpiry(order *rpcauth.Invitation, now time.Time) error {
+	most := enroll.MaxLife
+	if order.Kind == pki.KindClient {
+		most = enroll.Life
+	}
+	switch {
+	case order.Ends.After(now.Add(most + pki.Tolerance)):
+		return fmt.Errorf("invitation of %q: %w: it is valid until %s, but the limit is %s", order.Name, rpcauth.ErrNotYetValid,
+			order.Ends.Format(time.RFC3339), most)
+	case order.Ends.After(order.Token.NotAfter.Add(enroll.Life)): // a default invitation may outlast its inviter
+		return fmt.Errorf("client %q, which invites, ends before the invitation, at %s", order.Token.Subject, order.Token.NotAfter.Format(time.RFC3339))
+	}
+	return nil
+}
+
+// hasHostKey reports whether the book has an open or closed invitation with this host key.
+func (b *invitationBook) hasHostKey(host []byte) bool {
+	return slices.ContainsFunc(b.openInvitations, func(old invitation) bool { return slices.Equal(old.Host, host) }) ||
+		slices.ContainsFunc(b.usedInvitations, func(old usedInvitation) bool { return slices.Equal(old.Host, host) })
+}
+
+// closeUsedInvitations closes the oldest used invitations until at most MaxInvitations are open. A used invitation
+// stays open as long as possible, so that its host can fetch a lost answer again. A used single-host invitation
+// without a stored answer is always closed.
+func (b *invitationBook) closeUsedInvitations() {
+	tooMany := len(b.openInvitations) - MaxInvitations
+	b.openInvitations = slices.DeleteFunc(b.openInvitations, func(one invitation) bool {
+		if !one.isUsed() || tooMany <= 0 && (len(one.Answer) > 0 || one.Hosts > 0) {
+			return false
+		}
+		tooMany--
+		b.usedInvitations = append(b.usedInvitations, usedInvitation{Host: one.Host, Ends: one.Ends})
+		return true
+	})
+}
+
+func (i *Issuer) checkNotBanned(kind pki.Kind, name pki.Name, key []byte, now time.Time) error {
+	if i.isRevoked(pki.Issuance{Kind: kind, Name: name, Key: key, NotBefore: now.Add(-pki.Backdate)}) {
+		return fmt.Errorf("%s %q is %w: no member would accept it", kind, name, ErrBanned)
+	}
+	return nil
+}
+
+// isRevoked reports whether an eviction or a ban covers an issuance whose signer is not known.
+func (i *Issuer) isRevoked(one pki.Issuance) bool {
+	return errors.Is(i.authority.Trust().CheckIssuance(one), pki.ErrRevoked)
+}
+
+// isUsed reports whether the invitation admits no further host.
+func (v *invitation) isUsed() bool { return v.UsedAt != 0 || v.Hosts > 0 && len(v.Uses) >= v.Hosts }
+
+// isInvitationExpired reports whether the invitation has expired at now.
+func (v *invitation) isInvitationExpired(now time.Time) bool { return now.Unix() >= v.Ends }
+
+func (v *invitation) verifier() enroll.Verifier {
+	return enroll.Verifier{PreambleKey: v.Knock, KeeperKey: v.Keeper, HostKey: v.Host}
+}
+
+// OpenInvitation holds the data about an invitation that the network process needs.
+type OpenInvitation struct {
+	enroll.Verifier
+	Kind pki.Kind
+	Name string
+	Ends time.Time
+
+	MayReplace bool // the host may replace an absent member of the same name
+
+	Hosts    int    // maximum hosts of a shared invitation, whose Name is a glob; otherwise 0
+	UseCount int    // number of hosts that have used the invitation
+	Inviter  string // inviting client; empty if an earlier version stored the invitation
+
+	Mark pki.ListMark // trust list mark at the creation of the invitation
+}
+
+// IsClient reports whether the invitation is for a client and not for a node.
+func (g *OpenInvitation) IsClient() bool { return g.Kind == pki.KindClient }
+
+// OpenInvitations returns the open, unexpired invitations that are on disk, at most MaxInvitations.
+func (i *Issuer) OpenInvitations() (all []OpenInvitation) {
+	now := i.now()
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	for _, one := range i.onDisk.openInvitations {
+		if !one.isInvitationExpired(now) {
+			open := OpenInvitation{
+				Verifier: one.verifier(), Kind: one.Kind, Name: string(one.Name), Ends: time.Unix(one.Ends, 0).UTC(),
+				MayReplace: one.MayReplace, Hosts: one.Hosts, UseCount: len(one.Uses), Inviter: string(one.Inviter),
+			}
+			copy(open.Mark[:], one.Mark)
+			if one.Hosts > 0 {
+				open.Name = one.Names
+			} else if one.UsedAt != 0 {
+				open.UseCount = 1
+			}
+			all = append(all, open)
+		}
+	}
+	return all
+}
+
+// Enroll answers the request of an enrolling host. The use of the invitation is on disk before Enroll
+// returns. A repeated request with the same keys succeeds again.
+//
+// If another member has the requested name, inUse describes that member, and Enroll refuses a new host. An
+// error with an answer is only for the log. An error without an answer means that the request is invalid.
+func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
+	request, err := enroll.ParseRequest(raw)
+	if err != nil {
+		return nil, err
+	}
+	answer, name, err := i.answerRequest(request, inUse, i.now())
+	if err == nil {
+		err = i.enrollmentBook.Save()
+	}
+	if err == nil && len(answer.Token) > 0 {
+		err = i.issuedTokens.Add(answer.Token)
+	}
+	i.finishInvitationUse(request.SigningKey, err)
+	if errors.Is(err, errUnknownInvitation) {
+		return nil, err
+	}
+	if err != nil {
+		refusal := enroll.CannotSign
+		if errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
+			refusal = enroll.Ended
+		}
+		return &enroll.Answer{Refusal: refusal, Detail: enroll.Detail(err)}, fmt.Errorf("invitation of %q: %w", name, err)
+	}
+	return answer, nil
+}
+
+func (i *Issuer) answerRequest(request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, pki.Name, error) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	at := slices.IndexFunc(i.book.openInvitations, func(one invitation) bool { return request.Verify(one.verifier(), i.authority.Trust().Cluster()) == nil })
+	if at < 0 {
+		return nil, "", errUnknownInvitation
+	}
+	if one := i.book.openInvitations[at]; !slices.Equal(one.Mark, i.trustListMark()) {
+		return nil, cmp.Or(one.Name, request.Name), fmt.Errorf("it was made before a theft, and was %w", pki.ErrNotListed)
+	}
+	if i.book.openInvitations[at].Hosts > 0 {
+		answer, err := i.answerSharedLocked(at, request, inUse, now)
+		return answer, request.Name, err
+	}
+	name := i.book.openInvitations[at].Name
+	answer, err := i.answerLocked(at, request, inUse, now)
+	return answer, name, err
+}
+
+func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, error) {
+	one := i.book.openInvitations[at]
+	switch {
+	case one.isInvitationExpired(now):
+		return &enroll.Answer{Refusal: enroll.Ended}, nil
+	case one.UsedAt == 0 && inUse != "":
+		return &enroll.Answer{Refusal: enroll.Taken, Detail: inUse}, nil
+	case one.UsedAt == 0:
+	case request.SigningKey == one.SigningKey && request.Agreement == one.Agreement:
+		answer, err := enroll.ParseAnswer(one.Answer)
+		return answer, errors.Join(err, i.awaitDiskLocked())
+	default:
+		return &enroll.Answer{Refusal: enroll.Used, Detail: "at " + time.Unix(one.UsedAt, 0).UTC().Format("15:04:05 UTC")}, nil
+	}
+	by, err := i.inviter(one, now)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := i.issueForInvitation(one, by, request, now)
+	if errors.Is(err, ErrBanned) || errors.Is(err, errNameTaken) {
+		return &enroll.Answer{Refusal: enroll.Taken, Detail: enroll.Detail(err)}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if one.Answer, err = answer.Append(nil); err != nil {
+		return nil, err
+	}
+	one.UsedAt, one.SigningKey, one.Agreement, one.Order = now.Unix(), request.SigningKey, request.Agreement, nil
+	who := i.recordEnrollment(enrollments.Enrollment{Kind: one.Kind, Name: one.Name, Key: request.SigningKey, Grants: one.Grants}, answer.Chain, by, now)
+	return answer, i.saveInvitationUseLocked(at, one, who)
+}
+
+// inviter returns the token of the inviting client, or nil for an invitation from an earlier version. Threat
+// K15: it verifies the invitation again, because the client may have been revoked.
+func (i *Issuer) inviter(one invitation, now time.Time) (*rpcauth.Token, error) {
+	if len(one.Order) == 0 {
+		return nil, nil
+	}
+	order, err := i.reverifyInvitation(one, now)
+	if err != nil {
+		return nil, err
+	}
+	return order.Token, nil
+}
+
+// reverifyInvitation verifies the client's signed invitation again. It fails if the client or the invitation was
+// revoked.
+func (i *Issuer) reverifyInvitation(one invitation, now time.Time) (*rpcauth.Invitation, error) {
+	order, err := i.verifier.VerifyInvitation(one.Order, now)
+	if err != nil {
+		return nil, err
+	}
+	if i.isRevoked(pki.Issuance{Kind: pki.KindClient, Name: rpcauth.InvitationName(one.Host)}) {
+		return nil, fmt.Errorf("the invitation itself is %w", pki.ErrRevoked)
+	}
+	return order, nil
+}
+
+var (
+	errUnknownInvitation = errors.New("request: unknown invitation")
+	errNodeOnly          = errors.New("the invitation is for a node, and this host asks for a client")
+)
+
+// issueForInvitation issues the identity that an invitation describes, for the keys in a request. by is the
+// inviting client, or nil if it is unknown.
+func (i *Issuer) issueForInvitation(one invitation, by *rpcauth.Token, request *enroll.Request, now time.Time) (*enroll.Answer, error) {
+	key := request.SigningKey[:]
+	if err := i.checkNotBanned(one.Kind, one.Name, key, now); err != nil {
+		return nil, err
+	}
+	if one.Kind == pki.KindClient {
+		if err := i.checkClientName(one.Name, key, now); err != nil {
+			return nil, err
+		}
+		// A client with an explicit lifetime is not renewed, and cannot invite a client that lasts longer.
+		client := rpcauth.TokenRequest{Subject: one.Name, Key: key, Grants: one.Grants, Life: one.Life, Final: one.Life != 0}
+		if by != nil && by.IsFinal() {
+			client.Life, client.Final = min(cmp.Or(one.Life, pki.ClientLife), by.NotAfter.Sub(now)), true
+		}
+		return i.answerOrder(issue.Client{TokenRequest: client, Inviter: by}, now)
+	}
+	if request.Agreement == [32]byte{} {
+		return nil, errNodeOnly
+	}
+	node := pki.NodeRequest{Name: one.Name, SigningKey: key, AgreementKey: request.Agreement, Life: cmp.Or(one.Life, NodeLife)}
+	return i.answerOrder(issue.Node{NodeRequest: node, Inviter: by}, now)
+}
+
+// answerOrder issues an identity and returns it as the answer to a host.
+func (i *Issuer) answerOrder(order issue.Order, now time.Time) (*enroll.Answer, error) {
+	identity, err := issue.Issue(i.authority, order, now)
+	return &enroll.Answer{Chain: identity.Chain, Credential: identity.Credential, Token: identity.Token}, err
+}

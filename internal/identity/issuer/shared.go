@@ -1,0 +1,86 @@
+package issuer
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/identity/enrollments"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// invitationUse records that one host has used an invitation for several hosts.
+type invitationUse struct {
+	_    struct{} `cbor:",toarray"`
+	Name pki.Name
+	Key  [32]byte // signing key of the host
+	Time int64    // seconds since 1970
+}
+
+// nameReservationTime is how long the name of a newly enrolled host stays reserved, even if no member has
+// seen the host. Usually one command enrolls the host and starts its agent.
+const nameReservationTime = time.Hour
+
+// answerSharedLocked answers a request made with an invitation for several hosts. The same host gets a new certificate
+// when it asks again, and counts once.
+func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, error) {
+	one := i.book.openInvitations[at]
+	if one.isInvitationExpired(now) {
+		return &enroll.Answer{Refusal: enroll.Ended}, nil
+	}
+	order, err := i.reverifyInvitation(one, now)
+	if err != nil {
+		return nil, err
+	}
+	// Threat N21: an evicted host still has the invitation, and could return under another name.
+	for _, by := range one.Uses {
+		notBefore := time.Unix(by.Time, 0).Add(-pki.Backdate)
+		if i.isRevoked(pki.Issuance{Kind: pki.KindNode, Name: by.Name, Key: by.Key[:], NotBefore: notBefore}) {
+			return &enroll.Answer{Refusal: enroll.Ended, Detail: fmt.Sprintf("%s, which enrolled with it, was evicted", by.Name)}, nil
+		}
+	}
+	isRetry := slices.ContainsFunc(one.Uses, func(by invitationUse) bool { return by.Key == request.SigningKey && by.Name == request.Name })
+	switch {
+	case isRetry:
+	case request.Name == "" || !order.Fits(request.Name):
+		return &enroll.Answer{Refusal: enroll.NameMismatch, Detail: fmt.Sprintf("%s does not match %s", request.Name, one.Names)}, nil
+	case inUse != "":
+		return &enroll.Answer{Refusal: enroll.Taken, Detail: inUse}, nil
+	case one.isUsed():
+		return &enroll.Answer{Refusal: enroll.Full, Detail: fmt.Sprintf("%d", one.Hosts)}, nil
+	}
+	if other := i.findRecentEnrollment(request, now); other != nil {
+		return &enroll.Answer{Refusal: enroll.Taken, Detail: fmt.Sprintf("another host called %s has enrolled at %s", other.Name, other.EnrolledAt().Format("15:04:05 UTC"))}, nil
+	}
+	one.Name = request.Name
+	answer, err := i.issueForInvitation(one, order.Token, request, now)
+	if errors.Is(err, ErrBanned) {
+		return &enroll.Answer{Refusal: enroll.Taken, Detail: enroll.Detail(err)}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !isRetry {
+		one.Name = ""
+		one.Uses = append(slices.Clone(one.Uses), invitationUse{Name: request.Name, Key: request.SigningKey, Time: now.Unix()})
+		// Record the name first, because another host may request it while the file is written.
+		who := i.recordEnrollment(enrollments.Enrollment{Kind: pki.KindNode, Name: request.Name, Key: request.SigningKey}, answer.Chain, order.Token, now)
+		err = i.saveInvitationUseLocked(at, one, who)
+	} else {
+		err = i.awaitDiskLocked()
+	}
+	return answer, err
+}
+
+// findRecentEnrollment returns another host that enrolled with the requested name within nameReservationTime,
+// or nil. Members may not know that host yet.
+func (i *Issuer) findRecentEnrollment(request *enroll.Request, now time.Time) *enrollments.Enrollment {
+	for _, one := range i.enrollmentBook.All().FindByName(pki.KindNode, request.Name) {
+		if one.Key != request.SigningKey && one.IsUsable(i.authority.Trust(), now) && now.Sub(one.EnrolledAt()) < nameReservationTime {
+			return &one
+		}
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+// Package action implements actions: commands from the operator's settings that a confined handler may ask
+// the agent to run.
+//
+// An action is not confined and has all privileges of the agent's user. A handler can therefore only send the
+// name of an action, and the agent's settings map that name to a command.
+//
+// The agent creates a Socket for each run. The socket has no path and is reachable only through the
+// descriptor number Descriptor, which only the run has. The run calls Ask, and the agent calls Action.Run.
+// Each connection carries one packet in each direction: the name, and the Outcome as JSON.
+package action
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/secgossip/secgossip/internal/parse/pattern"
+)
+
+// Descriptor is the descriptor number of the action socket in a run. It is above the small numbers that
+// scripts use, and fits a limit of 64 open files.
+const Descriptor = 50
+
+// Action is an operator's command and the name by which handlers request it.
+type Action struct {
+	Name string
+	Line string // command line for /bin/sh -c
+}
+
+const (
+	maxName    = 64
+	maxProblem = 1 << 10
+	maxOutcome = 8 << 10 // JSON expands a byte of Problem to at most six bytes
+)
+
+// namePattern matches the characters of a name. CheckName tests the length separately, because a counted
+// repetition would need 60 KiB in every process.
+var namePattern = pattern.New(`^[A-Za-z0-9._-]+$`)
+
+// CheckName returns an error if name is not a valid action name.
+func CheckName(name string) error {
+	if len(name) > maxName || !namePattern().MatchString(name) {
+		return fmt.Errorf("%.*q: an action has a name of 1 to %d letters, digits, dots, underscores and dashes", maxName, name, maxName)
+	}
+	return nil
+}
+
+// Outcome is the result of an action.
+type Outcome struct {
+	ExitCode int    // exit code of the command, or -1
+	Problem  string // why there is no exit code
+
+	Forbidden bool // the handler is not allowed to request this action
+}
+
+// NotCompleted returns the outcome of an action that did not run or did not finish.
+func NotCompleted(why string) Outcome {
+	return Outcome{ExitCode: -1, Problem: why[:min(len(why), maxProblem)]}
+}
+
+// ErrNone is returned if this process is not part of a handler's run, or if the handler has no actions.
+var ErrNone = errors.New("no action can be asked for here")
+
+// ErrCancelled is the cause with which a caller cancels the context of Action.Run to end the command. Any other cause
+// leaves a command that systemd runs.
+var ErrCancelled = errors.New("killed: a later value or event has replaced its run")
+
+func parseOutcome(packet []byte) (o Outcome, err error) {
+	if err := json.Unmarshal(packet, &o); err != nil || o.ExitCode < -1 || o.ExitCode > 255 {
+		return Outcome{}, fmt.Errorf("the agent sent no valid outcome for the action (%v)", err)
+	}
+	return o, nil
+}

@@ -1,0 +1,223 @@
+package await
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/reply"
+)
+
+// silenceLimit is the time in which a host must answer a held query, or report that it holds the answer. Otherwise the
+// query was lost, or the host is down.
+const silenceLimit = 3 * time.Second
+
+// round is an open query of a wait.
+type round struct {
+	Question
+	cancel context.CancelFunc
+	hosts  map[string]bool // hosts whose answer is outstanding
+}
+
+// host holds the state of the queries to one host.
+type host struct {
+	round     *round // the query that the host must answer; nil if there is none
+	isReached bool   // the host has replied to round
+	isHolding bool   // the host has reported that it holds its answer to round
+
+	wasSilent     bool // the latest query brought no valid answer
+	answersAtOnce bool // the host has answered a held query before its handlers ended, as older versions do
+}
+
+func (w *wait) host(name string) *host {
+	if w.hosts[name] == nil {
+		w.hosts[name] = new(host)
+	}
+	return w.hosts[name]
+}
+
+// isDue reports whether a pending host needs a query. An absent host needs none, if the agent will report its return.
+func (w *wait) isDue(name string) bool {
+	isAbsent := w.canHold && w.liveMembers != nil && !w.liveMembers[name]
+	return w.host(name).round == nil && !isAbsent
+}
+
+func (w *wait) needsRound(pending []string) bool {
+	return !w.hasStarted && len(w.rounds) == 0 || slices.ContainsFunc(pending, w.isDue)
+}
+
+// askAgain sends a held query to the due hosts that can hold their answers, and a plain query to the other due hosts.
+func (w *wait) askAgain(ctx context.Context) error {
+	if err := w.tracker.PrepareRound(ctx); err != nil {
+		return err
+	}
+	held, plain := Question{IsHeld: true}, Question{}
+	for _, name := range w.tracker.Pending() {
+		switch h := w.host(name); {
+		case !w.isDue(name):
+		case w.canHold && !h.answersAtOnce && !h.wasSilent:
+			held.Nodes = append(held.Nodes, name)
+		default:
+			plain.Nodes, plain.Ack = append(plain.Nodes, name), plain.Ack || h.wasSilent
+		}
+	}
+	if len(held.Nodes) > 0 {
+		w.startRound(ctx, held)
+	}
+	if len(plain.Nodes) > 0 || !w.hasStarted {
+		w.startRound(ctx, plain)
+	}
+	return nil
+}
+
+// startRound sends a query in the background.
+func (w *wait) startRound(ctx context.Context, q Question) {
+	roundCtx, cancel := context.WithCancel(ctx)
+	r := &round{Question: q, cancel: cancel, hosts: make(map[string]bool)}
+	w.rounds[r] = true
+	w.assignHosts(r, q.Nodes)
+	if !w.canHold {
+		r.Nodes = nil // the targets of a query to all hosts replace the stream of changes
+	}
+	post := func(notice func() error) {
+		w.post(roundCtx, func() error {
+			if !w.rounds[r] {
+				return nil
+			}
+			return notice()
+		})
+	}
+	w.tasks.Go(func() {
+		err := w.agent.Ask(roundCtx, r.Question, func(targets []string, canHold bool) {
+			post(func() error { return w.noteStart(ctx, r, targets, canHold) })
+		}, func(reply reply.Reply) {
+			post(func() error { w.noteReply(ctx, r, reply); return nil })
+		})
+		post(func() error { return w.noteEnd(ctx, r, err) })
+	})
+	if q.IsHeld {
+		w.tasks.Go(func() {
+			if retry.Sleep(roundCtx, silenceLimit) {
+				post(func() error { w.releaseSilentHosts(ctx, r); return nil })
+			}
+		})
+	}
+}
+
+// assignHosts makes r the query of the hosts that have none.
+func (w *wait) assignHosts(r *round, names []string) {
+	for _, name := range names {
+		if h := w.host(name); h.round == nil {
+			h.round, r.hosts[name] = r, true
+		}
+	}
+}
+
+func (w *wait) noteStart(ctx context.Context, r *round, targets []string, canHold bool) error {
+	w.hasStarted = true
+	if len(r.Nodes) == 0 {
+		if err := w.noteLiveMembers(ctx, targets); err != nil {
+			return err
+		}
+		if len(r.hosts) == 0 && w.rounds[r] {
+			w.assignHosts(r, w.tracker.Pending())
+		}
+	}
+	if r.IsHeld && !canHold {
+		// The agent forwards the answers, but no report of a held answer. The polls show which hosts are running.
+		w.canHold = false
+		w.detachHosts(r)
+	}
+	return nil
+}
+
+func (w *wait) noteReply(ctx context.Context, r *round, got reply.Reply) {
+	isValid := got.Kind != reply.Ack && w.tracker.NoteReply(got)
+	h := w.host(got.Node)
+	if h.round != r {
+		return
+	}
+	switch h.isReached = true; got.Kind {
+	case reply.Ack:
+	case reply.Running, reply.Busy:
+		h.isHolding = true
+	default:
+		h.wasSilent, h.answersAtOnce = !isValid, h.answersAtOnce || isValid && r.IsHeld
+		if w.releaseHost(got.Node); !isValid {
+			w.tracker.NoteUnanswered(ctx, got.Node, true)
+		}
+	}
+}
+
+func (w *wait) noteEnd(ctx context.Context, r *round, err error) error {
+	if err != nil && r.IsHeld {
+		return w.stopHolding(err)
+	}
+	if err == nil {
+		w.releaseSilentHosts(ctx, r)
+		w.closeRound(r)
+	}
+	return err
+}
+
+// releaseSilentHosts gives up the answers of the hosts of r that have not reported a held answer.
+func (w *wait) releaseSilentHosts(ctx context.Context, r *round) {
+	for _, name := range slices.Sorted(maps.Keys(r.hosts)) {
+		if h := w.host(name); !h.isHolding {
+			h.wasSilent = true
+			w.tracker.NoteUnanswered(ctx, name, h.isReached)
+			w.releaseHost(name)
+		}
+	}
+}
+
+// stopHolding changes the wait to polling after the failure of a held query or of the stream of changes. The agent may
+// have reached a limit, or the client's token may leave no room in the query. A poll reports a lasting error.
+func (w *wait) stopHolding(err error) error {
+	if errors.Is(err, io.EOF) {
+		return err
+	}
+	w.canHold = false
+	for r := range w.rounds {
+		if r.IsHeld {
+			w.closeRound(r)
+		}
+	}
+	return nil
+}
+
+// resetHost forgets all facts about the queries to a host.
+func (w *wait) resetHost(name string) {
+	w.releaseHost(name)
+	delete(w.hosts, name)
+}
+
+// releaseHost ends the query of a host, and closes the round if no other host must answer it.
+func (w *wait) releaseHost(name string) {
+	h := w.host(name)
+	if r := h.round; r != nil {
+		h.round, h.isReached, h.isHolding = nil, false, false
+		if delete(r.hosts, name); len(r.hosts) == 0 {
+			w.closeRound(r)
+		}
+	}
+}
+
+// detachHosts makes the hosts of r due again.
+func (w *wait) detachHosts(r *round) {
+	for name := range r.hosts {
+		h := w.host(name)
+		h.round, h.isReached, h.isHolding = nil, false, false
+	}
+	clear(r.hosts)
+}
+
+func (w *wait) closeRound(r *round) {
+	w.detachHosts(r)
+	delete(w.rounds, r)
+	r.cancel()
+}
