@@ -265,7 +265,7 @@ MAIN_SCRIPTS := story|deploy|values|query|handlers|action|rotate|evict_client|en
 # have targets of their own.
 packages = $(shell grep -rlE '$(1)' $(2) . | xargs dirname | sort -u | \
 	grep -vE '^./(secgossip|cmd/secgossip|bench|compat|tools.*)$$|/($(REAL)|$(WAITING))$$')
-CONCURRENT = $(filter-out ./internal/test/% ./internal/identity/home ./cmd/secgossip/internal/ui,$(call packages,^[[:space:]]+go [a-z]|\.Go\$(paren)|time\.AfterFunc,--include='*.go'))
+CONCURRENT = $(filter-out ./internal/test/% ./internal/identity/homedir ./cmd/secgossip/internal/ui,$(call packages,^[[:space:]]+go [a-z]|\.Go\$(paren)|time\.AfterFunc,--include='*.go'))
 WITH_LONG_TESTS = $(call packages,testing\.Short|SkipIfShort,--include='*_test.go')
 paren := (
 

@@ -14,7 +14,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -24,7 +24,7 @@ import (
 type secgossip struct {
 	*lab.Lab
 	nodes    []*lab.Node
-	operator *home.Client
+	operator *homedir.Client
 	caller   *client.Client // fires events at the first agent
 	callers  []*rpc.Client  // one client for each agent
 	life     time.Duration  // lifetime of the fired events
@@ -53,7 +53,7 @@ func startSecgossip(ctx context.Context, bin string, want setup) (_ system, err 
 		}
 		s.nodes = append(s.nodes, node)
 	}
-	if s.operator, err = home.Home(l.PathOf("web-1")).LoadClient(time.Now()); err != nil {
+	if s.operator, err = homedir.Home(l.PathOf("web-1")).LoadClient(time.Now()); err != nil {
 		return nil, err
 	}
 	for i, node := range s.nodes {
@@ -193,7 +193,7 @@ func (s *secgossip) listen(ctx context.Context, agent int) (<-chan string, error
 
 func (s *secgossip) fire(ctx context.Context, payload string) error {
 	_, err := s.caller.Fire(ctx, rpcauth.EventRequest{Name: "bench", Payload: []byte(payload), Life: s.life})
-	if problem := new(home.Problem); errors.As(err, &problem) {
+	if problem := new(homedir.Problem); errors.As(err, &problem) {
 		return errBusy
 	}
 	return err

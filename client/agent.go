@@ -16,7 +16,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -41,17 +41,17 @@ type agentPin struct {
 	fetchMu sync.Mutex // held while revocations are fetched; lock before mu
 
 	mu            sync.Mutex
-	expectedAgent files.Agent
+	expectedAgent homedir.Agent
 	isOverridden  bool      // the caller wrote NODE@ADDRESS, and the home stores another NODE or none
 	pausedUntil   time.Time // no revocations are fetched before this time
 }
 
 func newAgentPin(operator *home.Client, addr string) *agentPin {
-	agent, err := files.ParseAgent(addr)
+	agent, err := homedir.ParseAgent(addr)
 	if err != nil {
-		agent = files.Agent{Addr: addr} // the first call reports the invalid address
+		agent = homedir.Agent{Addr: addr} // the first call reports the invalid address
 	}
-	known := files.AgentAt(operator, agent.Addr)
+	known := homedir.AgentAt(operator, agent.Addr)
 	if agent.Node == "" || agent.Node == known.Node {
 		return &agentPin{operator: operator, expectedAgent: known}
 	}
@@ -97,15 +97,15 @@ func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response)
 	}
 	chain := answer.TLS.PeerCertificates
 	c.operator.Trust.AcceptChain(chain, time.Now())
-	_ = files.StoreRevocations(c.operator, trust.GetIssuers(), trust.GetRevocations()) // in a read-only home, they apply only to this process
+	_ = homedir.StoreRevocations(c.operator, trust.GetIssuers(), trust.GetRevocations()) // in a read-only home, they apply only to this process
 	if _, err := c.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode); errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
 		return err
 	}
-	known := files.Agent{Addr: c.expectedAgent.Addr, Node: c.expectedAgent.Node, Revocations: shown} // safe without mu, because writers also hold fetchMu
+	known := homedir.Agent{Addr: c.expectedAgent.Addr, Node: c.expectedAgent.Node, Revocations: shown} // safe without mu, because writers also hold fetchMu
 	if known.Node == "" {
 		known.Node = c.choosePinPattern(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
 	}
-	_ = files.StoreAgent(c.operator, known) // the home may be read-only
+	_ = homedir.StoreAgent(c.operator, known) // the home may be read-only
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.expectedAgent, c.isOverridden = known, false
@@ -138,7 +138,7 @@ func (c *agentPin) choosePinPattern(ctx context.Context, node string, addresses 
 	}
 	var own, others []netip.Addr
 	for _, at := range all {
-		isOwn := at.IsLoopback() && files.LocalNodeName(c.operator) == node || slices.ContainsFunc(addresses, func(text string) bool {
+		isOwn := at.IsLoopback() && homedir.LocalNodeName(c.operator) == node || slices.ContainsFunc(addresses, func(text string) bool {
 			address, err := netip.ParseAddrPort(text)
 			return err == nil && address.Addr().Unmap() == at.Unmap()
 		})

@@ -13,7 +13,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -22,7 +22,7 @@ import (
 // cluster holds the homes of a keeper, two more nodes, and a client that has not yet called any agent.
 type cluster struct {
 	t      *testing.T
-	keeper home.Home
+	keeper homedir.Home
 	dir    string
 	client string
 }
@@ -31,17 +31,17 @@ func newCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{t: t, dir: t.TempDir()}
 	c.keeper, c.client = c.home("web-1"), string(c.home("alice"))
-	c.check(c.keeper.Init(t.Context(), home.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: []byte(secret), WorkFactor: 15}, time.Now()))
+	c.check(c.keeper.Init(t.Context(), homedir.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: []byte(secret), WorkFactor: 15}, time.Now()))
 	for _, name := range []pki.Name{"web-2", "web-3"} {
-		c.check(c.keeper.IssueNode(t.Context(), c.home(string(name)), home.NodeOrder{Name: name}, nil, time.Now()))
+		c.check(c.keeper.IssueNode(t.Context(), c.home(string(name)), homedir.NodeOrder{Name: name}, nil, time.Now()))
 	}
-	c.check(c.keeper.IssueClient(t.Context(), home.Home(c.client), home.ClientOrder{Name: "alice", Grants: []rpcauth.Grant{"members:read"}}, nil, time.Now()))
+	c.check(c.keeper.IssueClient(t.Context(), homedir.Home(c.client), homedir.ClientOrder{Name: "alice", Grants: []rpcauth.Grant{"members:read"}}, nil, time.Now()))
 	return c
 }
 
 const secret = "correct horse battery staple"
 
-func (c *cluster) home(name string) home.Home { return home.Home(filepath.Join(c.dir, name)) }
+func (c *cluster) home(name string) homedir.Home { return homedir.Home(filepath.Join(c.dir, name)) }
 
 func (c *cluster) check(err error) {
 	c.t.Helper()
@@ -69,7 +69,7 @@ func (a *fakeAgent) FetchTrust(context.Context, *secgossipv1.FetchTrustRequest) 
 // serve runs a fake agent on addr until stop is called. Port 0 selects a free port.
 func (c *cluster) serve(addr string, a *fakeAgent) (at string, stop func()) {
 	c.t.Helper()
-	node, err := c.home(a.node).LoadNode(home.Unlock{}, time.Now())
+	node, err := c.home(a.node).LoadNode(homedir.Unlock{}, time.Now())
 	c.check(err)
 	listener, err := net.Listen("tcp", addr)
 	c.check(err)
@@ -108,7 +108,7 @@ func (c *cluster) expectCall(addr, node string, refusal error) {
 // evictByRoot returns an eviction of node that the root key has signed. No agent has received it yet.
 func (c *cluster) evictByRoot(node string) [][]byte {
 	c.t.Helper()
-	signed, _, err := c.keeper.RevokeByRoot(home.RevokeOrder{Verb: "evict", Name: node}, func() ([]byte, error) { return []byte(secret), nil }, time.Now())
+	signed, _, err := c.keeper.RevokeByRoot(homedir.RevokeOrder{Verb: "evict", Name: node}, func() ([]byte, error) { return []byte(secret), nil }, time.Now())
 	c.check(err)
 	return signed
 }
@@ -187,7 +187,7 @@ func TestClientStillTrustsKnownAgentsOfAnEvictedKeeper(t *testing.T) {
 
 func (c *cluster) issuers(node string) [][]byte {
 	c.t.Helper()
-	loaded, err := c.home(node).LoadNode(home.Unlock{}, time.Now())
+	loaded, err := c.home(node).LoadNode(homedir.Unlock{}, time.Now())
 	c.check(err)
 	defer loaded.Destroy()
 	return loaded.Trust.Issuers()

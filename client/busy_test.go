@@ -14,7 +14,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
-	internalhome "github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -91,8 +91,8 @@ func (m failingAgent) FireEvent(context.Context, *secgossipv1.FireEventRequest) 
 
 // The caller needs the ID, because firing a sent event again would run it twice.
 func TestUnansweredEventHasAnID(t *testing.T) {
-	at := internalhome.Home(filepath.Join(t.TempDir(), "home"))
-	if err := at.Init(t.Context(), internalhome.InitRequest{
+	at := homedir.Home(filepath.Join(t.TempDir(), "home"))
+	if err := at.Init(t.Context(), homedir.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15,
 	}, time.Now()); err != nil {
 		t.Fatal(err)

@@ -35,7 +35,7 @@ import (
 
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/shell"
 )
@@ -98,7 +98,7 @@ func Open(dir, addr string) (*Client, error) {
 
 // CheckAddr returns an error unless addr has the form "HOST:PORT" or "NODE@HOST:PORT".
 func CheckAddr(addr string) error {
-	_, err := files.ParseAgent(addr)
+	_, err := homedir.ParseAgent(addr)
 	return shell.RemoveHostLabels(err)
 }
 
@@ -107,7 +107,7 @@ func New(operator *home.Client, addr string) *Client {
 	c := &Client{Timeout: DefaultTimeout, operator: operator}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.currentIdentity.Store(operator)
-	c.renewals.openedAt, c.renewals.nextAttempt = time.Now(), files.ClientRenewAt(operator, rand.Float64())
+	c.renewals.openedAt, c.renewals.nextAttempt = time.Now(), homedir.ClientRenewAt(operator, rand.Float64())
 	own := func() (*tls.Certificate, error) { return c.currentIdentity.Load().Certificate, nil }
 	pin := newAgentPin(operator, addr)
 	c.connection = rpc.NewClient(pin.tlsConfig(own), pin.expectedAgent.Addr, c.token)
@@ -156,7 +156,7 @@ func (c *Client) Close() {
 	c.connection.Close()
 	c.sendTasks.stopTasks()
 	if c.operator != nil {
-		_ = files.StoreBundle(c.operator) // after an error, the next client learns the root certificate again
+		_ = homedir.StoreBundle(c.operator) // after an error, the next client learns the root certificate again
 		c.operator.Key.Destroy()
 	}
 }

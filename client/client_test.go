@@ -16,7 +16,7 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -50,8 +50,8 @@ func makeAgentHome(t *testing.T, made time.Time) (dir, addr string) {
 	}
 	addr = free.Addr().String()
 	free.Close()
-	at := home.Home(filepath.Join(t.TempDir(), "home"))
-	if err := at.Init(t.Context(), home.InitRequest{
+	at := homedir.Home(filepath.Join(t.TempDir(), "home"))
+	if err := at.Init(t.Context(), homedir.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15, RPCAddr: addr,
 	}, made); err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func makeAgentHome(t *testing.T, made time.Time) (dir, addr string) {
 // runAgent runs the agent of a home until stop is called or the test ends.
 func runAgent(t *testing.T, dir, addr string) (stop func()) {
 	t.Helper()
-	at := home.Home(dir)
+	at := homedir.Home(dir)
 	all, err := settings.Values{}.Add("bind", "127.0.0.1:0").Add("rpc-addr", addr).Add("profile", "local").Parse()
 	if err != nil {
 		t.Fatal(err)
@@ -103,7 +103,7 @@ func TestInvalidEventIsNotSent(t *testing.T) {
 
 func TestCloseDestroysTheKeyAndLaterCallsFail(t *testing.T) {
 	dir := startAgent(t)
-	operator, err := home.Home(dir).LoadClient(time.Now())
+	operator, err := homedir.Home(dir).LoadClient(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func TestAddressOfAnAgentIsHostAndPort(t *testing.T) {
 
 func TestWrongTokenIsExplainedBeforeACall(t *testing.T) {
 	dir := startAgent(t)
-	operator, err := home.Home(dir).LoadClient(time.Now())
+	operator, err := homedir.Home(dir).LoadClient(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

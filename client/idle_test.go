@@ -11,7 +11,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/issuer"
 )
 
@@ -41,11 +41,11 @@ func TestClientIsRenewedWithoutACall(t *testing.T) {
 		client, agent := newEventAgent(t, nil)
 		keeper := &keeperAgent{eventAgent: agent}
 		client.AgentServiceClient = keeper
-		time.Sleep(time.Until(home.ClientRenewAt(client.operator, 0)))
+		time.Sleep(time.Until(homedir.ClientRenewAt(client.operator, 0)))
 		if keeper.requests.Load() > 0 {
 			t.Errorf("it asked %d times to be renewed in the first half of its life", keeper.requests.Load())
 		}
-		time.Sleep(time.Until(home.ClientRenewAt(client.operator, 1)) + 24*time.Hour)
+		time.Sleep(time.Until(homedir.ClientRenewAt(client.operator, 1)) + 24*time.Hour)
 		if keeper.requests.Load() < 12 {
 			t.Errorf("it asked %d times to be renewed in a day of refusals, want once an hour", keeper.requests.Load())
 		}
@@ -61,9 +61,9 @@ func TestClientIsRenewedWithoutACall(t *testing.T) {
 // restart after the old certificate has expired.
 func TestRenewedClientIsSavedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		at := home.Home(filepath.Join(t.TempDir(), "home"))
+		at := homedir.Home(filepath.Join(t.TempDir(), "home"))
 		client, agent := newEventAgentIn(t, at, nil)
-		by, err := at.LoadIssuer(home.Unlock{}, client.operator.Trust)
+		by, err := at.LoadIssuer(homedir.Unlock{}, client.operator.Trust)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +84,7 @@ func TestRenewedClientIsSavedLater(t *testing.T) {
 			c.Key.Destroy()
 			return c.Certificate.Leaf.NotAfter
 		}
-		time.Sleep(time.Until(home.ClientRenewAt(client.operator, 1)) + 24*time.Hour)
+		time.Sleep(time.Until(homedir.ClientRenewAt(client.operator, 1)) + 24*time.Hour)
 		if got := client.currentIdentity.Load().Certificate.Leaf.NotAfter; !got.After(end) || !saved().Equal(end) {
 			t.Fatalf("the client in use ends at %v, that in the files at %v; want the renewed one in use alone", got, saved())
 		}

@@ -8,7 +8,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -127,7 +127,7 @@ func (c *Client) signingToken(ctx context.Context, now time.Time) ([]byte, error
 		return nil, ErrClosed
 	}
 	c.awaitRenewal(ctx)
-	return files.SigningToken(c.currentIdentity.Load(), now)
+	return homedir.SigningToken(c.currentIdentity.Load(), now)
 }
 
 // renewLocked starts a renewal attempt, unless an attempt is already running. The caller must hold renewals.mu.
@@ -159,7 +159,7 @@ func (c *Client) renewIdentity() {
 	}
 	c.currentIdentity.Store(renewed)
 	r.isRequested, r.isRenewed = false, r.isRequested
-	r.nextAttempt = files.ClientRenewAt(renewed, rand.Float64())
+	r.nextAttempt = homedir.ClientRenewAt(renewed, rand.Float64())
 	if r.isUnsaved && !r.nextAttempt.IsZero() {
 		r.nextAttempt = r.pausedUntil
 	}
@@ -169,17 +169,17 @@ func (c *Client) renewIdentity() {
 // fetchRenewal returns the identity with a new certificate and token. It also stores them in the client's
 // files if possible.
 func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Time) (*home.Client, error) {
-	kept, notKept := files.LockClientFiles(own)
+	kept, notKept := homedir.LockClientFiles(own)
 	if notKept == nil {
 		defer kept.Close()
 	}
-	if again := files.RereadClient(own, now); again != own {
+	if again := homedir.RereadClient(own, now); again != own {
 		return again, nil // another process has already renewed the client
 	}
 	c.renewals.mu.Lock()
 	asked, unsaved := c.renewals.isRequested, c.renewals.isUnsaved
 	c.renewals.mu.Unlock()
-	if unsaved && !asked && now.Before(files.ClientRenewAt(own, 0)) {
+	if unsaved && !asked && now.Before(homedir.ClientRenewAt(own, 0)) {
 		if notKept != nil {
 			return nil, notKept
 		}
@@ -188,7 +188,7 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 	if notKept != nil && !asked && now.Sub(c.renewals.openedAt) < memoryRenewalDelay {
 		return nil, notKept
 	}
-	request, err := files.SignClientRenewal(own, now)
+	request, err := homedir.SignClientRenewal(own, now)
 	if err != nil {
 		return nil, err
 	}
@@ -196,7 +196,7 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 	if err != nil {
 		return nil, err
 	}
-	renewed, err := files.VerifyClientRenewal(own, response.GetAnswer(), now)
+	renewed, err := homedir.VerifyClientRenewal(own, response.GetAnswer(), now)
 	if err == nil && notKept == nil {
 		_ = c.saveRenewedIdentity(kept, renewed) // use the renewal even if it cannot be stored
 	}
@@ -205,7 +205,7 @@ func (c *Client) fetchRenewal(ctx context.Context, own *home.Client, now time.Ti
 
 // saveRenewedIdentity writes the certificate and token to the client's files. It records a failure, so that the write
 // is retried. Otherwise a program that restarts after the old certificate has expired would be locked out.
-func (c *Client) saveRenewedIdentity(to *files.ClientFiles, renewed *home.Client) error {
+func (c *Client) saveRenewedIdentity(to *homedir.ClientFiles, renewed *home.Client) error {
 	err := to.Write(renewed)
 	c.renewals.mu.Lock()
 	defer c.renewals.mu.Unlock()

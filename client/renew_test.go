@@ -7,7 +7,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -16,17 +16,17 @@ import (
 // skipped and calls still succeed.
 func TestClientIsRenewedByACall(t *testing.T) {
 	made := time.Now().Add(-pki.MinLife * 4 / 5) // more than two thirds of the lifetime have passed
-	keeper, alice := home.Home(startAgentCreatedAt(t, made)), home.Home(filepath.Join(t.TempDir(), "alice"))
+	keeper, alice := homedir.Home(startAgentCreatedAt(t, made)), homedir.Home(filepath.Join(t.TempDir(), "alice"))
 	operator, err := keeper.LoadClient(time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	operator.Key.Destroy()
-	order := home.ClientOrder{Name: "alice", Grants: []rpcauth.Grant{"members:read"}, Life: pki.MinLife, RPCAddr: operator.RPCAddr}
+	order := homedir.ClientOrder{Name: "alice", Grants: []rpcauth.Grant{"members:read"}, Life: pki.MinLife, RPCAddr: operator.RPCAddr}
 	if err := keeper.IssueClient(t.Context(), alice, order, nil, made); err != nil {
 		t.Fatal(err)
 	}
-	load := func() *home.Client {
+	load := func() *homedir.Client {
 		t.Helper()
 		c, err := alice.LoadClient(time.Now())
 		if err != nil {
@@ -49,7 +49,7 @@ func TestClientIsRenewedByACall(t *testing.T) {
 		}
 	}
 	before := load()
-	files, err := home.LockClientFiles(before)
+	files, err := homedir.LockClientFiles(before)
 	if err != nil {
 		t.Fatal(err)
 	}

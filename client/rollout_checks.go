@@ -17,8 +17,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/limit/retry"
-	"github.com/secgossip/secgossip/internal/runs/completion"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -94,7 +94,7 @@ func (r *rollout) readValue(ctx context.Context) (*secgossipv1.ListValuesRespons
 // askAboutName returns the answers of some hosts about the name, unless the payload cannot be the text of a value.
 func (r *rollout) askAboutName(ctx context.Context, nodes []string) (valueAnswers, error) {
 	answers := make(valueAnswers)
-	if len(nodes) == 0 || !completion.IsText(r.request.Payload) {
+	if len(nodes) == 0 || !reconcile.IsText(r.request.Payload) {
 		return answers, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	files "github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -173,7 +173,7 @@ func (c *Client) signBatches(events []*pendingEvent) (batches []signedBatch) {
 	}
 	now := time.Now()
 	req.Cluster, req.LTime = c.operator.Trust.Cluster(), c.clock.reserveTimes(now, len(live))
-	token, err := files.SigningToken(c.currentIdentity.Load(), now)
+	token, err := homedir.SigningToken(c.currentIdentity.Load(), now)
 	if err == nil {
 		var all []rpcauth.Signed
 		if all, err = rpcauth.SignEvents(c.operator.Key, token, req, now); err != nil {

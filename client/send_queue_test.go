@@ -15,7 +15,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
-	internalhome "github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -81,13 +81,13 @@ func (a *eventAgent) FireEvents(_ context.Context, req *secgossipv1.FireEventsRe
 // newEventAgent returns a client and the fake agent that it calls.
 func newEventAgent(t *testing.T, say func(call, event int) (string, error)) (*Client, *eventAgent) {
 	t.Helper()
-	return newEventAgentIn(t, internalhome.Home(filepath.Join(t.TempDir(), "home")), say)
+	return newEventAgentIn(t, homedir.Home(filepath.Join(t.TempDir(), "home")), say)
 }
 
 // newEventAgentIn is like newEventAgent, but creates the home at the given path.
-func newEventAgentIn(t *testing.T, at internalhome.Home, say func(call, event int) (string, error)) (*Client, *eventAgent) {
+func newEventAgentIn(t *testing.T, at homedir.Home, say func(call, event int) (string, error)) (*Client, *eventAgent) {
 	t.Helper()
-	if err := at.Init(t.Context(), internalhome.InitRequest{
+	if err := at.Init(t.Context(), homedir.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15,
 	}, time.Now()); err != nil {
 		t.Fatal(err)

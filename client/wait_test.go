@@ -15,7 +15,7 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -35,7 +35,7 @@ func openClient(t *testing.T, dir string) *client.Client {
 func startProgram(t *testing.T, dir string, name pki.Name, config secgossip.Config) {
 	t.Helper()
 	at := filepath.Join(t.TempDir(), "home")
-	if err := files.Home(dir).IssueNode(t.Context(), files.Home(at), files.NodeOrder{Name: name}, nil, time.Now()); err != nil {
+	if err := homedir.Home(dir).IssueNode(t.Context(), homedir.Home(at), homedir.NodeOrder{Name: name}, nil, time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	agent := openClient(t, dir)

@@ -12,7 +12,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/runs/await"
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -106,7 +106,7 @@ type valueWait struct {
 
 // isBusy reports whether the state of the host will change soon.
 func (h HostProgress) isBusy() bool {
-	busy := []string{completion.StateRunning, completion.StateStarting, StateOtherValue, StateNoAnswer}
+	busy := []string{reconcile.StateRunning, reconcile.StateStarting, StateOtherValue, StateNoAnswer}
 	return slices.Contains(busy, h.State)
 }
 
@@ -125,7 +125,7 @@ func (w *valueWait) NoteReply(r Reply) bool {
 	host, isValid := progressOf(r, w.value)
 	if isValid && w.hosts[r.Node].isBusy() {
 		w.hosts[r.Node] = host
-		hasFailed := host.State == completion.StateFailed || host.State == completion.StateNotRun
+		hasFailed := host.State == reconcile.StateFailed || host.State == reconcile.StateNotRun
 		if hasFailed && w.firstFailure.IsZero() {
 			w.firstFailure = time.Now()
 		}

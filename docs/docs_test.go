@@ -170,7 +170,7 @@ func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 		name, _, _ := strings.Cut(cell, "{")
 		got = append(got, name)
 	}
-	compare(t, "metrics", got, allMatches(`(?:NewSingle\(|Name: )"(secgossip_[a-z_]+)"`, read(t, "../internal/agent/network/metrics.go")))
+	compare(t, "metrics", got, allMatches(`(?:NewSingle\(|Name: )"(secgossip_[a-z_]+)"`, read(t, "../internal/agent/netprocess/metrics.go")))
 }
 
 func TestAlertsAreThoseOfTheRules(t *testing.T) {
@@ -223,7 +223,7 @@ func TestLimitsAreThoseOfTheCode(t *testing.T) {
 		{"add-host.md", "for this name, within 10 minutes", "../rpcauth", "InvitationLife", int64(10 * time.Minute)},
 		{"certificates.md", "| client | 90 days |", "../pki", "ClientLife", int64(90 * 24 * time.Hour)},
 		{"remove-host.md", "as `evicted` for 24 hours", "../secgossip", "DefaultReap", int64(24 * time.Hour)},
-		{"certificates.md", "or 90 with `pki issue`", "../internal/identity/home", "NodeLife", int64(90 * 24 * time.Hour)},
+		{"certificates.md", "or 90 with `pki issue`", "../internal/identity/homedir", "NodeLife", int64(90 * 24 * time.Hour)},
 		{"certificates.md", "| 30 days, or 90", "../internal/identity/issuer", "NodeLife", int64(30 * 24 * time.Hour)},
 		{"certificates.md", "| a year |", "../pki", "IssuerLife", int64(365 * 24 * time.Hour)},
 		{"certificates.md", "| 10 years |", "../pki", "RootLife", int64(10 * 365 * 24 * time.Hour)},
@@ -321,12 +321,12 @@ func TestKeysOfTheDocumentAreThoseOfTheHandlers(t *testing.T) {
 }
 
 func TestFilesAreThoseOfAHome(t *testing.T) {
-	source := read(t, "../internal/identity/home/home.go")
+	source := read(t, "../internal/identity/homedir/home.go")
 	compare(t, "files of a home", firstColumn(t, "configuration.md", "## Files"), allMatches(`(?m)^\t(?:file|dir)\w+\s+= "(.+)"$`, source))
 }
 
 func TestLogKeysAreThoseOfTheCode(t *testing.T) {
-	dirs := []string{"../internal/agent", "../internal/agent/runner", "../internal/agent/network", "../internal/agent/service", "../internal/agent/logs", "../internal/rpc", "../handler", "../handler/internal/sandbox", "../secgossip"}
+	dirs := []string{"../internal/agent", "../internal/agent/runner", "../internal/agent/netprocess", "../internal/agent/service", "../internal/agent/logs", "../internal/rpc", "../handler", "../handler/internal/sandbox", "../secgossip"}
 	core, err := filepath.Glob("../secgossip/internal/*")
 	if err != nil || len(core) == 0 {
 		t.Fatalf("the parts of the core: %q, %v", core, err)

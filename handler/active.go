@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
 // activeRun is a run from the moment at which its turn has come until its end.
@@ -58,7 +58,7 @@ func (e Event) firstText() []byte {
 	if !e.isEventOrValue() {
 		return nil
 	}
-	return slices.Clone(e.Payload[:min(len(e.Payload), completion.MaxText)])
+	return slices.Clone(e.Payload[:min(len(e.Payload), reconcile.MaxText)])
 }
 
 // describeEarlierRunLocked returns for which run the handler waits before it can run for value, or "" if there is

@@ -3,7 +3,7 @@ package handler
 import (
 	"sync/atomic"
 
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
 // handlerCounters holds the statistics of one handler. If a reload changes the handler, the new worker shares
@@ -12,7 +12,7 @@ type handlerCounters struct {
 	runs           atomic.Uint64
 	failures       atomic.Uint64
 	recentFailures failures
-	values         completion.Tracker
+	values         reconcile.Tracker
 	active         activeRunList
 }
 

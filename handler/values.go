@@ -15,7 +15,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/limit/pace"
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
 // KindValue is the kind of a run for a value. Its filter is set:NAME. The filter * does not match it, because failed
@@ -129,8 +129,8 @@ func (s *valueSchedule) listCurrentValues() []Event {
 	return nil
 }
 
-func (w *worker) identifyValue(e Event) completion.Value {
-	return completion.Value{Name: e.Name, ID: e.EventID, Number: e.LTime, Program: w.spec.Program}
+func (w *worker) identifyValue(e Event) reconcile.Value {
+	return reconcile.Value{Name: e.Name, ID: e.EventID, Number: e.LTime, Program: w.spec.Program}
 }
 
 // scheduleValues queues the runs for values when they are due, until the Runner stops.
@@ -246,7 +246,7 @@ func (r *Runner) saveValues() {
 	}
 	r.values.fileMu.Lock()
 	defer r.values.fileMu.Unlock()
-	byTitle, hasRecords := make(map[string][]completion.Record), false
+	byTitle, hasRecords := make(map[string][]reconcile.Record), false
 	r.mu.RLock()
 	for _, w := range r.handlers {
 		byTitle[w.title] = w.values.Records() // also without records, so that loadValues can match all handlers
@@ -273,7 +273,7 @@ func (r *Runner) loadValues() {
 	if r.config.ValuesFile == "" || errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	var byTitle map[string][]completion.Record
+	var byTitle map[string][]reconcile.Record
 	if err == nil {
 		err = json.Unmarshal(content, &byTitle)
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
 // eventSaveDelay is how long a run for an event is active before its start is stored. Short runs need only one write.
@@ -13,16 +13,16 @@ const eventSaveDelay = 250 * time.Millisecond
 
 // ValueHistory returns the last 20 runs for a name, oldest first. It includes runs for events if their handler also
 // serves values of that name. The history survives restarts in Config.ValuesFile.
-func (r *Runner) ValueHistory(name string) (runs []completion.Run) {
+func (r *Runner) ValueHistory(name string) (runs []reconcile.Run) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for _, w := range r.handlers {
 		runs = append(runs, w.values.History(name)...)
 	}
 	if len(runs) > 0 && len(r.matchingLocked(Event{Kind: KindValue, Name: name})) > 1 {
-		slices.SortStableFunc(runs, func(a, b completion.Run) int { return a.Begin.Compare(b.Begin) })
+		slices.SortStableFunc(runs, func(a, b reconcile.Run) int { return a.Begin.Compare(b.Begin) })
 	}
-	return runs[max(0, len(runs)-completion.MaxHistory):]
+	return runs[max(0, len(runs)-reconcile.MaxHistory):]
 }
 
 // recordAttempt adds a run that is about to start to the history. The caller passes the result to finish.
@@ -33,7 +33,7 @@ func (w *worker) recordAttempt(r *Runner, e Event) (finish func(Result)) {
 	if !e.isEventOrValue() || !w.spec.Matches(Event{Kind: KindValue, Name: e.Name}) {
 		return func(Result) {}
 	}
-	w.values.BeginRun(completion.Run{
+	w.values.BeginRun(reconcile.Run{
 		Value: w.identifyValue(e), IsEvent: e.Kind == KindUser, Text: e.Payload, Client: e.Principal, Begin: time.Now(),
 	})
 	stopSaving := func() bool { return false }

@@ -5,14 +5,14 @@ import (
 	"errors"
 
 	"github.com/secgossip/secgossip/internal/identity/enroll"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
 // ErrExists is returned by Enroll if the home already has the identity. The invitation was not used then.
-var ErrExists = home.ErrExists
+var ErrExists = homedir.ErrExists
 
 // Enrollment describes the identity that Enroll has created. The home does not store Seeds and Profile.
 type Enrollment struct {
@@ -28,7 +28,7 @@ type Enrollment struct {
 //
 // node is the name to request with an invitation for several hosts (`invite --hosts`). Otherwise it must be empty.
 func Enroll(ctx context.Context, dir, invitation, node string) (Enrollment, error) {
-	got, err := enrollHome(ctx, home.Home(dir), invitation, node)
+	got, err := enrollHome(ctx, homedir.Home(dir), invitation, node)
 	if err != nil {
 		return Enrollment{}, shell.RemoveHostLabels(err)
 	}
@@ -38,7 +38,7 @@ func Enroll(ctx context.Context, dir, invitation, node string) (Enrollment, erro
 	return Enrollment{Name: string(got.Identity.Name), Seeds: got.Join, Profile: secgossip.Profile(got.Profile)}, nil
 }
 
-func enrollHome(ctx context.Context, at home.Home, text, node string) (*enroll.Admission, error) {
+func enrollHome(ctx context.Context, at homedir.Home, text, node string) (*enroll.Admission, error) {
 	if err := at.CheckEnroll(); err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func enrollHome(ctx context.Context, at home.Home, text, node string) (*enroll.A
 		return nil, errors.New("this invitation already contains a name: pass no node name")
 	}
 	hasNode := at.HasNodeAlone()
-	return at.Redeem(ctx, invitation, name, nil, func(got *enroll.Admission, issued *home.IssuedIdentity) error {
+	return at.Redeem(ctx, invitation, name, nil, func(got *enroll.Admission, issued *homedir.IssuedIdentity) error {
 		if got.Identity.Kind == pki.KindClient && !hasNode && len(got.Join) == 1 {
 			issued.RPCAddr = got.Keeper + "@" + got.Join[0]
 		}

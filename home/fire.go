@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -49,7 +49,7 @@ func (n *RunningNode) signEvent(req rpcauth.EventRequest) (signed []byte, key ed
 		}
 	}
 	now := time.Now()
-	token, err := home.SigningToken(n.client, now)
+	token, err := homedir.SigningToken(n.client, now)
 	if err != nil {
 		n.forgetClientLocked() // the operator may replace the files
 		return nil, nil, err
@@ -95,11 +95,11 @@ func (n *RunningNode) renewClient(ctx context.Context) error {
 		return nil // a home needs no client, and Fire reports a damaged client
 	}
 	defer client.Key.Destroy()
-	due := home.ClientRenewAt(client, 0)
-	if (due.IsZero() || time.Now().Before(due)) && !home.ClientSignerRevoked(client, n.keys.Trust) {
+	due := homedir.ClientRenewAt(client, 0)
+	if (due.IsZero() || time.Now().Before(due)) && !homedir.ClientSignerRevoked(client, n.keys.Trust) {
 		return nil
 	}
-	request, err := home.SignClientRenewal(client, time.Now())
+	request, err := homedir.SignClientRenewal(client, time.Now())
 	if err != nil {
 		return err
 	}
@@ -109,11 +109,11 @@ func (n *RunningNode) renewClient(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	renewed, err := home.VerifyClientRenewal(client, answer, time.Now())
+	renewed, err := homedir.VerifyClientRenewal(client, answer, time.Now())
 	if err != nil {
 		return err
 	}
-	files, err := home.LockClientFiles(client)
+	files, err := homedir.LockClientFiles(client)
 	if err != nil {
 		return err
 	}

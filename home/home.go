@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -30,21 +30,21 @@ type Home string
 // each other's keyring and journal. The lock is released when the result is closed or the process exits. Lock
 // also completes or rolls back file changes that a crash has interrupted.
 func (h Home) Lock() (io.Closer, error) {
-	lock, err := home.Home(h).Lock()
+	lock, err := homedir.Home(h).Lock()
 	if errors.Is(err, fs.ErrNotExist) {
-		_, err = home.Home(h).ReadFiles(home.Home(h).DefaultStateDir()) // returns an error with a hint
+		_, err = homedir.Home(h).ReadFiles(homedir.Home(h).DefaultStateDir()) // returns an error with a hint
 	}
 	if err != nil {
 		return nil, shell.RemoveHostLabels(err) // a nil *os.File would be a non-nil io.Closer
 	}
-	if err := home.Home(h).Recover(home.Home(h).DefaultStateDir()); err != nil {
+	if err := homedir.Home(h).Recover(homedir.Home(h).DefaultStateDir()); err != nil {
 		return nil, errors.Join(shell.RemoveHostLabels(err), lock.Close())
 	}
 	return lock, nil
 }
 
 // State returns the folder to use as secgossip.Config.StateDir.
-func (h Home) State() string { return home.Home(h).DefaultStateDir().State() }
+func (h Home) State() string { return homedir.Home(h).DefaultStateDir().State() }
 
 // Node holds the values for the Identity, Trust and Keyring fields of secgossip.Config.
 type Node struct {
@@ -52,19 +52,19 @@ type Node struct {
 	Trust    *pki.Trust
 	Keyring  *keyring.File
 
-	folder     home.Home
-	loadedNode *home.Node
+	folder     homedir.Home
+	loadedNode *homedir.Node
 }
 
 // LoadNode loads the node of this home. It checks that the files belong together and are currently valid. It
 // also checks that other users cannot read the secrets or change the files. Call [Node.Destroy] after closing
 // the secgossip.Node.
 func (h Home) LoadNode(unlock Unlock) (*Node, error) {
-	n, err := home.Home(h).LoadNode(home.Unlock(unlock), time.Now())
+	n, err := homedir.Home(h).LoadNode(homedir.Unlock(unlock), time.Now())
 	if err != nil {
 		return nil, shell.RemoveHostLabels(err)
 	}
-	return &Node{Identity: n.Identity, Trust: n.Trust, Keyring: n.Keyring, folder: home.Home(h), loadedNode: n}, nil
+	return &Node{Identity: n.Identity, Trust: n.Trust, Keyring: n.Keyring, folder: homedir.Home(h), loadedNode: n}, nil
 }
 
 // Destroy erases the node's secrets from memory. Using the keys afterwards returns an error.
@@ -89,12 +89,12 @@ type Unlock struct {
 //	RPCAddr     string               address of the client's agent
 //
 //	CheckToken(now time.Time) error  fails if the token has expired or does not match the certificate
-type Client = home.Client
+type Client = homedir.Client
 
 // LoadClient loads the client of this home, with the same kinds of checks as LoadNode. To call an agent, use
 // client.Open, which loads the client itself.
 func (h Home) LoadClient() (*Client, error) {
-	client, err := home.Home(h).LoadClient(time.Now())
+	client, err := homedir.Home(h).LoadClient(time.Now())
 	return client, shell.RemoveHostLabels(err)
 }
 
@@ -108,4 +108,4 @@ func (h Home) LoadClient() (*Client, error) {
 //	Unwrap() error  returns Err
 //	Hint() string   returns Next
 //	Step() string   is like Hint, but a label before a command names the host that runs it
-type Problem = home.Problem
+type Problem = homedir.Problem

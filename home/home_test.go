@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/issuer"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -25,8 +25,8 @@ func makeHomes(t *testing.T) (first, second home.Home) {
 	first, second = home.Home(filepath.Join(t.TempDir(), "first")), home.Home(filepath.Join(t.TempDir(), "second"))
 	passphrase, made := []byte("correct horse battery staple"), time.Now().Add(-pki.MinLife*4/5)
 	err := errors.Join(
-		files.Home(first).Init(t.Context(), files.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: passphrase, WorkFactor: 15}, made),
-		files.Home(first).IssueNode(t.Context(), files.Home(second), files.NodeOrder{Name: "web-2", Life: pki.MinLife, Grants: []rpcauth.Grant{"event:*"}}, nil, made),
+		homedir.Home(first).Init(t.Context(), homedir.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: passphrase, WorkFactor: 15}, made),
+		homedir.Home(first).IssueNode(t.Context(), homedir.Home(second), homedir.NodeOrder{Name: "web-2", Life: pki.MinLife, Grants: []rpcauth.Grant{"event:*"}}, nil, made),
 	)
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +37,7 @@ func makeHomes(t *testing.T) (first, second home.Home) {
 // renewBy returns a function that answers renewal requests as a keeper's agent does.
 func renewBy(t *testing.T, keeper home.Home, trust *pki.Trust) func(request []byte) ([]byte, error) {
 	t.Helper()
-	by, err := files.Home(keeper).LoadIssuer(files.Unlock{}, trust)
+	by, err := homedir.Home(keeper).LoadIssuer(homedir.Unlock{}, trust)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/renewal"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
@@ -32,7 +32,7 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
-	renewals := make(chan home.Files)
+	renewals := make(chan homedir.Files)
 	storing.Go(func() { n.keepCertificatesStored(ctx, renewals, logger) })
 	var inUse atomic.Pointer[[]byte]
 	inUse.Store(&n.Identity.Credential)
@@ -44,7 +44,7 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 				return err
 			}
 			select {
-			case renewals <- home.Files{Certificate: certificate, Credential: credential}:
+			case renewals <- homedir.Files{Certificate: certificate, Credential: credential}:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -74,11 +74,11 @@ func contextUntilClosed(parent context.Context, node *secgossip.Node) (ctx conte
 
 // keepCertificatesStored writes each renewed certificate and each new root certificate to the home, until ctx is cancelled. It retries
 // after errors.
-func (n *Node) keepCertificatesStored(ctx context.Context, renewals <-chan home.Files, logger *slog.Logger) {
+func (n *Node) keepCertificatesStored(ctx context.Context, renewals <-chan homedir.Files, logger *slog.Logger) {
 	again, tick := retry.NewTimer(time.Second, time.Minute), time.NewTicker(rootCheckInterval)
 	defer tick.Stop()
 	var reminder retry.Reminder
-	for latest := (home.Files{Credential: n.Identity.Credential}); ; {
+	for latest := (homedir.Files{Credential: n.Identity.Credential}); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -106,7 +106,7 @@ func (n *Node) hasNewRoot() bool { return n.Trust.IsRootChanging() || n.Trust.Is
 
 // writeIdentity writes the certificate and credential of files to the home. If the cluster has a new root key, it first
 // updates the bundle and the issuer certificate in files, because the old bundle does not verify a later renewal.
-func (n *Node) writeIdentity(files *home.Files) error {
+func (n *Node) writeIdentity(files *homedir.Files) error {
 	if n.hasNewRoot() {
 		files.Bundle = n.Trust.Bundle()
 		own, err := n.Identity.Certificate()

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/issue"
+	"github.com/secgossip/secgossip/internal/identity/authority"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -243,7 +243,7 @@ func (w *theftWorld) invite(at *actor, isAttacker bool) {
 		return
 	}
 	request := pki.NodeRequest{Name: guest.name, SigningKey: guest.publicKey(), AgreementKey: [32]byte{9}}
-	issued, err := issue.Issue(w.authority(at, at.trust()), issue.Node{NodeRequest: request, Inviter: token}, time.Now())
+	issued, err := authority.Issue(w.authority(at, at.trust()), authority.Node{NodeRequest: request, Inviter: token}, time.Now())
 	if err != nil {
 		return
 	}

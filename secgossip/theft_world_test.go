@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/issue"
+	"github.com/secgossip/secgossip/internal/identity/authority"
 	"github.com/secgossip/secgossip/internal/test/memnet"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -289,7 +289,7 @@ func (w *theftWorld) renewOwn(keeper *actor, trust *pki.Trust) (isRenewed bool) 
 
 // renew asks a keeper to renew a credential, and reports whether it did.
 func (w *theftWorld) renew(keeper *actor, trust *pki.Trust, a *actor, former *pki.Credential) bool {
-	issued, err := issue.Issue(w.authority(keeper, trust), issue.NodeRenewal{FormerCredential: former}, time.Now())
+	issued, err := authority.Issue(w.authority(keeper, trust), authority.NodeRenewal{FormerCredential: former}, time.Now())
 	if err == nil {
 		a.store(issued.Chain, issued.Credential)
 	}

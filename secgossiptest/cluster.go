@@ -23,7 +23,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/home"
-	files "github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -43,7 +43,7 @@ type Cluster struct {
 	Nodes []*home.RunningNode
 
 	t      testing.TB
-	keeper files.Home
+	keeper homedir.Home
 }
 
 // NewCluster starts size nodes, and returns when each node lists all nodes as alive. Each configure function may
@@ -53,8 +53,8 @@ func NewCluster(t testing.TB, size int, configure ...func(name string, config *s
 	if size < 1 {
 		t.Fatalf("secgossiptest: a cluster of %d nodes: want at least 1", size)
 	}
-	c := &Cluster{t: t, keeper: files.Home(filepath.Join(t.TempDir(), "home"))}
-	request := files.InitRequest{Cluster: "test", Node: "node-1", Passphrase: []byte(rand.Text()), WorkFactor: workFactor}
+	c := &Cluster{t: t, keeper: homedir.Home(filepath.Join(t.TempDir(), "home"))}
+	request := homedir.InitRequest{Cluster: "test", Node: "node-1", Passphrase: []byte(rand.Text()), WorkFactor: workFactor}
 	c.failOnError(c.keeper.Init(t.Context(), request, time.Now()))
 	for i := range size {
 		name, dir, config := fmt.Sprint("node-", i+1), string(c.keeper), c.Config()
@@ -91,8 +91,8 @@ func (c *Cluster) NewHome(name string) string {
 	node, err := pki.ParseName(name)
 	c.failOnError(err)
 	dir := filepath.Join(c.t.TempDir(), "home")
-	order := files.NodeOrder{Name: node, Grants: []rpcauth.Grant{"event:*", "query:*"}}
-	c.failOnError(c.keeper.IssueNode(c.t.Context(), files.Home(dir), order, nil, time.Now()))
+	order := homedir.NodeOrder{Name: node, Grants: []rpcauth.Grant{"event:*", "query:*"}}
+	c.failOnError(c.keeper.IssueNode(c.t.Context(), homedir.Home(dir), order, nil, time.Now()))
 	return dir
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/runs/action"
 	"github.com/secgossip/secgossip/internal/shell"
 )
@@ -43,7 +43,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	outcome, err := action.Ask(ctx, name)
 	switch {
 	case errors.Is(err, action.ErrNone) && os.Getenv(snapshotVariable) != "":
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: this handler may not request any action", errForbidden),
 			Next: "list the action under `actions` in the handler's settings, and define its command under the top-level `actions`",
 		}
@@ -55,7 +55,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 		return err
 	case outcome.Forbidden:
 		problem, fix, _ := shell.CutFix(outcome.Problem)
-		return &home.Problem{Err: fmt.Errorf("%w: action %q: %s", errForbidden, name, problem), Next: fix}
+		return &homedir.Problem{Err: fmt.Errorf("%w: action %q: %s", errForbidden, name, problem), Next: fix}
 	case outcome.Problem != "":
 		return fmt.Errorf("action %q: %s", name, outcome.Problem)
 	}
@@ -64,7 +64,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 		ExitCode int    `json:"exit_code"`
 	}{name, outcome.ExitCode})
 	if err == nil && outcome.ExitCode != 0 {
-		return &home.Problem{Err: &actionError{name, outcome.ExitCode}, Next: "see the agent's log for the command's output"}
+		return &homedir.Problem{Err: &actionError{name, outcome.ExitCode}, Next: "see the agent's log for the command's output"}
 	}
 	return err
 }

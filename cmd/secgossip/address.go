@@ -11,7 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // defaultRPC is the default RPC address of an agent.
@@ -60,7 +60,7 @@ func firstIfAllPrivate(all []netip.AddrPort) netip.Addr {
 // agentAddress returns the RPC address of the agent, and the source of that address for error messages. It
 // ignores inHome, the content of client/rpc-addr, if that is the default address, because new homes contain
 // the default.
-func (e *env) agentAddress(at home.Home, inHome string) (addr, from string, err error) {
+func (e *env) agentAddress(at homedir.Home, inHome string) (addr, from string, err error) {
 	theirs := os.Getenv(serfAddrVariable)
 	inSettings := sync.OnceValue(func() string { return settings.RPCAddrOf(at) })
 	switch {

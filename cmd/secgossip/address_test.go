@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // The flag overrides the home, and the home overrides SERF_RPC_ADDR. An ignored variable causes a warning.
@@ -32,7 +32,7 @@ func TestAgentAddressComesFromFlagThenHomeThenVariable(t *testing.T) {
 		{flag: "192.0.2.3:1", client: "192.0.2.2:7373", settings: "0.0.0.0:7400", serf: "192.0.2.1:7373", want: "192.0.2.3:1"},
 	} {
 		t.Setenv(serfAddrVariable, test.serf)
-		at := home.Home(t.TempDir())
+		at := homedir.Home(t.TempDir())
 		if test.settings != "" {
 			if err := os.WriteFile(filepath.Join(string(at), "config.yaml"), []byte("rpc-addr: "+test.settings), 0o600); err != nil {
 				t.Fatal(err)

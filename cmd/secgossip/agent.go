@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/agent/logs"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/keyring"
 )
@@ -27,13 +27,13 @@ func newAgentCmd(e *env) *cobra.Command {
 		Short:   "Run the agent",
 		Example: "  secgossip agent --bind 0.0.0.0:7946 --advertise 203.0.113.7 --event-handler user:deploy=/usr/local/bin/deploy",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) error {
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) error {
 			flags, badTags := e.settingsOfFlags(cmd.Flags())
 			file := settings.NewFiles(at, files)
 			inFile, badFile := file.Read()
 			_, isPartial := errors.AsType[*settings.Mistakes](badFile)
 			if hint := at.OwnerHint(); hint != "" && errors.Is(badFile, keyring.ErrPermissions) {
-				badFile = &home.Problem{Err: badFile, Next: hint}
+				badFile = &homedir.Problem{Err: badFile, Next: hint}
 			}
 			e.warnOfCopies(file)
 			doubts := errors.Join(file.CheckMisnamedFiles(), inFile.CheckFilters())
@@ -146,7 +146,7 @@ func parseTags(flag string, list []string) (map[string]string, error) {
 }
 
 // runAgent runs an agent until a signal or a client stops it.
-func (e *env) runAgent(at home.Home, all settings.Settings, source agent.Source) error {
+func (e *env) runAgent(at homedir.Home, all settings.Settings, source agent.Source) error {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)

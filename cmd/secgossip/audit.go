@@ -15,7 +15,7 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent/audit"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -110,15 +110,15 @@ func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string,
 	if broken, ok := errors.AsType[*audit.ChainError](err); ok {
 		err = brokenAudit(broken)
 	} else if errors.Is(err, fs.ErrPermission) {
-		err = &home.Problem{Err: err, Next: "run this as root, or as the agent's user"}
+		err = &homedir.Problem{Err: err, Next: "run this as root, or as the agent's user"}
 	} else if err == nil && head.Number == 0 {
-		err = &home.Problem{Err: fmt.Errorf("%s has no audit log", dir.State()), Next: "start the agent of this host, which writes the audit log"}
+		err = &homedir.Problem{Err: fmt.Errorf("%s has no audit log", dir.State()), Next: "start the agent of this host, which writes the audit log"}
 	}
 	return by.Name, head, err
 }
 
 func brokenAudit(broken *audit.ChainError) error {
-	return &home.Problem{
+	return &homedir.Problem{
 		Err:  fmt.Errorf("the audit log is not as it was written: %w", broken),
 		Next: "inspect this host and the logs of the other hosts for that time. Possible causes: a restore from a backup, a disk failure, or a change by root",
 	}

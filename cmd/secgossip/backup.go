@@ -12,32 +12,32 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func newBackupCmd(e *env) *cobra.Command {
 	var passphrase newPassphraseFlags
-	var unlock home.Unlock
+	var unlock homedir.Unlock
 	cmd := &cobra.Command{
 		Use:     "backup FILE",
 		Short:   "Back up this host to one encrypted file",
 		Example: "  secgossip backup web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
 			out := args[0]
 			if _, err := os.Lstat(out); out != "-" && err == nil {
-				return &home.Problem{Err: fmt.Errorf("%s: %w", out, os.ErrExist), Next: "a backup is never overwritten: name another file"}
+				return &homedir.Problem{Err: fmt.Errorf("%s: %w", out, os.ErrExist), Next: "a backup is never overwritten: name another file"}
 			}
 			if err := passphrase.checkFlags(at); err != nil {
 				return err
 			}
 			if at.HasRoot() && passphrase.fileToCreate != "" {
-				return &home.Problem{
+				return &homedir.Problem{
 					Err:  fmt.Errorf("%w: a backup with the root key needs the passphrase of that key", errUsage),
 					Next: "replace --create-passphrase-file with --passphrase-file",
 				}
 			}
-			order := home.BackupOptions{WorkFactor: e.workFactor}
+			order := homedir.BackupOptions{WorkFactor: e.workFactor}
 			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
@@ -60,7 +60,7 @@ func newBackupCmd(e *env) *cobra.Command {
 				_, err := e.stdout.Write(sealed)
 				return err
 			}
-			if err := home.WriteBackup(out, sealed); err != nil {
+			if err := homedir.WriteBackup(out, sealed); err != nil {
 				return err
 			}
 			e.recordChange("a backup was written to %s", out)
@@ -87,13 +87,13 @@ func newRestoreCmd(e *env) *cobra.Command {
 		Short:   "Restore a host from its backup",
 		Example: "  secgossip restore web-1.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
 			if !onlyRoot {
 				if err := at.CheckVacant(); err != nil {
 					return err // fail before the passphrase prompt
 				}
 			}
-			order := home.RestoreOptions{Source: e.stdin}
+			order := homedir.RestoreOptions{Source: e.stdin}
 			if args[0] != "-" {
 				file, err := os.Open(args[0])
 				if err != nil {
@@ -123,7 +123,7 @@ func newRestoreCmd(e *env) *cobra.Command {
 	return cmd
 }
 
-func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreOptions) error {
+func (e *env) restoreHome(ctx context.Context, at homedir.Home, order homedir.RestoreOptions) error {
 	restored, err := at.Restore(ctx, order, time.Now())
 	if err != nil {
 		return err
@@ -168,7 +168,7 @@ func (e *env) restoreHome(ctx context.Context, at home.Home, order home.RestoreO
 	}))
 }
 
-func (e *env) restoreRoot(ctx context.Context, at home.Home, order home.RestoreOptions) error {
+func (e *env) restoreRoot(ctx context.Context, at homedir.Home, order homedir.RestoreOptions) error {
 	release, err := at.LockRoot(ctx)
 	if err != nil {
 		return err

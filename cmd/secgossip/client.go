@@ -17,7 +17,7 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -25,8 +25,8 @@ import (
 // session is the connection of a command to one agent.
 type session struct {
 	*client.Client
-	operator *home.Client // client identity; nil if the session uses only the host socket
-	addr     string       // agent address, formatted for error messages
+	operator *homedir.Client // client identity; nil if the session uses only the host socket
+	addr     string          // agent address, formatted for error messages
 	timeout  time.Duration
 
 	isNearby     bool           // the agent's address is on this host
@@ -81,7 +81,7 @@ func (e *env) connectWithSocket() (*session, error) {
 	}
 	socket := e.hostSocket()
 	wrong := client.CheckSocket(socket)
-	if !errors.Is(err, home.ErrMissing) && !errors.Is(err, fs.ErrPermission) {
+	if !errors.Is(err, homedir.ErrMissing) && !errors.Is(err, fs.ErrPermission) {
 		if wrong != nil {
 			return nil, err
 		}
@@ -90,19 +90,19 @@ func (e *env) connectWithSocket() (*session, error) {
 	switch {
 	case errors.Is(wrong, fs.ErrNotExist):
 		if at, unnamed := e.home(); unnamed == nil && at.HasNodeAlone() {
-			err = &home.Problem{
+			err = &homedir.Problem{
 				Err:  fmt.Errorf("the agent of this host does not run; %w", err),
 				Next: "start it: `systemctl start secgossip`, or `secgossip agent`. Root can then call it without a client. If it does not start, run `secgossip doctor`",
 			}
 		}
 		return nil, err
 	case errors.Is(wrong, fs.ErrPermission):
-		return nil, &home.Problem{
+		return nil, &homedir.Problem{
 			Err:  fmt.Errorf("%w: only root can ask the agent of this host without a client, and the group that local-group names", errForbidden),
 			Next: "run this as root; or set local-group in the agent's settings to one of your groups, and restart the agent. The group must be able to enter the agent's state directory",
 		}
 	case wrong != nil:
-		return nil, &home.Problem{Err: fmt.Errorf("%w: %w", errUnreachable, wrong), Next: "start the agent of this host. If it does not start, run `secgossip doctor`"}
+		return nil, &homedir.Problem{Err: fmt.Errorf("%w: %w", errUnreachable, wrong), Next: "start the agent of this host. If it does not start, run `secgossip doctor`"}
 	}
 	return e.connectToHost(socket), nil
 }
@@ -118,11 +118,11 @@ func (e *env) connectToHost(socket string) *session {
 func (e *env) hostSocket() string {
 	at, err := e.home()
 	if err != nil {
-		at = home.InstalledHome
+		at = homedir.InstalledHome
 	}
 	if e.homeDir == "" && os.Getenv("SECGOSSIP_HOME") == "" {
 		if _, err := os.Stat(string(at)); errors.Is(err, fs.ErrNotExist) {
-			at = home.InstalledHome // this user has no home of their own
+			at = homedir.InstalledHome // this user has no home of their own
 		}
 	}
 	dir, err := settings.StateDirOf(at)
@@ -214,28 +214,28 @@ func (s *session) explainCallError(err error) error {
 	case errors.Is(err, client.ErrOtherNode):
 		return fmt.Errorf("%w: %w", errUnreachable, rootCause(err)) // the cause already includes a hint
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "call another agent with --rpc-addr. If you control the host again, enroll it again: `keeper: secgossip invite NAME` on a keeper",
 		}
 	case errors.Is(err, pki.ErrExpired), errors.Is(err, pki.ErrNotYetValid):
-		return &home.Problem{
+		return &homedir.Problem{
 			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "a keeper renews its certificate until 30 days after the expiry: see that agent's log for the obstacle. After that, " +
 				"enroll that host again: `keeper: secgossip invite NAME` on a keeper, and `other: secgossip enroll` there once its home is moved away. If the date here is wrong, set the clock",
 		}
 	case errors.Is(err, pki.ErrRootReplaced):
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "its agent does not know the new root yet. Reload it: `systemctl reload secgossip` on that host, or SIGHUP",
 		}
 	case errors.Is(err, pki.ErrSignerRevoked):
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "another keeper gives it a new certificate within a minute: try again then",
 		}
 	case isAnyOf(err, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch): // the client rejected the agent's certificate
-		return &home.Problem{
+		return &homedir.Problem{
 			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, s.addr, rootCause(err)),
 			Next: "another cluster's agent may listen there, or bundle.pem in your home is another cluster's; " +
 				"select the right agent with --rpc-addr",
@@ -250,7 +250,7 @@ func (s *session) explainCallError(err error) error {
 	default:
 		return err
 	}
-	return &home.Problem{
+	return &homedir.Problem{
 		Err:  err,
 		Next: "is the agent running, and is this its RPC address? Use --rpc-addr to call another agent",
 	}
@@ -258,7 +258,7 @@ func (s *session) explainCallError(err error) error {
 
 // stoppedError returns the error for an agent that stopped during a call.
 func (s *session) stoppedError() error {
-	return &home.Problem{
+	return &homedir.Problem{
 		Err:  fmt.Errorf("%w: %s ended before its answer was complete", errStopped, s.addr),
 		Next: "see its log for the cause. The operation may have completed: check `secgossip status` and `secgossip keys list`",
 	}
@@ -272,13 +272,13 @@ func (s *session) explainRefusal(err error) error {
 		return err
 	}
 	// A long command may have renewed the token since its start.
-	if problem := home.RereadClient(s.operator, time.Now()).CheckToken(time.Now()); problem != nil {
+	if problem := homedir.RereadClient(s.operator, time.Now()).CheckToken(time.Now()); problem != nil {
 		next = problem.Error()
 		if hint := hintOf(problem); hint != "" {
 			next += "; " + hint
 		}
 	}
-	return &home.Problem{Err: err, Next: next}
+	return &homedir.Problem{Err: err, Next: next}
 }
 
 // rootCause returns the error inside the Connect and HTTP wrappers, which only repeat the code and the

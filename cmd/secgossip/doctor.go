@@ -16,7 +16,7 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -99,33 +99,33 @@ func (e *env) examine(ctx context.Context) (doctorView, error) {
 }
 
 // checkHomeAccess returns an error if the home belongs to another user, or if the user has added or forgotten sudo.
-func (e *env) checkHomeAccess(at home.Home) error {
+func (e *env) checkHomeAccess(at homedir.Home) error {
 	_, err := at.ReadFiles(at.DefaultStateDir())
 	sudoUser, theirs := e.findSudoUser()
 	switch {
-	case errors.Is(err, home.ErrMissing) && at.IsEmpty() && theirs != "":
-		return &home.Problem{Err: err, Next: describeClientOfUser(sudoUser, theirs)}
+	case errors.Is(err, homedir.ErrMissing) && at.IsEmpty() && theirs != "":
+		return &homedir.Problem{Err: err, Next: describeClientOfUser(sudoUser, theirs)}
 	case errors.Is(err, fs.ErrPermission):
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: %s is another user's", errForbidden, at),
 			Next: fmt.Sprintf("run this as root: `sudo secgossip --home %s doctor`", shell.Quote(string(at))),
 		}
-	case errors.Is(err, home.ErrMissing) && !at.HasClientAlone() && e.hasInstalledHomeOnly(at):
-		return &home.Problem{
-			Err:  fmt.Errorf("%w: this user has no home, and the home of this host's agent is %s", errForbidden, home.InstalledHome),
+	case errors.Is(err, homedir.ErrMissing) && !at.HasClientAlone() && e.hasInstalledHomeOnly(at):
+		return &homedir.Problem{
+			Err:  fmt.Errorf("%w: this user has no home, and the home of this host's agent is %s", errForbidden, homedir.InstalledHome),
 			Next: "run this as root: `sudo secgossip doctor`",
 		}
 	}
 	return nil
 }
 
-// hasInstalledHomeOnly reports whether the user chose no home, and home.InstalledHome exists. The argument is the
+// hasInstalledHomeOnly reports whether the user chose no home, and homedir.InstalledHome exists. The argument is the
 // user's default home, which the caller found missing.
-func (e *env) hasInstalledHomeOnly(at home.Home) bool {
-	if e.homeDir != "" || os.Getenv("SECGOSSIP_HOME") != "" || at == home.InstalledHome {
+func (e *env) hasInstalledHomeOnly(at homedir.Home) bool {
+	if e.homeDir != "" || os.Getenv("SECGOSSIP_HOME") != "" || at == homedir.InstalledHome {
 		return false
 	}
-	_, err := os.Stat(home.InstalledHome)
+	_, err := os.Stat(homedir.InstalledHome)
 	return err == nil
 }
 
@@ -144,7 +144,7 @@ func guessFailureCause(err error) string {
 }
 
 // examineCluster asks the agent for problems and probe results, and adds them to view.
-func (e *env) examineCluster(ctx context.Context, at home.Home, view *doctorView) {
+func (e *env) examineCluster(ctx context.Context, at homedir.Home, view *doctorView) {
 	s, err := e.connectToExamine(at)
 	var health healthView
 	if err == nil {
@@ -203,7 +203,7 @@ func (v doctorView) hasFinding(problem doctor.Finding) bool {
 
 // connectToExamine returns a session with the home's agent. On the agent's host, it uses the socket, which
 // needs no client.
-func (e *env) connectToExamine(at home.Home) (*session, error) {
+func (e *env) connectToExamine(at homedir.Home) (*session, error) {
 	if e.rpcAddr == "" && !at.HasClientAlone() {
 		if socket := e.hostSocket(); client.CheckSocket(socket) == nil {
 			return e.connectToHost(socket), nil

@@ -7,12 +7,12 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // writeBundle writes a support bundle with the findings, settings, statistics and log to a new file.
 func (e *env) writeBundle(ctx context.Context, path string, view doctorView) error {
-	at := home.Home(view.Home)
+	at := homedir.Home(view.Home)
 	b := &doctor.Bundle{CreatedAt: time.Now().UTC().Format(time.RFC3339), Release: release(), System: doctor.System(), Findings: view}
 	b.AddHome(at)
 	if view.Agent == "running" {
@@ -20,7 +20,7 @@ func (e *env) writeBundle(ctx context.Context, path string, view doctorView) err
 			e.warn("cannot add the agent's data to the bundle: " + err.Error())
 		}
 	}
-	if at == home.InstalledHome {
+	if at == homedir.InstalledHome {
 		b.AddLog(readJournal(ctx))
 	}
 	text, err := b.Encode()
@@ -35,7 +35,7 @@ func (e *env) writeBundle(ctx context.Context, path string, view doctorView) err
 }
 
 // addAgentToBundle adds the agent's statistics and member list to the bundle, without tags.
-func (e *env) addAgentToBundle(ctx context.Context, at home.Home, b *doctor.Bundle) error {
+func (e *env) addAgentToBundle(ctx context.Context, at homedir.Home, b *doctor.Bundle) error {
 	s, err := e.connectToExamine(at)
 	if err != nil {
 		return err

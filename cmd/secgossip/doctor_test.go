@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // fault is a deliberate misconfiguration of a host, with the expected finding.
@@ -89,7 +89,7 @@ func TestDoctorNamesEachFaultAndItsFix(t *testing.T) {
 	}
 	made := templates(t)
 	// This home is from tomorrow, as it would appear to a host whose clock is behind.
-	check(t, home.Home(filepath.Join(made, "ahead")).Init(t.Context(), home.InitRequest{
+	check(t, homedir.Home(filepath.Join(made, "ahead")).Init(t.Context(), homedir.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte(passphrase), WorkFactor: cheapWorkFactor,
 	}, time.Now().Add(24*time.Hour)))
 	taken, err := net.Listen("tcp", "127.0.0.1:0")

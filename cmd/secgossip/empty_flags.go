@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
@@ -29,7 +29,7 @@ func (e *env) checkEmptyFlags(cmd *cobra.Command) error {
 			e.warn(fmt.Sprintf("--%s is empty: the default applies", name))
 			continue
 		}
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: --%s has an empty value", errUsage, name),
 			Next: fmt.Sprintf("check the variable that the value comes from, or leave --%s out", name),
 		}
@@ -44,7 +44,7 @@ func parseTagFilter(text string) (name, expression string, err error) {
 		return "", "", fmt.Errorf("%w: --tag %w", errUsage, err)
 	}
 	if expression == "" {
-		return "", "", &home.Problem{
+		return "", "", &homedir.Problem{
 			Err:  fmt.Errorf("%w: --tag %.64q has an empty expression", errUsage, text),
 			Next: fmt.Sprintf("check the variable that the value comes from, or write --tag '%[1]s=.*' for any value, or --tag '%[1]s=^$' for no value", safeText(name)),
 		}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -28,7 +28,7 @@ func newEnrollCmd(e *env) *cobra.Command {
 		Example: "  secgossip enroll",
 		Args: withArgsHint(usageArgs(cobra.NoArgs), "sgi_",
 			"other users can see arguments, so run the command without the invitation, and then paste it"),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) error {
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) error {
 			first, err := agent.firstSettings()
 			if err != nil {
 				return err
@@ -64,14 +64,14 @@ func newEnrollCmd(e *env) *cobra.Command {
 
 // enrollHome reads an invitation, requests a certificate from the keeper, and creates the home. It returns
 // the new identity.
-func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.InitialConfig, node string) (who pki.Identity, err error) {
+func (e *env) enrollHome(ctx context.Context, at homedir.Home, first settings.InitialConfig, node string) (who pki.Identity, err error) {
 	if err := at.CheckEnroll(); err != nil {
 		return who, err // fail before the prompt for the invitation
 	}
 	clientAlone := at.HasNodeAlone()
 	invitation, err := readUntilCanceled(ctx, e.readInvitation)
 	if errors.Is(err, enroll.ErrInvitation) {
-		return who, &home.Problem{Err: err, Next: "nothing was changed; paste the whole line that `keeper: secgossip invite NAME` prints on a keeper"}
+		return who, &homedir.Problem{Err: err, Next: "nothing was changed; paste the whole line that `keeper: secgossip invite NAME` prints on a keeper"}
 	}
 	if err == nil {
 		err = at.CheckInvitation(invitation)
@@ -84,7 +84,7 @@ func (e *env) enrollHome(ctx context.Context, at home.Home, first settings.Initi
 		return who, err
 	}
 	onRetry := func(err error) { e.warn(fmt.Sprintf("asking the keeper again: %v", err)) }
-	_, err = at.Redeem(ctx, invitation, name, onRetry, func(got *enroll.Admission, admitted *home.IssuedIdentity) (err error) {
+	_, err = at.Redeem(ctx, invitation, name, onRetry, func(got *enroll.Admission, admitted *homedir.IssuedIdentity) (err error) {
 		who = got.Identity
 		if who.Kind == pki.KindClient {
 			admitted.RPCAddr = e.clientRPC()
@@ -124,7 +124,7 @@ func chooseNodeName(invitation enroll.Invitation, node string) (pki.Name, error)
 		err = errors.New("every host is called localhost")
 	}
 	if err != nil {
-		return "", &home.Problem{Err: fmt.Errorf("%w: the host name is not a valid node name: %w", errUsage, err), Next: "choose a name with --node; the invitation was not used"}
+		return "", &homedir.Problem{Err: fmt.Errorf("%w: the host name is not a valid node name: %w", errUsage, err), Next: "choose a name with --node; the invitation was not used"}
 	}
 	return name, nil
 }

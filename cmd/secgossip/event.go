@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -145,7 +145,7 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 	}
 	if err != nil && strings.Contains(err.Error(), "extraneous data") {
 		// An older agent cannot parse a payload that is sent after the signed event.
-		return &home.Problem{Err: err, Next: "this payload and the grants of this client are too long for that agent: upgrade all hosts, or shorten the payload"}
+		return &homedir.Problem{Err: err, Next: "this payload and the grants of this client are too long for that agent: upgrade all hosts, or shorten the payload"}
 	}
 	if err != nil {
 		return explainUncertainDelivery(event, s.explainCallError(err))
@@ -207,7 +207,7 @@ func explainUncertainDelivery(event client.Event, err error) error {
 	if event.ID == "" {
 		return err
 	}
-	return &home.Problem{
+	return &homedir.Problem{
 		Err:  fmt.Errorf("%w; event %s may have been sent", err, event.ID),
 		Next: fmt.Sprintf("before you fire it again, see whether it has run: `secgossip handlers runs --event %s`", event.ID),
 	}

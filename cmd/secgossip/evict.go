@@ -12,7 +12,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -53,7 +53,7 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	answer, err := s.RevokeName(ctx, order)
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		if withInvited {
-			return &home.Problem{Err: errors.New("that agent is older than this command, and does not record inviters"), Next: "upgrade secgossip there, or call another keeper with --rpc-addr"}
+			return &homedir.Problem{Err: errors.New("that agent is older than this command, and does not record inviters"), Next: "upgrade secgossip there, or call another keeper with --rpc-addr"}
 		}
 		if order.Kind == "" {
 			e.warn("that agent is older than this command: for a client of this name, run it again with --client")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -55,17 +55,17 @@ func silentNodesError(missing []string, next string) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return &home.Problem{Err: fmt.Errorf("%w: %s", errNotReached, strings.Join(missing, ", ")), Next: next}
+	return &homedir.Problem{Err: fmt.Errorf("%w: %s", errNotReached, strings.Join(missing, ", ")), Next: next}
 }
 
 // usageExitErrors are the local errors that result in exitUsage: the user must first fix the home or the
 // command line. For errors of an agent, see session.explainCallError.
 var usageExitErrors = []error{
-	errUsage, agent.ErrSetup, home.ErrMissing,
+	errUsage, agent.ErrSetup, homedir.ErrMissing,
 	keyring.ErrPermissions, keyring.ErrWrongKey, keyring.ErrDamaged, keyring.ErrForeign, keyring.ErrNewer,
 	keyring.ErrTooLarge, keyring.ErrPassphrase, keyring.ErrLockedMemory,
 	pki.ErrExpired, pki.ErrNotYetValid, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch, pki.ErrUnknownSigner,
-	pki.ErrRevoked, pki.ErrNotListed, home.ErrTheft,
+	pki.ErrRevoked, pki.ErrNotListed, homedir.ErrTheft,
 	rpcauth.ErrMalformed, enroll.ErrInvitation, enroll.ErrClock,
 }
 

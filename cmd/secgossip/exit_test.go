@@ -19,7 +19,7 @@ import (
 	"connectrpc.com/connect/v2"
 
 	"github.com/secgossip/secgossip/internal/agent"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -45,10 +45,10 @@ func TestEachErrorHasItsExitCode(t *testing.T) {
 		{"anything", errors.New("anything"), exitFailed},
 		{"wrong flag", fmt.Errorf("%w: x", errUsage), exitUsage},
 		{"not started", fmt.Errorf("%w: x", agent.ErrSetup), exitUsage},
-		{"no home", &home.Problem{Err: home.ErrMissing}, exitUsage},
-		{"agent that stays busy", &home.Problem{Err: errors.New("x"), Next: "y"}, exitFailed},
-		{"a home in the way", &home.Problem{Err: home.ErrExists}, exitFailed},
-		{"interrupted", home.ErrInterrupted, exitFailed},
+		{"no home", &homedir.Problem{Err: homedir.ErrMissing}, exitUsage},
+		{"agent that stays busy", &homedir.Problem{Err: errors.New("x"), Next: "y"}, exitFailed},
+		{"a home in the way", &homedir.Problem{Err: homedir.ErrExists}, exitFailed},
+		{"interrupted", homedir.ErrInterrupted, exitFailed},
 		{"unsafe file", fmt.Errorf("x: %w", keyring.ErrPermissions), exitUsage},
 		{"wrong passphrase", fmt.Errorf("x: %w", keyring.ErrWrongKey), exitUsage},
 		{"weak passphrase", fmt.Errorf("x: %w", keyring.ErrPassphrase), exitUsage},
@@ -77,7 +77,7 @@ func TestEachErrorHasItsExitCode(t *testing.T) {
 		{"too slow", transportError(connect.CodeDeadlineExceeded, context.DeadlineExceeded), exitUnreachable},
 		{"certificate refused", transportError(connect.CodeUnavailable, errors.New("remote error: tls: bad certificate")), exitForbidden},
 	}
-	s := session{addr: "127.0.0.1:1", timeout: time.Second, operator: new(home.Client)}
+	s := session{addr: "127.0.0.1:1", timeout: time.Second, operator: new(homedir.Client)}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			err := s.explainCallError(test.err)
@@ -99,7 +99,7 @@ func TestEachErrorHasItsExitCode(t *testing.T) {
 
 // The error must not claim that an agent with an expired certificate belongs to another cluster.
 func TestAgentWithAnExpiredCertificateIsNamed(t *testing.T) {
-	s := session{addr: "127.0.0.1:1", timeout: time.Second, operator: new(home.Client)}
+	s := session{addr: "127.0.0.1:1", timeout: time.Second, operator: new(homedir.Client)}
 	err := s.explainCallError(connect.NewError(connect.CodeUnavailable, "x").WithCause(fmt.Errorf("certificate %w", pki.ErrExpired)))
 	if !strings.Contains(err.Error(), "the cluster does not accept its node") || !strings.Contains(hintOf(err), "a keeper renews its certificate") {
 		t.Errorf("got %q, and then %q", err, hintOf(err))

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func newForceLeaveCmd(e *env) *cobra.Command {
@@ -31,7 +31,7 @@ func newForceLeaveCmd(e *env) *cobra.Command {
 func (e *env) forceLeave(ctx context.Context, s *session, node string, prune bool) error {
 	status, err := s.Remove(ctx, node, prune)
 	if errors.Is(err, client.ErrNoMember) {
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  errors.New(unknownMemberText(node, s.fetchMembers(ctx))),
 			Next: "`secgossip members` lists the members that the agent knows",
 		}

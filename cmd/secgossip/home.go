@@ -4,11 +4,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // withHome returns a RunE function that selects the home and passes it to f.
-func (e *env) withHome(f func(cmd *cobra.Command, args []string, at home.Home) error) func(*cobra.Command, []string) error {
+func (e *env) withHome(f func(cmd *cobra.Command, args []string, at homedir.Home) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		at, err := e.home()
 		if err != nil {
@@ -19,7 +19,7 @@ func (e *env) withHome(f func(cmd *cobra.Command, args []string, at home.Home) e
 }
 
 // homeWithStateDir returns the selected home and the state directory of its agent.
-func (e *env) homeWithStateDir() (at home.Home, dir home.StateDir, err error) {
+func (e *env) homeWithStateDir() (at homedir.Home, dir homedir.StateDir, err error) {
 	if at, err = e.home(); err == nil {
 		dir, err = settings.StateDirOf(at)
 	}
@@ -28,7 +28,7 @@ func (e *env) homeWithStateDir() (at home.Home, dir home.StateDir, err error) {
 
 // keySourceOf returns the source of the secret that decrypts the node's key files, and the state directory. A
 // command needs both to read the node's keys.
-func keySourceOf(at home.Home, flags home.Unlock) (unlock home.Unlock, dir home.StateDir, err error) {
+func keySourceOf(at homedir.Home, flags homedir.Unlock) (unlock homedir.Unlock, dir homedir.StateDir, err error) {
 	if unlock, err = unlockOf(at, flags); err == nil {
 		dir, err = settings.StateDirOf(at)
 	}

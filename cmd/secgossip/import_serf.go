@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
@@ -74,7 +74,7 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 	if out == "" {
 		view.File = filepath.Join(at.ConfigDir(), "serf.yaml")
 		if node == "" {
-			return &home.Problem{
+			return &homedir.Problem{
 				Err:  fmt.Errorf("%w: %s has no node yet to which the settings could apply", errUsage, at),
 				Next: "first run `secgossip init --cluster NAME --node NAME` or `secgossip enroll`, or write to a file with --out",
 			}
@@ -103,7 +103,7 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 func writeNew(path, text string, mode fs.FileMode) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
-		return &home.Problem{Err: fmt.Errorf("%w: %s exists", errUsage, path), Next: "remove it first, or name another"}
+		return &homedir.Problem{Err: fmt.Errorf("%w: %s exists", errUsage, path), Next: "remove it first, or name another"}
 	}
 	if err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -22,8 +22,8 @@ func newInitCmd(e *env) *cobra.Command {
 		Short:   "Create a cluster with this host as its first keeper",
 		Example: "  secgossip init --cluster demo --node web-1 --advertise 203.0.113.7 --create-passphrase-file root.pass",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) (err error) {
-			req := home.InitRequest{RPCAddr: e.clientRPC(), WorkFactor: e.workFactor, Life: life}
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) (err error) {
+			req := homedir.InitRequest{RPCAddr: e.clientRPC(), WorkFactor: e.workFactor, Life: life}
 			if req.Cluster, err = parseName("--cluster", cluster); err != nil {
 				return err
 			}
@@ -80,7 +80,7 @@ func newInitCmd(e *env) *cobra.Command {
 	flags.StringVar(&cluster, "cluster", "", "use `NAME` as the name of the cluster")
 	flags.StringVar(&node, "node", "", "use `NAME` as the name of this node")
 	agent.addFlags(flags)
-	flags.DurationVar(&life, "life", home.NodeLife, "make the certificates of this node and the operator valid for this long")
+	flags.DurationVar(&life, "life", homedir.NodeLife, "make the certificates of this node and the operator valid for this long")
 	passphrase.addFlags(flags, "passphrase-file",
 		"read the root key's passphrase, at least 8 characters, from `FILE`; - for stdin (default: ask)")
 	return cmd

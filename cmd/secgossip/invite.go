@@ -16,7 +16,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -104,7 +104,7 @@ func parseGrants(texts []string, clients ...pki.Name) ([]rpcauth.Grant, error) {
 	}
 	for _, client := range clients {
 		if err := rpcauth.CheckTokenSize(client, grants); err != nil {
-			return nil, &home.Problem{
+			return nil, &homedir.Problem{
 				Err:  fmt.Errorf("%w: --grant: %w", errUsage, err),
 				Next: "replace several names by a glob, as in --grant 'event:deploy-*'",
 			}
@@ -193,7 +193,7 @@ func (s *session) inviteAll(ctx context.Context, order rpcauth.Invitation, names
 
 func (s *session) inviteOne(ctx context.Context, order rpcauth.Invitation, name pki.Name, valid time.Duration) (view invitationView, err error) {
 	now := time.Now()
-	token, err := home.SigningToken(s.operator, now)
+	token, err := homedir.SigningToken(s.operator, now)
 	if err != nil {
 		return view, err
 	}
@@ -244,7 +244,7 @@ func (r *refusals) add(err error, names ...pki.Name) {
 // asError returns one error for all refusals, or nil if the list is empty.
 func (r refusals) asError() error {
 	return errors.Join(convertAll(r, func(one refusal) error {
-		return &home.Problem{Err: fmt.Errorf("not invited: %s: %s", strings.Join(one.names, ", "), one.reason), Next: one.hint}
+		return &homedir.Problem{Err: fmt.Errorf("not invited: %s: %s", strings.Join(one.names, ", "), one.reason), Next: one.hint}
 	})...)
 }
 
@@ -271,19 +271,19 @@ func explainInvite(err error) error {
 		if !strings.Contains(err.Error(), "is alive") {
 			next = "use another name; or evict it with `secgossip evict NAME`, which needs the grant node:evict"
 		}
-		return &home.Problem{Err: err, Next: next}
+		return &homedir.Problem{Err: err, Next: next}
 	case connect.CodeFailedPrecondition:
 		if !strings.Contains(err.Error(), "not a keeper") {
 			return err // for example, the name is banned
 		}
-		return &home.Problem{Err: err, Next: "call a keeper with --rpc-addr: `secgossip status` shows the acting keeper"}
+		return &homedir.Problem{Err: err, Next: "call a keeper with --rpc-addr: `secgossip status` shows the acting keeper"}
 	case connect.CodeInvalidArgument:
 		if !strings.Contains(err.Error(), rpcauth.ErrMalformed.Error()) {
 			return err
 		}
-		return &home.Problem{Err: err, Next: "that agent is older than this command, and invites hosts one by one: upgrade it, or leave out --hosts"}
+		return &homedir.Problem{Err: err, Next: "that agent is older than this command, and invites hosts one by one: upgrade it, or leave out --hosts"}
 	case connect.CodeUnimplemented:
-		return &home.Problem{Err: err, Next: "that agent is older than this command: upgrade it, or use `secgossip pki issue node NAME --out DIR`"}
+		return &homedir.Problem{Err: err, Next: "that agent is older than this command: upgrade it, or use `secgossip pki issue node NAME --out DIR`"}
 	}
 	return err
 }

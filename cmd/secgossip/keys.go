@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func newKeysCmd(e *env) *cobra.Command {
@@ -112,7 +112,7 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 			return errors.New("the agent ended the rotation without a result")
 		}
 		if connect.CodeOf(err) == connect.CodeFailedPrecondition {
-			return &home.Problem{Err: err, Next: "call a keeper with --rpc-addr. Its clock must be correct, and no other rotation may be running"}
+			return &homedir.Problem{Err: err, Next: "call a keeper with --rpc-addr. Its clock must be correct, and no other rotation may be running"}
 		}
 		if err != nil {
 			return err

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -58,10 +58,10 @@ func (s *session) listMembersIfCutOff(ctx context.Context) (failed []string) {
 // explainLeave adds instructions for a host that has no client, which is the default after enrollment.
 func (e *env) explainLeave(err error) error {
 	at, unnamed := e.home()
-	if !errors.Is(err, home.ErrMissing) || unnamed != nil || !at.HasNodeAlone() {
+	if !errors.Is(err, homedir.ErrMissing) || unnamed != nil || !at.HasNodeAlone() {
 		return err
 	}
-	return &home.Problem{
+	return &homedir.Problem{
 		Err:  fmt.Errorf("this command needs a client, and this host has none: %w", err),
 		Next: "stop the agent here: `systemctl stop secgossip`. Some seconds later, on the host of a client: `other: secgossip force-leave NODE`",
 	}

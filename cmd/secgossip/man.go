@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func newManCmd() *cobra.Command {
@@ -21,7 +21,7 @@ func newManCmd() *cobra.Command {
 		Hidden:  true, // packages already include the pages
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := writePages(args[0], cmd.Root()); err != nil {
-				return &home.Problem{Err: err, Next: "name a folder that is there and that you may write to"}
+				return &homedir.Problem{Err: err, Next: "name a folder that is there and that you may write to"}
 			}
 			return nil
 		},

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // updateListFile writes text to the file of `members --write` if the content differs, and then runs the shell
@@ -92,7 +92,7 @@ func followOwnLinks(path string) (string, error) {
 			return path, nil
 		}
 		if user, _, ok := disk.Owner(info); ok && user != 0 && user != os.Geteuid() {
-			return "", &home.Problem{
+			return "", &homedir.Problem{
 				Err:  fmt.Errorf("%s is a symbolic link that belongs to user %d", path, user),
 				Next: "pass the target of the link to --write",
 			}

@@ -13,7 +13,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -79,7 +79,7 @@ func dropHintIf(isExplained bool, err error) error {
 func (e *env) warnOfUnhandledValue(ctx context.Context, s *session, name string) {
 	search, isHandled := make(handlerSearch), false
 	s.askAboutName(ctx, name, func(node string, answer *secgossipv1.ValueProgress) bool {
-		search[node], isHandled = answer, isHandled || answer.GetState() != completion.StateNoHandler
+		search[node], isHandled = answer, isHandled || answer.GetState() != reconcile.StateNoHandler
 		return !isHandled
 	})
 	if isHandled {

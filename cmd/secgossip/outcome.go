@@ -16,7 +16,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -145,7 +145,7 @@ func (s *session) checkMemberVersions(ctx context.Context, minor int) error {
 // would not forward the built-in query.
 func checkVersions(minor int, members []memberView) error {
 	if older := membersOlderThan(minor, members); len(older) > 0 {
-		return &home.Problem{Err: errors.New("some hosts have an older version, which does not support this query"), Next: "upgrade secgossip on " + strings.Join(older, ", ")}
+		return &homedir.Problem{Err: errors.New("some hosts have an older version, which does not support this query"), Next: "upgrade secgossip on " + strings.Join(older, ", ")}
 	}
 	return nil
 }
@@ -208,5 +208,5 @@ func (p *hostProblems) asError(kind error) error {
 	if kind != nil {
 		err = fmt.Errorf("%w: %w", kind, err)
 	}
-	return &home.Problem{Err: err, Next: strings.Join(p.hints, "\n")}
+	return &homedir.Problem{Err: err, Next: strings.Join(p.hints, "\n")}
 }

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -90,7 +90,7 @@ func (e *env) readNewPassphrase(ctx context.Context, file, prompt string) ([]byt
 func (e *env) askPassphrase(ctx context.Context, prompt string) ([]byte, error) {
 	fd, ok := terminalOf(e.stdin)
 	if !ok {
-		return nil, &home.Problem{
+		return nil, &homedir.Problem{
 			Err:  fmt.Errorf("%w: no terminal to ask for the passphrase", errUsage),
 			Next: "use --passphrase-file FILE, or --passphrase-file - to read from stdin",
 		}
@@ -103,7 +103,7 @@ func (e *env) askPassphrase(ctx context.Context, prompt string) ([]byte, error) 
 	fmt.Fprint(e.stderr, prompt)
 	passphrase, err := readUntilCanceled(ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
 	fmt.Fprintln(e.stderr)
-	if errors.Is(err, home.ErrInterrupted) {
+	if errors.Is(err, homedir.ErrInterrupted) {
 		// Otherwise the terminal's echo would stay off after the command exits.
 		err = errors.Join(err, term.Restore(fd, before))
 	}
@@ -127,7 +127,7 @@ func readUntilCanceled[T any](ctx context.Context, read func() (T, error)) (T, e
 		return r.content, r.err
 	case <-ctx.Done():
 		var none T
-		return none, home.ErrInterrupted
+		return none, homedir.ErrInterrupted
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // randomPassphraseSize is the number of random bytes in a generated passphrase.
@@ -41,7 +41,7 @@ func (n *newPassphraseFlags) path() string { return cmp.Or(n.fileToCreate, n.fil
 
 // checkFlags returns a usage error if the flags conflict, or if the new file would be in the home at. The home and
 // its backups hold the keys that the passphrase protects.
-func (n *newPassphraseFlags) checkFlags(at home.Home) error {
+func (n *newPassphraseFlags) checkFlags(at homedir.Home) error {
 	switch {
 	case n.fileToCreate == "":
 		return nil
@@ -50,7 +50,7 @@ func (n *newPassphraseFlags) checkFlags(at home.Home) error {
 	case n.fileToCreate == "-":
 		return fmt.Errorf("%w: --create-passphrase-file needs the name of a file", errUsage)
 	case isInFolder(n.fileToCreate, string(at)):
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys", errUsage, n.fileToCreate),
 			Next: "name a file outside " + string(at),
 		}
@@ -92,7 +92,7 @@ func (e *env) createPassphraseFile(path string) error {
 		e.warn(fmt.Sprintf("%s exists: using the passphrase in it", path))
 	case err != nil:
 		cause := cmp.Or(errors.Unwrap(err), err) // without the name of the temporary file
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: cannot create the passphrase file %q: %w", errUsage, path, cause),
 			Next: "name a file in a folder that exists, is writable and has free space",
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
@@ -87,7 +87,7 @@ func payloadArgs(cmd *cobra.Command, name string, args []string) ([]string, erro
 	if literal {
 		args = args[1:]
 	}
-	either := &home.Problem{
+	either := &homedir.Problem{
 		Err: fmt.Errorf("%w: %.64q after %.64q could be a flag or the payload", errUsage, first, name),
 		Next: fmt.Sprintf("put flags before the name, and -- before a payload that begins with a dash: `%s %s -- %s`",
 			cmd.CommandPath(), name, first),

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -26,14 +26,14 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 	var out, role, advertise, passphraseFile, rootFile string
 	var grants []string
 	var life time.Duration
-	var unlock home.Unlock
+	var unlock homedir.Unlock
 	cmd := &cobra.Command{
 		Use:     "node NAME --out DIR",
 		Short:   "Issue a node identity as a folder to copy",
 		Example: "  secgossip pki issue node web-2 --advertise 198.51.100.9 --out web-2",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
-			order := home.NodeOrder{Life: life, OnUnlisted: e.warnOfUnlisted}
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
+			order := homedir.NodeOrder{Life: life, OnUnlisted: e.warnOfUnlisted}
 			if err := checkLifetime(life); err != nil {
 				return err
 			}
@@ -67,8 +67,8 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask home.Passphrase) error {
-				return at.IssueNode(ctx, home.Home(out), order, ask, time.Now())
+			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask homedir.Passphrase) error {
+				return at.IssueNode(ctx, homedir.Home(out), order, ask, time.Now())
 			}); err != nil {
 				return err
 			}
@@ -90,7 +90,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 	flags.StringVar(&role, "role", "", "give the node this `ROLE`. The only role is keeper, which rotates gossip keys and issues identities; it needs the root key (default none)")
 	flags.StringVar(&advertise, "advertise", "", "let the node advertise the public `ADDRESS[:PORT]`")
 	flags.StringArrayVar(&grants, "grant", nil, "also issue a client with this `GRANT`, for commands on that host; repeatable")
-	flags.DurationVar(&life, "life", home.NodeLife, "make the identity valid for this long")
+	flags.DurationVar(&life, "life", homedir.NodeLife, "make the identity valid for this long")
 	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase, if needed, from `FILE`; - for stdin")
 	rootFileFlag(cmd, &rootFile)
 	return cmd
@@ -108,14 +108,14 @@ func newIssueClientCmd(e *env) *cobra.Command {
 	var out, passphraseFile, rootFile string
 	var grants []string
 	var life time.Duration
-	var unlock home.Unlock
+	var unlock homedir.Unlock
 	cmd := &cobra.Command{
 		Use:     "client NAME --grant GRANT --out DIR",
 		Short:   "Issue a client identity with the given grants",
 		Example: "  secgossip pki issue client deployer --grant 'event:deploy-*' --out deployer",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
-			order := home.ClientOrder{Life: life, IsFinal: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted}
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
+			order := homedir.ClientOrder{Life: life, IsFinal: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted}
 			if err := checkLifetime(life); err != nil {
 				return err
 			}
@@ -137,8 +137,8 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			former := at.ClientIssueTime(order.StateDir, order.Name, time.Now())
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask home.Passphrase) error {
-				return at.IssueClient(ctx, home.Home(out), order, ask, time.Now())
+			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask homedir.Passphrase) error {
+				return at.IssueClient(ctx, homedir.Home(out), order, ask, time.Now())
 			}); err != nil {
 				return err
 			}
@@ -184,6 +184,6 @@ func checkLifetime(life time.Duration) error {
 }
 
 // rootPassphrase returns a function that reads the passphrase of the root key on demand.
-func (e *env) rootPassphrase(ctx context.Context, file string) home.Passphrase {
+func (e *env) rootPassphrase(ctx context.Context, file string) homedir.Passphrase {
 	return func() ([]byte, error) { return e.passphrase(ctx, file, "Passphrase of the root key: ") }
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -57,7 +57,7 @@ func (e *env) warnOfRenewed(path string, content []byte) {
 	if err != nil || name != "node.crt" && name != "node.cred" {
 		return
 	}
-	at := home.Home(filepath.Dir(filepath.Dir(path)))
+	at := homedir.Home(filepath.Dir(filepath.Dir(path)))
 	dir, err := settings.StateDirOf(at)
 	if err != nil {
 		return
@@ -81,7 +81,7 @@ func (e *env) readInspectInput(name string) ([]byte, error) {
 			return nil, fmt.Errorf("%w: %w", errUsage, err)
 		}
 		if !info.Mode().IsRegular() {
-			return nil, &home.Problem{Err: fmt.Errorf("%w: %q is not a file", errUsage, name), Next: "name a file in it, such as node/node.crt or client/token"}
+			return nil, &homedir.Problem{Err: fmt.Errorf("%w: %q is not a file", errUsage, name), Next: "name a file in it, such as node/node.crt or client/token"}
 		}
 		file, err := os.Open(name)
 		if err != nil {

@@ -11,15 +11,15 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // newHomeReader creates a home with a keeper and an operator. It returns a function that reads a file of that
 // home.
 func newHomeReader(t testing.TB) func(name string) []byte {
-	at := home.Home(filepath.Join(t.TempDir(), "home"))
-	err := at.Init(t.Context(), home.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: []byte(passphrase), WorkFactor: cheapWorkFactor, RPCAddr: defaultRPC}, time.Now())
+	at := homedir.Home(filepath.Join(t.TempDir(), "home"))
+	err := at.Init(t.Context(), homedir.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: []byte(passphrase), WorkFactor: cheapWorkFactor, RPCAddr: defaultRPC}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

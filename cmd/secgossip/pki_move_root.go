@@ -10,19 +10,19 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func newMoveRootCmd(e *env) *cobra.Command {
 	var passphraseFile string
-	var unlock home.Unlock
+	var unlock homedir.Unlock
 	cmd := &cobra.Command{
 		Use:     "move-root FILE",
 		Short:   "Move the root key from this host to an encrypted file",
 		Example: "  secgossip pki move-root root.backup",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
-			order := home.BackupOptions{WorkFactor: e.workFactor}
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
+			order := homedir.BackupOptions{WorkFactor: e.workFactor}
 			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
@@ -60,7 +60,7 @@ func rootFileFlag(cmd *cobra.Command, file *string) {
 // withRoot copies the root key from the backup file into the home, runs f, and removes the key again. If file
 // is empty or the home already has the root key, withRoot only runs f. It reads the passphrase once. The
 // caller must use untilSignal, so that no signal ends the process before the key is removed.
-func (e *env) withRoot(ctx context.Context, at home.Home, file string, ask home.Passphrase, f func(home.Passphrase) error) error {
+func (e *env) withRoot(ctx context.Context, at homedir.Home, file string, ask homedir.Passphrase, f func(homedir.Passphrase) error) error {
 	if file == "" {
 		return f(ask)
 	}
@@ -83,7 +83,7 @@ func (e *env) withRoot(ctx context.Context, at home.Home, file string, ask home.
 		return err
 	}
 	defer clear(passphrase)
-	return at.WithRoot(home.RestoreOptions{Source: contextReader{ctx, backup}, Passphrase: passphrase}, func() error {
+	return at.WithRoot(homedir.RestoreOptions{Source: contextReader{ctx, backup}, Passphrase: passphrase}, func() error {
 		return f(func() ([]byte, error) { return bytes.Clone(passphrase), nil })
 	})
 }

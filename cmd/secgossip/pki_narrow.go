@@ -7,21 +7,21 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
 func newNarrowCmd(e *env) *cobra.Command {
 	var out, passphraseFile string
 	var grants []string
-	var unlock home.Unlock
+	var unlock homedir.Unlock
 	cmd := &cobra.Command{
 		Use:     "narrow ID --grant GRANT --out FILE",
 		Short:   "Issue a replacement token with fewer grants",
 		Example: "  secgossip pki narrow 6f0d7a1c2b3e4f5061728394a5b6c7d8 --grant members:read --out token",
 		Args:    usageArgs(cobra.ExactArgs(1)),
-		RunE: e.withHome(func(cmd *cobra.Command, args []string, at home.Home) (err error) {
-			order := home.NarrowTokenOptions{ID: args[0], OnUnlisted: e.warnOfUnlisted}
+		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
+			order := homedir.NarrowTokenOptions{ID: args[0], OnUnlisted: e.warnOfUnlisted}
 			if order.Grants, err = parseGrants(grants); err != nil {
 				return err
 			}

@@ -7,18 +7,18 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func newRenewCmd(e *env) *cobra.Command {
 	var passphraseFile, rootFile string
-	var unlock home.Unlock
+	var unlock homedir.Unlock
 	cmd := &cobra.Command{
 		Use:     "renew",
 		Short:   "Renew this keeper's issuing CA until the root CA expires",
 		Example: "  secgossip pki renew --passphrase-file root.pass",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) error {
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) error {
 			unlock, dir, err := keySourceOf(at, unlock)
 			if err != nil {
 				return err
@@ -26,7 +26,7 @@ func newRenewCmd(e *env) *cobra.Command {
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			var until time.Time
-			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask home.Passphrase) (err error) {
+			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask homedir.Passphrase) (err error) {
 				until, err = at.RenewIssuer(dir, unlock, ask, time.Now())
 				return err
 			}); err != nil {

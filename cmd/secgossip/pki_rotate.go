@@ -14,7 +14,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/succession"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
@@ -28,7 +28,7 @@ type rootRotation struct {
 	rootFile                         string
 	passphraseFile                   string
 	newPassphrase                    newPassphraseFlags
-	root                             home.Passphrase // passphrase of the old root key
+	root                             homedir.Passphrase // passphrase of the old root key
 	isStatusOnly, isDryRun, isRepeat bool
 	skippedNodes                     []string
 	knownNodes                       []string       // nodes in the agent's state files, even if not seen since its start
@@ -62,7 +62,7 @@ func newRotateRootCmd(e *env) *cobra.Command {
 			if r.isStatusOnly {
 				file = ""
 			}
-			err = e.withRoot(ctx, at, file, e.rootPassphrase(ctx, r.passphraseFile), func(ask home.Passphrase) error {
+			err = e.withRoot(ctx, at, file, e.rootPassphrase(ctx, r.passphraseFile), func(ask homedir.Passphrase) error {
 				r.root = ask
 				return r.rotateRootKey(ctx, s)
 			})
@@ -86,11 +86,11 @@ func newRotateRootCmd(e *env) *cobra.Command {
 
 // checkPassphraseFlags returns a usage error if --create-passphrase-file is invalid or names the old passphrase, which
 // may have leaked.
-func (r *rootRotation) checkPassphraseFlags(at home.Home) error {
+func (r *rootRotation) checkPassphraseFlags(at homedir.Home) error {
 	old, oldErr := os.Stat(r.passphraseFile)
 	next, nextErr := os.Stat(r.newPassphrase.fileToCreate)
 	if oldErr == nil && nextErr == nil && os.SameFile(old, next) {
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: --create-passphrase-file: %q holds the old passphrase", errUsage, r.passphraseFile),
 			Next: "name a new file",
 		}
@@ -142,7 +142,7 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 	if r.isStatusOnly {
 		return r.printRotation(trust, members, nil)
 	}
-	order := home.ReplaceRootOptions{
+	order := homedir.ReplaceRootOptions{
 		Trust: trust, IsRepeat: r.isRepeat, WorkFactor: r.e.workFactor, Root: r.root,
 		NewRoot: func() ([]byte, error) {
 			if at.HasNextRoot() || at.IsRootReplacementComplete(trust) && !r.isRepeat {
@@ -205,7 +205,7 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 // awaitStates sends the agent the certificates of the rotation, and waits until every required member is in
 // one of the states. It returns all members, and the names of the members that are still missing at the
 // deadline.
-func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *home.Succession, progress *progress, deadline time.Time, states ...string) ([]rootMember, []string, error) {
+func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *homedir.Succession, progress *progress, deadline time.Time, states ...string) ([]rootMember, []string, error) {
 	told := 0
 	for {
 		members, err := r.fetchRotationProgress(ctx, s)
@@ -266,7 +266,7 @@ func (r *rootRotation) fetchRotationProgress(ctx context.Context, s *session) (m
 		}
 	}
 	if older := membersOlderThan(succession.MinVersion, listed); len(older) > 0 {
-		return nil, &home.Problem{
+		return nil, &homedir.Problem{
 			Err:  fmt.Errorf("some hosts have an older version, which cannot follow another root: %s", strings.Join(older, ", ")),
 			Next: "upgrade secgossip there; or, if they are gone for good, run `secgossip evict NAME` for each. Nothing was changed",
 		}

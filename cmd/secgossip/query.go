@@ -13,7 +13,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/internal/reply"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -152,7 +152,7 @@ func queryError(missing []string, unanswered []unansweredView) error {
 	if len(missing) > 0 {
 		err = fmt.Errorf("%w: %s; %w", errNotReached, strings.Join(missing, ", "), err)
 	}
-	return &home.Problem{Err: err, Next: "a longer --timeout gives their handlers more time; on these hosts, `other: secgossip handlers runs` shows the results"}
+	return &homedir.Problem{Err: err, Next: "a longer --timeout gives their handlers more time; on these hosts, `other: secgossip handlers runs` shows the results"}
 }
 
 // askWithWarnings sends a query, and warns of ignored replies and of filters that match no member.

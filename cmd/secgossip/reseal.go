@@ -7,11 +7,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // unlockFlags adds the flags for the secret that decrypts the node's key files.
-func unlockFlags(cmd *cobra.Command, unlock *home.Unlock) {
+func unlockFlags(cmd *cobra.Command, unlock *homedir.Unlock) {
 	f := cmd.Flags()
 	f.StringVar(&unlock.PassphraseFile, "unlock-passphrase-file", "", "decrypt the node's keys with the passphrase in `FILE` (default from config.yaml)")
 	f.StringVar(&unlock.IdentityFile, "unlock-identity-file", "", "decrypt the node's keys with the age identity in `FILE` (default from config.yaml)")
@@ -19,22 +19,22 @@ func unlockFlags(cmd *cobra.Command, unlock *home.Unlock) {
 
 // unlockOf returns the source of the secret that decrypts the node's key files. Flags override the settings
 // of the home.
-func unlockOf(at home.Home, flags home.Unlock) (home.Unlock, error) {
+func unlockOf(at homedir.Home, flags homedir.Unlock) (homedir.Unlock, error) {
 	if err := flags.Check(); err != nil {
-		return home.Unlock{}, fmt.Errorf("%w: %w", errUsage, err)
+		return homedir.Unlock{}, fmt.Errorf("%w: %w", errUsage, err)
 	}
 	if flags.Set() {
 		return flags, nil
 	}
 	unlock, err := settings.UnlockOf(at)
 	if err != nil {
-		return home.Unlock{}, fmt.Errorf("%w: %w", errUsage, err)
+		return homedir.Unlock{}, fmt.Errorf("%w: %w", errUsage, err)
 	}
 	return unlock, nil
 }
 
 func newResealCmd(e *env) *cobra.Command {
-	var from, to home.Unlock
+	var from, to homedir.Unlock
 	var machine bool
 	var passphrase newPassphraseFlags
 	cmd := &cobra.Command{
@@ -42,7 +42,7 @@ func newResealCmd(e *env) *cobra.Command {
 		Short:   "Encrypt the node's key files with another secret",
 		Example: "  secgossip keys reseal --create-passphrase-file /etc/secgossip.unlock",
 		Args:    usageArgs(cobra.NoArgs),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at home.Home) error {
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) error {
 			if err := passphrase.checkFlags(at); err != nil {
 				return err
 			}
@@ -79,7 +79,7 @@ func newResealCmd(e *env) *cobra.Command {
 }
 
 // describeUnlock prints the settings that the agent now needs to decrypt the key files.
-func describeUnlock(w io.Writer, to home.Unlock) {
+func describeUnlock(w io.Writer, to homedir.Unlock) {
 	setting, file := "unlock-passphrase-file", to.PassphraseFile
 	if to.IdentityFile != "" {
 		setting, file = "unlock-identity-file", to.IdentityFile

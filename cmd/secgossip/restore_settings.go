@@ -11,7 +11,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 )
 
@@ -23,7 +23,7 @@ type restoredSettings struct {
 	err                   error // set if the settings cannot be read
 }
 
-func readRestoredSettings(at home.Home) restoredSettings {
+func readRestoredSettings(at homedir.Home) restoredSettings {
 	inFiles, err := settings.NewFiles(at, nil).Read()
 	if err != nil {
 		return restoredSettings{err: err}

@@ -14,7 +14,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -110,7 +110,7 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 	switch {
 	case errors.Is(err, client.ErrRolloutStopped):
 		next := append(stepHints(rollout, "--wait=done:20m"), "the other hosts keep their state")
-		return &home.Problem{Err: err, Next: strings.Join(next, "\n")}
+		return &homedir.Problem{Err: err, Next: strings.Join(next, "\n")}
 	case err != nil:
 		return fmt.Errorf("the rollout is incomplete: %w", s.explainStreamEnd(err))
 	case len(results) == 0:
@@ -194,7 +194,7 @@ func explainStoppedRollout(err error, req rpcauth.ValueRequest, r client.Rollout
 	present := newValueView(r.Value)
 	if present == nil {
 		next = append(next, fmt.Sprintf("to go back, run `secgossip set --wait %s EARLIER-TEXT`", req.Name))
-		return &home.Problem{Err: fmt.Errorf("%w; %s has no value", err, req.Name), Next: strings.Join(next, "\n")}
+		return &homedir.Problem{Err: fmt.Errorf("%w; %s has no value", err, req.Name), Next: strings.Join(next, "\n")}
 	}
 	verb := "is still"
 	if errors.Is(err, client.ErrRolloutOvertaken) {
@@ -202,7 +202,7 @@ func explainStoppedRollout(err error, req rpcauth.ValueRequest, r client.Rollout
 	} else {
 		next = append(next, fmt.Sprintf("to go back, run `%s`", present.setCommand("--wait")))
 	}
-	return &home.Problem{
+	return &homedir.Problem{
 		Err: fmt.Errorf("%w; %s %s %s", err, req.Name, verb, safeText(present.Value)), Next: strings.Join(next, "\n"),
 	}
 }

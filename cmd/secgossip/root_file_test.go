@@ -10,20 +10,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // moveRoot creates a home and moves its root key to a backup. It returns the home, the backup and the
 // passphrase file.
-func moveRoot(t *testing.T) (at home.Home, backup, pass string) {
+func moveRoot(t *testing.T) (at homedir.Home, backup, pass string) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("derives keys from passphrases at their real cost, which takes seconds")
 	}
 	dir := t.TempDir()
-	at, pass, backup = home.Home(filepath.Join(dir, "web-1")), filepath.Join(dir, "pass"), filepath.Join(dir, "root.backup")
+	at, pass, backup = homedir.Home(filepath.Join(dir, "web-1")), filepath.Join(dir, "pass"), filepath.Join(dir, "root.backup")
 	check(t, os.WriteFile(pass, []byte(passphrase+"\n"), 0o600))
-	check(t, at.Init(t.Context(), home.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: []byte(passphrase)}, time.Now()))
+	check(t, at.Init(t.Context(), homedir.InitRequest{Cluster: "demo", Node: "web-1", Passphrase: []byte(passphrase)}, time.Now()))
 	if out, err := exec.Command("secgossip", "--home", string(at), "pki", "move-root", backup, "--passphrase-file", pass).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -16,7 +16,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/limit/retry"
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -143,7 +143,7 @@ func (p *runPrinter) printRuns(ctx context.Context, runs []hostRun) {
 // printHosts asks hosts once for their runs, and prints the new parts. isLast is set if the wait has ended.
 func (p *runPrinter) printHosts(ctx context.Context, hosts []hostRun, isLast bool) {
 	var hidden []string
-	for group := range slices.Chunk(hosts, completion.MaxOutputHosts) {
+	for group := range slices.Chunk(hosts, reconcile.MaxOutputHosts) {
 		answers := p.askForOutput(ctx, convertAll(group, func(host hostRun) string { return host.node }))
 		p.mu.Lock()
 		for _, host := range group {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -40,31 +40,31 @@ func templates(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	now := time.Now()
-	at := func(name string) home.Home { return home.Home(filepath.Join(dir, name)) }
+	at := func(name string) homedir.Home { return homedir.Home(filepath.Join(dir, name)) }
 	for _, c := range []struct {
 		name, cluster string
 		made          time.Time
 	}{
 		{"web-1", "demo", now},
 		{"other", "other", now},
-		{"old", "demo", now.Add(-home.NodeLife - pki.ReturnTime - time.Hour)},
+		{"old", "demo", now.Add(-homedir.NodeLife - pki.ReturnTime - time.Hour)},
 		{"aged", "demo", now.Add(-agedHomeAge)},
 		{"off", "demo", now.Add(-expiredHomeAge)},
 	} {
-		check(t, at(c.name).Init(t.Context(), home.InitRequest{
+		check(t, at(c.name).Init(t.Context(), homedir.InitRequest{
 			Cluster: pki.Name(c.cluster), Node: "web-1",
 			Passphrase: []byte(passphrase), WorkFactor: cheapWorkFactor,
 		}, c.made))
 	}
 	ask := func() ([]byte, error) { return []byte(passphrase), nil }
 	for _, name := range []string{"web-2", "web-3", "keeper-2"} {
-		order := home.NodeOrder{Name: pki.Name(name), Keeper: strings.HasPrefix(name, "keeper")}
+		order := homedir.NodeOrder{Name: pki.Name(name), Keeper: strings.HasPrefix(name, "keeper")}
 		check(t, at("web-1").IssueNode(t.Context(), at(name), order, ask, now))
 	}
-	check(t, at("aged").IssueNode(t.Context(), at("aged-2"), home.NodeOrder{Name: "web-2"}, ask, now.Add(-agedHomeAge)))
-	check(t, at("off").IssueNode(t.Context(), at("off-2"), home.NodeOrder{Name: "web-2"}, ask, now.Add(-expiredHomeAge)))
+	check(t, at("aged").IssueNode(t.Context(), at("aged-2"), homedir.NodeOrder{Name: "web-2"}, ask, now.Add(-agedHomeAge)))
+	check(t, at("off").IssueNode(t.Context(), at("off-2"), homedir.NodeOrder{Name: "web-2"}, ask, now.Add(-expiredHomeAge)))
 	for name, grant := range map[string]rpcauth.Grant{"deployer": "event:deploy", "reader": "members:read"} {
-		order := home.ClientOrder{Name: pki.Name(name), Grants: []rpcauth.Grant{grant}}
+		order := homedir.ClientOrder{Name: pki.Name(name), Grants: []rpcauth.Grant{grant}}
 		check(t, at("web-1").IssueClient(t.Context(), at(name), order, ask, now))
 	}
 	return dir
@@ -74,7 +74,7 @@ const (
 	// agedHomeAge is an age at which certificates are due for renewal.
 	agedHomeAge = 70 * 24 * time.Hour
 	// expiredHomeAge is an age at which certificates have expired, but can still be renewed.
-	expiredHomeAge = home.NodeLife + 10*24*time.Hour
+	expiredHomeAge = homedir.NodeLife + 10*24*time.Hour
 )
 
 func check(t *testing.T, err error) {

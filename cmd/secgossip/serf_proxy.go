@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/serf"
@@ -64,7 +64,7 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 			case errors.Is(err, proxy.ErrAddress):
 				return fmt.Errorf("%w: --listen %w", errUsage, err)
 			case errors.Is(err, syscall.EADDRINUSE):
-				return &home.Problem{Err: err, Next: "choose another port with --listen. The agent uses 7373 by default"}
+				return &homedir.Problem{Err: err, Next: "choose another port with --listen. The agent uses 7373 by default"}
 			case err != nil:
 				return err
 			}

@@ -6,13 +6,13 @@ import (
 	"io"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/serf/config"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // settingsOfSerf translates the agent flags that only Serf has into settings; see normalizeFlags.
-func (e *env) settingsOfSerf(at home.Home) (settings.Values, error) {
+func (e *env) settingsOfSerf(at homedir.Home) (settings.Values, error) {
 	if len(e.serfFlags) == 0 {
 		return nil, nil
 	}
@@ -27,7 +27,7 @@ func (e *env) settingsOfSerf(at home.Home) (settings.Values, error) {
 }
 
 // translateSerfSettings translates Serf settings, and warns about each setting that has no equivalent.
-func (e *env) translateSerfSettings(theirs config.Config, at home.Home) (settings.Values, error) {
+func (e *env) translateSerfSettings(theirs config.Config, at homedir.Home) (settings.Values, error) {
 	ours, err := settings.FromSerf(theirs, config.Host{Node: nodeOf(at), Open: settings.ReadTrusted})
 	for _, remark := range ours.Remarks {
 		e.warn(fmt.Sprintf("%s: %s", remark.Setting, shell.AddHostLabels(remark.NextStep, nil)))
@@ -37,7 +37,7 @@ func (e *env) translateSerfSettings(theirs config.Config, at home.Home) (setting
 
 // nodeOf returns the name of the node of a home, or "" if the home has no readable node certificate. It accepts an
 // expired certificate, because the agent stores renewed certificates in its state directory.
-func nodeOf(at home.Home) string {
+func nodeOf(at homedir.Home) string {
 	signer, err := at.Signer(at.DefaultStateDir())
 	if err != nil {
 		return ""

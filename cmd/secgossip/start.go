@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
-// service is the name of the systemd unit in packaging/, which runs the agent of home.InstalledHome.
+// service is the name of the systemd unit in packaging/, which runs the agent of homedir.InstalledHome.
 const service = "secgossip.service"
 
 // agentSetup holds the flags with which init and enroll configure and start the agent of a new home.
@@ -65,7 +65,7 @@ func createWritable(path string) error {
 	}
 	// Unlike os.MkdirAll, install ignores the umask, so handlers can enter the folders above path.
 	if out, err := exec.Command("install", args...).CombinedOutput(); err != nil {
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("this host is set up, but %q was not created: %w: %s", path, err, strings.TrimSpace(string(out))),
 			Next: "create the folder, or correct handler-writable in config.yaml; then start the agent",
 		}
@@ -82,12 +82,12 @@ func advertisedAddresses(flag string) []string {
 
 // checkStartable returns an error if --start is set, but the user is not root or the home has no systemd service.
 // Callers check this before they create any file.
-func (a *agentSetup) checkStartable(at home.Home) error {
+func (a *agentSetup) checkStartable(at homedir.Home) error {
 	isRoot := os.Geteuid() == 0
 	if !a.isService || isRoot && hasService(at) {
 		return nil
 	}
-	return &home.Problem{
+	return &homedir.Problem{
 		Err:  fmt.Errorf("%w: --start: %s is not the home of a service that this user can start", errUsage, at),
 		Next: "nothing was created. " + startHint(isServiceInstalled(), isRoot),
 	}
@@ -97,17 +97,17 @@ func (a *agentSetup) checkStartable(at home.Home) error {
 func startHint(isInstalled, isRoot bool) string {
 	switch {
 	case !isInstalled:
-		return "The package installs the service for " + home.InstalledHome + "; without it leave out --start, and run `secgossip agent`"
+		return "The package installs the service for " + homedir.InstalledHome + "; without it leave out --start, and run `secgossip agent`"
 	case !isRoot:
 		return "The service needs root: put `sudo` before secgossip, and leave out --home"
 	}
-	return "The service uses " + home.InstalledHome + ": leave out --home and SECGOSSIP_HOME. For another home, leave out --start, and run `secgossip agent`"
+	return "The service uses " + homedir.InstalledHome + ": leave out --home and SECGOSSIP_HOME. For another home, leave out --start, and run `secgossip agent`"
 }
 
 func isServiceInstalled() bool { return exec.Command("systemctl", "cat", service).Run() == nil }
 
-func hasService(at home.Home) bool {
-	return filepath.Clean(string(at)) == home.InstalledHome && isServiceInstalled()
+func hasService(at homedir.Home) bool {
+	return filepath.Clean(string(at)) == homedir.InstalledHome && isServiceInstalled()
 }
 
 // prepareAndStartService creates the folders of --handler-writable. If --start is set, it then enables and starts the systemd
@@ -123,7 +123,7 @@ func (a *agentSetup) prepareAndStartService(ctx context.Context) error {
 	}
 	out, err := exec.CommandContext(ctx, "systemctl", "enable", "--now", service).CombinedOutput()
 	if err != nil {
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  errors.Join(fmt.Errorf("this host is set up, but its agent did not start: %w", err), errors.New(strings.TrimSpace(string(out)))),
 			Next: "`journalctl -u secgossip` shows the cause; then run: systemctl enable --now secgossip",
 		}
@@ -140,7 +140,7 @@ func (a *agentSetup) restartText() string {
 }
 
 // startText returns instructions for starting the agent, or a note that the agent already runs.
-func (a *agentSetup) startText(at home.Home) string {
+func (a *agentSetup) startText(at homedir.Home) string {
 	if a.isService {
 		return "Its agent runs, and starts at every boot.\n"
 	}
@@ -149,7 +149,7 @@ func (a *agentSetup) startText(at home.Home) string {
 
 // startCommand returns the command that starts the agent of a home. It prefers the service, because an agent in
 // a terminal ends with that terminal.
-func startCommand(at home.Home) string {
+func startCommand(at homedir.Home) string {
 	if hasService(at) {
 		return "systemctl enable --now secgossip"
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func TestHintsNameTheServiceIfItIsInstalled(t *testing.T) {
@@ -16,13 +16,13 @@ func TestHintsNameTheServiceIfItIsInstalled(t *testing.T) {
 	}
 	programs := t.TempDir()
 	t.Setenv("PATH", programs)
-	if got := startCommand(home.InstalledHome); !strings.HasSuffix(got, " agent") {
+	if got := startCommand(homedir.InstalledHome); !strings.HasSuffix(got, " agent") {
 		t.Errorf("without the service: got %q, want the command agent", got)
 	}
 	if err := os.WriteFile(filepath.Join(programs, "systemctl"), []byte("#!/bin/sh\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := startCommand(home.InstalledHome), "systemctl enable --now secgossip"; got != want {
+	if got, want := startCommand(homedir.InstalledHome), "systemctl enable --now secgossip"; got != want {
 		t.Errorf("with the service: got %q, want %q", got, want)
 	}
 	if got := startHint(isServiceInstalled(), false); !strings.Contains(got, "`sudo`") || strings.Contains(got, "leave out --start") {

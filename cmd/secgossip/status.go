@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -53,7 +53,7 @@ func newStatusCmd(e *env) *cobra.Command {
 				view, err = s.waitUntil(cmd.Context(), deadline, reached)
 			}
 			if err = s.explainCallError(err); errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrRevoked) { // the agent is reachable, but no longer trusted
-				return &home.Problem{Err: fmt.Errorf("%w: %v", errUnhealthy, err), Next: hintOf(err)}
+				return &homedir.Problem{Err: fmt.Errorf("%w: %v", errUnhealthy, err), Next: hintOf(err)}
 			}
 			if err != nil {
 				return err
@@ -156,14 +156,14 @@ func (e *env) addClientExpiryWarning(s *session, v *healthView) {
 	if s.operator == nil {
 		return
 	}
-	until, overdue := home.ClientExpiry(s.operator, now)
+	until, overdue := homedir.ClientExpiry(s.operator, now)
 	if !overdue {
 		return
 	}
 	s.Close() // Close waits for a renewal in progress
 	if at, err := e.home(); err == nil {
 		if again, err := at.LoadClient(now); err == nil {
-			until, overdue = home.ClientExpiry(again, now)
+			until, overdue = homedir.ClientExpiry(again, now)
 			again.Key.Destroy()
 		}
 	}
@@ -188,38 +188,38 @@ func (v healthView) asError() error {
 	if i := slices.IndexFunc(v.Warnings, func(w doctor.Finding) bool { return !w.IsUnanswered }); i >= 0 {
 		worst, kind = v.Warnings[i], errUnhealthy
 	}
-	return &home.Problem{Err: fmt.Errorf("%w: %s", kind, worst.Description), Next: worst.NextStep}
+	return &homedir.Problem{Err: fmt.Errorf("%w: %s", kind, worst.Description), Next: worst.NextStep}
 }
 
 func (v healthView) timeoutError(wait string, timeout time.Duration) error {
 	err := fmt.Errorf("not %s within %s", wait, timeout)
 	switch {
 	case v.isStopping:
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: the agent is stopping", err),
 			Next: "running handlers delay a stop by up to a minute; use --timeout to wait longer",
 		}
 	case wait == "upgraded" && !v.isUpgraded():
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: the agent runs another version than %s", err, release()),
 			Next: "restart the agent: `systemctl restart secgossip`",
 		}
 	case wait != "rotated" && v.mayBeCutOff():
 		silent := strings.Join(v.SilentNodes, ", ")
-		return &home.Problem{
+		return &homedir.Problem{
 			Err: fmt.Errorf("%w: %w: this host may be cut off from %s", errNotReached, err, silent),
 			Next: "`secgossip doctor` tests the network of this host; " +
 				"if those hosts are gone for good, remove each with `secgossip force-leave NAME`",
 		}
 	case (wait == "converged" || wait == "upgraded") && v.isKeyExposed:
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: the gossip key in use is from before the trust list", err),
 			Next: "run `secgossip keys rotate` on a keeper that is not too old for trust lists",
 		}
 	case wait == "converged" || wait == "upgraded":
 		err = fmt.Errorf("%w: not converged within %s: %s", errNotReached, timeout, strings.Join(slices.Concat(v.SilentNodes, v.BehindNodes), ", "))
 	}
-	return &home.Problem{Err: err, Next: "`secgossip keys status` shows each node; use --timeout to wait longer"}
+	return &homedir.Problem{Err: err, Next: "`secgossip keys status` shows each node; use --timeout to wait longer"}
 }
 
 // membersText formats the number of members for each status. It omits the short-lived statuses suspect and

@@ -7,45 +7,45 @@ import (
 	"os/user"
 	"path/filepath"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // explainMissingClient adds a hint to the error of Home.LoadClient if the user may have added or forgotten sudo. Root
 // and other users have different default homes.
-func (e *env) explainMissingClient(at home.Home, err error) error {
-	if !errors.Is(err, home.ErrMissing) || !at.IsEmpty() && !at.HasNodeAlone() {
+func (e *env) explainMissingClient(at homedir.Home, err error) error {
+	if !errors.Is(err, homedir.ErrMissing) || !at.IsEmpty() && !at.HasNodeAlone() {
 		return err
 	}
 	name, theirs := e.findSudoUser()
 	switch {
 	case theirs != "":
-		return &home.Problem{Err: err, Next: describeClientOfUser(name, theirs)}
+		return &homedir.Problem{Err: err, Next: describeClientOfUser(name, theirs)}
 	case name != "":
 		next := fmt.Sprintf("sudo selects the home of root. If %s has a client, run the command without sudo", name)
-		return &home.Problem{Err: err, Next: next + "\n" + hintOf(err)}
+		return &homedir.Problem{Err: err, Next: next + "\n" + hintOf(err)}
 	case at.IsEmpty() && e.hasInstalledHomeOnly(at):
-		next := fmt.Sprintf("this host has the home %s: run the command with sudo to use its client", home.InstalledHome)
-		return &home.Problem{Err: err, Next: next + "\n" + hintOf(err)}
+		next := fmt.Sprintf("this host has the home %s: run the command with sudo to use its client", homedir.InstalledHome)
+		return &homedir.Problem{Err: err, Next: next + "\n" + hintOf(err)}
 	}
 	return err
 }
 
 // findSudoUser returns the user who has run sudo without selecting a home, or "". It also returns the default home of
 // that user if the home has a client.
-func (e *env) findSudoUser() (name string, withClient home.Home) {
+func (e *env) findSudoUser() (name string, withClient homedir.Home) {
 	name = os.Getenv("SUDO_USER")
 	if name == "" || name == "root" || e.homeDir != "" || os.Getenv("SECGOSSIP_HOME") != "" || os.Geteuid() != 0 {
 		return "", ""
 	}
 	if account, err := user.Lookup(name); err == nil {
-		if at := home.Home(filepath.Join(account.HomeDir, ".config", "secgossip")); at.HasClientAlone() {
+		if at := homedir.Home(filepath.Join(account.HomeDir, ".config", "secgossip")); at.HasClientAlone() {
 			return name, at
 		}
 	}
 	return name, ""
 }
 
-func describeClientOfUser(name string, at home.Home) string {
+func describeClientOfUser(name string, at homedir.Home) string {
 	return fmt.Sprintf("the client of %s is in %s: run the command without sudo", name, shell.Quote(string(at)))
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func TestMissingClientOfRootNamesTheUserOfSudo(t *testing.T) {
@@ -15,7 +15,7 @@ func TestMissingClientOfRootNamesTheUserOfSudo(t *testing.T) {
 	}
 	t.Setenv("SECGOSSIP_HOME", "")
 	t.Setenv("SUDO_USER", "alice")
-	at := home.Home(t.TempDir())
+	at := homedir.Home(t.TempDir())
 	_, err := at.LoadClient(time.Now())
 	for chosen, want := range map[string]bool{"": true, string(at): false} {
 		hint := hintOf((&env{homeDir: chosen}).explainMissingClient(at, err))

@@ -13,7 +13,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -29,8 +29,8 @@ type theftCommand struct {
 	leftOut   []string
 	isDryRun  bool
 
-	home   home.Home
-	keeper home.KeeperOptions
+	home   homedir.Home
+	keeper homedir.KeeperOptions
 	agent  *session             // uses the host socket, because a stolen keeper may have revoked all clients
 	values []*secgossipv1.Value // the values that the agent stored before the trust list
 }
@@ -47,8 +47,8 @@ func (c *theftCommand) isRequested(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("since") || cmd.Flags().Changed("stay") || cmd.Flags().Changed("without") || c.isDryRun
 }
 
-// parseTheft validates the command line and converts it to a home.Theft.
-func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft home.Theft, err error) {
+// parseTheft validates the command line and converts it to a homedir.Theft.
+func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft homedir.Theft, err error) {
 	for _, flag := range []string{"list", "client", "with-invited"} {
 		if cmd.Flags().Changed(flag) {
 			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s", errUsage, flag)
@@ -99,8 +99,8 @@ func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error
 		return err
 	}
 	plan, err := c.home.PlanRecovery(c.keeper.StateDir, theft, time.Now())
-	if errors.Is(err, home.ErrNoRecords) {
-		err = &home.Problem{Err: err, Next: "use a host that has been a member for longer, or name the hosts that stay: --stay NAME,NAME instead of --since"}
+	if errors.Is(err, homedir.ErrNoRecords) {
+		err = &homedir.Problem{Err: err, Next: "use a host that has been a member for longer, or name the hosts that stay: --stay NAME,NAME instead of --since"}
 	}
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error
 		c.e.warn(fmt.Sprintf("if %s could log in to this host, as by ssh, press Ctrl-C and use another host: the attacker could read the root key", theft.Name))
 		err = c.signAndSpread(ctx, plan, view)
 		if c.e.change == "" && ctx.Err() != nil {
-			return &home.Problem{Err: err, Next: "the agent may have the trust list already: type the same command again"}
+			return &homedir.Problem{Err: err, Next: "the agent may have the trust list already: type the same command again"}
 		}
 		if c.e.change == "" {
 			return err
@@ -143,7 +143,7 @@ func (c *theftCommand) connectLocalAgent() (err error) {
 // c.values. The call also makes the agent write its records to disk.
 func (c *theftCommand) checkAgent(ctx context.Context) error {
 	if err := client.CheckSocket(c.keeper.StateDir.Socket()); err != nil {
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%w: %w", errUnreachable, err),
 			Next: "run this as root on a host of the cluster whose agent runs: `systemctl start secgossip`. An evicted agent starts, too",
 		}
@@ -151,7 +151,7 @@ func (c *theftCommand) checkAgent(ctx context.Context) error {
 	answer, err := c.sendTrustList(ctx, new(secgossipv1.TakeTrustListRequest))
 	c.values = answer.GetValues()
 	if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeUnimplemented {
-		return &home.Problem{Err: errors.New("the agent of this host is too old for trust lists"), Next: "upgrade it, and run `systemctl restart secgossip`"}
+		return &homedir.Problem{Err: errors.New("the agent of this host is too old for trust lists"), Next: "upgrade it, and run `systemctl restart secgossip`"}
 	}
 	return err
 }
@@ -165,9 +165,9 @@ func (c *theftCommand) sendTrustList(ctx context.Context, req *secgossipv1.TakeT
 
 // signAndSpread signs the trust list, sends it to the agent, and waits for the members. The list is in effect
 // as soon as the agent has it, even if a later step fails.
-func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, view *theftView) error {
+func (c *theftCommand) signAndSpread(ctx context.Context, plan *homedir.Recovery, view *theftView) error {
 	req := new(secgossipv1.TakeTrustListRequest)
-	order := home.RecoveryOrder{Reason: c.req.GetReason(), Keeper: c.keeper, Deliver: func(list []byte, evictions [][]byte) error {
+	order := homedir.RecoveryOrder{Reason: c.req.GetReason(), Keeper: c.keeper, Deliver: func(list []byte, evictions [][]byte) error {
 		req.List, req.Revocations = list, evictions
 		_, err := c.sendTrustList(ctx, req)
 		if err == nil {
@@ -175,8 +175,8 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, v
 		}
 		return err
 	}}
-	var done home.RecoveryResult
-	err := c.e.withRoot(ctx, c.home, c.root.file, c.e.rootPassphrase(ctx, c.root.passphraseFile), func(ask home.Passphrase) (err error) {
+	var done homedir.RecoveryResult
+	err := c.e.withRoot(ctx, c.home, c.root.file, c.e.rootPassphrase(ctx, c.root.passphraseFile), func(ask homedir.Passphrase) (err error) {
 		done, err = plan.Sign(order, ask)
 		return err
 	})
@@ -185,7 +185,7 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, v
 	}
 	view.NewClient, view.hadClient, view.NewKeeper = done.HasNewClient, done.HadClient, done.IsNewKeeper
 	if err != nil {
-		err = &home.Problem{Err: err, Next: "the trust list holds. Fix this, and type the same command again"}
+		err = &homedir.Problem{Err: err, Next: "the trust list holds. Fix this, and type the same command again"}
 	}
 	err = errors.Join(err, c.activateKeeper(ctx, plan, done))
 	for _, one := range plan.Stay {
@@ -200,12 +200,12 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *home.Recovery, v
 }
 
 // activateKeeper reloads the agent if this host has become a keeper.
-func (c *theftCommand) activateKeeper(ctx context.Context, plan *home.Recovery, done home.RecoveryResult) error {
+func (c *theftCommand) activateKeeper(ctx context.Context, plan *homedir.Recovery, done homedir.RecoveryResult) error {
 	if !done.IsNewKeeper {
 		return nil
 	}
 	if _, err := c.agent.Reload(ctx, new(secgossipv1.ReloadRequest)); err != nil {
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  fmt.Errorf("%s is a keeper now, but its agent did not reload: %w", plan.Node, c.agent.explainCallError(err)),
 			Next: "run `systemctl restart secgossip`",
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -38,7 +38,7 @@ type safeValueView struct {
 }
 
 // addCancellations adds the revocations and values that a plan ends. rootFile is the argument of --root-file.
-func (view *theftView) addCancellations(plan *home.Recovery, rootFile string) {
+func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string) {
 	for _, one := range plan.Cancelled {
 		verb := "evict"
 		if one.IsBan {
@@ -83,8 +83,8 @@ func (view *theftView) undecidedError() error {
 		}
 		evictions = append(evictions, text)
 	}
-	return &home.Problem{
-		Err:  fmt.Errorf("%w, because an evicted keeper would return: %s", home.ErrTheft, strings.Join(evictions, ", ")),
+	return &homedir.Problem{
+		Err:  fmt.Errorf("%w, because an evicted keeper would return: %s", homedir.ErrTheft, strings.Join(evictions, ", ")),
 		Next: view.undecidedHint(),
 	}
 }

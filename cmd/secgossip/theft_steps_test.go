@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
 func TestValueOfAnEvictedClientIsShownOnlyAsAComment(t *testing.T) {
-	plan, view := &home.Recovery{Recovery: new(secgossip.Recovery)}, &theftView{hasSince: true}
+	plan, view := &homedir.Recovery{Recovery: new(secgossip.Recovery)}, &theftView{hasSince: true}
 	plan.SafeValues = slices.Grow(plan.SafeValues, 2)[:2] // the type of an element is internal to package secgossip
 	safe, doubtful := &plan.SafeValues[0], &plan.SafeValues[1]
 	safe.Name, safe.Text, safe.Client = "proxy", []byte("on"), "alice"

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -55,7 +55,7 @@ type bannedView struct {
 	Name string `json:"name"`
 }
 
-func newTheftView(stolen pki.Name, plan *home.Recovery, isDryRun bool) *theftView {
+func newTheftView(stolen pki.Name, plan *homedir.Recovery, isDryRun bool) *theftView {
 	view := &theftView{
 		Name: string(stolen), DryRun: isDryRun, Correction: plan.IsCorrection, ClientsEnded: plan.EndsClients,
 		KeptNodes: convertAll(plan.Stay, viewOfRecoveryIdentity), InvalidatedIdentities: convertAll(plan.Ended, viewOfRecoveryIdentity), Bans: []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
@@ -67,7 +67,7 @@ func newTheftView(stolen pki.Name, plan *home.Recovery, isDryRun bool) *theftVie
 	return view
 }
 
-func viewOfRecoveryIdentity(one home.RecoveryIdentity) recoveryIdentityView {
+func viewOfRecoveryIdentity(one homedir.RecoveryIdentity) recoveryIdentityView {
 	return recoveryIdentityView{one.Kind.String(), string(one.Name), fingerprint(one.Key[:]), one.Since.UTC(), one.IsKeeper, one.Why}
 }
 
@@ -80,7 +80,7 @@ func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
 func (view *theftView) asError() error {
 	err := silentNodesError(view.MissingNodes, "no action needed: these hosts get the trust list from the first member they meet. Until then they may accept the attacker")
 	if len(view.OlderNodes) > 0 {
-		err = errors.Join(&home.Problem{
+		err = errors.Join(&homedir.Problem{
 			Err: fmt.Errorf("%w: %s", errMembersTooOld, safeText(strings.Join(view.OlderNodes, ", "))), Next: "upgrade secgossip there now, keepers first",
 		}, err)
 	}

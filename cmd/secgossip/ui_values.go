@@ -6,7 +6,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/limit/retry"
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
 // historyRounds is the number of polls after which the history of a finished value is read again, because events add
@@ -62,7 +62,7 @@ func isValueFinished(value *valueView, members []watchedMember) bool {
 	}
 	isFinished := make(map[string]bool)
 	for _, h := range *value.Hosts {
-		isFinished[h.Node] = h.State == completion.StateDone || h.State == completion.StateNoHandler
+		isFinished[h.Node] = h.State == reconcile.StateDone || h.State == reconcile.StateNoHandler
 	}
 	return !slices.ContainsFunc(members, func(m watchedMember) bool { return isLive(m.Status) && !isFinished[m.Name] })
 }

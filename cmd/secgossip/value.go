@@ -16,7 +16,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -97,7 +97,7 @@ func explainSetFlag(cmd *cobra.Command, err error) error {
 	default:
 		return flagError(cmd, err)
 	}
-	return &home.Problem{Err: fmt.Errorf("%w: %w", errUsage, err), Next: next}
+	return &homedir.Problem{Err: fmt.Errorf("%w: %w", errUsage, err), Next: next}
 }
 
 func newSetCmd(e *env) *cobra.Command {
@@ -203,7 +203,7 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 	if err := e.printJSON(view); err != nil || len(view.OlderNodes) == 0 || req.Unset {
 		return err
 	}
-	return &home.Problem{Err: fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.OlderNodes, ", "))), Next: valuesUpgradeHint}
+	return &homedir.Problem{Err: fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.OlderNodes, ", "))), Next: valuesUpgradeHint}
 }
 
 const valuesUpgradeHint = "upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with `secgossip event --node NODE NAME VALUE`"
@@ -227,13 +227,13 @@ func explainValueError(err error, name string) error {
 	case errors.Is(err, client.ErrValue):
 		return fmt.Errorf("%w: %w", errUsage, err)
 	case errors.Is(err, client.ErrNoValue):
-		return &home.Problem{Err: err, Next: fmt.Sprintf("`secgossip get` lists all values, and `secgossip set %s VALUE` sets this one", name)}
+		return &homedir.Problem{Err: err, Next: fmt.Sprintf("`secgossip get` lists all values, and `secgossip set %s VALUE` sets this one", name)}
 	case code == connect.CodeUnimplemented:
-		return &home.Problem{Err: errors.New("this agent is too old for values"), Next: "upgrade it, and run `systemctl restart secgossip`"}
+		return &homedir.Problem{Err: errors.New("this agent is too old for values"), Next: "upgrade it, and run `systemctl restart secgossip`"}
 	case code == connect.CodeFailedPrecondition && strings.Contains(err.Error(), "keeper"):
-		return &home.Problem{Err: err, Next: "`secgossip status` shows whether a keeper is alive and up to date. Events work without a keeper"}
+		return &homedir.Problem{Err: err, Next: "`secgossip status` shows whether a keeper is alive and up to date. Events work without a keeper"}
 	case code == connect.CodeAborted, code == connect.CodeDeadlineExceeded && name != "":
-		return &home.Problem{Err: err, Next: fmt.Sprintf("`secgossip get %s` shows the present value. You can safely run the command again", name)}
+		return &homedir.Problem{Err: err, Next: fmt.Sprintf("`secgossip get %s` shows the present value. You can safely run the command again", name)}
 	}
 	return err
 }

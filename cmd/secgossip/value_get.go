@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/rpc"
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -130,12 +130,12 @@ func (e *env) resumeValueWait(ctx context.Context, s *session, name string, limi
 	}
 	others := namesWhere(*view.Hosts, func(h hostValueView) (string, bool) {
 		hasOtherText := h.Failure != "" || h.hasOtherRun() || h.Value != "" && h.Value != view.Value
-		return safeText(h.Node), h.State == completion.StateDone && hasOtherText
+		return safeText(h.Node), h.State == reconcile.StateDone && hasOtherText
 	})
 	if len(others) == 0 {
 		return err
 	}
-	return &home.Problem{
+	return &homedir.Problem{
 		Err:  fmt.Errorf("a later event has replaced %s on %s", safeText(view.Value), strings.Join(others, ", ")),
 		Next: fmt.Sprintf("to run it on all hosts again, use `%s`", view.setCommand("--wait")),
 	}

@@ -13,7 +13,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -40,23 +40,23 @@ type historyView struct {
 }
 
 func (h *historyView) addHost(node string, progress *secgossipv1.ValueProgress) {
-	if progress.GetRollout() == nil && progress.GetState() != completion.StateNoHandler {
+	if progress.GetRollout() == nil && progress.GetState() != reconcile.StateNoHandler {
 		h.OlderNodes = append(h.OlderNodes, node)
 	}
 	for _, run := range progress.GetHistory() {
 		view := pastRunView{
 			Node: node, ID: run.GetId(), Kind: "set", Value: string(run.GetText()), Client: run.GetPrincipal(),
 			Begin: run.GetBegin().AsTime(), Runs: run.GetCount(),
-			State: completion.StateRunning, Reason: run.GetFailure(),
+			State: reconcile.StateRunning, Reason: run.GetFailure(),
 		}
 		if run.GetEvent() {
 			view.Kind = "event"
 		}
 		if run.GetEnd() != nil {
-			view.End, view.State = run.GetEnd().AsTime(), completion.StateDone
+			view.End, view.State = run.GetEnd().AsTime(), reconcile.StateDone
 		}
 		if view.Reason != "" {
-			view.State = completion.StateFailed
+			view.State = reconcile.StateFailed
 		}
 		h.Runs = append(h.Runs, view)
 	}

@@ -10,8 +10,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
-	"github.com/secgossip/secgossip/internal/identity/home"
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
 // awaitValue waits until no live host is busy with the value, the value is replaced, or the time limit
@@ -23,7 +23,7 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 	stopOutput()
 	isReplaced := errors.Is(err, client.ErrValueReplaced)
 	if err != nil && !isReplaced {
-		return errors.Join(e.printJSON(view), &home.Problem{
+		return errors.Join(e.printJSON(view), &homedir.Problem{
 			Err:  fmt.Errorf("the value is set, but its progress is not known: %w", s.explainStreamEnd(err)),
 			Next: fmt.Sprintf("when the agent answers again, `secgossip get --wait %s` resumes the wait", view.Name),
 		})
@@ -35,17 +35,17 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 	if err := e.printResult(view, func(w io.Writer) { writeTable(w, view.hostRows()) }); err != nil {
 		return err
 	}
-	hasNoHandler := func(h client.HostProgress) (string, bool) { return h.Node, h.State == completion.StateNoHandler }
+	hasNoHandler := func(h client.HostProgress) (string, bool) { return h.Node, h.State == reconcile.StateNoHandler }
 	isExplained := s.operator != nil && // the explanation needs a query
 		e.explainMissingHandlers(ctx, s, view.Name, len(hosts), namesWhere(hosts, hasNoHandler))
 	if isReplaced {
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  client.ErrValueReplaced,
 			Next: fmt.Sprintf("`secgossip get %s` shows the present value", view.Name),
 		}
 	}
 	runID := view.ID
-	hasFailed := func(h client.HostProgress) bool { return h.State == completion.StateFailed }
+	hasFailed := func(h client.HostProgress) bool { return h.State == reconcile.StateFailed }
 	if i := slices.IndexFunc(hosts, hasFailed); i >= 0 {
 		runID = hosts[i].ValueID // another job may have set the same text
 	}
@@ -59,12 +59,12 @@ func (v *valueView) progressError(runID string) error {
 		return namesWhere(*v.Hosts, func(h hostValueView) (string, bool) { return safeText(h.Node), slices.Contains(states, h.State) })
 	}
 	var problems hostProblems
-	hasFailed := problems.add("handlers failed on %s", inState(completion.StateFailed),
+	hasFailed := problems.add("handlers failed on %s", inState(reconcile.StateFailed),
 		fmt.Sprintf("`secgossip handlers runs --node NAME --event %s` shows their output to a client with the "+
 			"grant monitor. The hosts repeat the run by themselves", safeText(runID)))
-	hasFailed = problems.add("handlers do not run for the value on %s", inState(completion.StateNotRun),
+	hasFailed = problems.add("handlers do not run for the value on %s", inState(reconcile.StateNotRun),
 		fmt.Sprintf("if the value is right, set it again: `%s`", v.setCommand("--wait"))) || hasFailed
-	problems.add("handlers are not done on %s", inState(completion.StateRunning, completion.StateStarting, client.StateOtherValue, client.StateNoAnswer),
+	problems.add("handlers are not done on %s", inState(reconcile.StateRunning, reconcile.StateStarting, client.StateOtherValue, client.StateNoAnswer),
 		fmt.Sprintf("`secgossip get --wait %s` resumes the wait; --timeout sets a longer wait", v.Name))
 	problems.add("these hosts are off: %s", inState(client.StateOff), "no action needed: a host runs the value when it returns")
 	problems.add("an older version ignores values on %s", inState(client.StateOlder), valuesUpgradeHint)
@@ -73,8 +73,8 @@ func (v *valueView) progressError(runID string) error {
 		return problems.asError(nil)
 	case len(problems.texts) > 0:
 		return problems.asError(errUnanswered)
-	case len(inState(completion.StateDone)) == 0:
-		return &home.Problem{
+	case len(inState(reconcile.StateDone)) == 0:
+		return &homedir.Problem{
 			Err:  errors.New("the value is set, but no host has a handler for it"),
 			Next: fmt.Sprintf("add the filter set:%s to a handler, and reload the agent: the handler then runs for the value", v.Name),
 		}

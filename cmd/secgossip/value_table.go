@@ -7,7 +7,7 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 )
 
 // hostValueView is the --json form of the state of one host's handlers for a value.
@@ -41,7 +41,7 @@ func (v *valueView) addHosts(hosts []client.HostProgress) {
 func hostTable(hosts []hostValueView, describe func(hostValueView) string) [][]string {
 	return tableOf([]string{"NODE", "RUNS", "STATE"}, hosts, func(h hostValueView) []string {
 		text := orDash(h.Value)
-		if h.Failure != "" || h.State == completion.StateFailed || h.State == completion.StateRunning || h.hasOtherRun() {
+		if h.Failure != "" || h.State == reconcile.StateFailed || h.State == reconcile.StateRunning || h.hasOtherRun() {
 			text = "unknown"
 		}
 		return []string{safeText(h.Node), text, safeText(describe(h))}
@@ -50,20 +50,20 @@ func hostTable(hosts []hostValueView, describe func(hostValueView) string) [][]s
 
 // hasOtherRun reports whether Reason describes an active run that is not for the value.
 func (h hostValueView) hasOtherRun() bool {
-	return h.Reason != "" && (h.State == completion.StateRunning || h.State == completion.StateDone)
+	return h.Reason != "" && (h.State == reconcile.StateRunning || h.State == reconcile.StateDone)
 }
 
 func (v *valueView) hostRows() [][]string {
 	return hostTable(*v.Hosts, func(h hostValueView) string {
 		state := h.describeState(v.Value)
 		switch {
-		case h.State == completion.StateDone && h.hasOtherRun():
+		case h.State == reconcile.StateDone && h.hasOtherRun():
 			return h.Reason
-		case h.State == completion.StateDone && h.Failure != "":
+		case h.State == reconcile.StateDone && h.Failure != "":
 			return h.describeFailure() + "; not repeated"
-		case h.State == completion.StateDone && h.Value == "":
+		case h.State == reconcile.StateDone && h.Value == "":
 			state += "; a later event failed or had no payload"
-		case h.State == completion.StateDone && h.Value != v.Value:
+		case h.State == reconcile.StateDone && h.Value != v.Value:
 			state += "; an event ran afterwards"
 		case h.State == client.StateOff && !v.IsRevoked:
 			state += fmt.Sprintf("; runs %s when it returns", v.Value)
@@ -77,7 +77,7 @@ func (v *valueView) hostRows() [][]string {
 // describeState returns the state of the host with its reason. text is the text to which the state refers.
 func (h hostValueView) describeState(text string) string {
 	state := h.State
-	namesText := []string{completion.StateFailed, completion.StateRunning, completion.StateNotRun}
+	namesText := []string{reconcile.StateFailed, reconcile.StateRunning, reconcile.StateNotRun}
 	if slices.Contains(namesText, state) && !h.hasOtherRun() {
 		state += " for " + text
 	}
@@ -87,7 +87,7 @@ func (h hostValueView) describeState(text string) string {
 	if pause := time.Until(h.NextRun); pause > 0 {
 		state += "; next run in " + scalar.FormatDuration(pause.Truncate(time.Second)+time.Second)
 	}
-	if h.Failure != "" && (h.State != completion.StateFailed || h.FailedValue != text) {
+	if h.Failure != "" && (h.State != reconcile.StateFailed || h.FailedValue != text) {
 		state += "; the latest run " + h.describeFailure()
 	}
 	return state

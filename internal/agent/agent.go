@@ -1,5 +1,5 @@
 // Package agent starts an agent, which consists of two processes on Linux. The runner (package runner) may be root,
-// runs handlers and opens no network socket. The network process (package network) has the node's keys and
+// runs handlers and opens no network socket. The network process (package netprocess) has the node's keys and
 // the sockets, and drops all privileges that it does not need.
 //
 // Run turns the calling process into the runner and starts the same executable as the network process. Become
@@ -17,10 +17,10 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/agent/network"
+	"github.com/secgossip/secgossip/internal/agent/netprocess"
 	"github.com/secgossip/secgossip/internal/agent/runner"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // ErrSetup is returned if an agent did not start because of its settings or its home. A retry would fail in
@@ -43,7 +43,7 @@ type Source struct {
 // Run runs an agent until a signal, a client or an error stops it. This process becomes the runner and starts
 // the network process. The runner writes to log. On Linux, the network process writes to standard error. release is the
 // program version that other members see.
-func Run(release string, at home.Home, settings settings.Settings, source Source, log io.Writer, signals <-chan os.Signal) error {
+func Run(release string, at homedir.Home, settings settings.Settings, source Source, log io.Writer, signals <-chan os.Signal) error {
 	stopTrim := func() {}
 	defer func() { stopTrim() }()
 	return runner.Run(runner.Host{
@@ -63,7 +63,7 @@ func Run(release string, at home.Home, settings settings.Settings, source Source
 // Check reports all problems that would prevent an agent with these settings from starting, or from running a
 // provider or a handler. It changes nothing, so the agent of that home may be running. known holds problems
 // that the caller has already found in the settings. A non-nil error wraps ErrSetup.
-func Check(at home.Home, chosen settings.Settings, known error) error {
+func Check(at homedir.Home, chosen settings.Settings, known error) error {
 	f := FindProblems(at, chosen, known)
 	if err := errors.Join(f.Settings, f.Limits, chosen.AddFileAndLine(f.Addresses), f.Home, chosen.AddFileAndLine(f.Handlers)); err != nil {
 		return fmt.Errorf("%w: %w", ErrSetup, err)
@@ -75,11 +75,11 @@ func Check(at home.Home, chosen settings.Settings, known error) error {
 type Findings struct{ Settings, Limits, Addresses, Home, Handlers error }
 
 // FindProblems performs the checks of Check and returns the problems by category.
-func FindProblems(at home.Home, chosen settings.Settings, known error) Findings {
+func FindProblems(at homedir.Home, chosen settings.Settings, known error) Findings {
 	return Findings{
 		Settings:  known,
 		Limits:    checkDescriptors(chosen.MaxConcurrentRuns()),
-		Addresses: network.CheckAddresses(at, chosen),
+		Addresses: netprocess.CheckAddresses(at, chosen),
 		Home:      at.CheckNode(chosen.StateDir, chosen.Unlock, chosen.Keyring == settings.KeyringMemory, time.Now()),
 		Handlers:  runner.Check(at, chosen),
 	}

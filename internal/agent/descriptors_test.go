@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func TestEightHandlersFitInTheDefaultLimit(t *testing.T) {
@@ -23,7 +23,7 @@ func TestLowDescriptorLimitIsRefusedWithAHint(t *testing.T) {
 		t.Error(err)
 	}
 	err := checkDescriptorLimit(need-1, 3)
-	var problem *home.Problem
+	var problem *homedir.Problem
 	if !errors.As(err, &problem) || !strings.Contains(problem.Hint(), "LimitNOFILE=1024") || !strings.Contains(problem.Hint(), "ulimit -n 1024") {
 		t.Errorf("got %v, want a problem with a hint", err)
 	}

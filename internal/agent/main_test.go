@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // TestMain lets the test binary act as the network process and as the shim.
@@ -17,10 +17,10 @@ func TestMain(m *testing.M) {
 }
 
 // newHome creates a home with a new cluster.
-func newHome(t *testing.T) home.Home {
+func newHome(t *testing.T) homedir.Home {
 	t.Helper()
-	at := home.Home(filepath.Join(t.TempDir(), "home"))
-	check(t, at.Init(context.Background(), home.InitRequest{
+	at := homedir.Home(filepath.Join(t.TempDir(), "home"))
+	check(t, at.Init(context.Background(), homedir.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15,
 	}, time.Now()))
 	return at

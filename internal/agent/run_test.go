@@ -12,7 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
@@ -22,8 +22,8 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	behind := home.Home(t.TempDir() + "/home") // its certificate becomes valid in the future
-	check(t, behind.Init(t.Context(), home.InitRequest{
+	behind := homedir.Home(t.TempDir() + "/home") // its certificate becomes valid in the future
+	check(t, behind.Init(t.Context(), homedir.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15,
 	}, time.Now().Add(time.Hour)))
 	running := newHome(t)
@@ -31,7 +31,7 @@ func TestASignalEndsAStartThatWaits(t *testing.T) {
 	check(t, err)
 	defer lock.Close()
 	for want, test := range map[string]struct {
-		at       home.Home
+		at       homedir.Home
 		settings settings.Settings
 	}{
 		"the address is not on this host":           {newHome(t), loopback.Settings("bind=192.0.2.1")},

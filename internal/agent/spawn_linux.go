@@ -12,7 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/logs"
-	"github.com/secgossip/secgossip/internal/agent/network"
+	"github.com/secgossip/secgossip/internal/agent/netprocess"
 	"github.com/secgossip/secgossip/internal/agent/runner"
 	"github.com/secgossip/secgossip/internal/host/confine"
 	"github.com/secgossip/secgossip/internal/host/systemd"
@@ -65,14 +65,14 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 		start := func(unshare uintptr, onParentDeath syscall.Signal) (*os.Process, error) {
 			return os.StartProcess("/proc/self/exe", []string{networkName, logFormat}, &os.ProcAttr{
 				Env:   append(os.Environ(), noStackShrinkSetting), // an existing GODEBUG takes precedence
-				Files: []*os.File{nothing, nothing, os.Stderr, network.LinkFD: theirs, network.HomeFD: home, network.DirFD: stateDir},
+				Files: []*os.File{nothing, nothing, os.Stderr, netprocess.LinkFD: theirs, netprocess.HomeFD: home, netprocess.DirFD: stateDir},
 				Sys:   &syscall.SysProcAttr{Pdeathsig: onParentDeath, Unshareflags: unshare},
 			})
 		}
 		// If the host refuses a mount namespace or the signal, start the process without it. The process also exits
 		// when its link closes.
 		startWith := func(onParentDeath syscall.Signal) outcome {
-			if network.WantsOwnMounts() {
+			if netprocess.WantsOwnMounts() {
 				if proc, err := start(unix.CLONE_NEWNS, onParentDeath); err == nil {
 					return outcome{proc, true, nil}
 				}
@@ -123,7 +123,7 @@ func networkMain() {
 	if len(os.Args) != 2 || os.Args[0] != networkName {
 		return
 	}
-	network.SpeedUpStart()
+	netprocess.SpeedUpStart()
 	// Without this, the process would be named "exe" after /proc/self/exe.
 	_ = os.WriteFile("/proc/self/comm", []byte(networkComm), 0) // a failure only affects the name
 	// This thread drops the privileges, so it must live as long as the process.
@@ -133,15 +133,15 @@ func networkMain() {
 	logs.SurviveBrokenPipe()
 	log := logs.NewLines(logs.NewFormatWriter(os.Args[1], systemd.Log(os.Stderr)))
 	startTrimming()
-	unix.CloseOnExec(network.LinkFD)
-	unix.CloseOnExec(network.HomeFD)
-	unix.CloseOnExec(network.DirFD)
-	if err := unix.SetNonblock(network.LinkFD, true); err != nil {
+	unix.CloseOnExec(netprocess.LinkFD)
+	unix.CloseOnExec(netprocess.HomeFD)
+	unix.CloseOnExec(netprocess.DirFD)
+	if err := unix.SetNonblock(netprocess.LinkFD, true); err != nil {
 		os.Exit(1) // without a link, no runner started this process
 	}
-	l := link.New(os.NewFile(network.LinkFD, "link"), link.Network)
+	l := link.New(os.NewFile(netprocess.LinkFD, "link"), link.Network)
 	// If the runner is gone, exit at once. That is safe, because the state files are consistent at all times.
-	network.Run(l, log, func() { os.Exit(1) })
+	netprocess.Run(l, log, func() { os.Exit(1) })
 	_ = l.Close() // an error means that the runner is already gone
 	log.Close()
 	os.Exit(0)

@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/agent/network"
+	"github.com/secgossip/secgossip/internal/agent/netprocess"
 	"github.com/secgossip/secgossip/internal/agent/runner"
 )
 
@@ -21,7 +21,7 @@ func spawn(_, _ *os.File, _ string, log io.Writer) (*runner.Network, error) {
 	exited := make(chan error, 1)
 	go func() {
 		l := link.New(theirs, link.Network)
-		network.Run(l, log, func() {})
+		netprocess.Run(l, log, func() {})
 		_ = l.Close() // the link has ended even if Close fails
 		exited <- nil
 	}()

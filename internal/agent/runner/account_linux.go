@@ -13,7 +13,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/host/accounts"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // Account is the Unix user and group of the network process.
@@ -31,7 +31,7 @@ const (
 )
 
 // chooseAccount selects the user of the network process. An agent that is not root cannot change its user.
-func chooseAccount(at home.Home, chosen settings.Settings) (Account, error) {
+func chooseAccount(at homedir.Home, chosen settings.Settings) (Account, error) {
 	name := chosen.AgentUser
 	if euid := os.Geteuid(); euid != 0 {
 		if name != "" {
@@ -64,7 +64,7 @@ func chooseAccount(at home.Home, chosen settings.Settings) (Account, error) {
 
 // dynamicAccount returns a uid that belongs to no user or group. The uid is derived from the path of the
 // home, so it is stable across restarts and rarely collides with another home.
-func dynamicAccount(at home.Home) (Account, error) {
+func dynamicAccount(at homedir.Home) (Account, error) {
 	path, err := filepath.Abs(string(at))
 	if err != nil {
 		return Account{}, err

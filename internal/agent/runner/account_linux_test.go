@@ -5,12 +5,12 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
 func TestUserOfTheNetworkProcess(t *testing.T) {
-	at := home.Home(t.TempDir())
+	at := homedir.Home(t.TempDir())
 	const runs = "event-handler=/bin/true"
 	who, err := chooseAccount(at, loopback.Settings(runs))
 	check(t, err)
@@ -50,7 +50,7 @@ func TestUserOfTheNetworkProcess(t *testing.T) {
 // systemd gives the uids from 60001 to 60705 and from 61184 to 65519 to users that /etc/passwd does not list.
 func TestUIDWithoutAccountIsNoneOfSystemd(t *testing.T) {
 	for i := range 100 {
-		who, err := dynamicAccount(home.Home("/srv/home-" + strconv.Itoa(i)))
+		who, err := dynamicAccount(homedir.Home("/srv/home-" + strconv.Itoa(i)))
 		if err != nil || who.uid <= 60705 || who.uid >= 61184 {
 			t.Fatalf("got the uid %d (%v), want 60706 to 61183", who.uid, err)
 		}

@@ -4,7 +4,7 @@ package runner
 
 import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // Account is the user of the network process. On this platform it is always the runner's user.
@@ -15,6 +15,6 @@ type Account struct {
 
 func (Account) checkDistinctFromHandlers(settings.Settings) error { return nil }
 
-func chooseAccount(home.Home, settings.Settings) (Account, error) {
+func chooseAccount(homedir.Home, settings.Settings) (Account, error) {
 	return Account{}, nil
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // Check reports all problems that would prevent the runner from starting the network process, a handler or a
 // provider. It changes nothing.
-func Check(at home.Home, chosen settings.Settings) error {
+func Check(at homedir.Home, chosen settings.Settings) error {
 	chosen = withFolderHandlers(at, chosen)
 	_, err := chooseAccount(at, chosen)
 	problems := []error{err, checkStateDir(at, chosen.StateDir)}
@@ -35,10 +35,10 @@ func Check(at home.Home, chosen settings.Settings) error {
 }
 
 // checkStateDir returns an error if the agent of another home uses the state directory.
-func checkStateDir(at home.Home, setting string) error {
+func checkStateDir(at homedir.Home, setting string) error {
 	dir := at.StateDir(setting)
-	if by := home.Home(dir).LockedBy(); dir != at.DefaultStateDir() && by != "" && by != at.LockedBy() {
-		return &home.Problem{
+	if by := homedir.Home(dir).LockedBy(); dir != at.DefaultStateDir() && by != "" && by != at.LockedBy() {
+		return &homedir.Problem{
 			Err:  fmt.Errorf("another agent is running with %s: process %s", dir, by),
 			Next: "two homes cannot share a state directory: name another by --state-dir",
 		}

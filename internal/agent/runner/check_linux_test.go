@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func TestCheckRefusesTheStateDirectoryOfARunningAgent(t *testing.T) {
@@ -14,7 +14,7 @@ func TestCheckRefusesTheStateDirectoryOfARunningAgent(t *testing.T) {
 		check(t, os.Mkdir(dir+folder, 0o700))
 	}
 	check(t, checkStateDir(at, dir))
-	lock, err := home.Home(dir).Lock()
+	lock, err := homedir.Home(dir).Lock()
 	check(t, err)
 	defer lock.Close()
 	if err := checkStateDir(at, dir); err == nil || !strings.Contains(err.Error(), "another agent is running with "+dir) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -17,9 +17,9 @@ import (
 
 func TestClientIsCheckedAgainLaterOrAfterARevocation(t *testing.T) {
 	at := newHomeCreatedAt(t, time.Now().Add(-70*24*time.Hour)) // old enough that its client is due for renewal
-	young := home.Home(filepath.Join(t.TempDir(), "young"))
+	young := homedir.Home(filepath.Join(t.TempDir(), "young"))
 	passphrase := func() ([]byte, error) { return []byte("correct horse battery staple"), nil }
-	check(t, at.IssueClient(context.Background(), young, home.ClientOrder{Name: "operator", Grants: []rpcauth.Grant{"event:*"}}, passphrase, time.Now()))
+	check(t, at.IssueClient(context.Background(), young, homedir.ClientOrder{Name: "operator", Grants: []rpcauth.Grant{"event:*"}}, passphrase, time.Now()))
 	old, client := filepath.Join(t.TempDir(), "old"), filepath.Join(string(at), "client")
 	check(t, os.Rename(client, old))
 	check(t, os.Rename(filepath.Join(string(young), "client"), client))

@@ -8,7 +8,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/pace"
 )
 
@@ -31,7 +31,7 @@ const (
 )
 
 // withFolderHandlers returns the settings with the handlers in the folder of the home.
-func withFolderHandlers(at home.Home, chosen settings.Settings) settings.Settings {
+func withFolderHandlers(at homedir.Home, chosen settings.Settings) settings.Settings {
 	chosen, _ = chosen.WithFolderHandlers(settings.ListFolder(at)) // updateFolder logs the warnings
 	return chosen
 }
@@ -39,7 +39,7 @@ func withFolderHandlers(at home.Home, chosen settings.Settings) settings.Setting
 func (f *handlerFolder) noteChange() { pace.WakeLoop(f.changeCh) }
 
 // describeFailure returns the folder as an unused file if the latest update has failed.
-func (f *handlerFolder) describeFailure(at home.Home) []settings.UnusedFile {
+func (f *handlerFolder) describeFailure(at homedir.Home) []settings.UnusedFile {
 	err := f.failure.Load()
 	if err == nil || *err == nil {
 		return nil

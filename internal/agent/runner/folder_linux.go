@@ -6,12 +6,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // watchFolder calls changed after each change in the folder of handlers, until ctx ends. If inotify fails, the runner
 // notices a change only at the next health report.
-func watchFolder(ctx context.Context, at home.Home, changed func()) {
+func watchFolder(ctx context.Context, at homedir.Home, changed func()) {
 	fd, err := syscall.InotifyInit1(syscall.IN_CLOEXEC | syscall.IN_NONBLOCK)
 	if err != nil {
 		return

@@ -5,8 +5,8 @@ package runner
 import (
 	"context"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // watchFolder does nothing, because handlers run only on Linux.
-func watchFolder(context.Context, home.Home, func()) {}
+func watchFolder(context.Context, homedir.Home, func()) {}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/issuer"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -27,8 +27,8 @@ var errNoIssuer = errors.New("this node is not a keeper, or its issuer's key can
 
 // issuerService holds the issuer of a keeper.
 type issuerService struct {
-	home        home.Home
-	unlock      home.Unlock
+	home        homedir.Home
+	unlock      homedir.Unlock
 	trust       *pki.Trust
 	invitations string // path of the invitations file
 
@@ -42,7 +42,7 @@ type issuerService struct {
 }
 
 // newIssuerService returns the issuerService of a home. It opens the issuing key if the host is a keeper.
-func newIssuerService(at home.Home, unlock home.Unlock, trust *pki.Trust, invitations string, l func() *link.Link, logger *slog.Logger) *issuerService {
+func newIssuerService(at homedir.Home, unlock homedir.Unlock, trust *pki.Trust, invitations string, l func() *link.Link, logger *slog.Logger) *issuerService {
 	i := &issuerService{
 		home: at, unlock: unlock, trust: trust, invitations: invitations, logger: logger,
 		link: l, loggedAt: make(map[string]time.Time),

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/loopback"
 )
 
@@ -20,22 +20,22 @@ func TestMain(m *testing.M) {
 }
 
 // newHome creates a home with a new cluster.
-func newHome(t *testing.T) home.Home {
+func newHome(t *testing.T) homedir.Home {
 	t.Helper()
 	return newHomeCreatedAt(t, time.Now())
 }
 
 // newHomeCreatedAt creates a home whose certificates were issued at the time then.
-func newHomeCreatedAt(t *testing.T, then time.Time) home.Home {
+func newHomeCreatedAt(t *testing.T, then time.Time) homedir.Home {
 	t.Helper()
-	at := home.Home(filepath.Join(t.TempDir(), "home"))
-	check(t, at.Init(context.Background(), home.InitRequest{
+	at := homedir.Home(filepath.Join(t.TempDir(), "home"))
+	check(t, at.Init(context.Background(), homedir.InitRequest{
 		Cluster: "demo", Node: "web-1", Passphrase: []byte("correct horse battery staple"), WorkFactor: 15,
 	}, then))
 	return at
 }
 
 // newRunner returns a Runner with loopback.Settings.
-func newRunner(at home.Home, log io.Writer, flags ...string) (*Runner, error) {
+func newRunner(at homedir.Home, log io.Writer, flags ...string) (*Runner, error) {
 	return New(at, loopback.Settings(flags...), Account{}, log)
 }

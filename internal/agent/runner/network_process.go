@@ -9,29 +9,29 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // networkProcess starts and stops the network process. That process uses no file before it receives link.StartConfig.
 type networkProcess struct {
 	host     Host
-	home     home.Home
+	home     homedir.Home
 	homeLock *os.File
 	log      io.Writer
 
 	*Network  // nil until the process has started
 	link      *link.Link
-	stateDir  home.StateDir
+	stateDir  homedir.StateDir
 	stateLock *os.File // nil if the state is in the home
 }
 
 // startProcess locks the state directory with lockDir and starts the process, unless it has started already.
-func (n *networkProcess) startProcess(dir home.StateDir, lockDir func(home.Home) (*os.File, error)) (err error) {
+func (n *networkProcess) startProcess(dir homedir.StateDir, lockDir func(homedir.Home) (*os.File, error)) (err error) {
 	if n.Network != nil {
 		return nil
 	}
 	if dir != n.home.DefaultStateDir() && n.stateLock == nil {
-		if n.stateLock, err = lockDir(home.Home(dir)); err != nil {
+		if n.stateLock, err = lockDir(homedir.Home(dir)); err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/discover"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 const (
@@ -148,7 +148,7 @@ func lastBytes(text []byte, most int) []byte { return text[max(0, len(text)-most
 // addMissingProgramHint adds a hint to a "file does not exist" error from package handler.
 func addMissingProgramHint(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return &home.Problem{
+		return &homedir.Problem{
 			Err:  err,
 			Next: "name a program that exists, by its absolute path",
 		}

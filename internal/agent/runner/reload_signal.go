@@ -12,7 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/internal/shell"
 )
@@ -83,7 +83,7 @@ const reloadPollInterval = 20 * time.Millisecond
 func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 	dir := os.Getenv(runtimeDirectoryVariable)
 	if dir == "" {
-		return ReloadResult{}, &home.Problem{
+		return ReloadResult{}, &homedir.Problem{
 			Err:  fmt.Errorf("%w: no runtime directory in which the agent could report the reload", link.ErrSetup),
 			Next: "this is for ExecReload= of a unit that has RuntimeDirectory=secgossip; elsewhere use `secgossip reload`",
 		}
@@ -107,7 +107,7 @@ func ReloadBySignal(ctx context.Context, pid int) (ReloadResult, error) {
 		}
 		if now.IsDone && !now.StartedAt.Equal(before.StartedAt) {
 			if now.Problem != "" {
-				return now.Result, &home.Problem{Err: errors.New(now.Problem), Next: now.Hint}
+				return now.Result, &homedir.Problem{Err: errors.New(now.Problem), Next: now.Hint}
 			}
 			return now.Result, nil
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -19,7 +19,7 @@ const clientCheckInterval = 10 * time.Minute
 
 // homeClient renews the client identity in the agent's home.
 type homeClient struct {
-	home      home.Home
+	home      homedir.Home
 	trust     *pki.Trust
 	logger    *slog.Logger
 	nextCheck time.Time // earliest time of the next renewal check
@@ -42,23 +42,23 @@ func (c *homeClient) renewClient(_ context.Context, m *link.RenewClient) ([]byte
 	for _, list := range c.trust.TrustLists() {
 		_, _ = own.Trust.AddTrustList(list) // the client may not have called an agent since the list was signed
 	}
-	due := home.ClientRenewAt(own, 1)
-	if due.IsZero() || now.Before(due) && !home.ClientSignerRevoked(own, c.trust) {
+	due := homedir.ClientRenewAt(own, 1)
+	if due.IsZero() || now.Before(due) && !homedir.ClientSignerRevoked(own, c.trust) {
 		if due.After(now) && due.Before(c.nextCheck) {
 			c.nextCheck = due
 		}
 		return nil, nil
 	}
 	c.nextCheck = time.Time{} // check at every request until the client is renewed
-	files, err := home.LockClientFiles(own)
+	files, err := homedir.LockClientFiles(own)
 	if err != nil {
 		return nil, nil // the files are read-only, or a command is renewing them
 	}
 	defer files.Close()
 	if len(m.Answer) == 0 {
-		return home.SignClientRenewal(own, now)
+		return homedir.SignClientRenewal(own, now)
 	}
-	renewed, err := home.VerifyClientRenewal(own, m.Answer, now)
+	renewed, err := homedir.VerifyClientRenewal(own, m.Answer, now)
 	if err == nil {
 		err = files.Write(renewed)
 	}
@@ -72,7 +72,7 @@ func (c *homeClient) renewClient(_ context.Context, m *link.RenewClient) ([]byte
 // storeIdentity writes the renewed identity of this node to the home. The identity must have the same name
 // and keys, so that the network process cannot change the identity of this host.
 func (r *Runner) storeIdentity(_ context.Context, m *link.StoreIdentity) (struct{}, error) {
-	err := r.home.StoreRenewal(r.stateDir, home.Files{Certificate: m.Certificate, Credential: m.Credential, Bundle: m.Bundle}, time.Now())
+	err := r.home.StoreRenewal(r.stateDir, homedir.Files{Certificate: m.Certificate, Credential: m.Credential, Bundle: m.Bundle}, time.Now())
 	if err == nil && len(m.Bundle) > 0 {
 		err = r.publicIdentity.Trust.Extend(m.Bundle) // the home has accepted the new roots, so trust them here, too
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -18,7 +18,7 @@ func TestQueuedEventRunsUnlessItsClientWasRevoked(t *testing.T) {
 	j := newEventVerifier(c.trust, "web-1", begunToday, func() time.Time { return now })
 	verified, err := j.verifyEvent(c.event(t, c.root, "alice", "event:deploy", nil, today), nil, nil)
 	check(t, err)
-	queued := (&Runner{publicIdentity: new(home.PublicIdentity)}).toHandlerEvent(verified)
+	queued := (&Runner{publicIdentity: new(homedir.PublicIdentity)}).toHandlerEvent(verified)
 	token := verified.Token
 	now = token.NotAfter.Add(time.Hour)
 	for what, test := range map[string]struct {

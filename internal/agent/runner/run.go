@@ -26,7 +26,7 @@ import (
 	"github.com/secgossip/secgossip/internal/host/accounts"
 	"github.com/secgossip/secgossip/internal/host/ports"
 	"github.com/secgossip/secgossip/internal/host/systemd"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // exitTimeout is the time that the network process gets to leave the cluster and exit. After that it is
@@ -61,7 +61,7 @@ type Network struct {
 // Run makes this process the runner of an agent. It starts the network process, and returns when a signal, a
 // client or an error has stopped the agent. reread returns the settings for a reload. If reread is nil, the
 // settings never change.
-func Run(host Host, at home.Home, settings settings.Settings, reread func() (settings.Settings, error), log io.Writer, signals <-chan os.Signal) (err error) {
+func Run(host Host, at homedir.Home, settings settings.Settings, reread func() (settings.Settings, error), log io.Writer, signals <-chan os.Signal) (err error) {
 	logs.SurviveBrokenPipe()
 	lines := logs.NewLines(log)
 	defer lines.Close()
@@ -95,7 +95,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 			return dir.Explain(fmt.Errorf("completing the changes of an interrupted command: %w", err))
 		}
 		// The network process initializes while New runs. If the state directory is missing or in use, it starts later.
-		_ = network.startProcess(at.StateDir(settings.StateDir), home.Home.Lock)
+		_ = network.startProcess(at.StateDir(settings.StateDir), homedir.Home.Lock)
 	}
 	gate := &logs.Gate{Output: log}
 	defer gate.Release("")
@@ -112,7 +112,7 @@ func Run(host Host, at home.Home, settings settings.Settings, reread func() (set
 	if err != nil {
 		return errors.Join(err, r.Close())
 	}
-	err = network.startProcess(r.stateDir, func(dir home.Home) (*os.File, error) { return awaitLock(dir, link.InUseTimeout, logger, signals) })
+	err = network.startProcess(r.stateDir, func(dir homedir.Home) (*os.File, error) { return awaitLock(dir, link.InUseTimeout, logger, signals) })
 	if err != nil {
 		return errors.Join(ignoreCanceledStart(err), r.Close())
 	}

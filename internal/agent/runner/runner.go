@@ -15,17 +15,17 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/host/systemd"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
 // Runner runs handlers for the events that the network process reports.
 type Runner struct {
 	host           Host
-	home           home.Home
-	stateDir       home.StateDir
+	home           homedir.Home
+	stateDir       homedir.StateDir
 	account        Account // user of the network process
-	publicIdentity *home.PublicIdentity
+	publicIdentity *homedir.PublicIdentity
 	verifier       *eventVerifier
 	revocations    *secgossip.RevocationList
 	handlers       *handler.Runner
@@ -65,7 +65,7 @@ type Runner struct {
 
 // New reads the public files of a home and prepares the handlers. A handler that cannot run does not keep the
 // host out of the cluster. It becomes degraded and is retried.
-func New(at home.Home, settings settings.Settings, who Account, log io.Writer) (*Runner, error) {
+func New(at homedir.Home, settings settings.Settings, who Account, log io.Writer) (*Runner, error) {
 	dir := at.StateDir(settings.StateDir)
 	public, err := at.LoadPublic(dir, at.CertificateValidationTime(dir, time.Now()))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -36,19 +36,21 @@ func newFakeNetwork(t *testing.T) *fakeNetwork {
 }
 
 // operator returns the client of the home and its signing token.
-func (h *fakeNetwork) operator(t *testing.T) (*home.Client, []byte) { return operatorOf(t, h.runner) }
+func (h *fakeNetwork) operator(t *testing.T) (*homedir.Client, []byte) {
+	return operatorOf(t, h.runner)
+}
 
-func operatorOf(t *testing.T, r *Runner) (*home.Client, []byte) {
+func operatorOf(t *testing.T, r *Runner) (*homedir.Client, []byte) {
 	t.Helper()
 	operator, err := r.home.LoadClient(time.Now())
 	check(t, err)
 	t.Cleanup(operator.Key.Destroy)
-	token, err := home.SigningToken(operator, time.Now())
+	token, err := homedir.SigningToken(operator, time.Now())
 	check(t, err)
 	return operator, token
 }
 
-func newFakeNetworkAt(t *testing.T, at home.Home) *fakeNetwork {
+func newFakeNetworkAt(t *testing.T, at homedir.Home) *fakeNetwork {
 	t.Helper()
 	log := new(bytes.Buffer)
 	runner, err := newRunner(at, log)

@@ -9,11 +9,11 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // makeStateDir creates the runner's folder in the state directory, and returns the state directory.
-func makeStateDir(at home.Home, settings settings.Settings, logger *slog.Logger) (home.StateDir, error) {
+func makeStateDir(at homedir.Home, settings settings.Settings, logger *slog.Logger) (homedir.StateDir, error) {
 	dir := at.StateDir(settings.StateDir)
 	if dir == at.DefaultStateDir() {
 		if settings.StateDir != "" && string(dir) != settings.StateDir {

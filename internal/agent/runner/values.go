@@ -9,7 +9,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
-	"github.com/secgossip/secgossip/internal/runs/completion"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -86,20 +86,20 @@ func (r *Runner) listValueProgress() (all []*secgossipv1.ValueProgress) {
 		shown := newProgressRecord(v.event, p)
 		switch {
 		case p.Handlers == 0:
-			shown.State = completion.StateNoHandler
+			shown.State = reconcile.StateNoHandler
 		case p.Completed == p.Handlers:
-			shown.State, shown.Reason = completion.StateDone, p.OtherRun
+			shown.State, shown.Reason = reconcile.StateDone, p.OtherRun
 		case len(p.LaterText) > 0:
-			shown.State, shown.Overtaken = completion.StateNotRun, true
+			shown.State, shown.Overtaken = reconcile.StateNotRun, true
 			shown.Reason = fmt.Sprintf("a later event has run for %s", p.LaterText)
 		case v.refusal != "":
-			shown.State, shown.Reason = completion.StateNotRun, v.refusal
+			shown.State, shown.Reason = reconcile.StateNotRun, v.refusal
 		case !r.values.message.IsCurrent:
-			shown.State = completion.StateStarting
+			shown.State = reconcile.StateStarting
 		case p.Failure != "":
-			shown.State, shown.Reason, shown.NextRun = completion.StateFailed, p.Failure, timestamp(p.NextRun)
+			shown.State, shown.Reason, shown.NextRun = reconcile.StateFailed, p.Failure, timestamp(p.NextRun)
 		default:
-			shown.State, shown.Reason = completion.StateRunning, p.OtherRun
+			shown.State, shown.Reason = reconcile.StateRunning, p.OtherRun
 		}
 		shown.Reason = link.TruncateText(shown.Reason, link.MaxName)
 		all = append(all, shown)

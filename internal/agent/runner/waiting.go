@@ -11,7 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/host/ports"
 	"github.com/secgossip/secgossip/internal/host/systemd"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -37,7 +37,7 @@ func awaitCondition(signals <-chan os.Signal, pause time.Duration, try func() bo
 
 // awaitLock locks the home. If another agent holds the lock, it waits up to patience, because that agent may
 // be exiting.
-func awaitLock(at home.Home, patience time.Duration, logger *slog.Logger, signals <-chan os.Signal) (lock *os.File, err error) {
+func awaitLock(at homedir.Home, patience time.Duration, logger *slog.Logger, signals <-chan os.Signal) (lock *os.File, err error) {
 	deadline, said := time.Now().Add(patience), false
 	stopped := awaitCondition(signals, patience/20, func() bool {
 		lock, err = at.Lock()

@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/pattern"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
 )
@@ -20,9 +20,9 @@ import (
 const maxFileSize = 1 << 20
 
 // ReadTrusted reads a secgossip or Serf settings file. It fails if other users could change the file, because
-// the settings decide which programs run. See home.OpenTrusted.
+// the settings decide which programs run. See homedir.OpenTrusted.
 func ReadTrusted(path string) ([]byte, error) {
-	file, err := home.OpenTrusted(path)
+	file, err := homedir.OpenTrusted(path)
 	if err != nil {
 		return nil, err
 	}

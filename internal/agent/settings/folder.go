@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/pattern"
 	"github.com/secgossip/secgossip/internal/shell"
 )
@@ -33,7 +33,7 @@ var programNamePattern = pattern.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
 
 // ListFolder returns the entries in the folder of handlers, sorted by name. It follows links, and returns a broken link
 // with the mode fs.ModeSymlink.
-func ListFolder(at home.Home) (files []FolderEntry) {
+func ListFolder(at homedir.Home) (files []FolderEntry) {
 	folder, _ := filepath.Abs(at.Handlers()) // if Abs fails, ReadDir fails too
 	entries, _ := os.ReadDir(folder)         // the folder is optional
 	for _, entry := range entries[:min(len(entries), maxFiles)] {

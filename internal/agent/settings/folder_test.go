@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func TestOnlyProgramsWithPlainNamesInTheFolderAreHandlers(t *testing.T) {
-	at := home.Home(t.TempDir())
+	at := homedir.Home(t.TempDir())
 	if err := os.MkdirAll(filepath.Join(at.Handlers(), "lib"), 0o755); err != nil {
 		t.Fatal(err)
 	}

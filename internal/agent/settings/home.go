@@ -9,7 +9,7 @@ import (
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/discover"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -55,7 +55,7 @@ func (c InitialConfig) Marshal() ([]byte, error) {
 }
 
 // ReadAdvertise returns the advertise setting of a home, as the user wrote it.
-func ReadAdvertise(at home.Home) (addresses []string, err error) {
+func ReadAdvertise(at homedir.Home) (addresses []string, err error) {
 	values, err := NewFiles(at, nil).Read()
 	for _, item := range values.itemsOf("advertise").split(scalar.SplitWords) {
 		addresses = append(addresses, item.text)
@@ -65,7 +65,7 @@ func ReadAdvertise(at home.Home) (addresses []string, err error) {
 
 // readLocalSettings returns the settings with which a command finds the agent and the keys of a home. It parses no
 // other setting, because a home may have a thousand handlers. The error does not include invalid values.
-func readLocalSettings(at home.Home) (s Settings, err error) {
+func readLocalSettings(at homedir.Home) (s Settings, err error) {
 	s.values, err = NewFiles(at, nil).Read()
 	needed := []string{"rpc-addr", "state-dir", "keyring", "unlock-passphrase-file", "unlock-identity-file"}
 	s.values.parseKeys(slices.DeleteFunc(s.keys(), func(k key) bool { return !slices.Contains(needed, k.name) }), ignoreProblem)
@@ -74,7 +74,7 @@ func readLocalSettings(at home.Home) (s Settings, err error) {
 
 // RPCAddrOf returns the address at which local clients reach the agent of a home. It returns "" if rpc-addr is not set
 // or cannot be read.
-func RPCAddrOf(at home.Home) string {
+func RPCAddrOf(at homedir.Home) string {
 	if s, _ := readLocalSettings(at); s.values.Text("rpc-addr") != "" && s.RPC.IsValid() {
 		return s.LocalRPCAddr()
 	}
@@ -82,24 +82,24 @@ func RPCAddrOf(at home.Home) string {
 }
 
 // StateDirOf returns the state directory that the settings of a home select.
-func StateDirOf(at home.Home) (home.StateDir, error) {
+func StateDirOf(at homedir.Home) (homedir.StateDir, error) {
 	order, err := KeeperOrderOf(at)
 	return order.StateDir, err
 }
 
 // KeeperOrderOf returns the settings of a home that locate and decrypt its keys. It ignores mistakes in single
 // settings, because the agent may have started before the mistakes were made.
-func KeeperOrderOf(at home.Home) (home.KeeperOptions, error) {
+func KeeperOrderOf(at homedir.Home) (homedir.KeeperOptions, error) {
 	s, err := readLocalSettings(at)
 	if _, isPartial := errors.AsType[*Mistakes](err); err != nil && !isPartial {
-		return home.KeeperOptions{}, err
+		return homedir.KeeperOptions{}, err
 	}
-	return home.KeeperOptions{Unlock: s.Unlock, StateDir: at.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory}, nil
+	return homedir.KeeperOptions{Unlock: s.Unlock, StateDir: at.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory}, nil
 }
 
 // UnlockOf returns the unlock settings of a home. It fails for any mistake in the files, because a misspelled key may
 // hide the secret that the user has chosen.
-func UnlockOf(at home.Home) (home.Unlock, error) {
+func UnlockOf(at homedir.Home) (homedir.Unlock, error) {
 	s, err := readLocalSettings(at) // the caller validates the unlock settings
 	return s.Unlock, err
 }

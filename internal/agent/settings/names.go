@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 )
 
@@ -33,7 +33,7 @@ func isIgnoredName(name string) bool {
 
 // MainConfigPath returns the path of a home's main settings file. That is config.yaml or, if it is missing, a
 // variant such as config.yml or config.json.
-func MainConfigPath(at home.Home) string {
+func MainConfigPath(at homedir.Home) string {
 	if _, err := os.Lstat(at.Config()); err == nil {
 		return at.Config()
 	}

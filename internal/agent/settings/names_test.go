@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func TestSettingsFileOfAHomeIsFoundByAnySpelling(t *testing.T) {
 	for _, name := range []string{"config.yaml", "config.yml", "config.json", "Config.YAML"} {
-		at := home.Home(folder(t))
+		at := homedir.Home(folder(t))
 		requireNoError(t, os.WriteFile(filepath.Join(string(at), name), []byte(`{"profile": "wan"}`), 0o600))
 		f := NewFiles(at, nil)
 		if s, err := f.Read(); err != nil || s.Text("profile") != "wan" || f.CheckMisnamedFiles() != nil {
@@ -26,7 +26,7 @@ func TestSettingsFileOfAHomeIsFoundByAnySpelling(t *testing.T) {
 }
 
 func TestSettingsInFilesThatAreNotReadAreReported(t *testing.T) {
-	at := home.Home(folder(t))
+	at := homedir.Home(folder(t))
 	requireNoError(t, os.Mkdir(at.ConfigDir(), 0o700))
 	const text = "# remark\nlog-level: debug\n"
 	requireNoError(t, os.WriteFile(at.Config(), []byte(text), 0o600))
@@ -58,7 +58,7 @@ func TestSettingsInFilesThatAreNotReadAreReported(t *testing.T) {
 }
 
 func TestFolderWithEndlesslyManySettingsIsNotRead(t *testing.T) {
-	at := home.Home(folder(t))
+	at := homedir.Home(folder(t))
 	requireNoError(t, os.Mkdir(at.ConfigDir(), 0o700))
 	for _, name := range []string{"a", "b", "c", "d", "e"} {
 		requireNoError(t, os.WriteFile(filepath.Join(at.ConfigDir(), name+".yaml"), []byte("#"+strings.Repeat("x", maxFileSize-1)), 0o600))
@@ -69,7 +69,7 @@ func TestFolderWithEndlesslyManySettingsIsNotRead(t *testing.T) {
 }
 
 func TestProblemsNameFileAndLine(t *testing.T) {
-	at := home.Home(folder(t))
+	at := homedir.Home(folder(t))
 	requireNoError(t, os.Mkdir(at.ConfigDir(), 0o700))
 	for name, text := range map[string]string{
 		"config.yaml":     "retry-interval: 5x\nreconnect-timeout: 1x\njoin:\n- a\n- b/c\n",
@@ -94,7 +94,7 @@ func TestProblemsNameFileAndLine(t *testing.T) {
 }
 
 func TestCopyOfTheSettingsIsListedAndNeverRead(t *testing.T) {
-	at := home.Home(folder(t))
+	at := homedir.Home(folder(t))
 	copied := filepath.Join(string(at), "config.bak.yaml")
 	requireNoError(t, os.WriteFile(copied, []byte("profile: lan\n"), 0o600))
 	requireNoError(t, os.WriteFile(filepath.Join(string(at), "config.yml"), []byte("profile: wan\n"), 0o600))
@@ -108,7 +108,7 @@ func TestCopyOfTheSettingsIsListedAndNeverRead(t *testing.T) {
 }
 
 func TestWatcherNamesFileAndLineOfAMistakeWithoutItsValue(t *testing.T) {
-	at := home.Home(folder(t))
+	at := homedir.Home(folder(t))
 	w := NewFiles(at, nil).Watch(nil)
 	for _, step := range []struct{ text, want string }{
 		{"profile: wan\n", ""},
@@ -131,7 +131,7 @@ func TestWatcherNamesFileAndLineOfAMistakeWithoutItsValue(t *testing.T) {
 }
 
 func TestProblemsOfTheHostGetFileAndLine(t *testing.T) {
-	at := home.Home(folder(t))
+	at := homedir.Home(folder(t))
 	const text = "bind: 192.0.2.1\nevent-handler:\n- /a\n- user:x=/b\nhandlers:\n- run: /c\n  writable: /w\n  user: twice\n- run: /d\n  user: twice\n"
 	requireNoError(t, os.WriteFile(at.Config(), []byte(text), 0o600))
 	values, err := NewFiles(at, nil).Read()

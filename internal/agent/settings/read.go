@@ -11,15 +11,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/serf/config"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // Files reads and merges the settings files of an agent, at startup and at every reload.
 type Files struct {
-	paths []string  // files and folders in merge order
-	home  home.Home // set if paths are this home's defaults, which may be missing
+	paths []string     // files and folders in merge order
+	home  homedir.Home // set if paths are this home's defaults, which may be missing
 
 	hadSettings map[string]bool // whether each file contained settings at the last read, by file.key
 }
@@ -34,7 +34,7 @@ const (
 // NewFiles returns a reader for the given files and folders. As in Serf, the settings files in a folder are
 // merged in name order. If paths is empty, it reads config.yaml and config.d of the home, which may be
 // missing.
-func NewFiles(at home.Home, paths []string) *Files {
+func NewFiles(at homedir.Home, paths []string) *Files {
 	if len(paths) == 0 {
 		return &Files{paths: []string{at.Config(), at.ConfigDir()}, home: at}
 	}

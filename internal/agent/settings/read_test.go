@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // A reload during a write must not remove handlers.
@@ -52,7 +52,7 @@ func TestHalfWrittenSettingsAreNotUsed(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			write(whole)
-			f := NewFiles(home.Home(filepath.Dir(path)), nil)
+			f := NewFiles(homedir.Home(filepath.Dir(path)), nil)
 			if settings, err := f.Read(); err != nil || len(settings.itemsOf("handlers")) != 2 {
 				t.Fatalf("got %+v, %v", settings, err)
 			}
@@ -73,7 +73,7 @@ func TestInitiallyEmptySettingsMayStayEmpty(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes long: make full runs it")
 	}
-	at := home.Home(t.TempDir())
+	at := homedir.Home(t.TempDir())
 	f := NewFiles(at, nil)
 	for range 2 {
 		if _, err := f.Read(); err != nil {
@@ -91,7 +91,7 @@ func TestInitiallyEmptySettingsMayStayEmpty(t *testing.T) {
 
 // A package can add or remove a handler by adding or removing a file.
 func TestFilesOfAFolderAreMergedAsInSerf(t *testing.T) {
-	at := home.Home(t.TempDir())
+	at := homedir.Home(t.TempDir())
 	write := func(name, content string) {
 		t.Helper()
 		requireNoError(t, os.WriteFile(filepath.Join(string(at), name), []byte(content), 0o600))

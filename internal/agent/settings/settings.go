@@ -17,7 +17,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/discover"
 	"github.com/secgossip/secgossip/internal/agent/logs"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -39,7 +39,7 @@ type Settings struct {
 	AgentUser, LocalGroup string
 	RotateEvery           time.Duration
 	StateDir, Keyring     string
-	Unlock                home.Unlock
+	Unlock                homedir.Unlock
 
 	Join, RetryJoin     []string
 	RetryInterval       time.Duration
@@ -81,7 +81,7 @@ func (s *Settings) keys() []key {
 		{"agent-user", singleField(&s.AgentUser, acceptAnyText, ""), atRestart, "run the network process as `USER` if the agent is root (default " + DefaultAgentUser + ", else an unused uid)"},
 		{"local-group", singleField(&s.LocalGroup, acceptAnyText, ""), atRestart, "allow members of this Unix `GROUP` to inspect and reload the agent, like root (default none)"},
 		{"rotate-every", singleField(&s.RotateEvery, parseRotateEvery, "1h"), atRestart, "on a keeper, replace the gossip key after this `DURATION`"},
-		{"state-dir", singleField(&s.StateDir, parseStateDir, ""), atRestart, "write state to `DIR`, so that the home can be read-only (default $STATE_DIRECTORY, or " + home.InstalledStateDir + " for " + home.InstalledHome + " if it exists, else the home)"},
+		{"state-dir", singleField(&s.StateDir, parseStateDir, ""), atRestart, "write state to `DIR`, so that the home can be read-only (default $STATE_DIRECTORY, or " + homedir.InstalledStateDir + " for " + homedir.InstalledHome + " if it exists, else the home)"},
 		{"keyring", singleField(&s.Keyring, choiceParser("disk", KeyringMemory), "disk"), atRestart, "store gossip keys in this `PLACE`: disk, or memory to fetch them from a member at every start; keepers need disk"},
 		{"unlock-passphrase-file", singleField(&s.Unlock.PassphraseFile, acceptAnyText, ""), atRestart, "decrypt the node's keys with the passphrase in `FILE` (default: the systemd credential, or node/unlock.key)"},
 		{"unlock-identity-file", singleField(&s.Unlock.IdentityFile, acceptAnyText, ""), atRestart, "decrypt the node's keys with the age identity in `FILE`"},

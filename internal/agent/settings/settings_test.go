@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/secgossip/secgossip/handler"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -90,7 +90,7 @@ func TestSettingsOnTopReplaceValuesAndAddToLists(t *testing.T) {
 
 // A flag for one unlock method replaces a setting for the other, because both together are invalid.
 func TestOneWayToUnlockReplacesTheOther(t *testing.T) {
-	for over, want := range map[string]home.Unlock{"unlock-identity-file: b": {IdentityFile: "b"}, "": {PassphraseFile: "a"}} {
+	for over, want := range map[string]homedir.Unlock{"unlock-identity-file: b": {IdentityFile: "b"}, "": {PassphraseFile: "a"}} {
 		if got := mustParse(t, "unlock-passphrase-file: a", over).Unlock; got != want {
 			t.Errorf("%q: got %+v, want %+v", over, got, want)
 		}
@@ -193,7 +193,7 @@ func TestEverySettingCanBeSetInAFile(t *testing.T) {
 		Handlers:        []handler.Spec{{Filters: []handler.Filter{{Kind: handler.KindUser, Name: "deploy"}}, Program: "/bin/true"}},
 		HandlerDefaults: handler.Settings{Writable: []string{"/tmp"}, User: "65534", Timeout: time.Minute, Sandbox: handler.Reduced},
 		AgentUser:       "gossip", LocalGroup: "ops", RotateEvery: 15 * time.Minute, StateDir: "/var/state",
-		Unlock: home.Unlock{IdentityFile: "/etc/unlock"}, Keyring: "memory",
+		Unlock: homedir.Unlock{IdentityFile: "/etc/unlock"}, Keyring: "memory",
 		RetryInterval: 5 * time.Second, RetryMax: 3, LeaveOnTerminate: true, SkipLeaveOnInterrupt: true,
 		Rejoin: true, Replay: true, SignedOnly: true, ReconnectTimeout: 48 * time.Hour, TombstoneTimeout: 12 * time.Hour,
 	}
@@ -323,7 +323,7 @@ func TestFirstConfigCanBeReadAgain(t *testing.T) {
 		"nothing": nil, "one": {"203.0.113.7"}, "several": {"203.0.113.7:7000", "2001:db8::7", "[2001:db8::7]:7000"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			at := home.Home(folder(t))
+			at := homedir.Home(folder(t))
 			content, err := InitialConfig{Advertise: want, RetryJoin: []string{"192.0.2.1"}}.Marshal()
 			if err != nil {
 				t.Fatal(err)
@@ -346,7 +346,7 @@ func TestEmptyFirstConfigNeedsNoFile(t *testing.T) {
 	if got, err := (InitialConfig{}).Marshal(); err != nil || got != nil {
 		t.Errorf("got %q, %v, want nothing", got, err)
 	}
-	if got, err := ReadAdvertise(home.Home(folder(t))); err != nil || got != nil {
+	if got, err := ReadAdvertise(homedir.Home(folder(t))); err != nil || got != nil {
 		t.Errorf("got %q, %v, want nothing", got, err)
 	}
 }

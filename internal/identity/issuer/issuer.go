@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/identity/authority"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
-	"github.com/secgossip/secgossip/internal/identity/issue"
 	"github.com/secgossip/secgossip/internal/identity/tokenlist"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -422,17 +422,17 @@ func (i *Issuer) issueForInvitation(one invitation, by *rpcauth.Token, request *
 		if by != nil && by.IsFinal() {
 			client.Life, client.Final = min(cmp.Or(one.Life, pki.ClientLife), by.NotAfter.Sub(now)), true
 		}
-		return i.answerOrder(issue.Client{TokenRequest: client, Inviter: by}, now)
+		return i.answerOrder(authority.Client{TokenRequest: client, Inviter: by}, now)
 	}
 	if request.Agreement == [32]byte{} {
 		return nil, errNodeOnly
 	}
 	node := pki.NodeRequest{Name: one.Name, SigningKey: key, AgreementKey: request.Agreement, Life: cmp.Or(one.Life, NodeLife)}
-	return i.answerOrder(issue.Node{NodeRequest: node, Inviter: by}, now)
+	return i.answerOrder(authority.Node{NodeRequest: node, Inviter: by}, now)
 }
 
 // answerOrder issues an identity and returns it as the answer to a host.
-func (i *Issuer) answerOrder(order issue.Order, now time.Time) (*enroll.Answer, error) {
-	identity, err := issue.Issue(i.authority, order, now)
+func (i *Issuer) answerOrder(order authority.Order, now time.Time) (*enroll.Answer, error) {
+	identity, err := authority.Issue(i.authority, order, now)
 	return &enroll.Answer{Chain: identity.Chain, Credential: identity.Credential, Token: identity.Token}, err
 }

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/identity/authority"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
-	"github.com/secgossip/secgossip/internal/identity/issue"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -97,7 +97,7 @@ func (i *Issuer) renewNode(former *pki.Credential, now time.Time) (*enroll.Answe
 		return nil, fmt.Errorf("the certificate of %q has %w, at %s: it can be renewed for %d days", former.Name, pki.ErrExpired,
 			former.NotAfter.Format(time.RFC3339), pki.ReturnTime/(24*time.Hour))
 	}
-	answer, err := i.answerOrder(issue.NodeRenewal{FormerCredential: former}, now)
+	answer, err := i.answerOrder(authority.NodeRenewal{FormerCredential: former}, now)
 	if err == nil {
 		i.recordEnrollment(enrollments.Enrollment{Kind: former.Kind, Name: former.Name, Key: [32]byte(former.SigningKey)}, answer.Chain, nil, now)
 	}
@@ -110,14 +110,14 @@ func (i *Issuer) verifyClientRenewal(request *enroll.Renewal, now time.Time) (*r
 	if err != nil {
 		return nil, err
 	}
-	order, err := issue.VerifyClient(i.authority.Trust(), chain, request.Token, now)
+	order, err := authority.VerifyClient(i.authority.Trust(), chain, request.Token, now)
 	if err != nil {
 		return nil, err
 	}
 	return &renewalApplicant{order.Token.Subject, order.Token.Key, time.Time{}, func() (*enroll.Answer, error) { return i.renewClient(order, now) }}, nil
 }
 
-func (i *Issuer) renewClient(order issue.ClientRenewal, now time.Time) (*enroll.Answer, error) {
+func (i *Issuer) renewClient(order authority.ClientRenewal, now time.Time) (*enroll.Answer, error) {
 	answer, err := i.answerOrder(order, now)
 	if err == nil {
 		token := order.Token

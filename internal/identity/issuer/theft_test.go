@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/identity/authority"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
-	"github.com/secgossip/secgossip/internal/identity/issue"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -146,7 +146,7 @@ func TestCertificateOfAnEndedKeyDoesNotExtendAClient(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		renewed, err := issue.Issue(l.authority, issue.ClientRenewal{Certificate: certificate, Token: former}, l.now)
+		renewed, err := authority.Issue(l.authority, authority.ClientRenewal{Certificate: certificate, Token: former}, l.now)
 		if isFinal != (err != nil) {
 			t.Fatalf("final token %t: got error %v, want a refusal only for a final token", isFinal, err)
 		}

@@ -28,7 +28,7 @@ var soundTree = map[string]string{
 	"tools/go.mod":                      "module tools",
 	"tools/tool/a.go":                   "package tool\nimport _ \"example.com/anything\"\nfunc init() {}",
 	"pki/testdata/broken.go":            "not Go at all",
-	"docs/a.md":                         "internal/identity/home/a.go, ./root/x, ${dir}/home/x, framework/x",
+	"docs/a.md":                         "internal/identity/homedir/a.go, ./root/x, ${dir}/home/x, framework/x",
 	"internal/test/demo/b_test.go":      "// Package demo_test has tests only.\npackage demo_test\ntype init int",
 }
 

@@ -9,7 +9,7 @@ import (
 
 // maySign are the paths that may sign identities. The root key signs its evictions through a temporary credential,
 // which no host receives as its identity.
-var maySign = []string{"pki/", "rpcauth/", "internal/identity/issue/", "internal/test/", "secgossip/revoke_with_root_key.go"}
+var maySign = []string{"pki/", "rpcauth/", "internal/identity/authority/", "internal/test/", "secgossip/revoke_with_root_key.go"}
 
 // signingNames are the functions that sign an identity, and that no other function shares its name with.
 var signingNames = []string{"Mint", "RenewNode", "IssuerYears", "CreateCertificate"}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -31,7 +31,7 @@ type cluster struct {
 	*testing.T
 	*lab.Lab
 	nodes    []*lab.Node
-	operator *home.Client
+	operator *homedir.Client
 
 	mu          sync.Mutex
 	acceptedIDs []string // IDs of the accepted events, in the order of the responses
@@ -60,7 +60,7 @@ func newCluster(t *testing.T, size int) *cluster {
 		c.must(account.Create(output))
 		c.must(c.WriteProgram(name+".sh", fmt.Sprintf("#!/bin/sh\necho $SECGOSSIP_EVENT_ID >> %s\nexec sleep %g\n", output, runTime.Seconds())))
 		settings := fmt.Sprintf("profile: local\nhandlers:\n- {on: 'user:x', run: %s, writable: [%s]}\n", c.Program(name+".sh"), output)
-		c.must(os.WriteFile(home.Home(c.PathOf(name)).Config(), []byte(settings), 0o600))
+		c.must(os.WriteFile(homedir.Home(c.PathOf(name)).Config(), []byte(settings), 0o600))
 		node := &lab.Node{Name: name}
 		if i > 0 {
 			node.Flags = []string{"--retry-join", c.nodes[0].Gossip, "--retry-interval", "1s"}
@@ -69,7 +69,7 @@ func newCluster(t *testing.T, size int) *cluster {
 		c.must(c.Start(t.Context(), node))
 	}
 	c.must(c.AwaitAlive(t.Context(), c.nodes[0].Name, c.nodes))
-	c.operator, err = home.Home(c.PathOf(c.nodes[0].Name)).LoadClient(time.Now())
+	c.operator, err = homedir.Home(c.PathOf(c.nodes[0].Name)).LoadClient(time.Now())
 	c.must(err)
 	t.Cleanup(c.operator.Key.Destroy)
 	return c

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/pki"
@@ -52,7 +52,7 @@ type agent struct {
 	*testing.T
 	*lab.Lab
 	node     *lab.Node
-	operator *home.Client
+	operator *homedir.Client
 
 	mu          sync.Mutex
 	firedEvents [][]byte // all fired events, accepted or not
@@ -73,8 +73,8 @@ func newAgent(t *testing.T) *agent {
 		settings += fmt.Sprintf("- {name: %s, on: user, run: %s, writable: [%s], idempotent: %s, queue: 1024}\n",
 			name, l.Program(name+".sh"), output, idempotent)
 	}
-	a.must(os.WriteFile(home.Home(l.PathOf(node)).Config(), []byte(settings), 0o600))
-	a.operator, err = home.Home(l.PathOf(node)).LoadClient(time.Now())
+	a.must(os.WriteFile(homedir.Home(l.PathOf(node)).Config(), []byte(settings), 0o600))
+	a.operator, err = homedir.Home(l.PathOf(node)).LoadClient(time.Now())
 	a.must(err)
 	t.Cleanup(a.operator.Key.Destroy)
 	return a

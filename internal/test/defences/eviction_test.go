@@ -134,7 +134,7 @@ var evictionRemovals = []removal{
 	},
 	{
 		id: "K25", effect: "an ended key extends a client's life",
-		file: "internal/identity/issue/orders.go", test: "TestCertificateOfAnEndedKeyDoesNotExtendAClient",
+		file: "internal/identity/authority/orders.go", test: "TestCertificateOfAnEndedKeyDoesNotExtendAClient",
 		testDir: "internal/identity/issuer",
 		old:     "o.Token.IsFinal() || ",
 		new:     "",
@@ -210,25 +210,25 @@ var evictionRemovals = []removal{
 	},
 	{
 		id: "K28", effect: "a new node gets no trust list",
-		file: "internal/identity/home/issue.go", test: "TestIssuedHomesStartWithTheTrustList",
+		file: "internal/identity/homedir/issue.go", test: "TestIssuedHomesStartWithTheTrustList",
 		old: "draft.writeNodeTrustLists(trust.TrustLists())",
 		new: "nil",
 	},
 	{
 		id: "K28", effect: "a new client gets no trust list",
-		file: "internal/identity/home/trustlists.go", test: "TestIssuedHomesStartWithTheTrustList",
+		file: "internal/identity/homedir/trustlists.go", test: "TestIssuedHomesStartWithTheTrustList",
 		old: ".Update(lists, nil)",
 		new: ".Update(nil, nil)",
 	},
 	{
 		id: "K28", effect: "a new node does not read its trust list",
-		file: "internal/identity/home/load.go", test: "TestIssuedHomesStartWithTheTrustList",
+		file: "internal/identity/homedir/load.go", test: "TestIssuedHomesStartWithTheTrustList",
 		old: "h.addNodeTrustLists(trust)",
 		new: "",
 	},
 	{
 		id: "K28", effect: "the runner of a new node does not read the trust list",
-		file: "internal/identity/home/public.go", test: "TestIssuedHomesStartWithTheTrustList",
+		file: "internal/identity/homedir/public.go", test: "TestIssuedHomesStartWithTheTrustList",
 		old: "h.addNodeTrustLists(trust)",
 		new: "",
 	},
@@ -240,7 +240,7 @@ var evictionRemovals = []removal{
 	},
 	{
 		id: "K28", effect: "an enrolled home stores no trust list",
-		file: "internal/identity/home/enroll.go", test: "TestEnrolledHomesStartWithTheTrustList",
+		file: "internal/identity/homedir/enroll.go", test: "TestEnrolledHomesStartWithTheTrustList",
 		old: "h.writeNodeTrustLists(got.TrustLists)",
 		new: "nil",
 	},

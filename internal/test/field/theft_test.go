@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -117,10 +117,10 @@ func (f *field) attack(honest []*host, hasSecondKeeper bool) (attackers []*host)
 func (f *field) backdate(name string, roles ...pki.Role) {
 	const life = 6 * time.Minute
 	then := time.Now().Add(-270 * time.Second) // the issuing key became valid five minutes ago
-	stolen := home.Home(f.PathOf(keeper))
+	stolen := homedir.Home(f.PathOf(keeper))
 	public, err := stolen.LoadPublic("", time.Now())
 	f.must(err)
-	by, err := stolen.LoadIssuer(home.Unlock{}, public.Trust)
+	by, err := stolen.LoadIssuer(homedir.Unlock{}, public.Trust)
 	f.must(err)
 	raw, err := os.ReadFile(f.PathOf(name + "/node/node.cred"))
 	f.must(err)
@@ -131,7 +131,7 @@ func (f *field) backdate(name string, roles ...pki.Role) {
 	f.must(os.WriteFile(f.PathOf(name+"/node/node.cred"), issued.Credential, 0o644))
 	f.must(os.WriteFile(f.PathOf(name+"/node/node.crt"), pki.EncodeCertificates(issued.Chain), 0o644))
 
-	client, err := home.Home(f.PathOf("mallory")).LoadClient(time.Now())
+	client, err := homedir.Home(f.PathOf("mallory")).LoadClient(time.Now())
 	f.must(err)
 	key := client.Key.Public().(ed25519.PublicKey)
 	issued, err = by.Client(pki.ClientRequest{Name: client.Name, SigningKey: key, Life: life}, then)

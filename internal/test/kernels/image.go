@@ -30,7 +30,7 @@ var guestPrograms = []struct{ path, build string }{
 	{binary, "build ./cmd/secgossip"},
 	{demo, "build ./internal/test/demo"},
 	{sandboxTests, "test -c ./handler/internal/sandbox"},
-	{networkTests, "test -c ./internal/agent/network"},
+	{networkTests, "test -c ./internal/agent/netprocess"},
 }
 
 const buildTime = 10 * time.Minute

@@ -47,7 +47,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		flags.PrintDefaults()
 	}
 	mirror := flags.String("mirror", "http://deb.debian.org/debian", "where Debian's packages come from")
-	tests := flags.String("run", "", "run the tests of the handler sandbox and internal/agent/network that match `REGEXP`, not the escape tests")
+	tests := flags.String("run", "", "run the tests of the handler sandbox and internal/agent/netprocess that match `REGEXP`, not the escape tests")
 	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {
 		return 0
 	} else if err != nil {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -59,7 +59,7 @@ func (h *host) write(name, text string) {
 // writeSettings writes the settings file of the agent.
 func (h *host) writeSettings(text string) {
 	h.Helper()
-	h.must(os.WriteFile(home.Home(h.PathOf(h.node.Name)).Config(), []byte(h.text(text)), 0o600))
+	h.must(os.WriteFile(homedir.Home(h.PathOf(h.node.Name)).Config(), []byte(h.text(text)), 0o600))
 }
 
 // serf runs `serf` with the given shell arguments, and returns its output and exit code.

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
 
@@ -66,7 +66,7 @@ func TestSerfSettingsAreImported(t *testing.T) {
 	alone := space.Prefix()
 	h.write("h.sh", "echo")
 	h.write("x.py", "print()")
-	at := home.Home(h.PathOf(h.node.Name))
+	at := homedir.Home(h.PathOf(h.node.Name))
 	for i, c := range configurations {
 		folder := filepath.Join(h.PathOf("output"), "conf", string(rune('a'+i)))
 		h.must(os.MkdirAll(folder, 0o755))

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -23,7 +23,7 @@ func need[T any](value T, err error) func(*cluster) T {
 // initAfterTheft creates keeper web-1 with a trust list of 500 hosts, which is too large for the answer of a keeper.
 func (c *cluster) initAfterTheft() {
 	const passphrase = "correct horse battery staple, twice\n"
-	keeper := home.Home(c.PathOf("web-1"))
+	keeper := homedir.Home(c.PathOf("web-1"))
 	need(c.Lab.Run(c.Context(), lab.Command{
 		Args: []string{
 			"--home", string(keeper), "init", "--cluster", "releases", "--node", "web-1", "--passphrase-file", "-",

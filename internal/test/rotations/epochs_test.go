@@ -17,7 +17,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/test/lab"
 )
@@ -32,7 +32,7 @@ type cluster struct {
 	testing.TB
 	*lab.Lab
 	nodes    []*lab.Node // keepers first
-	operator *home.Client
+	operator *homedir.Client
 }
 
 // newCluster creates keepers and other nodes, starts their agents and waits until all list each other as
@@ -54,7 +54,7 @@ func newCluster(t testing.TB, keepers, others int, flags ...string) *cluster {
 		c.nodes = append(c.nodes, &lab.Node{Name: name, Flags: flags})
 	}
 	var err error
-	c.operator, err = home.Home(l.PathOf(c.nodes[0].Name)).LoadClient(time.Now())
+	c.operator, err = homedir.Home(l.PathOf(c.nodes[0].Name)).LoadClient(time.Now())
 	c.must(err)
 	t.Cleanup(c.operator.Key.Destroy)
 	for i, n := range c.nodes {

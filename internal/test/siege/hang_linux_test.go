@@ -10,7 +10,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/test/lab"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -80,7 +80,7 @@ func hangHandlers(b *testing.B) {
 
 // fireEvents fires count events as the operator, at pace events per second.
 func (c *cluster) fireEvents(ctx context.Context, at *lab.Node, count, pace int, fired *atomic.Int64) error {
-	operator, err := home.Home(c.PathOf(keeper)).LoadClient(time.Now())
+	operator, err := homedir.Home(c.PathOf(keeper)).LoadClient(time.Now())
 	if err != nil {
 		return err
 	}

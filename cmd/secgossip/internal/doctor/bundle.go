@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/pattern"
 )
 
@@ -41,7 +41,7 @@ var publicSettings = strings.Fields(`bind advertise rpc-addr metrics-addr join r
 	skip-leave-on-interrupt rejoin replay signed-reports-only reconnect-timeout tombstone-timeout state-dir keyring`)
 
 // AddHome adds the settings and the file list of a home.
-func (b *Bundle) AddHome(at home.Home) {
+func (b *Bundle) AddHome(at homedir.Home) {
 	paths := []string{settings.MainConfigPath(at)}
 	if more, err := filepath.Glob(filepath.Join(at.ConfigDir(), "*")); err == nil {
 		paths = append(paths, more...)

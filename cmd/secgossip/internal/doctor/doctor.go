@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 // The categories of findings.
@@ -61,7 +61,7 @@ func splitErrors(err error) (all []error) {
 		return nil
 	}
 	// Drop a hint that covers several errors, because each error gets a more specific hint.
-	if problem, ok := err.(*home.Problem); ok {
+	if problem, ok := err.(*homedir.Problem); ok {
 		if parts := splitErrors(problem.Err); len(parts) > 1 {
 			return parts
 		}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -40,7 +40,7 @@ var remedies = []remedy{
 	{keyring.ErrNewer, Home, "a later version of secgossip wrote the file", nil},
 	{keyring.ErrWrongKey, Home, mixedHomesCause + ", or its keys are encrypted with something else", (*host).newHomeHint},
 	{keyring.ErrDamaged, Home, "a copy was interrupted, or a disk error damaged the file", (*host).newHomeHint},
-	{home.ErrMissing, Home, "this host was not set up, or not all of its files were copied", (*host).missingHomeHint},
+	{homedir.ErrMissing, Home, "this host was not set up, or not all of its files were copied", (*host).missingHomeHint},
 }
 
 const mixedHomesCause = "this home mixes files from several homes"
@@ -206,7 +206,7 @@ func Explain(err error) Finding { return new(host).explainFinding(Limits, err) }
 
 // StoppedFinding returns the finding for an agent that is not running. busy reports whether there are other
 // findings, which may be the cause.
-func StoppedFinding(at home.Home, busy bool) Finding {
+func StoppedFinding(at homedir.Home, busy bool) Finding {
 	f := Finding{Check: Agent, Description: "the agent of this host does not run", Cause: "it was never started, or it was stopped", NextStep: startAgentHint(at)}
 	if busy {
 		f.Cause, f.NextStep = "the problems above, or it was never started", "fix the problems above, and then "+f.NextStep
@@ -215,7 +215,7 @@ func StoppedFinding(at home.Home, busy bool) Finding {
 }
 
 // FailedCallFinding returns the finding for a failed call to an agent that may be on another host. cause may be empty.
-func FailedCallFinding(at home.Home, cause string, err error) Finding {
+func FailedCallFinding(at homedir.Home, cause string, err error) Finding {
 	f := (&host{homeDir: at}).explainFinding(Client, err)
 	f.Check, f.Cause = Client, cmp.Or(cause, f.Cause)
 	return f
@@ -230,8 +230,8 @@ func NoAnswerFinding(err error) Finding {
 }
 
 // startAgentHint returns the command that starts the agent of a home.
-func startAgentHint(at home.Home) string {
-	if at == home.InstalledHome {
+func startAgentHint(at homedir.Home) string {
+	if at == homedir.InstalledHome {
 		return "`systemctl enable --now secgossip`"
 	}
 	return fmt.Sprintf("`secgossip --home %s agent`", shell.Quote(string(at)))

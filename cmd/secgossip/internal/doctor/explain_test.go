@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
 func TestNextStepNamesTheFileWithTheMistake(t *testing.T) {
-	at := home.Home(t.TempDir())
+	at := homedir.Home(t.TempDir())
 	if err := os.Mkdir(at.ConfigDir(), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestNextStepNamesTheFileWithTheMistake(t *testing.T) {
 }
 
 func TestNextStepForAHandlerOfTheFolderNamesNoSettingsFile(t *testing.T) {
-	at := home.Home(t.TempDir())
+	at := homedir.Home(t.TempDir())
 	if err := os.Mkdir(at.Handlers(), 0o755); err != nil {
 		t.Fatal(err)
 	}

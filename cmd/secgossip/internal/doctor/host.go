@@ -12,14 +12,14 @@ import (
 	"github.com/secgossip/secgossip/internal/agent"
 	"github.com/secgossip/secgossip/internal/agent/discover"
 	"github.com/secgossip/secgossip/internal/agent/settings"
-	"github.com/secgossip/secgossip/internal/identity/home"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 )
 
 // host holds the state of the checks for one host and its home.
 type host struct {
-	homeDir    home.Home
+	homeDir    homedir.Home
 	node       string // node name; empty if the credential is unreadable
 	isKeeper   bool
 	credential *pki.Credential // the node's credential; nil if it is unreadable
@@ -29,7 +29,7 @@ type host struct {
 
 // CheckHost checks the home of a node and the resources that its agent needs. The agent may be running. CheckHost
 // changes nothing. notes are observations that may be intended, so the user must judge them.
-func CheckHost(ctx context.Context, at home.Home, now time.Time) (found, notes []Finding) {
+func CheckHost(ctx context.Context, at homedir.Home, now time.Time) (found, notes []Finding) {
 	h := &host{homeDir: at}
 	files := settings.NewFiles(at, nil)
 	values, mistakes := files.Read()
@@ -68,7 +68,7 @@ func CheckHost(ctx context.Context, at home.Home, now time.Time) (found, notes [
 
 // readIdentity reads the node's name and role, if possible. It does not verify them, because they are only
 // used for findings and hints.
-func (h *host) readIdentity(dir home.StateDir) {
+func (h *host) readIdentity(dir homedir.StateDir) {
 	files, err := h.homeDir.ReadFiles(dir)
 	if err != nil {
 		return
@@ -118,7 +118,7 @@ func (h *host) checkHandlerFolder() {
 const minFreeSpace = 16 << 20
 
 // checkSpace adds a finding if the disk is almost full or has no free inodes.
-func (h *host) checkSpace(dir home.StateDir) {
+func (h *host) checkSpace(dir homedir.StateDir) {
 	free, files, ok := spaceAt(string(dir))
 	if !ok || free >= minFreeSpace && files > 0 {
 		return

@@ -139,10 +139,10 @@ var added = map[string]string{
 
 // portable lists the files for which the simulator uses the product's variant for other systems than Linux.
 var portable = []string{
-	"internal/agent/trim", "internal/host/disk/rename", "internal/agent/network/confine", "internal/host/ports/ports",
+	"internal/agent/trim", "internal/host/disk/rename", "internal/agent/netprocess/confine", "internal/host/ports/ports",
 	"internal/agent/runner/account", "internal/agent/runner/folder", "internal/host/suspend/boot", "internal/host/systemd/clock",
 	"keyring/harden", "keyring/volume", "secgossip/internal/members/endpoints",
 }
 
 // omitted lists patterns of files that the simulator does not compile.
-var omitted = []string{"handler/internal/sandbox/*_linux.go", "internal/agent/network/*_linux.go"}
+var omitted = []string{"handler/internal/sandbox/*_linux.go", "internal/agent/netprocess/*_linux.go"}

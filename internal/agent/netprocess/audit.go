@@ -1,0 +1,215 @@
+package netprocess
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+const (
+	// announceHeadInterval is how often the node sends the head of its audit log to other members, if the log
+	// has grown.
+	announceHeadInterval = time.Minute
+	// minWitnessInterval is the minimum time between two stored audit log heads of the same node.
+	minWitnessInterval = 30 * time.Second
+	// maxRecordsPerClient limits the audit records per second for the events and queries of one client.
+	// Otherwise a client that fires thousands of events could push the records of other clients out of the
+	// log.
+	maxRecordsPerClient = 20
+)
+
+// auditor writes the audit log, which records each change and each refused request with the responsible
+// client.
+type auditor struct {
+	dir string
+	log *audit.Log // nil if there is no audit log
+
+	mu            sync.Mutex
+	hasNewRecords bool                   // the log has grown since its head was last announced
+	counts        map[caller]recordCount // events and queries of each client in the current second
+	lastWitnessed map[string]time.Time   // when each node's audit log head was last stored
+
+	readMu sync.Mutex // allows only one witnessedHeads call to read the files at a time
+}
+
+// caller identifies a client by its name and token ID.
+type caller struct{ name, token string }
+
+// recordCount counts the events and queries of one client within one second.
+type recordCount struct {
+	records          int
+	unrecordedEvents int // events beyond maxRecordsPerClient
+}
+
+// openAudit opens the audit log for appending. If the log cannot be written, the agent keeps running and
+// reports a problem.
+func (a *agent) openAudit() {
+	signing := a.identity.Identity.Signing
+	a.audits = &auditor{dir: a.stateDir.State(), counts: make(map[caller]recordCount), lastWitnessed: make(map[string]time.Time)}
+	noted := func(err error) {
+		if err != nil {
+			a.problems.Set("audit", "the audit log cannot be written: "+err.Error(), disk.SuggestWriteFix(err)+"; the agent retries every second")
+			return
+		}
+		a.problems.Clear("audit")
+	}
+	log, err := audit.Open(audit.Config{Dir: a.audits.dir, SigningKey: signing, Cluster: a.identity.Trust.Cluster(), Now: time.Now, OnWrite: noted})
+	noted(err)
+	a.audits.log = log
+	a.audits.addRecord(audit.Record{Action: "start", Actor: string(a.identity.Identity.Name)})
+	a.goroutines.Go(func() { log.Run(a.ctx) })
+}
+
+func (a *auditor) close() error {
+	if a.log == nil {
+		return nil
+	}
+	a.flushCounts()
+	a.addRecord(audit.Record{Action: "stop"})
+	return a.log.Close()
+}
+
+func (a *auditor) addRecord(r audit.Record) {
+	if a.log == nil {
+		return
+	}
+	a.mu.Lock()
+	a.hasNewRecords = true
+	a.mu.Unlock()
+	a.log.Add(r)
+}
+
+// unauditedPrefixes lists the prefixes of RPC method names whose allowed calls get no audit record without a target.
+// These methods are read-only, or they are recorded later with more details.
+var unauditedPrefixes = []string{
+	"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke", "SetValue",
+	"TakeTrustList",
+}
+
+// auditCallDecision records the authorization decision for a call. target is the name that the call affects, or empty
+// if that is unknown. An allowed call without a target is not recorded if its method matches unauditedPrefixes.
+func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
+	what := r.What[strings.LastIndexByte(r.What, '/')+1:]
+	record := audit.Record{Action: what, Actor: string(r.Who), Token: r.Token, Name: target, Detail: "from " + r.Source}
+	if r.Verdict != rpcauth.Allowed {
+		if record.Result = string(r.Verdict) + ": " + r.Reason; r.Skipped > 0 {
+			record.Result += fmt.Sprintf(", and %d more", r.Skipped)
+		}
+		a.addRecord(record)
+		return
+	}
+	for _, prefix := range unauditedPrefixes {
+		if target == "" && strings.HasPrefix(what, prefix) {
+			return
+		}
+	}
+	a.addRecord(record)
+}
+
+// auditEventOrQuery records an event or query that this host has accepted. If the client exceeds maxRecordsPerClient,
+// auditEventOrQuery only counts the event for a summary record. If the client signed a batch of events, count is the size of
+// the batch and id belongs to the first event.
+func (a *auditor) auditEventOrQuery(what string, client caller, name string, id [16]byte, count int, origin string) {
+	if a.log == nil {
+		return
+	}
+	a.mu.Lock()
+	if len(a.counts) == 0 {
+		time.AfterFunc(time.Second, a.flushCounts)
+	}
+	its := a.counts[client]
+	full := its.records == maxRecordsPerClient
+	if full {
+		its.unrecordedEvents += count
+	} else {
+		its.records++
+	}
+	a.counts[client] = its
+	a.mu.Unlock()
+	if full {
+		return
+	}
+	record := audit.Record{Action: what, Actor: client.name, Token: client.token, Name: name, Detail: hex.EncodeToString(id[:])}
+	if count > 1 {
+		record.Count = count
+		record.Detail += fmt.Sprintf(" and %d more", count-1)
+	}
+	record.Detail += " through " + origin
+	a.addRecord(record)
+}
+
+// flushCounts resets the per-second counts. It writes one summary record for each client that exceeded
+// maxRecordsPerClient.
+func (a *auditor) flushCounts() {
+	a.mu.Lock()
+	ended := a.counts
+	a.counts = make(map[caller]recordCount)
+	a.mu.Unlock()
+	for client, its := range ended {
+		if its.unrecordedEvents > 0 {
+			a.addRecord(audit.Record{Action: "event", Actor: client.name, Token: client.token, Detail: fmt.Sprintf("%d more within a second", its.unrecordedEvents), Count: its.unrecordedEvents})
+		}
+	}
+}
+
+// storeWitnessedHead stores the audit log head (record number and hash) that another node has announced. It stores at
+// most one head per node in minWitnessInterval.
+func (a *auditor) storeWitnessedHead(node string, record uint64, hash [32]byte) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := time.Now()
+	if a.log == nil || now.Sub(a.lastWitnessed[node]) < minWitnessInterval {
+		return
+	}
+	maps.DeleteFunc(a.lastWitnessed, func(_ string, last time.Time) bool { return now.Sub(last) >= minWitnessInterval })
+	a.lastWitnessed[node] = now
+	a.log.Add(audit.WitnessRecord(node, audit.Head{Number: record, Hash: hash})) // not a.add, so that it triggers no announcement
+}
+
+// announceHeadLoop periodically sends the head of the audit log to other members, until ctx is cancelled.
+func (a *auditor) announceHeadLoop(ctx context.Context, node *secgossip.Node) {
+	ticker := time.NewTicker(announceHeadInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		a.mu.Lock()
+		news := a.hasNewRecords
+		a.hasNewRecords = false
+		a.mu.Unlock()
+		if head := a.auditHead(); news && head.Number > 0 {
+			node.ShowAudit(head.Number, head.Hash)
+		}
+	}
+}
+
+func (a *auditor) auditHead() audit.Head {
+	if a.log == nil {
+		return audit.Head{}
+	}
+	return a.log.Head()
+}
+
+// witnessedHeads returns the encoded audit log heads that this node has stored for the named node. It answers
+// rpcauth.WitnessQuery.
+func (a *auditor) witnessedHeads(node []byte) ([]byte, error) {
+	a.readMu.Lock()
+	defer a.readMu.Unlock()
+	heads, err := audit.ReadWitnessedHeads(a.dir, string(node))
+	if err != nil {
+		return nil, err
+	}
+	return audit.EncodeHeads(heads)
+}

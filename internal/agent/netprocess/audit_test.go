@@ -1,0 +1,117 @@
+package netprocess
+
+import (
+	"context"
+	"crypto/ed25519"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/test/disktest"
+	"github.com/secgossip/secgossip/internal/test/lab"
+	"github.com/secgossip/secgossip/internal/test/loopback"
+)
+
+// The counts in the audit log add up to the number of events, even with signed batches and beyond
+// maxRecordsPerClient.
+func TestAuditLogCountsAllEvents(t *testing.T) {
+	const batches, together = 3 * maxRecordsPerClient, 10
+	dir := t.TempDir()
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	synctest.Test(t, func(t *testing.T) {
+		log, err := audit.Open(audit.Config{Dir: dir, SigningKey: key, Now: time.Now, OnWrite: func(error) {}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a := &auditor{log: log, counts: make(map[caller]recordCount)}
+		a.auditEventOrQuery("event", caller{"ops", "0a0b"}, "restart", [16]byte{1}, 1, "web-1")
+		time.Sleep(2 * time.Second)
+		for range batches {
+			a.auditEventOrQuery("event", caller{"ops", "0a0b"}, "deploy", [16]byte{2}, together, "web-1")
+		}
+		if err := a.close(); err != nil {
+			t.Fatal(err)
+		}
+	})
+	var own, all int
+	var details []string
+	_, err := audit.Read(dir, key.Public().(ed25519.PublicKey), [32]byte{}, func(r audit.Record, _ audit.Hash) error {
+		if r.Action == "event" {
+			own++
+			all += max(r.Count, 1)
+			details = append(details, r.Detail)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := 1 + batches*together; all != want || own != 1+maxRecordsPerClient+1 {
+		t.Errorf("%d records of %d events, want %d of %d", own, all, maxRecordsPerClient+2, want)
+	}
+	if want := "02000000000000000000000000000000 and 9 more through web-1"; details[1] != want {
+		t.Errorf("got %q, want %q", details[1], want)
+	}
+}
+
+// A member that constantly announces its audit log head must not fill the logs of other members.
+func TestWitnessIsRateLimitedPerNode(t *testing.T) {
+	dir := t.TempDir()
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	synctest.Test(t, func(t *testing.T) {
+		log, err := audit.Open(audit.Config{Dir: dir, SigningKey: key, Now: time.Now, OnWrite: func(error) {}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a := &auditor{log: log, lastWitnessed: make(map[string]time.Time)}
+		for number := range uint64(100) { // spans 99 seconds
+			a.storeWitnessedHead("web-2", number, [32]byte{})
+			a.storeWitnessedHead(fmt.Sprint("gone-", number), number, [32]byte{})
+			time.Sleep(time.Second)
+		}
+		if len(a.lastWitnessed) > int(minWitnessInterval/time.Second)+1 {
+			t.Errorf("it remembers %d nodes, most of which were heard long ago", len(a.lastWitnessed))
+		}
+		if err := log.Close(); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if heads, err := audit.ReadWitnessedHeads(dir, "web-2"); err != nil || len(heads) != 4 {
+		t.Errorf("it was heard %d times (%v), want 4", len(heads), err)
+	}
+}
+
+// If the audit log cannot be opened at startup, the agent reports a problem and retries until it succeeds.
+func TestAuditLogIsOpenedWhenTheDiskAllowsIt(t *testing.T) {
+	at := newHome(t)
+	a, err := Start(at, loopback.Settings(), io.Discard)
+	check(t, err)
+	dir := a.audits.dir
+	check(t, a.Close())
+	names, err := filepath.Glob(filepath.Join(dir, "audit-*.log"))
+	if err != nil || len(names) != 1 {
+		t.Fatalf("got %q, %v", names, err)
+	}
+	restore := disktest.MakeUnreadable(t, names[0])
+	a, err = Start(at, loopback.Settings(), io.Discard)
+	check(t, err)
+	defer a.Close()
+	isNamed := func() bool {
+		return strings.Contains(fmt.Sprint(problemTexts(a.problems.listActive())), "the audit log cannot be written")
+	}
+	if !isNamed() {
+		t.Errorf("the problems are %q", problemTexts(a.problems.listActive()))
+	}
+	restore()
+	check(t, lab.AwaitFor(t.Context(), 10*time.Second, func(context.Context) error {
+		if isNamed() || a.audits.auditHead().Number < 4 {
+			return fmt.Errorf("the log is at %+v, and the problems are %q", a.audits.auditHead(), problemTexts(a.problems.listActive()))
+		}
+		return nil
+	}))
+}

@@ -1,0 +1,100 @@
+package netprocess
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strconv"
+	"syscall"
+
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/host/ports"
+	"github.com/secgossip/secgossip/internal/host/sockets"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+)
+
+// CheckAddresses tests whether an agent could listen on its configured addresses. The error lists addresses
+// that are not on this host, ports that are in use or privileged, and ports that appear in two settings. A
+// port that the home's own agent uses is not an error. CheckAddresses closes all sockets before it returns.
+func CheckAddresses(at homedir.Home, chosen settings.Settings) error {
+	var problems []error
+	var open []io.Closer
+	defer func() {
+		for _, socket := range open {
+			socket.Close()
+		}
+	}()
+	var figures netip.AddrPort // invalid if metrics are off or use a Unix socket
+	if chosen.Metrics.Network == "tcp" {
+		figures, _ = netip.ParseAddrPort(chosen.Metrics.Addr) // Parse has validated it
+	}
+	for _, one := range []struct {
+		flag string
+		addr netip.AddrPort
+	}{{"bind", chosen.Bind.Addr}, {"rpc-addr", chosen.RPC}, {metricsAddrSetting, figures}} {
+		if !one.addr.IsValid() {
+			continue // not set, or Parse has reported the error
+		}
+		sockets, err := tryAddress(one.addr, one.flag == "bind")
+		open = append(open, sockets...)
+		// Only the metrics port is opened before the agent drops its privileges.
+		if err == nil && os.Geteuid() == 0 && one.flag != metricsAddrSetting && one.addr.Port() > 0 && one.addr.Port() < ports.FirstUnprivileged() {
+			err = syscall.EACCES // the agent drops root's privileges before it listens
+		}
+		switch {
+		case err == nil, isPortInUse(err) && isOwnAgentListening(at, one.addr):
+		case isAddressMissing(err):
+			problems = append(problems, fmt.Errorf("%s: address %s is not on this host now%.0w", one.flag, one.addr.Addr(), err))
+		case isPortInUse(err):
+			taken := portInUseError(one.flag, one.addr)
+			if ports.Listener(one.addr.String()) == strconv.Itoa(os.Getpid()) { // opened for an earlier setting
+				taken.Next = "two settings name this port: bind, rpc-addr and metrics-addr need one each"
+			} else {
+				taken.Next = ports.AppendProgramToHint(taken.Next, ports.Program(one.addr.String()))
+			}
+			problems = append(problems, taken)
+		case errors.Is(err, fs.ErrPermission):
+			problems = append(problems, portDeniedError(one.flag, one.addr, err))
+		default:
+			problems = append(problems, fmt.Errorf("%s: %w", one.flag, err))
+		}
+	}
+	if chosen.Metrics.Network == "unix" {
+		if _, err := os.Stat(filepath.Dir(chosen.Metrics.Addr)); err != nil {
+			problems = append(problems, explainMetricsError(err))
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// tryAddress opens a TCP listener and, if packets is true, a UDP socket. The caller must close the returned
+// sockets, even if there is an error.
+func tryAddress(at netip.AddrPort, packets bool) (open []io.Closer, err error) {
+	listener, err := sockets.Listen(at)
+	if err != nil {
+		return nil, err
+	}
+	if !packets {
+		return []io.Closer{listener}, nil
+	}
+	conn, err := sockets.ListenPacket(at)
+	if err != nil {
+		return []io.Closer{listener}, err
+	}
+	return []io.Closer{listener, conn}, nil
+}
+
+// isOwnAgentListening reports whether the running agent of the home listens on addr. If an agent is running
+// and the listening process cannot be determined, it returns true.
+func isOwnAgentListening(at homedir.Home, addr netip.AddrPort) bool {
+	agent := at.LockedBy()
+	if agent == "" {
+		return false
+	}
+	pid := ports.Listener(addr.String())
+	return pid == "" || pid == agent || ports.Parent(pid) == agent
+}

@@ -1,0 +1,263 @@
+package netprocess
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// Events often arrive in bursts, for example when a switch reboots and a whole rack fails. As in Serf, the
+// agent coalesces them for handlers and streams. It delivers a batch coalescePeriod after the first event, or
+// earlier if no event arrives for quiescentPeriod. Member events and user events have separate batches.
+const (
+	coalescePeriod  = 3 * time.Second
+	quiescentPeriod = time.Second
+)
+
+// batchTimer decides when a coalescer delivers its pending events.
+type batchTimer struct {
+	wake      chan struct{} // signals that an event was added
+	deliver   func()        // delivers all pending events
+	isStopped atomic.Bool   // set by stopBatching; later events are delivered immediately
+
+	deliverMu sync.Mutex // held during a delivery, so that stopBatching waits for it
+}
+
+func newBatchTimer(deliver func()) *batchTimer {
+	return &batchTimer{wake: make(chan struct{}, 1), deliver: deliver}
+}
+
+// schedule arranges the delivery of a new pending event with the current batch. After stopBatching, it delivers
+// immediately. Add the event before calling schedule, so that a concurrent stopBatching cannot miss it.
+func (w *batchTimer) schedule() {
+	if w.isStopped.Load() {
+		w.flush()
+		return
+	}
+	pace.WakeLoop(w.wake)
+}
+
+func (w *batchTimer) flush() {
+	w.deliverMu.Lock()
+	defer w.deliverMu.Unlock()
+	w.deliver()
+}
+
+// stopBatching delivers the pending events. Later events are delivered immediately.
+func (w *batchTimer) stopBatching() {
+	w.isStopped.Store(true)
+	w.flush()
+}
+
+// deliverBatches delivers batches until ctx is cancelled. Call stopBatching to deliver the remaining events.
+func (w *batchTimer) deliverBatches(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.wake:
+		}
+		if !w.awaitBatch(ctx) {
+			return
+		}
+		w.flush()
+	}
+}
+
+// awaitBatch waits until the current batch is due. It returns false if ctx is cancelled.
+func (w *batchTimer) awaitBatch(ctx context.Context) bool {
+	longest, quiet := time.NewTimer(coalescePeriod), time.NewTimer(quiescentPeriod)
+	defer longest.Stop()
+	defer quiet.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-longest.C:
+			return true
+		case <-quiet.C:
+			return true
+		case <-w.wake:
+			quiet.Reset(quiescentPeriod)
+		}
+	}
+}
+
+// Member event kinds that the coalescer treats specially. Among Serf's kinds, only kindUpdate may be
+// delivered twice in a row for the same member. kindEvict and kindQuarantine do not exist in Serf. They are
+// delivered in addition to a Serf event and never replace it.
+const (
+	kindUpdate     = "member-update"
+	kindReap       = "member-reap"
+	kindEvict      = "member-evict"
+	kindQuarantine = "member-quarantine"
+)
+
+// memberCoalescer coalesces member events. For each member it stores at most one pending event of Serf's
+// kinds, and one of each other kind. It also remembers the last delivered kind until the member is reaped.
+type memberCoalescer struct {
+	*batchTimer
+	emit func(kind string, members []secgossip.Member)
+
+	mu             sync.Mutex
+	pendingChanges map[pendingKey]memberChange // newest undelivered event for each key
+	lastKinds      map[string]string           // last delivered Serf event kind, by member name
+}
+
+// pendingKey identifies a pending member event. extraKind is empty for Serf's kinds, so that these replace
+// each other.
+type pendingKey struct{ member, extraKind string }
+
+type memberChange struct {
+	kind      string
+	member    secgossip.Member
+	hasUpdate bool // a member-update was merged into this event
+}
+
+func newMemberCoalescer(tell func(kind string, members []secgossip.Member)) *memberCoalescer {
+	c := &memberCoalescer{emit: tell, pendingChanges: make(map[pendingKey]memberChange), lastKinds: make(map[string]string)}
+	c.batchTimer = newBatchTimer(c.emitPending)
+	return c
+}
+
+// addMemberEvent queues a member event, which replaces the pending event with the same key. As an exception, a
+// member-update is merged into a pending event of another kind.
+func (c *memberCoalescer) addMemberEvent(kind string, m secgossip.Member) {
+	key := pendingKey{member: m.Name}
+	if kind == kindEvict || kind == kindQuarantine {
+		key.extraKind = kind
+	}
+	next := memberChange{kind: kind, member: m}
+	c.mu.Lock()
+	// Large tags arrive as an update shortly after the join. That update must not hide the pending join
+	// event.
+	if before, ok := c.pendingChanges[key]; ok && kind == kindUpdate && before.kind != kindUpdate {
+		next.kind, next.hasUpdate = before.kind, true
+	}
+	c.pendingChanges[key] = next
+	c.mu.Unlock()
+	c.schedule()
+}
+
+func (c *memberCoalescer) emitPending() {
+	c.mu.Lock()
+	pending := c.pendingChanges
+	c.pendingChanges = make(map[pendingKey]memberChange)
+	byKind := make(map[string][]secgossip.Member)
+	for key, ch := range pending {
+		if key.extraKind == "" {
+			if c.lastKinds[key.member] == ch.kind && ch.kind != kindUpdate {
+				if !ch.hasUpdate {
+					continue
+				}
+				ch.kind = kindUpdate
+			}
+			c.lastKinds[key.member] = ch.kind
+			if ch.kind == kindReap {
+				delete(c.lastKinds, key.member)
+			}
+		}
+		byKind[ch.kind] = append(byKind[ch.kind], ch.member)
+	}
+	c.mu.Unlock()
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		members := byKind[kind]
+		slices.SortFunc(members, func(a, b secgossip.Member) int { return cmp.Compare(a.Name, b.Name) })
+		c.emit(kind, members)
+	}
+}
+
+// eventCoalescer coalesces user events that have the Coalesce flag. For each name, it delivers only the
+// events with the latest Lamport time. Superseded events count as handled, and remain in the node's journal.
+type eventCoalescer struct {
+	*batchTimer
+	emit         func(secgossip.Event)
+	onSuperseded func(secgossip.Event)
+
+	mu            sync.Mutex
+	pendingEvents []secgossip.Event // undelivered events in order of arrival
+	latestLTime   map[string]uint64 // Lamport time of the pending events, by event name
+	bytes         int               // total size of the pending events
+}
+
+const (
+	// maxPendingEvents and maxPendingBytes limit a batch of user events. A full batch is delivered
+	// immediately, so that no event is lost.
+	maxPendingEvents = 1024
+	maxPendingBytes  = 4 << 20
+)
+
+func newEventCoalescer(tell, leftOut func(secgossip.Event)) *eventCoalescer {
+	c := &eventCoalescer{emit: tell, onSuperseded: leftOut, latestLTime: make(map[string]uint64)}
+	c.batchTimer = newBatchTimer(c.emitPending)
+	return c
+}
+
+// canCoalesce reports whether e has the Coalesce flag and cannot expire before its batch is delivered.
+func (c *eventCoalescer) canCoalesce(e secgossip.Event, now time.Time) bool {
+	return e.Coalesce && e.Expires.After(now.Add(coalescePeriod+quiescentPeriod))
+}
+
+// mustFlushBefore reports whether the pending events must be delivered before e, an event that is not coalesced. That is
+// the case if a pending event has the same name, because its later run would undo the effect of e. It is also the case
+// if e is at least quiescentPeriod old, so that events that this host receives late keep their order.
+func (c *eventCoalescer) mustFlushBefore(e secgossip.Event, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, hasSameName := c.latestLTime[e.Name]
+	return hasSameName || len(c.pendingEvents) > 0 && now.Sub(e.Issued) >= quiescentPeriod
+}
+
+// addUserEvent queues e and drops the events of the same name that have an older Lamport time. If a newer event is
+// pending, addUserEvent drops e.
+func (c *eventCoalescer) addUserEvent(e secgossip.Event) {
+	c.mu.Lock()
+	newest, ok := c.latestLTime[e.Name]
+	var out []secgossip.Event
+	switch {
+	case ok && e.LTime < newest:
+		out = append(out, e)
+	case ok && e.LTime > newest:
+		c.pendingEvents = slices.DeleteFunc(c.pendingEvents, func(p secgossip.Event) bool {
+			if p.Name != e.Name {
+				return false
+			}
+			out = append(out, p)
+			c.bytes -= eventSize(p)
+			return true
+		})
+		fallthrough
+	default:
+		c.pendingEvents, c.latestLTime[e.Name] = append(c.pendingEvents, e), e.LTime
+		c.bytes += eventSize(e)
+	}
+	full := len(c.pendingEvents) >= maxPendingEvents || c.bytes >= maxPendingBytes
+	c.mu.Unlock()
+	for _, e := range out {
+		c.onSuperseded(e)
+	}
+	if full {
+		c.flush()
+		return
+	}
+	c.schedule()
+}
+
+func eventSize(e secgossip.Event) int { return len(e.Payload) + len(e.Raw) }
+
+func (c *eventCoalescer) emitPending() {
+	c.mu.Lock()
+	pending := c.pendingEvents
+	c.pendingEvents, c.latestLTime, c.bytes = nil, make(map[string]uint64), 0
+	c.mu.Unlock()
+	for _, e := range pending {
+		c.emit(e)
+	}
+}

@@ -1,0 +1,179 @@
+package netprocess
+
+import (
+	"bytes"
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/service"
+	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/limit/slots"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// enrollServer serves enrolling hosts, which connect to the gossip port of a keeper with an invitation. It
+// forwards their requests to the runner, because only the runner has the issuing key.
+type enrollServer struct {
+	agent   *agent
+	isReady atomic.Bool // false until the node runs; no host is served before that
+
+	mu            sync.Mutex
+	seenPreambles slots.DigestCache // accepted connection preambles, to reject replays
+}
+
+// matchPreamble returns the function that serves a connection with this preamble. It returns nil if the
+// preamble is a replay or belongs to no unexpired invitation. Unauthenticated peers can trigger any number of
+// calls.
+func (g *enrollServer) matchPreamble(knock [enroll.PreambleSize]byte) secgossip.EnrollHandler {
+	if !g.isReady.Load() {
+		return nil
+	}
+	now := time.Now().Unix()
+	for _, one := range g.agent.runner.Invitations() {
+		v := enroll.Verifier{PreambleKey: one.PreambleKey, KeeperKey: one.Keeper, HostKey: one.Host}
+		if now < one.Ends && v.IsPreamble(knock) && g.recordPreamble(knock) {
+			return func(conn *tls.Conn) error { return g.serveEnrollee(conn, one, v) }
+		}
+	}
+	return nil
+}
+
+// recordPreamble stores a preamble in the replay cache and reports whether it is new.
+func (g *enrollServer) recordPreamble(knock [enroll.PreambleSize]byte) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.seenPreambles.Has(knock[:]) {
+		return false
+	}
+	g.seenPreambles.Add(knock[:])
+	return true
+}
+
+func (g *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Invitation, v enroll.Verifier) error {
+	source, local := conn.RemoteAddr(), conn.LocalAddr()
+	return enroll.Serve(conn, v, g.agent.identity.Trust, time.Now(), func(request *enroll.Request) (*enroll.Answer, error) {
+		return g.answerRequest(request, guest, source, local)
+	}, g.preambleSecret)
+}
+
+// preambleSecret returns the cluster's secret for connection preambles, which a new node needs to connect to
+// members.
+func (g *enrollServer) preambleSecret() ([]byte, error) {
+	secret := bytes.NewBuffer(make([]byte, 0, 32))
+	_, err := g.agent.identity.Keyring.Keyring().Knock().WriteTo(secret)
+	return secret.Bytes(), err
+}
+
+// answerRequest forwards an enrollment request to the runner and records the result in the audit log. If the
+// request is granted, it adds the addresses that the enrollee should contact.
+func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitation, source, local net.Addr) (*enroll.Answer, error) {
+	a := g.agent
+	inUse := ""
+	if guest.Hosts > 0 {
+		guest.Name = string(request.Name)
+	}
+	if holder, taken := a.node.Holder(guest.Name); taken && !guest.Client && holder.Key != request.SigningKey {
+		inUse = service.NameConflictReason(holder, guest.MayReplace)
+	}
+	if guest.Client || guest.Hosts > 0 {
+		// Another keeper may have enrolled this name in the meantime. Update the list, so that the runner can
+		// detect that.
+		if _, _, err := a.syncEnrollments(a.ctx); err != nil {
+			return nil, err
+		}
+	}
+	raw, err := callIssuer(a.ctx, a.runner, &link.Enroll{Raw: request.Raw(), InUse: inUse})
+	if err != nil {
+		return nil, err
+	}
+	answer, err := enroll.ParseAnswer(raw)
+	if err != nil {
+		return nil, err
+	}
+	record := audit.Record{Action: "enroll", Name: guest.Name, Detail: "from " + source.String()}
+	defer func() { a.audits.addRecord(record) }()
+	switch answer.Refusal {
+	case enroll.Granted:
+		a.logger.Info("invited host enrolled", "subject", guest.Name, "source", source.String())
+		if guest.Client {
+			answer.Join = a.rpcAddressesFor(local)
+		} else {
+			met := a.liveAddresses() // includes other members, in case this node is down
+			answer.Join, answer.Profile = met[:min(len(met), enroll.MaxJoinAddresses)], string(a.settings.Profile)
+		}
+	case enroll.Used:
+		record.Result = "the invitation was used already, " + answer.Detail
+		a.warnInvitationReused(guest.Name, source, a.node.Revocations)
+	case enroll.Full:
+		record.Result = "the invitation has served all its hosts"
+		a.warnInvitationExhausted(guest, source)
+	default:
+		record.Result = answer.Detail
+		a.logger.Warn("an invited host was refused", "subject", guest.Name, "source", source.String(), "reason", answer.Detail)
+	}
+	return answer, nil
+}
+
+// rpcAddressesFor returns the RPC address for an enrolling client that reached the gossip port at the address
+// local. It returns nil if that RPC address would be reachable only from this host.
+func (a *agent) rpcAddressesFor(local net.Addr) []string {
+	at := a.settings.RPC
+	if tcp, ok := local.(*net.TCPAddr); ok && at.Addr().IsUnspecified() {
+		at = netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), at.Port())
+	}
+	if at.Addr().IsLoopback() || at.Addr().IsUnspecified() {
+		return nil
+	}
+	return []string{at.String()}
+}
+
+// warnInvitationExhausted reports that more hosts have presented an invitation than it allows. One of the
+// enrolled hosts may belong to an attacker.
+func (a *agent) warnInvitationExhausted(guest link.Invitation, source net.Addr) {
+	id := rpcauth.InvitationName(guest.Host)
+	// The host chooses its name, so a name that a member already has must not end the warning.
+	_, isTaken := a.node.Member(guest.Name)
+	hasJoined := func() bool {
+		_, isMember := a.node.Member(guest.Name)
+		return isMember && !isTaken
+	}
+	a.warnOfInvitation(string(id), hasJoined,
+		fmt.Sprintf("%s has served all its hosts, %d, and %s at %s got nothing", id, guest.Hosts, guest.Name, source),
+		"check `secgossip members`, and evict the hosts that are not yours. "+
+			"Then invite this host. This warning ends then, or after a day")
+}
+
+// warnInvitationReused reports that a second host has presented a single-use invitation, which means that the
+// invitation has leaked. The warning ends with a new revocation of the name.
+func (a *agent) warnInvitationReused(name string, source net.Addr, revocations func() []secgossip.Revocation) {
+	what := fmt.Sprintf("the invitation of %s was used by a second host, %s, which got nothing", name, source)
+	next := fmt.Sprintf("if %s is not the host that you invited, `secgossip evict %s`, and invite it again. If it is, do nothing: this warning ends after a day", name, name)
+	earlier := latestRevocationOf(name, revocations())
+	a.warnOfInvitation(name, func() bool { return latestRevocationOf(name, revocations()).After(earlier) }, what, next)
+}
+
+// latestRevocationOf returns when a keeper last revoked the name, or the zero time.
+func latestRevocationOf(name string, all []secgossip.Revocation) (latest time.Time) {
+	for _, r := range all {
+		if r.Name == name && r.Issued.After(latest) {
+			latest = r.Issued
+		}
+	}
+	return latest
+}
+
+// warnOfInvitation reports a problem until isSolved returns true, but at most for a day.
+func (a *agent) warnOfInvitation(name string, isSolved func() bool, what, next string) {
+	const saidFor = 24 * time.Hour
+	a.logger.Error(what, "next", next)
+	end := time.Now().Add(saidFor)
+	a.problems.SetWhile(func() bool { return time.Now().Before(end) && !isSolved() }, "invitation "+name, what, next)
+}

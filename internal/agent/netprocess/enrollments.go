@@ -1,0 +1,71 @@
+package netprocess
+
+import (
+	"context"
+	"crypto/sha256"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/identity/enrollments"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+)
+
+// Keepers exchange their lists of enrolled hosts and clients, so that each keeper has the full list while
+// another keeper is down. The runner stores the local list.
+
+const (
+	// A keeper requests the lists of other keepers firstExchangeDelay after startup, and then every
+	// exchangeInterval.
+	firstExchangeDelay = 10 * time.Second
+	exchangeInterval   = 10 * time.Minute
+	// exchangeTimeout limits the wait for other keepers. It is short because client calls wait for the
+	// exchange.
+	exchangeTimeout = 2 * time.Second
+	// backgroundExchangeTimeout applies if no client waits. It is enough for a link with long round trips.
+	backgroundExchangeTimeout = 30 * time.Second
+)
+
+// syncEnrollments merges the enrollment lists of the other keepers into the local list. It returns the merged
+// list and the names of the keepers that did not answer.
+func (a *agent) syncEnrollments(ctx context.Context) (enrollments.List, []string, error) {
+	return a.syncEnrollmentsWithin(ctx, exchangeTimeout)
+}
+
+func (a *agent) syncEnrollmentsWithin(ctx context.Context, limit time.Duration) (enrollments.List, []string, error) {
+	own, err := callIssuer(ctx, a.runner, new(link.EnrollmentList))
+	if err != nil {
+		return nil, nil, err
+	}
+	asking, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	lists, silent := a.node.AskEnrollments(asking, sha256.Sum256(own))
+	for _, list := range lists {
+		if own, err = callIssuer(ctx, a.runner, &link.EnrollmentList{All: list}); err != nil {
+			return nil, nil, err
+		}
+	}
+	all, err := enrollments.Parse(own)
+	return all, silent, err
+}
+
+// enrollmentListIfDifferent returns the local enrollment list for another keeper. It returns nil if the list has the
+// given digest, because that keeper then has the same list.
+func (a *agent) enrollmentListIfDifferent(digest [32]byte) ([]byte, error) {
+	own, err := callIssuer(a.ctx, a.runner, new(link.EnrollmentList))
+	if err != nil || sha256.Sum256(own) == digest {
+		return nil, err
+	}
+	return own, nil
+}
+
+// syncEnrollmentsLoop periodically calls syncEnrollments on a keeper, until the agent stops.
+func (a *agent) syncEnrollmentsLoop() {
+	for pause := firstExchangeDelay; retry.Sleep(a.ctx, pause); pause = exchangeInterval {
+		if !a.mayHaveIssuer() {
+			continue // a reload can make this host a keeper
+		}
+		if _, _, err := a.syncEnrollmentsWithin(a.ctx, backgroundExchangeTimeout); err != nil && a.ctx.Err() == nil {
+			a.logger.Warn("cannot update the enrollment list from other keepers", "error", err)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package netprocess
+
+import (
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/limit/pace"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+const (
+	healthCheckInterval  = 5 * time.Second // time between checks for a change
+	healthReportInterval = time.Minute     // maximum time between reports; a third of systemd's WatchdogSec
+)
+
+// reportHealth sends the number of live members and the current problems to the runner, until the agent
+// stops.
+func (a *agent) reportHealth(l *link.Link) {
+	var last *link.Health
+	var told time.Time
+	for range pace.TickFromNow(a.ctx, healthCheckInterval) {
+		if now := a.healthReport(); last == nil || now.AliveCount != last.AliveCount || !slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthReportInterval {
+			if l.Send(now) != nil {
+				return // the runner is gone, and this process is about to end
+			}
+			last, told = now, time.Now()
+		}
+	}
+}
+
+func (a *agent) healthReport() *link.Health {
+	m := new(link.Health)
+	for _, member := range a.node.Members() {
+		if member.Status.IsLive() {
+			m.AliveCount++
+		}
+	}
+	for _, problem := range a.node.ListProblems() {
+		if problem.Severity != secgossip.SeverityAdvice {
+			m.Problems = append(m.Problems, a.options.paths.rewrite(problem.String()))
+		}
+	}
+	m.Problems = link.TruncateNames(m.Problems)
+	m.Problems = m.Problems[:min(len(m.Problems), link.MaxName)]
+	return m
+}

@@ -1,0 +1,52 @@
+package netprocess
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/service"
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+)
+
+// historyFile is the file in state/ with the events of the last day, which `secgossip ui` shows.
+const historyFile = "history"
+
+// historyInterval is the pause between two writes of historyFile. A crash loses the records of this time.
+const historyInterval = time.Minute
+
+// persistEventHistory restores the event history of hub from historyFile. If the history has changed, a goroutine stores it
+// every historyInterval and when the agent stops. The history is only displayed, so errors do not stop the agent.
+func (a *agent) persistEventHistory(hub *service.Hub) {
+	path := filepath.Join(a.stateDir.State(), historyFile)
+	encoded, err := os.ReadFile(path)
+	if err == nil {
+		err = hub.RestoreHistory(encoded)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		a.logger.Warn("cannot read the events of the last day", "file", historyFile, "error", err)
+	}
+	stored := hub.HistoryChangeCount()
+	a.goroutines.Go(func() {
+		for isRunning := true; isRunning; {
+			isRunning = retry.Sleep(a.ctx, historyInterval)
+			changes := hub.HistoryChangeCount()
+			if changes == stored {
+				continue
+			}
+			encoded, err := hub.EncodeHistory(time.Now())
+			if err == nil {
+				err = disk.Write(path, encoded)
+			}
+			if err != nil {
+				// The node reports a full or broken disk as a problem.
+				a.logger.Debug("cannot store the events of the last day", "file", historyFile, "error", err)
+				continue
+			}
+			stored = changes
+		}
+	})
+}

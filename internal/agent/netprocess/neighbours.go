@@ -1,0 +1,132 @@
+package netprocess
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/discover"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+)
+
+const (
+	// mdnsQueryInterval is how often the agent searches the local network for nodes. Serf uses the same
+	// interval.
+	mdnsQueryInterval = time.Minute
+	// ifaceRetryInterval is how often the agent checks for the configured mDNS interface while it is missing.
+	// At boot, a wireless interface may appear after the agent has started.
+	ifaceRetryInterval = 5 * time.Second
+)
+
+// mdnsDiscovery announces this node and finds other nodes on the local network by multicast DNS.
+type mdnsDiscovery struct {
+	*agent
+	announcement   io.Closer // nil while this node is not announced
+	announcedAddrs string    // node and interface addresses at the last announcement
+
+	announceReminder, queryReminder, joinReminder retry.Reminder
+}
+
+// discoverNeighbours announces this node by multicast DNS and joins newly found nodes, until the agent stops.
+func (a *agent) discoverNeighbours() {
+	local := mdnsDiscovery{agent: a}
+	defer local.stopAnnouncement()
+	for pause := time.Duration(0); retry.Sleep(a.ctx, pause); {
+		neighbours := discover.Neighbours{Name: a.settings.Discover}
+		var err error
+		if name := a.settings.MDNSIface; name != "" {
+			if neighbours.Iface, err = net.InterfaceByName(name); err != nil {
+				err = fmt.Errorf("interface %q: %w", name, err)
+			}
+		}
+		if err == nil {
+			err = local.announceNode(neighbours)
+		}
+		if local.announceReminder.IsDue(err, time.Now()) {
+			a.logger.Error("cannot announce this node by mDNS yet", "error", err)
+		}
+		if pause = mdnsQueryInterval; neighbours.Iface == nil && a.settings.MDNSIface != "" {
+			pause = ifaceRetryInterval
+			continue
+		}
+		local.joinFound(neighbours)
+	}
+}
+
+// announceNode starts the mDNS announcement of this node, and restarts it if the addresses have changed. A
+// re-created interface loses its multicast groups, and an interface receives no IPv4 multicast until it has
+// an IPv4 address.
+func (n *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
+	var addrs []netip.Addr
+	for _, e := range n.node.Endpoints() {
+		addrs = append(addrs, e.Addr())
+	}
+	theirs, err := net.InterfaceAddrs()
+	index := 0
+	if neighbours.Iface != nil {
+		index = neighbours.Iface.Index
+		theirs, err = neighbours.Iface.Addrs()
+	}
+	if err != nil {
+		return err
+	}
+	as := fmt.Sprint(addrs, index, theirs)
+	if n.announcement != nil && n.announcedAddrs == as {
+		return nil
+	}
+	n.stopAnnouncement()
+	announced, err := neighbours.Announce(n.node.Name(), addrs, n.node.Port())
+	if err == nil {
+		n.announcement, n.announcedAddrs = announced, as
+	}
+	return err
+}
+
+// stopAnnouncement stops the mDNS announcement.
+func (n *mdnsDiscovery) stopAnnouncement() {
+	if n.announcement != nil {
+		n.announcement.Close()
+		n.announcement = nil
+	}
+}
+
+// joinFound queries mDNS and joins the nodes that are not live members yet.
+func (n *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
+	found, err := neighbours.Query(n.ctx)
+	if n.ctx.Err() != nil {
+		return
+	}
+	if n.queryReminder.IsDue(err, time.Now()) {
+		n.logger.Warn("cannot look for nodes by mDNS", "error", err)
+	}
+	met := n.liveAddresses()
+	found = slices.DeleteFunc(found, func(address string) bool { return slices.Contains(met, address) })
+	if len(found) == 0 {
+		return
+	}
+	answered, err := n.node.Join(n.ctx, found)
+	if n.joinReminder.IsDue(err, time.Now()) {
+		// This is not fatal, because any host on the local network can announce an address.
+		n.logger.Warn("cannot join a node found by mDNS", "error", err)
+	}
+	if err == nil {
+		n.logger.Info("joined neighbours", "answered", answered)
+	}
+}
+
+// liveAddresses returns the addresses of this node, followed by the addresses of the other live members.
+func (a *agent) liveAddresses() (addresses []string) {
+	all := a.node.Endpoints()
+	for _, m := range a.node.Members() {
+		if m.Status.IsLive() && m.Endpoint.IsValid() && !slices.Contains(all, m.Endpoint) {
+			all = append(all, m.Endpoint)
+		}
+	}
+	for _, at := range all {
+		addresses = append(addresses, at.String())
+	}
+	return addresses
+}

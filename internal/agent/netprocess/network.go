@@ -1,0 +1,202 @@
+package netprocess
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+)
+
+// process holds the state of the network process that the runner's commands need.
+type process struct {
+	runner  *runnerClient
+	servers nameServers
+	orders  chan *link.StartConfig // closed when the link has ended
+	stops   chan *link.Stop        // holds the first two stop commands; closed when the link has ended
+
+	isGroupAdmitted atomic.Bool // the runner has given local-group access to the socket
+
+	startup       context.Context // cancelled by a stop command or the end of the link
+	cancelStartup context.CancelFunc
+
+	reloadMu   sync.Mutex // held during a reload
+	reloadable *agent     // nil unless the agent is running
+}
+
+// Run is the main function of the network process. It runs an agent with the settings from the runner until
+// the runner stops it, a client asks it to leave, or joining fails. Then it sends the result to the runner.
+// Run calls lost if the link to the runner breaks.
+func Run(l *link.Link, log io.Writer, lost func()) {
+	p := serveRunner(l, lost)
+	order := <-p.orders // the runner may wait for the clock without a time limit
+	if order == nil {
+		lost()
+		return
+	}
+	var paths pathRewriter
+	if order.SwitchUser {
+		paths.replacer = strings.NewReplacer(homePath, order.Home, stateDirPath, order.StateDir)
+		log = &rewritingWriter{output: log, paths: paths}
+	}
+	if l.Send(&link.ExitStatus{Error: paths.convertErrorForRunner(p.runAgent(order, paths, log))}) != nil {
+		lost()
+	}
+}
+
+// serveRunner serves the functions that the runner may call, in the background. It calls lost when the link has ended.
+func serveRunner(l *link.Link, lost func()) *process {
+	p := &process{runner: newRunnerClient(l), orders: make(chan *link.StartConfig, 1), stops: make(chan *link.Stop, 2)}
+	p.startup, p.cancelStartup = context.WithCancel(context.Background())
+	go func() {
+		_ = l.Serve(append(p.runner.linkFunctions(), // the runner reports the end of the link
+			link.OnMessage(func(m *link.StartConfig) error { offerCommand(p.orders, m); return nil }),
+			link.OnMessage(func(m *link.Stop) error { p.cancelStartup(); offerCommand(p.stops, m); return nil }),
+			link.OnMessage(func(m *link.NameServers) error { p.servers.addresses.Store(&m.Addresses); return nil }),
+			link.OnMessage(func(*link.LocalGroupAdmitted) error { p.isGroupAdmitted.Store(true); return nil }),
+			// New tags wait for other members, so a reload must not delay the runner's other messages.
+			link.OnCall(link.NewPool(1, "the previous reload has not ended"), p.reloadAgent),
+		)...)
+		lost()
+		p.cancelStartup()
+		close(p.orders)
+		close(p.stops)
+	}()
+	return p
+}
+
+// offerCommand queues a command. It drops the command if the queue is full.
+func offerCommand[M any](queue chan<- M, command M) {
+	select {
+	case queue <- command:
+	default:
+	}
+}
+
+// setReloadable waits for a reload in progress, and sets the agent that further reloads change. nil refuses them.
+func (p *process) setReloadable(a *agent) {
+	p.reloadMu.Lock()
+	defer p.reloadMu.Unlock()
+	p.reloadable = a
+}
+
+func (p *process) reloadAgent(_ context.Context, m *link.Reconfigure) (link.SettingKeys, error) {
+	p.reloadMu.Lock()
+	defer p.reloadMu.Unlock()
+	if p.reloadable == nil {
+		return nil, errors.New("the agent is about to leave the cluster")
+	}
+	changed, err := p.reloadable.reconfigure(m)
+	if err != nil {
+		return changed, p.reloadable.options.paths.convertErrorForRunner(err)
+	}
+	return changed, nil
+}
+
+// File descriptors that the network process inherits in addition to stdin, stdout and stderr.
+const (
+	LinkFD = 3
+	HomeFD = 4 // the home folder, which carries the home's lock
+	DirFD  = 5 // the state directory with its lock; may be the home folder
+)
+
+// After switching to another user, the process reaches its folders through the inherited descriptors. That
+// user may have no access to the parent folders.
+const (
+	homePath     = "/proc/self/fd/4"
+	stateDirPath = "/proc/self/fd/5"
+)
+
+// homeAndStatePaths returns the paths through which this process reaches the home and the state directory.
+func homeAndStatePaths(order *link.StartConfig) (homedir.Home, homedir.StateDir) {
+	at, dir := homedir.Home(order.Home), homedir.StateDir(order.StateDir)
+	switch {
+	case !order.SwitchUser:
+		return at, dir
+	case dir == at.DefaultStateDir():
+		return homePath, homedir.Home(homePath).DefaultStateDir()
+	}
+	return homePath, stateDirPath
+}
+
+// runAgent starts an agent and executes the runner's commands until the agent stops.
+func (p *process) runAgent(order *link.StartConfig, paths pathRewriter, log io.Writer) error {
+	settings, err := settings.DecodeFromRunner(order.Settings)
+	if err != nil {
+		return err
+	}
+	at, stateDir := homeAndStatePaths(order)
+	if order.SendsNameServers {
+		net.DefaultResolver = &net.Resolver{Dial: p.servers.dialNameServer}
+	}
+	a, err := startAgent(at, settings, p.runner, startOptions{
+		ctx: p.startup, portTimeout: link.InUseTimeout, confine: newConfineFunc(order), handlers: order.Handlers, stateDir: stateDir, release: order.Release, paths: paths,
+		isGroupAdmitted: p.isGroupAdmitted.Load,
+	}, log)
+	if errors.Is(err, link.ErrStartCanceled) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	self := a.node.Endpoint()
+	// Send the members from the previous run, so that handlers that write member lists include members that
+	// have not answered yet.
+	if err := p.runner.sendMembers(link.EventRememberedMembers, a.node.Members()); err != nil {
+		a.logger.Warn("cannot send the members of the previous run to handlers", "error", err)
+	}
+	p.setReloadable(a)
+	err = p.runner.link.Send(&link.ReadyNotice{Addr: self.Addr().AsSlice(), Port: self.Port()})
+	var leave func() error
+	if err == nil {
+		a.goroutines.Go(func() { a.reportHealth(p.runner.link) })
+		leave, err = p.awaitStop(a, log)
+	}
+	p.setReloadable(nil)
+	if leave != nil {
+		err = p.leaveCluster(a, leave, log)
+	}
+	return errors.Join(err, a.Close())
+}
+
+// awaitStop joins the cluster and waits for a reason to stop. If the node must leave the cluster first, awaitStop
+// returns the function for that.
+func (p *process) awaitStop(a *agent, log io.Writer) (leave func() error, err error) {
+	for joined := a.Join(); err == nil; {
+		select {
+		case err = <-joined:
+		case stop := <-p.stops:
+			if stop != nil && stop.Leave {
+				leave = a.LeaveToReturn
+			}
+			return leave, nil
+		case <-a.LeaveRequested():
+			fmt.Fprintln(log, "==> Asked to leave the cluster...")
+			return a.Leave, nil
+		}
+	}
+	return nil, err
+}
+
+// leaveCluster waits until the node has left the cluster. A second signal ends the wait.
+func (p *process) leaveCluster(a *agent, leave func() error, log io.Writer) error {
+	left := make(chan error, 1)
+	go func() { left <- leave() }()
+	select {
+	case err := <-left:
+		close(a.leaveDone)
+		return err
+	case stop := <-p.stops:
+		if stop != nil {
+			fmt.Fprintln(log, "==> Caught a second signal, stopping at once...")
+		}
+		return errors.New("stopped before the cluster knew that this node leaves")
+	}
+}

@@ -1,0 +1,140 @@
+package netprocess
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/audit"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/service"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// observer forwards the events of the gossip node to the runner and to client streams.
+type observer struct {
+	runner        *runnerClient
+	hub           *service.Hub
+	logger        *slog.Logger
+	nowFunc       func() time.Time
+	audits        *auditor
+	rootState     func([]byte) ([]byte, error)                                          // answers rpcauth.RootQuery
+	answerBuiltin func(q secgossip.Query, answer func(question []byte) ([]byte, error)) // answers a built-in query in the background
+	members       *memberCoalescer                                                      // if nil, member events are delivered immediately
+	events        *eventCoalescer                                                       // if nil, user events are delivered immediately
+
+	coalescedEvents atomic.Uint64 // number of user events superseded by a later event
+}
+
+// startCoalescing enables the coalescing of member events and user events.
+func (o *observer) startCoalescing() {
+	o.members = newMemberCoalescer(o.deliverMemberEvent)
+	o.events = newEventCoalescer(o.deliverUserEvent, func(e secgossip.Event) {
+		o.coalescedEvents.Add(1)
+		o.runner.acknowledgeEvents(e.Key())
+		o.logger.Debug("event replaced by a later one of the same name", "event", e.Name, "event_id", hex.EncodeToString(e.ID[:]))
+	})
+}
+
+// stopCoalescing delivers the pending events. Later events are delivered immediately.
+func (o *observer) stopCoalescing() {
+	o.members.stopBatching()
+	o.events.stopBatching()
+}
+
+// MemberEvent implements secgossip.Observer.
+func (o *observer) MemberEvent(kind string, m secgossip.Member) {
+	o.logger.Info("member event", "event", kind, "node", m.Name, "address", m.Endpoint.String())
+	if kind == string(handler.KindMemberEvict) || kind == string(handler.KindMemberQuarantine) {
+		o.audits.addRecord(audit.Record{Action: kind, Name: m.Name})
+	}
+	if o.members == nil {
+		o.deliverMemberEvent(kind, []secgossip.Member{m})
+		return
+	}
+	o.members.addMemberEvent(kind, m)
+}
+
+// deliverMemberEvent sends one event for all the given members to the runner and to streams.
+func (o *observer) deliverMemberEvent(kind string, members []secgossip.Member) {
+	o.logDeliveryError(o.runner.sendMembers(kind, members))
+	o.hub.PublishMemberEvent(o.nowFunc(), kind, members)
+}
+
+// EpochEvent implements secgossip.Observer.
+func (o *observer) EpochEvent(e secgossip.EpochEvent) {
+	o.logger.Info("epoch event", "event", string(e.Action), "epoch", e.Number, "reason", e.Reason)
+	o.audits.addRecord(audit.Record{Action: "epoch", Actor: e.Keeper, Name: fmt.Sprintf("%s %d", e.Action, e.Number), Detail: e.Reason})
+	o.logDeliveryError(o.runner.sendEpoch(e))
+	o.hub.PublishEpochEvent(o.nowFunc(), e)
+}
+
+// UserEvent implements secgossip.Observer.
+func (o *observer) UserEvent(e secgossip.Event) {
+	all := e.Each()
+	log := o.logger
+	if len(all) > 1 {
+		log = log.With("count", len(all)) // a signed batch; the logged ID belongs to its first event
+	}
+	by := caller{e.Principal, hex.EncodeToString(e.TokenID[:])}
+	log.Info("user event", "event", e.Name, "event_id", hex.EncodeToString(e.ID[:]), "principal", by.name, "token", by.token)
+	o.audits.auditEventOrQuery("event", by, e.Name, e.ID, len(all), e.Origin)
+	last := all[len(all)-1]
+	o.runner.latestEvents.note(last.Name, last.LTime, last.Payload)
+	if o.events != nil && o.events.canCoalesce(e, o.nowFunc()) {
+		o.events.addUserEvent(e)
+		return
+	}
+	if o.events != nil && o.events.mustFlushBefore(e, o.nowFunc()) {
+		o.events.flush()
+	}
+	o.deliverUserEvent(e)
+}
+
+// deliverUserEvent sends a user event to the runner and to streams.
+func (o *observer) deliverUserEvent(e secgossip.Event) {
+	o.logDeliveryError(o.runner.sendEvent(e))
+	for _, one := range e.Each() {
+		o.hub.PublishUserEvent(o.nowFunc(), one)
+	}
+}
+
+// Query implements secgossip.Observer. The agent answers built-in queries itself, and forwards other queries
+// to handlers and streams, which answer asynchronously.
+func (o *observer) Query(q secgossip.Query) {
+	switch q.Name {
+	case rpcauth.OutcomeQuery:
+		o.answerBuiltin(q, o.runner.outcomes.Answer)
+		return
+	case rpcauth.WitnessQuery:
+		o.answerBuiltin(q, o.audits.witnessedHeads)
+		return
+	case rpcauth.RootQuery:
+		o.answerBuiltin(q, o.rootState)
+		return
+	case rpcauth.ValueQuery:
+		o.answerBuiltin(q, func([]byte) ([]byte, error) { return o.runner.answerValueQuery(q) })
+		return
+	case rpcauth.RunsQuery:
+		o.answerBuiltin(q, func(question []byte) ([]byte, error) { return service.AnswerRunsQuery(o.runner, question) })
+		return
+	}
+	by := caller{q.Principal, hex.EncodeToString(q.TokenID[:])}
+	o.audits.auditEventOrQuery("query", by, q.Name, q.ID, 1, q.Origin)
+	o.logger.Info("query", "query", q.Name, "event_id", hex.EncodeToString(q.ID[:]), "principal", by.name, "token", by.token)
+	o.hub.PublishQuery(o.nowFunc(), q)
+	o.logDeliveryError(o.runner.sendQuery(q))
+}
+
+// logDeliveryError logs a failure to send an event to the runner. It ignores a closed link, because this
+// process is then about to exit.
+func (o *observer) logDeliveryError(err error) {
+	if err != nil && !errors.Is(err, link.ErrClosed) {
+		o.logger.Error("cannot send an event to handlers", "error", err)
+	}
+}

@@ -1,0 +1,83 @@
+package netprocess
+
+import (
+	"sync"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// pendingEvents holds the keys of the events that were sent to the runner, by message number, until their
+// handlers have begun.
+type pendingEvents struct {
+	mu             sync.Mutex
+	latestNumber   uint64
+	keys           map[uint64][][16]byte
+	onAcknowledged func(keys ...[16]byte) // callback of setAcknowledger, or nil
+	earlyKeys      [][16]byte             // keys that were acknowledged before the callback was set
+}
+
+// addEvent registers an event and returns its message number.
+func (d *pendingEvents) addEvent(e secgossip.Event) uint64 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.latestNumber++
+	for _, one := range e.Each() { // in a batch, the first event has the key of the whole batch
+		d.keys[d.latestNumber] = append(d.keys[d.latestNumber], one.Key())
+	}
+	return d.latestNumber
+}
+
+// takeEventKeys removes the events with these numbers and returns their keys.
+func (d *pendingEvents) takeEventKeys(numbers []uint64) (keys [][16]byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, number := range numbers {
+		keys = append(keys, d.keys[number]...)
+		delete(d.keys, number)
+	}
+	return keys
+}
+
+// applyProgress stores the outcomes, and then acknowledges the events whose handlers have begun.
+func (r *runnerClient) applyProgress(m *link.Progress) error {
+	for _, one := range m.Outcomes {
+		r.outcomes.Change(one.Event, func(now *outcome.Outcome) { *now = one.Now })
+	}
+	if len(m.BegunEvents) > 0 {
+		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.BegunEvents)...)
+	}
+	if m.HasValueChange {
+		r.heldValues.Notify()
+	}
+	r.heldOutcomes.Notify()
+	return nil
+}
+
+// acknowledgeEvents reports that these events need not be delivered again after a restart.
+func (r *runnerClient) acknowledgeEvents(keys ...[16]byte) {
+	r.outcomes.Acknowledge(keys...)
+	r.heldOutcomes.Notify()
+	d := &r.pendingEvents
+	d.mu.Lock()
+	acknowledged := d.onAcknowledged
+	if acknowledged == nil {
+		d.earlyKeys = append(d.earlyKeys, keys...)
+	}
+	d.mu.Unlock()
+	if acknowledged != nil {
+		acknowledged(keys...)
+	}
+}
+
+// setAcknowledger sets the callback that receives the keys of acknowledged events. It calls the callback at
+// once with the keys that were acknowledged earlier.
+func (r *runnerClient) setAcknowledger(acknowledged func(keys ...[16]byte)) {
+	d := &r.pendingEvents
+	d.mu.Lock()
+	early := d.earlyKeys
+	d.onAcknowledged, d.earlyKeys = acknowledged, nil
+	d.mu.Unlock()
+	acknowledged(early...)
+}

@@ -1,0 +1,67 @@
+package netprocess
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// problemTexts returns the descriptions of the problems.
+func problemTexts(all []secgossip.Problem) (texts []string) {
+	for _, p := range all {
+		texts = append(texts, p.What)
+	}
+	return texts
+}
+
+func TestProblemsAreListedUntilCleared(t *testing.T) {
+	var f problemSet
+	f.Clear("port")
+	f.Set("port", "nobody reaches port 7946", "open it")
+	f.Set("port", "nobody reaches port 7947", "open it")
+	f.Set("clock", "the clock is wrong", "set it")
+	there := true
+	f.SetWhile(func() bool { return there }, "alone", "nobody answers", "wait")
+	if got := problemTexts(f.listActive()); !slices.Equal(got, []string{"nobody answers", "nobody reaches port 7947", "the clock is wrong"}) {
+		t.Errorf("got %q", got)
+	}
+	there = false
+	f.Clear("port")
+	if got := problemTexts(f.listActive()); !slices.Equal(got, []string{"the clock is wrong"}) {
+		t.Errorf("after two are over: %q", got)
+	}
+}
+
+func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
+	now := time.Now()
+	failing := []link.Failure{{Event: "user:deploy", Time: now.UnixMicro(), Reason: "exit code 3"}}
+	for _, test := range []struct {
+		handler    link.Handler
+		what, next string // expected substrings; empty if no problem is expected
+	}{
+		{link.Handler{}, "", ""},
+		{link.Handler{Record: &secgossipv1.Handler{Degraded: "it cannot run: mode 0644; fix: chmod 755 x"}}, "is degraded: it cannot run: mode 0644", "chmod 755 x"},
+		{link.Handler{Record: &secgossipv1.Handler{Degraded: "x: no such file or directory"}}, "no such file", "put it there"},
+		{link.Handler{Record: &secgossipv1.Handler{Degraded: "it cannot run, and is tried again: the file is empty"}}, "is empty", "agent --check"},
+		{link.Handler{Record: &secgossipv1.Handler{Degraded: "too slow"}, Failures: failing}, "too slow", "handlers runs"},
+		{link.Handler{Record: &secgossipv1.Handler{Degraded: "the latest run was killed by the time limit"}}, "time limit", "`timeout`"},
+		{link.Handler{Record: &secgossipv1.Handler{Degraded: "too slow: the oldest events are dropped"}}, "too slow", "`queue`"},
+		{link.Handler{Failures: failing}, "failed for user:deploy at ", "fire the event again"},
+		{link.Handler{Failures: []link.Failure{{Event: "user:deploy", Time: now.UnixMicro()}}}, "may not have done all of its work for user:deploy at ", "names what was refused"},
+		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-time.Minute).UnixMicro()}, "dropped 7 events", "`queue`"},
+		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-dropWarningPeriod).UnixMicro()}, "", ""},
+	} {
+		all := handlerProblems(test.handler, now)
+		if test.what == "" && len(all) == 0 {
+			continue
+		}
+		if len(all) != 1 || test.what == "" || !strings.Contains(all[0].What, test.what) || !strings.Contains(all[0].Next, test.next) || all[0].Cause == "" {
+			t.Errorf("%+v: got %+v, want %q, %q", test.handler, all, test.what, test.next)
+		}
+	}
+}

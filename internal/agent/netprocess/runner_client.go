@@ -1,0 +1,143 @@
+package netprocess
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/service"
+	"github.com/secgossip/secgossip/internal/runs/await"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+)
+
+// Time limits for the calls to the runner.
+const (
+	statusTimeout   = 2 * time.Second                         // a status usually takes less than a millisecond
+	issueTimeout    = 8 * time.Second                         // to sign and store a certificate
+	providerTimeout = handler.DefaultTimeout + 15*time.Second // the provider's run and the runner's overhead
+	reloadTimeout   = 2 * time.Minute                         // each phase of a reload has a shorter limit
+)
+
+// runnerClient calls the runner, and holds the data that the runner has sent. It implements service.Runner.
+type runnerClient struct {
+	link   *link.Link
+	onWait func() // called when the agent's startup has to wait
+
+	answers     atomic.Pointer[service.AnswerForwarder] // receives the answers to queries; set before the first query
+	invitations atomic.Pointer[link.Invitations]
+	filter      atomic.Pointer[link.EventFilter]
+	lastStatus  atomic.Pointer[link.Report]
+	providers   [link.MaxProviders]atomic.Pointer[link.DiscoverResult] // latest result of each provider
+	statusSlot  chan struct{}                                          // holds a token during a call with a large result
+
+	outcomes       outcome.Book // handler results of the latest events
+	latestEvents   latestEvents
+	heldOutcomes   *await.Holder // answers that wait for the handlers of an event
+	heldValues     *await.Holder // answers that wait for the handlers of a value
+	pendingEvents  pendingEvents
+	trust          trustSender
+	droppedQueries atomic.Uint64 // queries that were lost because the runner was too slow
+}
+
+// newRunnerClient returns a client for the runner at the other end of l. The caller must serve its functions.
+func newRunnerClient(l *link.Link) *runnerClient {
+	r := &runnerClient{link: l, statusSlot: make(chan struct{}, 1), pendingEvents: pendingEvents{keys: make(map[uint64][][16]byte)}}
+	r.heldOutcomes, r.heldValues = await.NewHolder(), await.NewHolder()
+	r.answers.Store(new(service.AnswerForwarder))
+	r.invitations.Store(new(link.Invitations))
+	r.filter.Store(&link.EventFilter{All: true})
+	r.lastStatus.Store(new(link.Report))
+	return r
+}
+
+// linkFunctions returns the functions with which the runner updates this client.
+func (r *runnerClient) linkFunctions() []link.Function {
+	return []link.Function{
+		link.OnMessage(func(m *link.Answer) error { r.answers.Load().Forward(handler.Answer(*m)); return nil }),
+		link.OnMessage(func(m *link.QueryDelay) error { r.answers.Load().ReportDelay(m.QueryID, m.IsBusy); return nil }),
+		link.OnMessage(func(m *link.EventFilter) error { r.filter.Store(m); return nil }),
+		link.OnMessage(func(m *link.Invitations) error { r.invitations.Store(m); return nil }),
+		link.OnMessage(r.applyProgress),
+	}
+}
+
+// callWithLargeResult makes a call with a large result. Only one such call is open at a time, to limit the memory.
+func callWithLargeResult[R any](r *runnerClient, request link.Request[R]) (result R, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
+	defer cancel()
+	select {
+	case r.statusSlot <- struct{}{}:
+		defer func() { <-r.statusSlot }()
+		return link.Call(ctx, r.link, statusTimeout, request)
+	case <-ctx.Done():
+		return result, link.ErrNoAnswer
+	}
+}
+
+// Status returns the status of the runner. After an error, it returns the previous status with the error.
+func (r *runnerClient) Status() (*link.Report, error) {
+	report, err := callWithLargeResult(r, new(link.StatusRequest))
+	if err != nil {
+		return r.lastStatus.Load(), err
+	}
+	r.lastStatus.Store(&report)
+	return &report, nil
+}
+
+// ListRuns returns the latest runs that match the request.
+func (r *runnerClient) ListRuns(request *link.RunsRequest) ([]*secgossipv1.Run, error) {
+	return callWithLargeResult(r, request)
+}
+
+// Reload asks the runner to reload the agent, and returns the changes.
+func (r *runnerClient) Reload(ctx context.Context) (*secgossipv1.ReloadResponse, error) {
+	return link.Call(ctx, r.link, reloadTimeout, new(link.ReloadRequest))
+}
+
+// Invitations returns the latest list of invitations from the runner. Some may have expired since.
+func (r *runnerClient) Invitations() []link.Invitation { return r.invitations.Load().All }
+
+// Invite passes a client's signed invitation to the runner, which verifies and stores it.
+func (r *runnerClient) Invite(ctx context.Context, raw []byte) error {
+	_, err := callIssuer(ctx, r, &link.Invite{Raw: raw})
+	return err
+}
+
+// callIssuer calls the runner for an invitation, an enrollment list, or a certificate to issue or store. It sends the
+// revocations first, so that an identity that was just revoked gets no certificate.
+func callIssuer[R any](ctx context.Context, r *runnerClient, request link.Request[R]) (result R, err error) {
+	if err := r.sendTrust(); err != nil {
+		return result, err
+	}
+	return link.Call(ctx, r.link, issueTimeout, request)
+}
+
+// runProvider asks the runner to run a provider. It may return addresses together with an error.
+func (r *runnerClient) runProvider(ctx context.Context, number int) ([]string, error) {
+	result, err := link.Call(ctx, r.link, providerTimeout, &link.Discover{Provider: uint(number)})
+	if err != nil {
+		return nil, err
+	}
+	r.providers[number].Store(&result)
+	if result.Problem != "" {
+		err = errors.New(result.Problem)
+	}
+	return result.Addresses, err
+}
+
+// providerResult returns the latest result of a provider.
+func (r *runnerClient) providerResult(number int) *link.DiscoverResult {
+	return cmp.Or(r.providers[number].Load(), new(link.DiscoverResult))
+}
+
+// reportWait reports that the agent's startup waits for an address or a certificate, or that the wait is
+// over. It ignores a send error, because this process ends anyway if the runner is gone.
+func (r *runnerClient) reportWait(m *link.WaitNotice) {
+	r.onWait()
+	_ = r.link.Send(m)
+}

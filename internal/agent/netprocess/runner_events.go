@@ -1,0 +1,89 @@
+package netprocess
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// sendMembers sends a member event. It splits a large event into several messages.
+func (r *runnerClient) sendMembers(kind string, members []secgossip.Member) error {
+	for len(members) > 0 {
+		m, tags := &link.Members{Event: kind}, 0
+		for len(members) > 0 && len(m.Members) < link.MaxMembers && tags < link.MaxMemberTags {
+			member := members[0]
+			m.Members = append(m.Members, link.Member{
+				Name: member.Name, Addr: member.Endpoint.Addr().AsSlice(), Port: member.Endpoint.Port(), Tags: member.Tags,
+				Status: string(member.Status), State: string(member.State),
+			})
+			for name, value := range member.Tags {
+				tags += len(name) + len(value)
+			}
+			members = members[1:]
+		}
+		if err := r.link.Send(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendEpoch sends an epoch event.
+func (r *runnerClient) sendEpoch(e secgossip.EpochEvent) error {
+	return r.link.Send(&link.Epoch{Number: e.Number, Action: string(e.Action), Reason: e.Reason, Keeper: e.Keeper})
+}
+
+// wantsEvent reports whether a handler may match a user event with this name.
+func (r *runnerClient) wantsEvent(name string) bool {
+	wanted := r.filter.Load()
+	return wanted.All || slices.Contains(wanted.Names, name)
+}
+
+// sendEvent sends a client's event, preceded by the trust data that the runner needs to verify it. If no handler
+// matches, it acknowledges the event and does not wake the runner.
+func (r *runnerClient) sendEvent(e secgossip.Event) error {
+	if !r.wantsEvent(e.Name) {
+		for _, one := range e.Each() {
+			r.acknowledgeEvents(one.Key())
+		}
+		return nil
+	}
+	if err := r.trust.sendChanges(r.link, time.Now(), revocationCheckInterval); err != nil {
+		return err
+	}
+	signed := &link.SignedEvent{Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.addEvent(e)}
+	if e.Size > 0 {
+		signed.Payload = e.Payload
+	}
+	return r.link.Send(signed)
+}
+
+// noteMissed records that an event expired before its handlers could begin. It reports whether a handler may
+// have matched the event.
+func (r *runnerClient) noteMissed(e secgossip.Event) bool {
+	r.outcomes.Acknowledge(e.Key())
+	if !r.wantsEvent(e.Name) {
+		return false
+	}
+	r.outcomes.Change(e.ID, func(now *outcome.Outcome) { now.MissedCount = 1 })
+	return true
+}
+
+// sendQuery sends a client's query, preceded by the trust data that the runner needs to verify it. It drops the
+// query if the runner is too slow.
+func (r *runnerClient) sendQuery(q secgossip.Query) error {
+	if err := r.trust.sendChanges(r.link, time.Now(), revocationCheckInterval); err != nil {
+		return err
+	}
+	err := r.link.Offer(&link.Query{QueryID: rpcauth.QueryID(q.ID).String(), Raw: q.Raw, Deadline: q.Deadline.UnixMilli()})
+	if errors.Is(err, link.ErrFull) {
+		r.droppedQueries.Add(1)
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,51 @@
+package netprocess
+
+import (
+	"net"
+	"slices"
+	"testing"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// The runner receives the matching events in order. All other events are acknowledged at once.
+func TestRunnerReceivesOnlyEventsThatMatchItsFilter(t *testing.T) {
+	for what, test := range map[string]struct {
+		wanted *link.EventFilter
+		sent   []string
+	}{
+		"before the runner has said anything": {nil, []string{"deploy", "backup", "deploy"}},
+		"handlers for all events":             {&link.EventFilter{All: true}, []string{"deploy", "backup", "deploy"}},
+		"a handler for one name":              {&link.EventFilter{Names: []string{"backup"}}, []string{"backup"}},
+		"no handler":                          {new(link.EventFilter), nil},
+	} {
+		t.Run(what, func(t *testing.T) {
+			a, b := net.Pipe()
+			network, runner := link.New(a, link.Network), link.New(b, link.Runner)
+			r := newRunnerClient(network)
+			r.trust.trust = new(pki.Trust)
+			acknowledged := 0
+			r.setAcknowledger(func(keys ...[16]byte) { acknowledged += len(keys) })
+			if test.wanted != nil {
+				r.filter.Store(test.wanted)
+			}
+			for i, name := range []string{"deploy", "backup", "deploy"} {
+				if err := r.sendEvent(secgossip.Event{ID: [16]byte{byte(i)}, Name: name, Raw: []byte(name)}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			go network.Close()
+			var sent []string
+			_ = runner.Serve(link.OnMessage(func(m *link.SignedEvent) error { sent = append(sent, string(m.Raw)); return nil }))
+			if !slices.Equal(sent, test.sent) {
+				t.Errorf("the runner got %q, want %q", sent, test.sent)
+			}
+			if acknowledged != 3-len(test.sent) {
+				t.Errorf("%d events acknowledged, want those that were not sent", acknowledged)
+			}
+			runner.Close()
+		})
+	}
+}

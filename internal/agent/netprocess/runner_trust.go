@@ -1,0 +1,130 @@
+package netprocess
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// trustSender sends the runner the issuers, trust lists and revocations that it needs to verify signatures.
+// It remembers the items that it has sent.
+type trustSender struct {
+	mu              sync.Mutex
+	trust           *pki.Trust
+	revocations     func() [][]byte // nil before setRevocationSource
+	issuers         [][]byte
+	sentRevocations map[[sha256.Size]byte]bool // digests of the sent revocations
+	checkedAt       time.Time
+
+	sentCount      atomic.Uint64 // trust lists and revocations that were sent
+	confirmedCount atomic.Uint64 // value of sentCount before the latest successful link.ConfirmTrust
+}
+
+// setRevocationSource sets the source of the revocations that are sent to the runner.
+func (r *runnerClient) setRevocationSource(revocations func() [][]byte) {
+	r.trust.mu.Lock()
+	defer r.trust.mu.Unlock()
+	r.trust.revocations = revocations
+}
+
+// sendTrust sends the runner all issuers, trust lists and revocations that it lacks.
+func (r *runnerClient) sendTrust() error { return r.trust.sendChanges(r.link, time.Now(), 0) }
+
+// applyRevocations sends the trust lists and the signed revocations, and waits until the runner applies them. If the
+// runner has confirmed them before, it returns at once.
+func (r *runnerClient) applyRevocations(signed [][]byte) error {
+	if err := r.trust.sendAll(r.link, signed); err != nil {
+		return err
+	}
+	sent := r.trust.sentCount.Load()
+	if r.trust.confirmedCount.Load() == sent {
+		return nil
+	}
+	if _, err := link.Call(context.Background(), r.link, confirmTimeout, new(link.ConfirmTrust)); err != nil {
+		return err
+	}
+	r.trust.confirmedCount.Store(sent)
+	return nil
+}
+
+// confirmTimeout limits the wait for link.ConfirmTrust. A member that waits for the sync tries again after an error.
+const confirmTimeout = 3 * time.Second
+
+// revocationCheckInterval is the minimum time between two checks for new revocations while events are sent.
+const revocationCheckInterval = time.Second
+
+// sendChanges sends new issuers, trust lists and revocations. It skips the revocations if it checked them
+// less than pause ago.
+func (e *trustSender) sendChanges(l *link.Link, now time.Time, pause time.Duration) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err := e.sendIssuersLocked(l); err != nil {
+		return err
+	}
+	if e.revocations == nil || now.Sub(e.checkedAt) < pause {
+		return nil
+	}
+	e.checkedAt = now
+	return e.sendRevocationsLocked(l, e.revocations())
+}
+
+// sendAll is like sendChanges, but takes the revocations. It also works while the node starts.
+func (e *trustSender) sendAll(l *link.Link, revocations [][]byte) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err := e.sendIssuersLocked(l); err != nil {
+		return err
+	}
+	return e.sendRevocationsLocked(l, revocations)
+}
+
+func (e *trustSender) sendIssuersLocked(l *link.Link) error {
+	issuers := append(e.trust.Issuers(), e.trust.TrustLists()...)
+	if slices.EqualFunc(issuers, e.issuers, bytes.Equal) {
+		return nil
+	}
+	for _, issuer := range issuers {
+		if err := l.Send(&link.Issuer{Certificate: issuer}); err != nil {
+			return err
+		}
+		if pki.IsTrustList(issuer) {
+			e.sentCount.Add(1)
+		}
+	}
+	e.issuers = issuers
+	return nil
+}
+
+func (e *trustSender) sendRevocationsLocked(l *link.Link, revocations [][]byte) error {
+	var news []*link.Revocation
+	current := make(map[[sha256.Size]byte]bool)
+	for pair := range slices.Chunk(revocations, 2) {
+		digest := sha256.Sum256(pair[0])
+		if current[digest] = true; !e.sentRevocations[digest] {
+			news = append(news, &link.Revocation{Statement: pair[0], Credential: pair[1]})
+		}
+	}
+	if len(news) > 0 {
+		// These identities come first, because a revoked keeper may have issued the signer of a later revocation.
+		for part := range slices.Chunk(e.trust.Accepted(true), link.MaxAcceptedIdentitiesSize) {
+			if err := l.Send(&link.AcceptedIdentities{All: part}); err != nil {
+				return err
+			}
+		}
+	}
+	for _, one := range news {
+		if err := l.Send(one); err != nil {
+			return err
+		}
+		e.sentCount.Add(1)
+	}
+	e.sentRevocations = current
+	return nil
+}

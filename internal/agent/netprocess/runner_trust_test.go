@@ -1,0 +1,46 @@
+package netprocess
+
+import (
+	"context"
+	"errors"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+)
+
+// Threat K23: a revocation in the queue of the link does not stop a run yet.
+func TestRevocationsCountAsAppliedOnlyAfterTheRunnerAnswers(t *testing.T) {
+	public, err := newHome(t).LoadPublic("", time.Now())
+	check(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		a, b := net.Pipe()
+		r, runner := newRunnerClient(link.New(a, link.Network)), link.New(b, link.Runner)
+		defer runner.Close()
+		defer r.link.Close()
+		r.trust.trust = public.Trust
+		release, calls := make(chan struct{}), 0
+		go r.link.Serve()
+		go runner.Serve(
+			link.OnMessage(func(*link.Issuer) error { return nil }),
+			link.OnMessage(func(*link.Revocation) error { <-release; return nil }),
+			link.OnCall(nil, func(context.Context, *link.ConfirmTrust) (struct{}, error) {
+				calls++
+				return struct{}{}, nil
+			}))
+		signed := [][]byte{[]byte("revocation"), []byte("credential")}
+		for range 2 { // the second call has nothing new to send
+			if err := r.applyRevocations(signed); !errors.Is(err, link.ErrNoAnswer) {
+				t.Errorf("while the runner is busy: got %v, want %v", err, link.ErrNoAnswer)
+			}
+		}
+		close(release)
+		check(t, r.applyRevocations(signed))
+		before := calls
+		if check(t, r.applyRevocations(signed)); calls != before {
+			t.Errorf("the runner got %d further calls without news, want 0", calls-before)
+		}
+	})
+}

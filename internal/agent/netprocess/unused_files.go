@@ -1,0 +1,71 @@
+package netprocess
+
+import (
+	"slices"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// maxUnusedFileProblems limits the problems about unused files, because all problems of a host share one packet.
+// `secgossip handlers` lists the other files.
+const maxUnusedFileProblems = 3
+
+// unusedFileProblems returns a warning for settings that the agent has not applied, and advice for each file that the
+// agent skips. An operator may have disabled such a file on purpose, so it raises no alert.
+func unusedFileProblems(report *link.Report) (all []secgossip.Problem) {
+	for _, file := range report.UnusedFiles {
+		p := secgossip.Problem{What: file.Record.GetReason(), Next: file.Record.GetFix()}
+		switch {
+		case file.MayBeIntended, len(all) == maxUnusedFileProblems:
+			continue
+		case file.IsUnapplied:
+			p.Severity = secgossip.SeverityWarning
+			p.Cause = "the settings were changed, and the agent still uses the old settings"
+		default:
+			p.Severity, p.Cause = secgossip.SeverityAdvice, "the agent skips this file"
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// explainMissingHandler adds to progress the likely reasons why this host lacks a handler for the name. Commands ask
+// for them if a host has run no handler for an event or a value.
+func explainMissingHandler(progress *secgossipv1.ValueProgress, report *link.Report) {
+	event := handler.Event{Kind: handler.KindUser, Name: progress.GetName()}
+	value := handler.Event{Kind: handler.KindValue, Name: progress.GetName()}
+	for _, file := range report.UnusedFiles {
+		if spec := specOfFilters(file.Filters); spec.Matches(event) || spec.Matches(value) {
+			progress.UnusedFiles = append(progress.UnusedFiles, file.Record)
+		}
+	}
+	var filters, otherNames []string
+	for _, h := range report.Handlers {
+		filters = append(filters, h.Record.GetFilters()...)
+	}
+	all := specOfFilters(filters)
+	if progress.GetState() == "" && !all.Matches(value) { // the value has not arrived yet
+		progress.State = reconcile.StateNoHandler
+	}
+	for _, filter := range all.Filters {
+		if slices.Contains([]handler.Kind{event.Kind, value.Kind}, filter.Kind) && filter.Name != event.Name {
+			otherNames = append(otherNames, filter.Name)
+		}
+	}
+	progress.SimilarName = scalar.NearestWord(event.Name, otherNames)
+}
+
+// specOfFilters returns a handler without a program that has the valid filters among texts.
+func specOfFilters(texts []string) (spec handler.Spec) {
+	for _, text := range texts {
+		if filter, err := handler.ParseFilter(text); err == nil {
+			spec.Filters = append(spec.Filters, filter)
+		}
+	}
+	return spec
+}

@@ -1,0 +1,104 @@
+package netprocess
+
+import (
+	"slices"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// maxLatestEvents is the maximum number of names in latestEvents.
+const maxLatestEvents = 1024
+
+// latestEvents holds for each name the latest received event whose payload could be the text of a value. A rollout
+// thus learns of a rollback that is still coalesced, queued or running. The zero value is ready for use.
+type latestEvents struct {
+	mu     sync.Mutex
+	byName map[string]reconcile.Event
+}
+
+// note records an event. If there are too many names, it forgets an arbitrary name.
+func (l *latestEvents) note(name string, ltime uint64, payload []byte) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	known, isKnown := l.byName[name]
+	if !reconcile.IsText(payload) || ltime < known.LTime {
+		return
+	}
+	if l.byName == nil {
+		l.byName = make(map[string]reconcile.Event)
+	}
+	if !isKnown && len(l.byName) == maxLatestEvents {
+		for other := range l.byName {
+			delete(l.byName, other)
+			break
+		}
+	}
+	l.byName[name] = reconcile.Event{LTime: ltime, Text: slices.Clone(payload)}
+}
+
+func (l *latestEvents) lookUp(name string) reconcile.Event {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byName[name]
+}
+
+// answerValueQuery answers rpcauth.ValueQuery. A query that requests acknowledgements also gets the history or the
+// output of the runs. No other field can mark that request, because older members would not forward the query.
+func (r *runnerClient) answerValueQuery(q secgossip.Query) ([]byte, error) {
+	progress, err := r.readProgress(string(q.Payload))
+	switch {
+	case err != nil || !q.Ack:
+	case len(q.Nodes) == 0:
+		progress.History, err = callWithLargeResult(r, &link.HistoryRequest{Name: string(q.Payload)})
+	case len(q.Nodes) <= reconcile.MaxOutputHosts:
+		progress.Runs, err = callWithLargeResult(r, &link.OutputRequest{Raw: q.Raw})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return proto.Marshal(progress)
+}
+
+// ValueProgress returns the state of the handlers for the named value, with the history of their runs.
+func (r *runnerClient) ValueProgress(name string) (*secgossipv1.ValueProgress, error) {
+	progress, err := r.readProgress(name)
+	if err == nil {
+		progress.History, err = callWithLargeResult(r, &link.HistoryRequest{Name: name})
+	}
+	return progress, err
+}
+
+// readProgress returns the state of the handlers for the named value.
+func (r *runnerClient) readProgress(name string) (*secgossipv1.ValueProgress, error) {
+	status, err := r.Status()
+	if err != nil {
+		return nil, err
+	}
+	progress := &secgossipv1.ValueProgress{Name: name}
+	for _, one := range status.Values {
+		if one.GetName() == name {
+			progress = proto.CloneOf(one) // other goroutines read the status
+		}
+	}
+	explainMissingHandler(progress, status)
+	facts := new(secgossipv1.RolloutFacts)
+	for _, h := range status.Handlers {
+		spec := specOfFilters(h.Record.GetFilters())
+		if spec.Matches(handler.Event{Kind: handler.KindValue, Name: name}) {
+			latest := r.latestEvents.lookUp(name)
+			facts.HasValueHandler, facts.EventLtime, facts.EventText = true, latest.LTime, latest.Text
+			if !spec.Matches(handler.Event{Kind: handler.KindUser, Name: name}) {
+				facts.LacksEventFilter = true
+			}
+		}
+	}
+	progress.Rollout = facts
+	return progress, nil
+}

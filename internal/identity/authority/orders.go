@@ -1,0 +1,150 @@
+package authority
+
+import (
+	"crypto/ed25519"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// errNotRenewable is returned for the renewal of a client that was issued for a limited time.
+var errNotRenewable = errors.New("the token ends before the certificate: it was made for a shorter time, and is not renewed")
+
+// Node is an Order for the certificate and credential of a node.
+type Node struct {
+	pki.NodeRequest
+	Inviter          *rpcauth.Token  // the client that invited the node, if any
+	FormerCredential *pki.Credential // the node's current credential if the order changes its roles; otherwise nil
+}
+
+func (o Node) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
+	return nodeIdentity(by.Node(o.NodeRequest, now))
+}
+
+func (o Node) checkBasis(trust *pki.Trust) error {
+	return errors.Join(checkToken(trust, o.Inviter), checkNode(trust, o.FormerCredential))
+}
+
+// NodeRenewal is an Order that extends the expiry of a verified node. The name, keys, roles and NotBefore stay the
+// same.
+type NodeRenewal struct{ FormerCredential *pki.Credential }
+
+func (o NodeRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
+	return nodeIdentity(by.RenewNode(o.FormerCredential, now))
+}
+
+// checkBasis checks only the revocations. pki.Authority.RenewNode checks the trust lists itself, after it has
+// signed.
+func (o NodeRenewal) checkBasis(trust *pki.Trust) error {
+	if err := trust.CheckIssuance(o.FormerCredential.Issuance()); errors.Is(err, pki.ErrRevoked) {
+		return fmt.Errorf("node %q was %w", o.FormerCredential.Name, err)
+	}
+	return nil
+}
+
+// Client is an Order for the certificate and token of a client.
+type Client struct {
+	rpcauth.TokenRequest
+	Inviter *rpcauth.Token // the client that invited this client, if any
+}
+
+func (o Client) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
+	issued, err := by.Client(pki.ClientRequest{Name: o.Subject, SigningKey: o.Key, Life: o.Life}, now)
+	if err != nil {
+		return Identity{}, err
+	}
+	_, token, err := rpcauth.Mint(by, o.TokenRequest, now)
+	return Identity{Chain: issued.Chain, Token: token}, err
+}
+
+func (o Client) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Inviter) }
+
+// ClientRenewal is an Order that extends the expiry of a verified client. The name, key, grants and NotBefore stay the
+// same. A token that expires before its certificate is never extended. It is only signed again if its signer was
+// revoked.
+type ClientRenewal struct {
+	Certificate *x509.Certificate
+	Token       *rpcauth.Token
+}
+
+func (o ClientRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
+	renew, life := by.RenewClient, pki.TermOf(o.Certificate).Life
+	// Hosts check only the signer of the token, so a key that has ended may have signed the certificate.
+	if by.Trust().SignerRevoked([16]byte(o.Certificate.AuthorityKeyId)) {
+		life = min(life, o.Token.NotAfter.Sub(o.Token.NotBefore))
+	}
+	if o.Token.IsFinal() || o.Token.NotAfter.Before(o.Certificate.NotAfter) {
+		if !o.Token.SignerRevoked(by.Trust()) {
+			return Identity{}, errNotRenewable
+		}
+		// The client keeps its expiry, but needs a signer that all hosts accept.
+		renew, life = by.ReplaceClient, o.Token.NotAfter.Sub(now)
+	}
+	issued, err := renew(o.Certificate, now)
+	if err != nil {
+		return Identity{}, err
+	}
+	token, err := rpcauth.Renew(by, o.Token, life, now)
+	return Identity{Chain: issued.Chain, Token: token}, err
+}
+
+func (o ClientRenewal) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Token) }
+
+// RestrictedToken is an Order that replaces the token of a client with a token that has fewer grants. A final (not
+// renewable) token keeps its expiry. Other tokens get the full lifetime of the former token, because a token that
+// expires before its certificate is never renewed.
+type RestrictedToken struct {
+	FormerToken *rpcauth.Token
+	Grants      []rpcauth.Grant
+}
+
+func (o RestrictedToken) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
+	life := min(o.FormerToken.NotAfter.Sub(o.FormerToken.NotBefore)-pki.Backdate, pki.ClientLife)
+	if o.FormerToken.IsFinal() {
+		life = o.FormerToken.NotAfter.Sub(now) + time.Second // Mint shortens a final token by one second
+	}
+	request := rpcauth.TokenRequest{Subject: o.FormerToken.Subject, Key: o.FormerToken.Key, Grants: o.Grants, Life: life, Final: o.FormerToken.IsFinal()}
+	_, token, err := rpcauth.Mint(by, request, now)
+	return Identity{Token: token}, err
+}
+
+func (o RestrictedToken) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.FormerToken) }
+
+// IssuingKey is an Order for the certificates of a keeper's issuing key. It yields one certificate for each year
+// until the root certificate expires.
+type IssuingKey struct {
+	Name            pki.Name
+	Key             ed25519.PublicKey
+	FormerAuthority *pki.Authority // for a renewal, instead of Name and Key
+}
+
+func (o IssuingKey) signIdentity(root *pki.Authority, now time.Time) (Identity, error) {
+	var first *x509.Certificate
+	if o.FormerAuthority != nil {
+		first = o.FormerAuthority.Certificate(now)
+	} else if der, err := root.Issuer(o.Name, o.Key, now); err != nil {
+		return Identity{}, err
+	} else if first, err = x509.ParseCertificate(der); err != nil {
+		return Identity{}, err
+	}
+	years, err := root.IssuerYears(first, now)
+	return Identity{Chain: years}, err
+}
+
+func (o IssuingKey) checkBasis(*pki.Trust) error {
+	if o.FormerAuthority == nil {
+		return nil
+	}
+	return o.FormerAuthority.CheckListed()
+}
+
+func nodeIdentity(issued *pki.Issued, err error) (Identity, error) {
+	if err != nil {
+		return Identity{}, err
+	}
+	return Identity{Chain: issued.Chain, Credential: issued.Credential}, nil
+}

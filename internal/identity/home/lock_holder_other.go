@@ -1,6 +1,0 @@
-//go:build !linux
-
-package home
-
-// LockedBy returns "", because this platform does not report the holder of a lock.
-func (Home) LockedBy() string { return "" }

@@ -1,0 +1,211 @@
+package homedir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/shell"
+)
+
+// CheckVacant returns an error if a home cannot be created at h because files exist there. Call it before
+// prompting for a passphrase.
+func (h Home) CheckVacant() error {
+	target, err := h.resolve()
+	if err != nil {
+		return err
+	}
+	return checkVacant(target)
+}
+
+// resolve returns the absolute path of h. It resolves symbolic links if the path exists, because a rename
+// would replace the link instead of its target.
+func (h Home) resolve() (string, error) {
+	target, err := filepath.Abs(string(h))
+	if err != nil {
+		return "", err
+	}
+	if real, err := filepath.EvalSymlinks(target); err == nil {
+		return real, nil
+	}
+	return target, nil
+}
+
+// buildAtomically creates a home by calling fill on the sibling folder NAME.new (the draft) and renaming that
+// folder to h. h must be absent or empty. If fill fails or ctx is cancelled, nothing is left. Only a kill or
+// a power cut can leave NAME.new, which is never used as a home.
+func (h Home) buildAtomically(ctx context.Context, fill func(draft Home) error) error {
+	return h.buildPart(ctx, wholeHome, fill)
+}
+
+// wholeHome is the part argument of buildPart that selects the entire home.
+const wholeHome = "."
+
+// buildPart is like buildAtomically, but creates only the subfolder part of an existing home. It discards the
+// rest of the draft.
+func (h Home) buildPart(ctx context.Context, part string, fill func(draft Home) error) (err error) {
+	defer func() { err = explainWrite(err) }()
+	target, err := h.resolve()
+	if err != nil {
+		return err
+	}
+	target = filepath.Join(target, part)
+	if err := checkVacant(target); err != nil {
+		return err
+	}
+	made, err := makeFolders(filepath.Dir(target))
+	defer func() {
+		if err != nil {
+			removeFolders(made)
+		}
+	}()
+	if err != nil {
+		return err
+	}
+	draft := draftOf(target)
+	if err := os.Mkdir(draft, 0o700); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil || part != wholeHome {
+			err = errors.Join(err, os.RemoveAll(draft))
+		}
+	}()
+	if err := fill(Home(draft)); err != nil {
+		return err
+	}
+	if err := syncFolders(draft); err != nil {
+		return err
+	}
+	if ctx.Err() != nil {
+		return ErrInterrupted
+	}
+	if err := putInPlace(filepath.Join(draft, part), target); err != nil {
+		return &Problem{
+			Err:  fmt.Errorf("putting the new home in place: %w", err),
+			Next: "nothing was made; if that folder is a mount point, name a folder in it",
+		}
+	}
+	if err := disk.SyncFolder(filepath.Dir(target)); err != nil {
+		return &Problem{
+			Err:  fmt.Errorf("the new home is in place, but a power cut may undo that: %w", err),
+			Next: "check the disk, and that you may read the folder; then make a backup",
+		}
+	}
+	return nil
+}
+
+// explainWrite adds a hint to an error about a full disk, a read-only file system or missing permissions.
+func explainWrite(err error) error {
+	_, explained := errors.AsType[*Problem](err)
+	if _, ok := errors.AsType[*fs.PathError](err); !ok || explained {
+		return err
+	}
+	switch {
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		return &Problem{Err: err, Next: "nothing was made; free some space there, or name another folder, and try again"}
+	case errors.Is(err, syscall.EROFS), errors.Is(err, fs.ErrPermission):
+		return &Problem{Err: err, Next: "nothing was made; name a folder that you may write to, or run this as a user with write access"}
+	}
+	return err
+}
+
+// putInPlace renames draft to target. It first removes target if that is an empty folder, because os.Rename
+// does not replace folders.
+func putInPlace(draft, target string) error {
+	if err := syscall.Rmdir(target); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return os.Rename(draft, target)
+}
+
+func draftOf(target string) string { return target + ".new" }
+
+// checkVacant returns an error if target is not empty or if its draft folder exists. An old draft is not
+// removed, because it may contain keys or belong to a running command.
+func checkVacant(target string) error {
+	if homeFileExists(draftOf(target)) {
+		return &Problem{
+			Err:  fmt.Errorf("%s exists: another command is creating this home, or was killed while creating it", draftOf(target)),
+			Next: "if none is running, it is not a home and may be removed: rm -r " + shell.Quote(draftOf(target)),
+		}
+	}
+	entries, err := os.ReadDir(target)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return &Problem{Err: err, Next: "nothing was changed; name a folder that is empty or not there yet"}
+	}
+	if len(entries) == 0 {
+		return checkNotWorkingDir(target)
+	}
+	var names []string
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return &Problem{
+		Err:  fmt.Errorf("%s is %w: it holds %s", target, ErrExists, strings.Join(names, ", ")),
+		Next: "nothing was changed; name another folder, or move that one away",
+	}
+}
+
+// checkNotWorkingDir returns an error if target is the working directory. Replacing it would leave the user's
+// shell in a deleted folder.
+func checkNotWorkingDir(target string) error {
+	here, err := os.Stat(".")
+	if err != nil {
+		return nil // the working directory is not accessible
+	}
+	if there, err := os.Stat(target); err == nil && os.SameFile(here, there) {
+		return &Problem{
+			Err:  fmt.Errorf("%s is the folder you are in, and making a home replaces it", target),
+			Next: "change to the parent folder, and run the command again",
+		}
+	}
+	return nil
+}
+
+// makeFolders creates path and its parents. It returns the folders that did not exist before, deepest first,
+// even if there is an error.
+func makeFolders(path string) ([]string, error) {
+	var made []string
+	for p := path; !homeFileExists(p); p = filepath.Dir(p) {
+		made = append(made, p)
+	}
+	return made, os.MkdirAll(path, 0o755)
+}
+
+// removeFolders removes the folders that makeFolders has created. It ignores errors, so that a folder that is
+// no longer empty stays.
+func removeFolders(made []string) {
+	for _, p := range made {
+		_ = os.Remove(p)
+	}
+}
+
+// syncFolders syncs path and all folders below it, so that the file names survive a power cut. The files were
+// synced when they were written.
+func syncFolders(path string) error {
+	return filepath.WalkDir(path, func(p string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.IsDir() {
+			return err
+		}
+		return disk.SyncFolder(p)
+	})
+}
+
+// writeFile creates and syncs a new file in a draft (a home under construction), and creates its parent folders.
+func (h Home) writeFile(name string, content []byte, mode fs.FileMode) error {
+	path := h.filePath(name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return disk.WriteNew(path, content, mode)
+}

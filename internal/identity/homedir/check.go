@@ -1,0 +1,100 @@
+package homedir
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// CheckNode returns the problems that would prevent the home's node from starting. It reports all missing and
+// unsafe files together, and changes nothing. inMemory corresponds to the setting `keyring: memory`.
+func (h Home) CheckNode(stateDir string, unlock Unlock, inMemory bool, now time.Time) error {
+	dir := h.StateDir(stateDir)
+	if err := errors.Join(h.checkFiles(unlock), dir.checkStateDir(h)); err != nil {
+		return err
+	}
+	if unlock.Check() != nil {
+		return nil // the check of the settings reports this error
+	}
+	trust, err := h.loadTrust()
+	if err != nil {
+		return err
+	}
+	from, err := h.locateKeyring(dir, unlock, trust)
+	if err != nil {
+		return err
+	}
+	n, err := h.LoadNodeAndConfine(from, unlock, false, nil, h.CertificateValidationTime(dir, now))
+	if err != nil {
+		return err
+	}
+	defer n.Destroy()
+	var problems []error
+	if inMemory {
+		problems = append(problems, refuseMemoryOnlyKeeper(n.Credential))
+	}
+	return errors.Join(append(problems, secgossip.ReadSavedState(dir.State(), n.Trust, now).Refusal(n.Credential))...)
+}
+
+// checkFiles returns an error for the bundle and for each identity file in node/ that is missing or has
+// unsafe permissions. It checks node/unlock.key only if no other unlock secret is configured.
+func (h Home) checkFiles(unlock Unlock) error {
+	if !homeFileExists(h.filePath("node")) {
+		_, err := h.ReadFiles(h.DefaultStateDir())
+		return err // one error for the folder instead of one per file
+	}
+	_, bundleErr := h.readBundle()
+	_, certErr := h.readNodeFile(fileNodeCert)
+	_, credErr := h.readNodeFile(fileNodeCred)
+	problems := []error{bundleErr, certErr, credErr}
+	secrets := []string{fileSigningKey, fileAgreementKey}
+	if !unlock.Set() && credentialPath() == "" {
+		secrets = append(secrets, fileUnlock)
+	}
+	for _, name := range secrets {
+		if err := keyring.CheckSecretFile(h.filePath(name)); err != nil {
+			problems = append(problems, h.explainFileError(name, err))
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// locateKeyring returns the folder with the keyring that an agent would use. That is dir, or the home if dir
+// has no keyring of this node yet.
+func (h Home) locateKeyring(dir StateDir, unlock Unlock, trust *pki.Trust) (StateDir, error) {
+	o, err := h.unlockKeys(unlock)
+	if err != nil {
+		return "", err
+	}
+	defer o.Destroy()
+	ring, from, err := h.currentKeyring(dir, o, trust)
+	if err != nil {
+		return "", err
+	}
+	ring.Keyring().Destroy()
+	return from, nil
+}
+
+// checkStateDir returns an error if an agent could not use the state directory.
+func (d StateDir) checkStateDir(h Home) error {
+	if err := d.CheckWritable(h); err != nil || !homeFileExists(d.Runner()) {
+		return err
+	}
+	return d.checkRunner()
+}
+
+// refuseMemoryOnlyKeeper returns an error if the node is a keeper. Keepers must store the epoch keys on disk, so that
+// the keys survive a power cut of all hosts.
+func refuseMemoryOnlyKeeper(own *pki.Credential) error {
+	if !own.HasRole(pki.RoleKeeper) {
+		return nil
+	}
+	return &Problem{
+		Err:  fmt.Errorf("%w: a keeper keeps its epochs on disk", ErrNotForKeeper),
+		Next: "take `keyring: memory` out of this host's settings: after a power cut of all hosts, the cluster needs the epochs on the keeper's disk",
+	}
+}

@@ -1,0 +1,211 @@
+package homedir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/host/sockets"
+	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// NewKeys holds the keys that an enrolling host generates. The invitation decides later whether the host
+// becomes a node or a client.
+type NewKeys struct {
+	SigningKey *keyring.SigningKey
+	Agreement  *keyring.AgreementKey // nil if the home already has a node and only enrolls a client
+}
+
+// IssuedIdentity holds the certificates and secrets that a keeper issues to an enrolling host.
+type IssuedIdentity struct {
+	Bundle []byte   // root certificates in PEM
+	Chain  [][]byte // certificate and issuer certificate in DER
+
+	TrustLists [][]byte // verified trust lists of the keeper
+
+	// Credential, PreambleSecret and Config are set for a node.
+	Credential     []byte
+	PreambleSecret []byte // secret for connection preambles; Enroll wipes it
+	Config         []byte // content of config.yaml
+
+	// Token and RPCAddr are set for a client.
+	Token   []byte
+	RPCAddr string
+}
+
+// CheckEnroll returns an error if enrolling would overwrite files in this home.
+func (h Home) CheckEnroll() error {
+	if !h.HasNodeAlone() {
+		return h.CheckVacant()
+	}
+	_, err := h.loadTrust()
+	return errors.Join(err, Home(h.clientFolder()).CheckVacant())
+}
+
+// CheckCluster returns an error if this home has only a node, and the invitation is for a different cluster.
+func (h Home) CheckCluster(invitation enroll.Invitation) error {
+	if !h.HasNodeAlone() {
+		return nil
+	}
+	trust, err := h.loadTrust()
+	if err != nil {
+		return err
+	}
+	if !invitation.IsForCluster(trust.Cluster()) {
+		return &Problem{
+			Err:  fmt.Errorf("the invitation is %w: the node in %s belongs to %q", pki.ErrForeign, h, trust.ClusterName()),
+			Next: "it was not used: name the folder for a client of that other cluster by --home",
+		}
+	}
+	return nil
+}
+
+// CheckInvitation returns an error if the invitation cannot be used for this home.
+func (h Home) CheckInvitation(invitation enroll.Invitation) error {
+	err := h.CheckCluster(invitation)
+	if err == nil && invitation.IsShared {
+		err = h.CheckVacant() // a shared invitation can only create a node, in an empty home
+	}
+	return err
+}
+
+// Redeem uses an invitation to obtain an identity from its keeper, and writes the files with Enroll. name is empty
+// unless the invitation is for several hosts. onRetry, if not nil, receives the reason for each repeated request.
+// complete may set RPCAddr and Config before the files are written.
+func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki.Name, onRetry func(error),
+	complete func(*enroll.Admission, *IssuedIdentity) error,
+) (got *enroll.Admission, err error) {
+	if onRetry == nil {
+		onRetry = func(error) {}
+	}
+	enrollee := &enroll.Enrollee{
+		Invitation: invitation, Now: time.Now, OnRetry: onRetry,
+		Dial: func(ctx context.Context, at netip.AddrPort) (net.Conn, error) {
+			return sockets.Dial(ctx, "tcp", at.String())
+		},
+	}
+	err = h.Enroll(ctx, func(keys NewKeys) (_ *IssuedIdentity, err error) {
+		want := enroll.KeyRequest{SigningKey: keys.SigningKey, Name: name}
+		if keys.Agreement != nil {
+			want.Agreement = keys.Agreement.Public()
+		}
+		if got, err = enrollee.Enroll(ctx, want); err != nil {
+			return nil, err
+		}
+		issued := &IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, PreambleSecret: got.KnockSecret, Token: got.Token}
+		issued.TrustLists = got.TrustLists
+		return issued, complete(got, issued)
+	})
+	return got, err
+}
+
+// Enroll creates a home with new keys, and calls ask to obtain their certificate. If the home has a node but
+// no client, Enroll adds a client. It overwrites nothing. If it fails or ctx is cancelled, it leaves no
+// files.
+//
+// Enroll does as many local checks as possible before it calls ask, because an invitation can be used only
+// once.
+func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, error)) error {
+	part := wholeHome
+	if h.HasNodeAlone() {
+		part = "client"
+	} else if err := h.checkReplaceable(); err != nil {
+		return err
+	}
+	if err := h.CheckEnroll(); err != nil {
+		return err
+	}
+	return h.buildPart(ctx, part, func(draft Home) error {
+		signing, err := keyring.NewSigningKey()
+		if err != nil {
+			return err
+		}
+		defer signing.Destroy()
+		var agreement *keyring.AgreementKey
+		if part == wholeHome {
+			if agreement, err = keyring.NewAgreementKey(); err != nil {
+				return err
+			}
+			defer agreement.Destroy()
+		}
+		// Reserve disk space, so that a full disk is detected before the invitation is used up.
+		reserve := draft.filePath("reserve")
+		if err := os.WriteFile(reserve, make([]byte, reservedSpace), 0o600); err != nil {
+			return err
+		}
+		got, err := ask(NewKeys{signing, agreement})
+		if err != nil {
+			return errors.Join(err, os.Remove(reserve))
+		}
+		defer clear(got.PreambleSecret)
+		if err := os.Remove(reserve); err != nil {
+			return err
+		}
+		if agreement == nil || len(got.Token) > 0 {
+			return draft.fillClient(signing, got)
+		}
+		return draft.fillNode(signing, agreement, got)
+	})
+}
+
+// reservedSpace is an upper bound on the size of a new home in bytes, with a trust list of 4,096 nodes.
+const reservedSpace = 256 << 10
+
+// fillNode writes the files of a new node. The keyring has no epoch keys yet, because the node fetches them
+// when it joins.
+func (h Home) fillNode(signing *keyring.SigningKey, agreement *keyring.AgreementKey, got *IssuedIdentity) error {
+	if err := os.MkdirAll(h.filePath("node"), 0o700); err != nil {
+		return err
+	}
+	locker, err := keyring.NewMachineLocker(h.filePath(fileUnlock))
+	if err != nil {
+		return err
+	}
+	defer locker.Destroy()
+	knock, err := keyring.SecretFrom(got.PreambleSecret)
+	if err != nil {
+		return err
+	}
+	ring := keyring.New(knock)
+	defer ring.Destroy()
+	if _, err := keyring.CreateFile(h.filePath(fileKeyring), locker, ring); err != nil {
+		return err
+	}
+	if err := h.writeNode(locker, signing, agreement, &pki.Issued{Chain: got.Chain, Credential: got.Credential}); err != nil {
+		return err
+	}
+	return errors.Join(h.writeNodeTrustLists(got.TrustLists), h.writeCommonFiles(got.Bundle, got.Config))
+}
+
+// fillClient writes the files of a client.
+func (h Home) fillClient(signing *keyring.SigningKey, got *IssuedIdentity) error {
+	return errors.Join(
+		h.writeClient(signing, got.Chain, rpcauth.TokenText(got.Token), got.RPCAddr),
+		h.writeFile(fileBundle, got.Bundle, 0o644),
+		h.writeClientTrustLists(got.Bundle, got.TrustLists),
+	)
+}
+
+// checkReplaceable returns an error if h is a mount point, which a rename cannot replace.
+func (h Home) checkReplaceable() error {
+	target, err := h.resolve()
+	if err != nil {
+		return err
+	}
+	mounted, err := isMountPoint(target)
+	if err != nil || !mounted {
+		return err
+	}
+	return &Problem{
+		Err:  fmt.Errorf("%s is a mount point, and making a home replaces the folder", target),
+		Next: "name a folder in it by --home, such as " + filepath.Join(target, "home"),
+	}
+}

@@ -1,0 +1,163 @@
+package homedir
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// Hints for errors about missing or unusable files. Each hint is one sentence, with a command if there is
+// one.
+const (
+	enrollNodeHint    = "enroll this host again: `keeper: secgossip invite NAME` on a keeper, then `secgossip enroll` here once this home is moved away"
+	reissueKeeperHint = "issue this keeper again on the host with the root key: `root: secgossip pki issue node NAME --role keeper --out DIR`"
+	enrollClientHint  = "make a client: `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
+	mixedHomeHint     = "this home was put together from several: copy one whole home here"
+)
+
+// recreateHint returns a hint on how to obtain the named file again.
+func (h Home) recreateHint(name string) string {
+	switch {
+	case strings.HasPrefix(name, "client/"), h.HasClientAlone():
+		return enrollClientHint
+	case strings.HasPrefix(name, "ca/"):
+		return "restore ca/ from its backup, by `secgossip restore --root FILE` once the damaged one is moved away: nothing else brings the root back"
+	}
+	if h.HasRoot() || homeFileExists(h.filePath(fileIssuerCert)) {
+		return reissueKeeperHint
+	}
+	return enrollNodeHint
+}
+
+// explainFileError adds a hint to an error about the named file. err must already contain the path.
+func (h Home) explainFileError(name string, err error) error {
+	var next string
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return h.missingFileError(name)
+	case errors.Is(err, pki.ErrExpired):
+		next = h.recreateHint(name) + "; if the date here is wrong, set the clock"
+	case errors.Is(err, pki.ErrNotYetValid):
+		next = "set the clock of this host"
+	case errors.Is(err, pki.ErrRevoked):
+		next = h.recreateHint(name)
+	case errors.Is(err, pki.ErrForeign), errors.Is(err, pki.ErrUnknownSigner), errors.Is(err, pki.ErrMismatch),
+		errors.Is(err, keyring.ErrWrongKey):
+		next = mixedHomeHint
+	case errors.Is(err, keyring.ErrNewer):
+		next = "install the version of secgossip that wrote it, or a later one"
+	case errors.Is(err, keyring.ErrPermissions), errors.Is(err, fs.ErrPermission):
+		next = "check which users had access: if others could read or change the file, it may be compromised"
+		if errors.Is(err, fs.ErrPermission) {
+			next = "run this as the user the home belongs to"
+		}
+		next = cmp.Or(h.OwnerHint(), next)
+	case errors.Is(err, keyring.ErrLockedMemory):
+		return err // the error already names the limit to raise
+	case errors.As(err, new(syscall.Errno)): // an I/O error; the file may be intact
+		next = "try again; if the error persists, check the disk and the limit of open files: `dmesg | tail`, `ulimit -n`"
+	case strings.HasPrefix(name, "ca/"):
+		next = h.recreateHint(name)
+	default:
+		next = "restore it from a backup of this host, or " + h.recreateHint(name)
+	}
+	return &Problem{Err: err, Next: next}
+}
+
+// explainIdentityError is like explainFileError, but also adds the path. Use it for errors from pki and
+// rpcauth.
+func (h Home) explainIdentityError(name string, err error) error {
+	return h.explainFileError(name, fmt.Errorf("%q: %w", h.filePath(name), err))
+}
+
+// damagedFileError returns a keyring.ErrDamaged error with a hint for the named file.
+func (h Home) damagedFileError(name string, err error) error {
+	return h.explainIdentityError(name, fmt.Errorf("%w: %w", keyring.ErrDamaged, err))
+}
+
+// keyMismatchError returns the error for a file whose key or name does not match the certificate.
+func (h Home) keyMismatchError(name string) error {
+	return h.explainIdentityError(name, fmt.Errorf("%w: not the key that the certificate names", pki.ErrMismatch))
+}
+
+// NestedHome returns the path of a home inside this home, or "" if there is none. `scp -r` creates such a
+// nested home if the target folder already exists.
+func (h Home) NestedHome() Home {
+	entries, err := os.ReadDir(string(h))
+	if err != nil {
+		return ""
+	}
+	for _, entry := range entries {
+		// Skip folders such as ..data, in which Kubernetes stores the real files of a volume.
+		if inner := Home(h.filePath(entry.Name())); !strings.HasPrefix(entry.Name(), "..") && homeFileExists(inner.filePath(fileBundle)) {
+			return inner
+		}
+	}
+	return ""
+}
+
+// foldersContaining returns the subfolders of this home that contain file. For example, node.old and node.new
+// contain node.crt while a node is being replaced.
+func (h Home) foldersContaining(file string) (paths []string) {
+	entries, _ := os.ReadDir(string(h)) // the result only improves a hint
+	for _, entry := range entries {
+		if path := h.filePath(entry.Name()); homeFileExists(filepath.Join(path, file)) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// missingFileError returns an ErrMissing error for the named file, with a hint for the most likely cause.
+func (h Home) missingFileError(name string) *Problem {
+	p := &Problem{Err: fmt.Errorf("%s is %w: no %s", h, ErrMissing, name)}
+	folder, _, inFolder := strings.Cut(name, "/")
+	var aside []string
+	if inFolder && !homeFileExists(h.filePath(folder)) {
+		aside = h.foldersContaining(folder + ".crt")
+	}
+	switch {
+	case h.NestedHome() != "":
+		p.Next = fmt.Sprintf("a home was copied into this folder instead of replacing it: move the contents of %s up one level", h.NestedHome())
+	case len(aside) > 0:
+		p.Next = fmt.Sprintf("a renewal may have stopped halfway: rename the right folder, %s, to %s",
+			strings.Join(aside, " or "), h.filePath(folder))
+	case !homeFileExists(h.filePath(fileBundle)) && !homeFileExists(h.filePath("node")) && !homeFileExists(h.filePath("client")):
+		p.Next = "make a new cluster here with `secgossip init --cluster NAME --node NAME`, or make this host a member with " +
+			"`secgossip enroll` and a line that `keeper: secgossip invite NAME` prints on a keeper. " +
+			"If the home is another folder, name that folder with --home"
+	case strings.HasPrefix(name, "client/") && h.HasNodeAlone():
+		p.Err = fmt.Errorf("%s is %w to call agents: no %s", h, ErrMissing, name)
+		p.Next = "commands need a client, and this home has a node alone: while its agent runs, root can look at it without one. For more, make a client: " +
+			"`keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip enroll` here"
+	case strings.HasPrefix(name, "client/") && !homeFileExists(h.filePath("client")):
+		p.Next = enrollClientHint
+	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")) && (h.DefaultStateDir().hasState() || h.HasRoot() || !homeFileExists(h.filePath("client"))):
+		p.Next = "the folder node/ of this node is gone: put it back, or " + h.recreateHint(name)
+	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")):
+		p.Next = "this is the home of a client, which calls agents and runs none. For a node, `keeper: secgossip invite NAME` on a keeper, then `secgossip --home DIR enroll` here"
+	default:
+		p.Next = "a part is missing: copy the whole home here again, or " + h.recreateHint(name)
+	}
+	return p
+}
+
+// OwnerHint returns the next step for root if the home belongs to another user, for example after a restore.
+// Otherwise it returns "".
+func (h Home) OwnerHint() string {
+	name, ok := h.OtherOwner()
+	if !ok {
+		return ""
+	}
+	return fmt.Sprintf("if root starts the agent, `chown -R 0:0 %[2]s` corrects all files at once. Otherwise run this as the owner: sudo -u %[1]s secgossip --home %[2]s ...",
+		name, shell.Quote(string(h)))
+}

@@ -1,0 +1,225 @@
+package homedir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"time"
+
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// NodeOrder holds the parameters of IssueNode.
+type NodeOrder struct {
+	Name   pki.Name
+	Keeper bool
+	Life   time.Duration // certificate lifetime; 0 means NodeLife
+	Config []byte        // content of the new config.yaml; if empty, no file is written
+	Unlock Unlock        // secret that decrypts the keys of the issuing home
+
+	StateDir StateDir // state directory of the issuing home; if empty, the home itself
+
+	// Grants, if not empty, adds a client with the node's name and these grants, so that commands work on the
+	// new host.
+	Grants []rpcauth.Grant
+
+	OnUnlisted TokenRecordErrorFunc
+}
+
+// TokenRecordErrorFunc is called with the error if an issued token cannot be recorded in issued/, for example on a
+// read-only file system.
+type TokenRecordErrorFunc func(error)
+
+// ClientOrder holds the parameters of IssueClient.
+type ClientOrder struct {
+	Name    pki.Name
+	Grants  []rpcauth.Grant
+	Life    time.Duration // certificate lifetime; 0 means pki.ClientLife
+	IsFinal bool          // if true, the client cannot be renewed
+	RPCAddr string        // agent address in the format of ParseAgent
+	Unlock  Unlock        // secret that decrypts the keys of the issuing home
+
+	StateDir StateDir // state directory of the issuing home; if empty, the home itself
+
+	OnUnlisted TokenRecordErrorFunc
+}
+
+// Passphrase is a function that returns the root key's passphrase as raw text. It is called only if the root
+// key is needed.
+type Passphrase func() ([]byte, error)
+
+// IssueNode creates a home for another node at target, ready to be copied to its host. The new home contains
+// the gossip keys from this home's keyring.
+func (h Home) IssueNode(ctx context.Context, target Home, order NodeOrder, ask Passphrase, now time.Time) error {
+	if err := target.CheckVacant(); err != nil {
+		return err
+	}
+	bundle, trust, err := h.plainBundle()
+	if err != nil {
+		return err
+	}
+	known := h.readKnownCluster(order.StateDir, trust, now)
+	if err := checkBan(known, pki.KindNode, order.Name); err != nil {
+		return err
+	}
+	if len(order.Grants) > 0 {
+		if err := checkBan(known, pki.KindClient, order.Name); err != nil {
+			return err
+		}
+	}
+	by, err := h.issuingAuthority(trust, order.Unlock, order.Keeper, ask)
+	if err != nil {
+		return err
+	}
+	defer destroyKey(by)
+	o, err := h.unlockKeys(order.Unlock)
+	if err != nil {
+		return err
+	}
+	defer o.Destroy()
+	ring, _, err := h.currentKeyring(cmp.Or(order.StateDir, h.DefaultStateDir()), o, trust)
+	if err != nil {
+		return err
+	}
+	defer ring.Keyring().Destroy()
+	var token []byte
+	err = target.buildAtomically(ctx, func(draft Home) error {
+		by, err := draft.createNode(order, ring.Keyring(), by, now)
+		if err != nil {
+			return fmt.Errorf("making node %q: %w", order.Name, err)
+		}
+		if order.Keeper {
+			defer destroyKey(by)
+		}
+		if len(order.Grants) > 0 {
+			client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life}
+			if token, err = draft.createClient(client, "", by, now); err != nil {
+				return fmt.Errorf("making client %q: %w", order.Name, err)
+			}
+			if err := draft.writeClientTrustLists(bundle, trust.TrustLists()); err != nil {
+				return err
+			}
+		}
+		return errors.Join(draft.writeNodeTrustLists(trust.TrustLists()), draft.writeCommonFiles(bundle, order.Config))
+	})
+	if err == nil && token != nil {
+		h.recordToken(token, order.OnUnlisted)
+	}
+	return err
+}
+
+// IssueClient creates a home for a client at target.
+func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, ask Passphrase, now time.Time) error {
+	if err := target.CheckVacant(); err != nil {
+		return err
+	}
+	bundle, trust, err := h.plainBundle()
+	if err != nil {
+		return err
+	}
+	known := h.readKnownCluster(order.StateDir, trust, now)
+	if err := checkBan(known, pki.KindClient, order.Name); err != nil {
+		return err
+	}
+	if at, err := netip.ParseAddrPort(order.RPCAddr); err == nil {
+		if node := known.NodeAt(at.Addr()); node != "" {
+			order.RPCAddr = node + "@" + order.RPCAddr
+		}
+	}
+	by, err := h.issuingAuthority(trust, order.Unlock, false, ask)
+	if err != nil {
+		return err
+	}
+	defer destroyKey(by)
+	var token []byte
+	err = target.buildAtomically(ctx, func(draft Home) error {
+		client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life, Final: order.IsFinal}
+		if token, err = draft.createClient(client, order.RPCAddr, by, now); err != nil {
+			return fmt.Errorf("making client %q: %w", order.Name, err)
+		}
+		if err := draft.writeClientTrustLists(bundle, trust.TrustLists()); err != nil {
+			return err
+		}
+		return draft.writeFile(fileBundle, bundle, 0o644)
+	})
+	if err == nil {
+		h.recordToken(token, order.OnUnlisted)
+	}
+	return err
+}
+
+// loadTrustWithRevocations returns the trust of this home, with the trust lists and revocations that its
+// agent has stored.
+func (h Home) loadTrustWithRevocations(dir StateDir, now time.Time) (*pki.Trust, error) {
+	trust, err := h.loadTrust()
+	if err == nil {
+		trust.SetRevoked(h.readKnownCluster(dir, trust, now).Revoked())
+	}
+	return trust, err
+}
+
+// issuingAuthority opens the issuing key of this host. It opens the root key instead if needRoot is set or the host is
+// not a keeper.
+func (h Home) issuingAuthority(trust *pki.Trust, unlock Unlock, needRoot bool, ask Passphrase) (*pki.Authority, error) {
+	if h.HasIssuer() && !needRoot {
+		return h.LoadIssuer(unlock, trust)
+	}
+	if !h.HasRoot() {
+		return nil, &Problem{
+			Err:  fmt.Errorf("%s has neither the root key nor an issuing key that can do this", h),
+			Next: "run this on a keeper; to make a new keeper, name a backup that has the root by --root-file",
+		}
+	}
+	locker, err := passphraseLocker(ask)
+	if err != nil {
+		return nil, err
+	}
+	defer locker.Destroy()
+	return h.openRoot(trust, locker)
+}
+
+func passphraseLocker(ask Passphrase) (*keyring.Locker, error) {
+	passphrase, err := ask()
+	if err != nil {
+		return nil, err
+	}
+	defer clear(passphrase)
+	return keyring.PassphraseTextLocker(passphrase, 0)
+}
+
+// LoadIssuer decrypts the issuing key of a keeper. The caller should destroy the signer after use.
+func (h Home) LoadIssuer(unlock Unlock, trust *pki.Trust) (*pki.Authority, error) {
+	o, err := h.unlockKeys(unlock)
+	if err != nil {
+		return nil, err
+	}
+	defer o.Destroy()
+	key, err := keyring.LoadSigningKey(h.filePath(fileIssuerKey), o.Locker)
+	if err != nil {
+		return nil, h.explainDecryptionError(o, fileIssuerKey, err)
+	}
+	return h.loadAuthority(trust, key)
+}
+
+// loadAuthority returns the signing authority for key and the certificates of this keeper. After an error it
+// destroys key.
+func (h Home) loadAuthority(trust *pki.Trust, key *keyring.SigningKey) (_ *pki.Authority, err error) {
+	defer destroyOnError(&err, key)
+	cert, err := os.ReadFile(h.filePath(fileIssuerCert))
+	if err != nil {
+		return nil, h.explainFileError(fileIssuerCert, err)
+	}
+	by, err := newAuthority(trust, cert, key)
+	if err != nil {
+		return nil, h.explainFileError(fileIssuerCert, fmt.Errorf("%q: %w", h.filePath(fileIssuerCert), err))
+	}
+	if own, err := h.Signer(h.DefaultStateDir()); err == nil { // a home without a node has no key to bind
+		by.BindNode(own.Key)
+	}
+	return by, nil
+}

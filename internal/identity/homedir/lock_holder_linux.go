@@ -1,0 +1,59 @@
+package homedir
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"syscall"
+)
+
+// LockedBy returns the ID of the process that holds the lock of this home, according to /proc/locks. It
+// returns "" if the home is not locked or the process is in another container.
+func (h Home) LockedBy() string {
+	const path = 0x200000 // O_PATH, because the folder may not be readable
+	folder, err := os.OpenFile(string(h), path, 0)
+	if err != nil {
+		return ""
+	}
+	defer folder.Close()
+	info, err := folder.Stat()
+	if err != nil {
+		return ""
+	}
+	device, inode := deviceOf(folder), fmt.Sprintf(":%d", info.Sys().(*syscall.Stat_t).Ino)
+	locks, err := os.ReadFile("/proc/locks")
+	if err != nil {
+		return ""
+	}
+	for line := range strings.Lines(string(locks)) {
+		// Line format: "1: FLOCK ADVISORY WRITE pid major:minor:inode start end"
+		fields := strings.Fields(line)
+		if len(fields) <= 5 || fields[1] != "FLOCK" || fields[4] == "0" {
+			continue
+		}
+		if fields[5] == device+inode || device == "" && strings.HasSuffix(fields[5], inode) {
+			return fields[4]
+		}
+	}
+	return ""
+}
+
+// deviceOf returns the device of a file in the format of /proc/locks, or "" if it is unknown. It does not use
+// stat(2), which reports a different device for Btrfs subvolumes.
+func deviceOf(file *os.File) string {
+	about, _ := os.ReadFile(fmt.Sprintf("/proc/self/fdinfo/%d", file.Fd()))
+	_, mount, _ := strings.Cut(string(about), "mnt_id:")
+	mount, _, _ = strings.Cut(strings.TrimSpace(mount), "\n")
+	mounts, _ := os.ReadFile("/proc/self/mountinfo")
+	for line := range strings.Lines(string(mounts)) {
+		// Line format: "id parent major:minor ..."
+		fields := strings.Fields(line)
+		var major, minor uint32
+		if len(fields) > 2 && fields[0] == mount {
+			if _, err := fmt.Sscanf(fields[2], "%d:%d", &major, &minor); err == nil {
+				return fmt.Sprintf("%02x:%02x", major, minor)
+			}
+		}
+	}
+	return ""
+}

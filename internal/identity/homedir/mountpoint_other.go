@@ -1,0 +1,5 @@
+//go:build !unix
+
+package homedir
+
+func isMountPoint(string) (bool, error) { return false, nil }

@@ -1,0 +1,77 @@
+package homedir
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+)
+
+// MoveRoot writes a backup with the root key to backupPath, verifies the backup, and removes the root key
+// from this home. After a crash at any point, the home or the backup has the complete key. If the file
+// already exists, it must be such a backup. MoveRoot records backupPath and the optional passphraseFile for
+// HasRootCopies.
+func (h Home) MoveRoot(backupPath string, order BackupOptions, passphraseFile string, now time.Time) error {
+	switch {
+	case !h.HasRoot():
+		return h.missingRootError("there is nothing to do, unless another host has it")
+	case h.HasNextRoot():
+		return &Problem{Err: errors.New("the root is being replaced"), Next: "complete that first, by `secgossip pki rotate`"}
+	}
+	if !homeFileExists(backupPath) {
+		sealed, err := h.Backup(order, now)
+		if err == nil {
+			err = WriteBackup(backupPath, sealed)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := h.checkRootCopy(backupPath, order.Passphrase); err != nil {
+		return err
+	}
+	var copies strings.Builder
+	for _, path := range []string{backupPath, passphraseFile} {
+		if whole, err := filepath.Abs(path); err == nil && path != "" {
+			fmt.Fprintln(&copies, whole)
+		}
+	}
+	return h.replaceFiles(func() ([]disk.File, error) {
+		return []disk.File{{Name: fileRootKey}, {Name: fileRootCert}, {Name: fileRootCopies, Content: []byte(copies.String())}}, nil
+	})
+}
+
+// checkRootCopy checks that a backup can be decrypted and contains the root key of this home.
+func (h Home) checkRootCopy(path string, passphrase []byte) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, files, err := openBackup(RestoreOptions{Source: file, Passphrase: passphrase})
+	if err != nil {
+		return fmt.Errorf("%s, which has to hold the root: %w", path, err)
+	}
+	defer wipeEntries(files)
+	own, err := os.ReadFile(h.filePath(fileRootKey))
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(files, func(f backupEntry) bool { return f.name == fileRootKey && bytes.Equal(f.content, own) }) {
+		return &Problem{Err: fmt.Errorf("%s has another root than this home, or none: nothing was removed", path), Next: "name a new file"}
+	}
+	return nil
+}
+
+// HasRootCopies reports whether the backup or passphrase file that MoveRoot recorded still exists on this
+// host.
+func (h Home) HasRootCopies() bool {
+	text, err := h.readText(fileRootCopies)
+	return err == nil && slices.ContainsFunc(strings.Split(text, "\n"), homeFileExists)
+}

@@ -1,0 +1,55 @@
+package homedir
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// readKnownCluster returns the members and revocations that this home's agent has stored. The result is empty
+// if no agent has run here.
+func (h Home) readKnownCluster(dir StateDir, trust *pki.Trust, now time.Time) *secgossip.SavedState {
+	h.addNodeTrustLists(trust)
+	return secgossip.ReadSavedState(cmp.Or(dir, h.DefaultStateDir()).State(), trust, now)
+}
+
+// checkBan returns an error if the name is banned, because no member would accept a new identity with that
+// name.
+func checkBan(known *secgossip.SavedState, kind pki.Kind, name pki.Name) error {
+	ban, banned := known.Ban(kind, name)
+	if !banned {
+		return nil
+	}
+	flag := ""
+	if kind == pki.KindClient {
+		flag = "--client "
+	}
+	return &Problem{
+		Err:  fmt.Errorf("%s %q is banned, by keeper %s since %s (%q): no member would accept it", kind, name, ban.Keeper, formatDate(ban.Issued), ban.Reason),
+		Next: fmt.Sprintf("lift the ban by `secgossip unban %s%s`, then issue it; or use another name", flag, name),
+	}
+}
+
+// Holder describes the host that uses a node name, according to the stored state of this home's agent. The
+// result is a phrase such as "the host at ADDRESS, since DATE", or "" if the name is free.
+func (h Home) Holder(dir StateDir, name pki.Name, now time.Time) string {
+	trust, err := h.loadTrust()
+	if err != nil {
+		return ""
+	}
+	if raw, err := os.ReadFile(h.filePath(fileNodeCred)); err == nil {
+		if own, err := trust.ReadVerified(raw); err == nil && own.Name == name {
+			return "this host, since " + formatDate(own.NotBefore.Add(pki.Backdate))
+		}
+	}
+	if at, since, ok := h.readKnownCluster(dir, trust, now).Holder(name); ok {
+		return fmt.Sprintf("the host at %s, since %s", at, formatDate(since))
+	}
+	return ""
+}
+
+func formatDate(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

@@ -1,0 +1,173 @@
+package homedir
+
+import (
+	"bytes"
+	"crypto/ed25519"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// ErrNotReplaceable is returned if a client's files are read-only, are locked by another process, or now
+// belong to another client.
+var ErrNotReplaceable = errors.New("cannot be replaced now")
+
+// ClientFiles is a lock on a client's files, which prevents other processes from renewing them at the same
+// time.
+type ClientFiles struct {
+	home Home
+	lock *os.File
+}
+
+// LockClientFiles locks the client's files for a renewal. Errors wrap ErrNotReplaceable. The functions in
+// this file are not methods, because the public package home exports Client.
+func LockClientFiles(c *Client) (*ClientFiles, error) {
+	for _, name := range []string{fileClientToken, fileClientCert} {
+		path := c.home.filePath(name)
+		real, err := filepath.EvalSymlinks(path)
+		if err == nil {
+			err = errors.Join(checkCanReplace(path), checkCanReplace(real))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%q %w: %w", c.home.filePath(name), ErrNotReplaceable, err)
+		}
+	}
+	lock, err := lockFolder(c.home.clientFolder())
+	if err != nil {
+		return nil, fmt.Errorf("%q %w: %w", c.home.filePath(fileClientCert), ErrNotReplaceable, err)
+	}
+	if isIdentityReplaced(c) {
+		lock.Close()
+		return nil, fmt.Errorf("%q %w: another client has replaced it", c.home.filePath(fileClientCert), ErrNotReplaceable)
+	}
+	return &ClientFiles{c.home, lock}, nil
+}
+
+// isIdentityReplaced reports whether the certificate on disk has a different key than c. That happens if the
+// host is enrolled again while a program still uses the old client.
+func isIdentityReplaced(c *Client) bool {
+	chain, err := os.ReadFile(c.home.filePath(fileClientCert))
+	if err != nil {
+		return false
+	}
+	certs, err := pki.ParseCertificates(chain)
+	if err != nil {
+		return false // the file is damaged, and a renewal repairs it
+	}
+	key, ok := certs[0].PublicKey.(ed25519.PublicKey)
+	return !ok || !key.Equal(c.Key.Public())
+}
+
+// Close releases the lock.
+func (f *ClientFiles) Close() { f.lock.Close() }
+
+// Write atomically replaces the certificate and token files with those of c.
+func (f *ClientFiles) Write(c *Client) error {
+	return disk.Transact(f.home.clientFolder(), func() ([]disk.File, error) {
+		return []disk.File{
+			{Name: path.Base(fileClientToken), Content: []byte(c.Token + "\n")},
+			{Name: path.Base(fileClientCert), Content: pki.EncodeCertificates(c.Certificate.Certificate)},
+		}, nil
+	})
+}
+
+// ClientRenewAt returns when to renew a client. chance is a random number from 0 to 1, which spreads the renewals.
+// ClientRenewAt returns the zero time if the token is malformed or expires before the certificate. Such a short token
+// was deliberately issued for a limited time.
+func ClientRenewAt(c *Client, chance float64) time.Time {
+	token, err := inspectToken(c.Token)
+	if err != nil || token.NotAfter.Before(c.Certificate.Leaf.NotAfter) {
+		return time.Time{}
+	}
+	return pki.TermOf(c.Certificate.Leaf).Until(token.NotAfter).RenewAt(chance)
+}
+
+// ClientSignerRevoked reports whether trust contains a revocation of the keeper that issued the client. The
+// client should then be renewed immediately.
+func ClientSignerRevoked(c *Client, trust *pki.Trust) bool {
+	token, err := inspectToken(c.Token)
+	return err == nil && token.SignerRevoked(trust)
+}
+
+// SignClientRenewal returns the signed renewal request that a client sends to a keeper.
+func SignClientRenewal(c *Client, now time.Time) ([]byte, error) {
+	token, err := rpcauth.ParseTokenText(c.Token)
+	if err != nil {
+		return nil, err
+	}
+	request := enroll.Renewal{Certificate: c.Certificate.Certificate[0], Token: token, IssuedAt: now}
+	if len(c.Certificate.Certificate) > 1 {
+		request.Issuer = c.Certificate.Certificate[1]
+	}
+	return request.Sign(c.Key, c.Trust.Cluster())
+}
+
+// VerifyClientRenewal verifies a keeper's answer to ClientRenewal, and returns a copy of c with the new certificate
+// and token.
+func VerifyClientRenewal(c *Client, answer []byte, now time.Time) (*Client, error) {
+	got, err := enroll.ParseAnswer(answer)
+	if err != nil {
+		return nil, err
+	}
+	if got.Refusal != enroll.Granted {
+		return nil, fmt.Errorf("refused by a keeper: %q", got.Detail)
+	}
+	return withRenewedIdentity(c, got.Chain, got.Token, now)
+}
+
+// withRenewedIdentity returns a copy of c with a new certificate and token. Both must be unexpired, have the
+// client's name and key, and be valid under the client's trust lists.
+func withRenewedIdentity(c *Client, chain [][]byte, token []byte, now time.Time) (*Client, error) {
+	certs, err := pki.ParseCertificates(pki.EncodeCertificates(chain))
+	if err != nil {
+		return nil, err
+	}
+	who, err := c.Trust.VerifyChain(certs, now, pki.KindClient)
+	if err != nil {
+		return nil, err
+	}
+	if who.Name != c.Name || !who.Key.Equal(c.Key.Public()) {
+		return nil, fmt.Errorf("%w: a certificate of client %q", pki.ErrMismatch, who.Name)
+	}
+	if inspected, err := rpcauth.InspectToken(token); err == nil {
+		if err := inspected.CheckRevoked(c.Trust); err != nil {
+			return nil, fmt.Errorf("a keeper has returned an invalid token: %w", err)
+		}
+	}
+	renewed := *c
+	renewed.Certificate, renewed.Token = lockedCertificate(certs, c.Key), rpcauth.TokenText(token)
+	return &renewed, renewed.CheckToken(now)
+}
+
+// RereadClient picks up a renewal by another process. If the files have the same name and key as c and expire
+// later, it returns a copy of c with their content. Otherwise it returns c.
+func RereadClient(c *Client, now time.Time) *Client {
+	chain, err := os.ReadFile(c.home.filePath(fileClientCert))
+	if err != nil || bytes.Equal(chain, pki.EncodeCertificates(c.Certificate.Certificate)) {
+		return c
+	}
+	certs, err := pki.ParseCertificates(chain)
+	if err != nil || !certs[0].NotAfter.After(c.Certificate.Leaf.NotAfter) {
+		return c
+	}
+	text, err := c.home.readToken()
+	if err != nil {
+		return c
+	}
+	token, err := rpcauth.ParseTokenText(text)
+	if err != nil {
+		return c
+	}
+	if again, err := withRenewedIdentity(c, rawChain(certs), token, now); err == nil {
+		return again
+	}
+	return c
+}

@@ -1,0 +1,147 @@
+package homedir
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/keyring"
+)
+
+// Reseal decrypts the node's secret files with oldSecret and encrypts them with newSecret. It returns a
+// description of the new secret. If newSecret is the zero value, Reseal creates a new machine key
+// (node/unlock.key). It fails if an agent is running.
+//
+// Only the current version of the keyring, from dir, is kept. The old encrypted files and the old machine key
+// are removed, but the file system may retain their blocks.
+func (h Home) Reseal(dir StateDir, oldSecret, newSecret Unlock) (with string, err error) {
+	lock, err := h.Lock()
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", h.missingFileError(fileNodeCert)
+	}
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	if err := errors.Join(h.Recover(dir), h.Sweep(dir)); err != nil {
+		return "", err
+	}
+	if _, err := os.Stat(h.filePath(fileNodeCert)); err != nil {
+		return "", h.explainFileError(fileNodeCert, err)
+	}
+	if err := checkOwner(h.filePath("node")); err != nil {
+		return "", &Problem{Err: err, Next: "run this as that user, so that the agent can read the new files"}
+	}
+	if h.isInNodeFolder(newSecret.PassphraseFile) || h.isInNodeFolder(newSecret.IdentityFile) {
+		return "", &Problem{
+			Err:  errors.New("the new unlock secret is in node/, with the files that it protects"),
+			Next: "move it elsewhere, ideally to other storage; otherwise a copy of this folder would include its own secret",
+		}
+	}
+	o, err := h.unlockKeys(oldSecret)
+	if err != nil {
+		return "", err
+	}
+	defer o.Destroy()
+	opener, locker, err := h.newLocker(newSecret)
+	if err != nil {
+		return "", err
+	}
+	defer locker.Destroy()
+	defer clear(opener.Content)
+	err = h.replaceFiles(func() ([]disk.File, error) {
+		files, err := h.reencryptFiles(dir, o, locker)
+		return append(files, opener), err
+	})
+	if err == nil && dir != h.DefaultStateDir() {
+		// Even if this fails, the next agent falls back to the new keyring in the home.
+		err = dir.removeKeyring()
+	}
+	return locker.String(), err
+}
+
+// isInNodeFolder reports whether file is directly in node/, even if the path of its folder uses symbolic links.
+func (h Home) isInNodeFolder(file string) bool {
+	if file == "" {
+		return false
+	}
+	folder, err := os.Stat(filepath.Dir(file))
+	node, nodeErr := os.Stat(h.filePath("node"))
+	return err == nil && nodeErr == nil && os.SameFile(folder, node)
+}
+
+// newLocker returns the locker for the new encryption, and the change to node/unlock.key. That file gets a
+// new machine key, or is removed if newSecret names another file.
+func (h Home) newLocker(newSecret Unlock) (opener disk.File, locker *keyring.Locker, err error) {
+	opener.Name = fileUnlock
+	if newSecret.Set() {
+		o, err := h.unlockKeys(newSecret)
+		return opener, o.Locker, err
+	}
+	if err := keyring.RemoveTemporary(h.filePath(fileUnlock)); err != nil { // left by a killed reseal
+		return opener, nil, err
+	}
+	temporary := h.filePath(fileUnlock) + ".tmp-reseal"
+	if locker, err = keyring.NewMachineLocker(temporary); err != nil {
+		return opener, nil, err
+	}
+	opener.Content, err = os.ReadFile(temporary)
+	if err = errors.Join(err, os.Remove(temporary)); err != nil {
+		locker.Destroy()
+	}
+	return opener, locker, err
+}
+
+// reencryptFiles returns the secret files of node/, decrypted with o and encrypted with locker.
+func (h Home) reencryptFiles(dir StateDir, o unlocker, locker *keyring.Locker) (files []disk.File, err error) {
+	add := func(path string, names ...string) error {
+		sealed, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		plain, err := o.Open(bytes.NewReader(sealed))
+		if err != nil {
+			return fmt.Errorf("%q: %w", path, err)
+		}
+		defer plain.Destroy()
+		var again bytes.Buffer
+		if err := locker.Seal(&again, plain.Bytes()); err != nil {
+			return err
+		}
+		for _, name := range names {
+			files = append(files, disk.File{Name: name, Content: again.Bytes()})
+		}
+		return nil
+	}
+	for _, name := range []string{fileSigningKey, fileAgreementKey, fileIssuerKey} {
+		if name == fileIssuerKey && !h.HasIssuer() {
+			continue
+		}
+		err := keyring.CheckSecretFile(h.filePath(name))
+		if err == nil {
+			err = add(h.filePath(name), name)
+		}
+		if err != nil {
+			return nil, h.explainDecryptionError(o, name, err)
+		}
+	}
+	trust, err := h.loadTrust()
+	if err != nil {
+		return nil, err
+	}
+	ring, from, err := h.currentKeyring(dir, o, trust)
+	if err != nil {
+		return nil, err
+	}
+	ring.Keyring().Destroy()
+	// Write the readable version, which may be the previous one, to both keyring files.
+	path := from.statePath(fileKeyring)
+	if ring.Recovered() {
+		path = from.statePath(fileKeyringPrevious)
+	}
+	return files, add(path, fileKeyring, fileKeyringPrevious)
+}

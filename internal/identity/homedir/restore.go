@@ -1,0 +1,243 @@
+package homedir
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// RestoreOptions holds a backup and its passphrase.
+type RestoreOptions struct {
+	Source     io.Reader
+	Passphrase []byte // raw text as typed or read from a file
+}
+
+// RestoreResult describes a restored home.
+type RestoreResult struct {
+	Cluster             pki.Name
+	Node                pki.Name // empty if the home has only a client
+	CreatedAt           time.Time
+	Root                bool     // the backup contained the root key
+	RenewedCertificates []string // descriptions of the expired or overdue certificates that were renewed
+	HasExpiredIssuer    bool     // the issuing CA has expired, and renewing it needs the root key
+	Opener              string   // path of the secret that decrypts node/, if the settings must name it
+}
+
+// Restore creates a home at h from a backup. On a keeper it renews expired and overdue certificates for the
+// same keys. It overwrites nothing. If it fails or ctx is cancelled, it leaves no files.
+func (h Home) Restore(ctx context.Context, order RestoreOptions, now time.Time) (*RestoreResult, error) {
+	if err := errors.Join(h.checkReplaceable(), h.CheckVacant()); err != nil {
+		return nil, err
+	}
+	about, files, err := openBackup(order)
+	if err != nil {
+		return nil, err
+	}
+	defer wipeEntries(files)
+	restored := &RestoreResult{CreatedAt: about.CreatedAt}
+	err = h.buildAtomically(ctx, func(draft Home) error {
+		if err := draft.unpack(files); err != nil {
+			return err
+		}
+		trust, err := draft.loadTrust()
+		if err != nil {
+			return err
+		}
+		restored.Cluster, restored.Root = trust.ClusterName(), draft.HasRoot()
+		if !homeFileExists(draft.filePath("node")) {
+			return nil
+		}
+		if err := errors.Join(os.MkdirAll(draft.DefaultStateDir().State(), 0o700), os.MkdirAll(draft.DefaultStateDir().Runner(), 0o700)); err != nil {
+			return err
+		}
+		return draft.renewRestored(restored, order.Passphrase, now)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if homeFileExists(h.filePath(fileRestoredUnlock)) {
+		restored.Opener = h.filePath(fileRestoredUnlock)
+	}
+	return restored, nil
+}
+
+// RestoreRoot restores only the root key from a backup into this home, which must not have one. The caller
+// must hold LockRoot.
+func (h Home) RestoreRoot(order RestoreOptions) error { return h.restoreRoot(order, false) }
+
+// restoreRoot implements RestoreRoot. If borrowed is true, it also writes ca/borrowed.
+func (h Home) restoreRoot(order RestoreOptions, borrowed bool) error {
+	trust, err := h.loadTrust()
+	if err != nil {
+		return err
+	}
+	draft := Home(h.rawPath(rootDraft))
+	if h.HasRoot() {
+		return &Problem{Err: fmt.Errorf("%s is %w", h.filePath(fileRootKey), ErrExists), Next: "the root is here: nothing was changed"}
+	}
+	_, files, err := openBackup(order)
+	if err != nil {
+		return err
+	}
+	defer wipeEntries(files)
+	var root []backupEntry
+	for _, file := range files {
+		if file.name == fileRootCert || file.name == fileRootKey || file.name == fileNextRootKey {
+			root = append(root, file)
+		}
+	}
+	if len(root) < 2 {
+		return &Problem{Err: errors.New("this backup has no root"), Next: "use a backup of the host that had the root key in ca/"}
+	}
+	defer os.RemoveAll(string(draft))
+	if err := draft.unpack(root); err != nil {
+		return err
+	}
+	if err := draft.checkRoot(trust, order.Passphrase); err != nil {
+		return err
+	}
+	return h.replaceFiles(func() (all []disk.File, err error) {
+		for _, file := range root {
+			content, err := os.ReadFile(draft.filePath(file.name)) // checkRoot may have rewritten the file
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, disk.File{Name: file.name, Content: content, Mode: file.mode})
+			if borrowed && file.name == fileRootKey {
+				all = append(all, disk.File{Name: fileRootBorrowed, Content: hashOfRoot(content), Mode: 0o600})
+			}
+		}
+		return all, nil
+	})
+}
+
+// checkRoot checks that the key in a draft is a current root key of the cluster. It also rewrites the
+// certificate, because an earlier release that was killed during a root key replacement may have left the old
+// certificate.
+func (h Home) checkRoot(trust *pki.Trust, passphrase []byte) error {
+	locker, err := keyring.PassphraseTextLocker(passphrase, 0)
+	if err != nil {
+		return err
+	}
+	defer locker.Destroy()
+	root, err := h.openRoot(trust, locker)
+	switch {
+	case errors.Is(err, pki.ErrRootReplaced) && h.HasNextRoot():
+		return nil // the new root key has a different passphrase
+	case errors.Is(err, pki.ErrRootReplaced), errors.Is(err, pki.ErrMismatch):
+		return &Problem{
+			Err:  fmt.Errorf("the root in the backup is %w as this home, or was replaced", pki.ErrForeign),
+			Next: "name the home of a node of that cluster by --home, or a later backup",
+		}
+	case err != nil:
+		return err
+	}
+	defer destroyKey(root)
+	if h.HasNextRoot() {
+		return nil
+	}
+	return h.replaceFile(fileRootCert, pki.EncodeCertificates([][]byte{root.Certificate(time.Now()).Raw}))
+}
+
+// backupEntry is a file or folder in a backup.
+type backupEntry struct {
+	name     string
+	isFolder bool
+	mode     os.FileMode
+	content  []byte
+}
+
+func wipeEntries(files []backupEntry) {
+	for _, file := range files {
+		clear(file.content)
+	}
+}
+
+// openBackup decrypts and parses a backup. It validates the structure of the archive, but not the contents of
+// the files.
+func openBackup(order RestoreOptions) (manifest, []backupEntry, error) {
+	locker, err := keyring.PassphraseTextLocker(order.Passphrase, 0)
+	if err != nil {
+		return manifest{}, nil, err
+	}
+	defer locker.Destroy()
+	plain, err := locker.OpenArchive(order.Source)
+	switch {
+	case errors.Is(err, keyring.ErrWrongKey):
+		err = &Problem{Err: err, Next: "a backup opens with the passphrase that `other: secgossip backup` was given: on a host with the root key, that is the root key's passphrase"}
+	case errors.Is(err, keyring.ErrDamaged):
+		err = &Problem{Err: err, Next: "nothing was changed; copy the file here again from where it is kept, or use another backup"}
+	case errors.Is(err, keyring.ErrForeign):
+		err = &Problem{Err: err, Next: "nothing was changed; name a file that `other: secgossip backup` wrote"}
+	}
+	if err != nil {
+		return manifest{}, nil, fmt.Errorf("opening the backup: %w", err)
+	}
+	defer clear(plain)
+	return parseBackup(plain)
+}
+
+// parseBackup parses the tar archive of a backup. It rejects links, special files and paths that lead out of
+// the home.
+func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) {
+	archive := tar.NewReader(bytes.NewReader(plain))
+	for {
+		header, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return about, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
+		}
+		one := backupEntry{name: strings.TrimSuffix(header.Name, "/"), isFolder: header.Typeflag == tar.TypeDir, mode: os.FileMode(header.Mode).Perm()}
+		if one.name == "" {
+			one.name = "."
+		}
+		if !one.isFolder && header.Typeflag != tar.TypeReg || !filepath.IsLocal(filepath.FromSlash(one.name)) {
+			return about, nil, fmt.Errorf("the backup %w: it holds %q, which is not a file of a home", keyring.ErrForeign, header.Name)
+		}
+		if one.content, err = io.ReadAll(archive); err != nil {
+			return about, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
+		}
+		files = append(files, one)
+	}
+	if len(files) == 0 || files[0].name != fileManifest || json.Unmarshal(files[0].content, &about) != nil {
+		return about, nil, fmt.Errorf("%w: it decrypts, but is not a secgossip backup", keyring.ErrForeign)
+	}
+	if about.Format != backupFormat {
+		return about, nil, fmt.Errorf("the backup was %w", keyring.ErrNewer)
+	}
+	return about, files[1:], nil
+}
+
+// unpack writes the files of a backup to a draft (a home under construction).
+func (h Home) unpack(files []backupEntry) error {
+	for _, file := range files {
+		var err error
+		if file.isFolder {
+			file.mode |= 0o700 // the owner must be able to fill the folder
+			err = os.MkdirAll(h.filePath(file.name), 0o700)
+		} else {
+			err = h.writeFile(file.name, file.content, file.mode)
+		}
+		if err == nil {
+			err = os.Chmod(h.filePath(file.name), file.mode) // overrides the umask
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

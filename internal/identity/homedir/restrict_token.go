@@ -1,0 +1,65 @@
+package homedir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/identity/authority"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// NarrowTokenOptions holds the parameters of NarrowToken.
+type NarrowTokenOptions struct {
+	ID     string          // ID of the token to restrict, which must have been issued here
+	Grants []rpcauth.Grant // grants of the new token; a subset of the old grants
+	Unlock Unlock          // secret that decrypts the keys of this home
+
+	StateDir   StateDir
+	OnUnlisted TokenRecordErrorFunc
+}
+
+// NarrowToken writes a token with fewer grants to a new file at path, and returns the token. The former token stays
+// valid until it is revoked.
+func (h Home) NarrowToken(path string, order NarrowTokenOptions, ask Passphrase, now time.Time) (*rpcauth.Token, error) {
+	all, err := h.IssuedTokens(order.StateDir, now)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(all, func(t *rpcauth.Token) bool { return t.IDText() == order.ID })
+	if at < 0 {
+		return nil, &Problem{Err: fmt.Errorf("no token %.64q was issued here", order.ID), Next: "`secgossip pki list` shows the tokens of this keeper"}
+	}
+	former := all[at]
+	switch {
+	case !rpcauth.Narrower(order.Grants, former.Grants):
+		return nil, &Problem{
+			Err:  fmt.Errorf("token %s of client %q allows %q, and not all of %q", order.ID, former.Subject, former.Grants, order.Grants),
+			Next: "for more rights, issue the client again: `secgossip pki issue client NAME --grant GRANT --out DIR`",
+		}
+	case slices.Equal(order.Grants, former.Grants):
+		return nil, errors.New("these are the grants that the token has: nothing was changed")
+	}
+	trust, err := h.loadTrustWithRevocations(order.StateDir, now)
+	if err != nil {
+		return nil, err
+	}
+	by, err := h.issuingAuthority(trust, order.Unlock, false, ask)
+	if err != nil {
+		return nil, err
+	}
+	defer destroyKey(by)
+	issued, err := authority.Issue(by, authority.RestrictedToken{FormerToken: former, Grants: order.Grants}, now)
+	if err != nil {
+		return nil, err
+	}
+	if err := writeSecret(path, []byte(rpcauth.TokenText(issued.Token)+"\n")); errors.Is(err, fs.ErrExist) {
+		return nil, &Problem{Err: err, Next: "nothing was changed; name a file that is not there yet"}
+	} else if err != nil {
+		return nil, err
+	}
+	h.recordToken(issued.Token, order.OnUnlisted)
+	return rpcauth.InspectToken(issued.Token)
+}

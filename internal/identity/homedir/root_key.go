@@ -1,0 +1,95 @@
+package homedir
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// openRoot decrypts the root key of this home with locker. During a root key replacement it also tries
+// ca/next.key.age. The agent may switch bundle.pem to the new root before the key files in ca/ are swapped.
+// See Succession.
+func (h Home) openRoot(trust *pki.Trust, locker *keyring.Locker) (root *pki.Authority, err error) {
+	for _, name := range []string{fileRootKey, fileNextRootKey} {
+		if name == fileNextRootKey && !h.HasNextRoot() {
+			break
+		}
+		key, keyErr := keyring.LoadSigningKey(h.filePath(name), locker)
+		if keyErr == nil {
+			if root, keyErr = pki.NewRootAuthority(key, trust); keyErr == nil {
+				return root, nil
+			}
+			key.Destroy()
+		}
+		if err == nil { // keep the error for ca/root.key.age
+			err = keyErr
+		}
+	}
+	switch {
+	case errors.Is(err, pki.ErrRootReplaced) && h.HasNextRoot():
+		err = &Problem{
+			Err:  fmt.Errorf("the root of this passphrase was replaced: %w", err),
+			Next: "give the passphrase of the new root; `secgossip pki rotate` removes the old one",
+		}
+	case errors.Is(err, pki.ErrRootReplaced):
+		err = &Problem{
+			Err:  fmt.Errorf("the root in %s was replaced by another: %w", h, err),
+			Next: "remove ca/ there, and name a later backup by --root-file",
+		}
+	case errors.Is(err, keyring.ErrWrongKey):
+		err = &Problem{
+			Err:  err,
+			Next: "give the passphrase that `root: secgossip init` was given, or `secgossip pki rotate` for a new root; nothing else opens it",
+		}
+	default:
+		err = h.explainFileError(fileRootKey, err)
+	}
+	return nil, err
+}
+
+// RevokeOrder holds the parameters of RevokeByRoot.
+type RevokeOrder struct {
+	Verb     string // evict, ban or unban
+	Name     string
+	Reason   string // at most 64 bytes
+	StateDir StateDir
+}
+
+// RevokeByRoot signs the revocation of a node with the root key in this home. The caller sends the result to an agent.
+// If the node is a keeper that had revoked other keepers, these become valid again, and valid holds their names. See
+// secgossip.SavedState.RevokeByRoot.
+func (h Home) RevokeByRoot(order RevokeOrder, ask Passphrase, now time.Time) (signed [][]byte, valid []string, err error) {
+	trust, err := h.loadTrust()
+	if err != nil {
+		return nil, nil, err
+	}
+	root, err := h.unlockRoot(trust, ask)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer destroyKey(root)
+	return h.readKnownCluster(order.StateDir, trust, now).RevokeByRoot(root, secgossip.RevocationRequest{
+		Verb: secgossip.Verb(order.Verb), Name: order.Name, Reason: order.Reason,
+	}, now)
+}
+
+// unlockRoot asks for the passphrase and decrypts the root key of this home. The caller must destroy the
+// signer.
+func (h Home) unlockRoot(trust *pki.Trust, ask Passphrase) (*pki.Authority, error) {
+	if !h.HasRoot() {
+		return nil, &Problem{
+			Err:  errors.Join(ErrMissing, errors.New("the root is not in this home")),
+			Next: "name a backup that has it by --root-file",
+		}
+	}
+	return h.issuingAuthority(trust, Unlock{}, true, ask)
+}
+
+// missingRootError returns the error for a command that needs the root key in this home.
+func (h Home) missingRootError(hint string) error {
+	return &Problem{Err: fmt.Errorf("%s is %w for this: the root is not here", h, ErrMissing), Next: hint}
+}

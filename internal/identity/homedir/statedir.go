@@ -1,0 +1,256 @@
+package homedir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// StateDir is the path of the folder that an agent writes to. It contains state/, runner/ and the keyring in
+// node/. If it differs from the home, the home may be read-only.
+type StateDir string
+
+// Standard paths of a packaged installation. InstalledStateDir is the default state directory of
+// InstalledHome, if it exists.
+const (
+	InstalledHome     = "/etc/secgossip"
+	InstalledStateDir = "/var/lib/secgossip"
+)
+
+// StateDir returns the state directory of this home. That is the first of: setting, $STATE_DIRECTORY from
+// systemd, an existing /var/lib/secgossip if the home is /etc/secgossip, and the home itself.
+//
+// If the home contains state and the chosen folder does not, StateDir returns the home. A changed default
+// therefore loses no state and runs no event twice.
+func (h Home) StateDir(setting string) StateDir {
+	named := setting
+	if named == "" {
+		// systemd separates multiple directories with colons.
+		named, _, _ = strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
+	}
+	if real, err := h.resolve(); named == "" && err == nil && real == InstalledHome && homeFileExists(InstalledStateDir) {
+		named = InstalledStateDir
+	}
+	dir := StateDir(filepath.Clean(named))
+	if named == "" || sameFolder(named, string(h)) || h.DefaultStateDir().hasState() && !dir.hasState() {
+		return h.DefaultStateDir()
+	}
+	return dir
+}
+
+func sameFolder(a, b string) bool {
+	first, err := os.Stat(a)
+	second, otherErr := os.Stat(b)
+	return err == nil && otherErr == nil && os.SameFile(first, second)
+}
+
+// DefaultStateDir returns the home itself as a state directory.
+func (h Home) DefaultStateDir() StateDir { return StateDir(h) }
+
+// hasState reports whether state/ or runner/ contains any file.
+func (d StateDir) hasState() bool {
+	for _, folder := range []string{d.State(), d.Runner()} {
+		if entries, err := os.ReadDir(folder); err == nil && len(entries) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func (d StateDir) statePath(name string) string { return Home(d).filePath(name) }
+
+// State returns the folder with the state of the agent's network process.
+func (d StateDir) State() string { return d.statePath(dirState) }
+
+// Runner returns the folder with the state of the agent's runner. The network process has no access to it,
+// because its content decides which handlers run again after a restart.
+func (d StateDir) Runner() string { return d.statePath(dirRunner) }
+
+// Socket returns the path of the Unix socket through which local commands call the agent.
+func (d StateDir) Socket() string { return d.statePath(fileSocket) }
+
+// Keyring returns the paths of the current and the previous keyring file.
+func (d StateDir) Keyring() []string {
+	return []string{d.statePath(fileKeyring), d.statePath(fileKeyringPrevious)}
+}
+
+// PrivatePaths returns the paths in the state directory that must be hidden from handlers.
+func (d StateDir) PrivatePaths() []string { return Home(d).PrivatePaths() }
+
+// CheckWritable returns an error with a hint if the state directory of h is on a read-only file system.
+func (d StateDir) CheckWritable(h Home) error {
+	for _, path := range []string{string(d), d.statePath("node"), d.State()} {
+		if err := checkWritable(path); err != nil {
+			return &Problem{Err: fmt.Errorf("%s: %w, and an agent writes there", path, err), Next: d.readOnlyHint(h)}
+		}
+	}
+	return nil
+}
+
+// readOnlyHint returns the fix for a read-only state directory of h. If the directory has state, --state-dir
+// alone is no fix, because the agent must keep that state.
+func (d StateDir) readOnlyHint(h Home) string {
+	if !d.hasState() {
+		return "name a folder that can be written by --state-dir, in a container one on a volume, such as " + InstalledStateDir +
+			": the home may then stay as it is"
+	}
+	folders := []string{d.State(), d.Runner()}
+	if d != h.DefaultStateDir() {
+		folders = append(folders, d.statePath("node")) // the agent copies a keyring only from the home
+	}
+	var sources []string
+	for _, folder := range folders {
+		if homeFileExists(folder) {
+			sources = append(sources, shell.Quote(folder))
+		}
+	}
+	target := InstalledStateDir
+	if d == InstalledStateDir || StateDir(target).hasState() {
+		target = "DIR" // never overwrite the state of another agent
+	}
+	// The test prevents a second paste from replacing newer state.
+	command := fmt.Sprintf("test ! -e %[1]s/state && mkdir -p %[1]s && cp -a %[2]s %[1]s/",
+		target, strings.Join(sources, " "))
+	return fmt.Sprintf("mount it writable. Or copy its state to a writable folder, as in `%s`, "+
+		"and start the agent with --state-dir %s", command, target)
+}
+
+// Explain adds a hint to an error about a full disk or an exceeded quota. It returns other errors unchanged.
+func (d StateDir) Explain(err error) error {
+	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+		return err
+	}
+	return &Problem{Err: err, Next: disk.SuggestWriteFix(err)}
+}
+
+// Make creates a separate state directory with node/ and state/, all with mode 0700. It returns an error if
+// an existing directory is writable by other users.
+func (d StateDir) Make() error {
+	err := os.MkdirAll(string(d), 0o700)
+	if err == nil {
+		var info fs.FileInfo
+		if info, err = os.Stat(string(d)); err == nil {
+			err = checkTrusted(string(d), info, os.Geteuid())
+		}
+	}
+	for _, folder := range []string{d.statePath("node"), d.State()} {
+		if err == nil {
+			err = os.MkdirAll(folder, 0o700)
+		}
+	}
+	if err != nil {
+		return &Problem{
+			Err:  fmt.Errorf("state directory: %w", err),
+			Next: "name a folder that the user who starts the agent can write to by --state-dir",
+		}
+	}
+	return nil
+}
+
+// MakeRunner creates the runner's folder if necessary. An existing folder must be private to the current
+// user, because its content decides which handlers run again.
+func (d StateDir) MakeRunner() error {
+	if err := os.Mkdir(d.Runner(), 0o700); err == nil || !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return d.checkRunner()
+}
+
+func (d StateDir) checkRunner() error {
+	path := d.Runner()
+	info, err := os.Lstat(path)
+	switch {
+	case err != nil:
+		return err
+	case !info.IsDir() || info.Mode().Perm()&0o077 != 0:
+		err = fmt.Errorf("%q: %w: it is not a private folder; run: chmod 0700 %s", path, keyring.ErrPermissions, shell.Quote(path))
+		if info.IsDir() && checkOwner(path) == nil {
+			next := fmt.Sprintf("make its files private too: `chmod -R go= %s`", shell.Quote(path))
+			return &Problem{Err: err, Next: next}
+		}
+	default:
+		if err = checkOwner(path); errors.Is(err, keyring.ErrPermissions) {
+			err = fmt.Errorf("%w; run: chown %d %s", err, os.Geteuid(), shell.Quote(path))
+		}
+	}
+	if err != nil {
+		return &Problem{
+			Err:  err,
+			Next: fmt.Sprintf("give it and its files to the user that starts the agent: `chown -R %d %s`; or remove it: then no event from before the next start is run", os.Geteuid(), shell.Quote(path)),
+		}
+	}
+	return nil
+}
+
+// currentKeyring opens the current keyring and returns its location. That is dir, or the home if dir has no
+// usable keyring of this node.
+func (h Home) currentKeyring(dir StateDir, o unlocker, trust *pki.Trust) (*keyring.File, StateDir, error) {
+	if dir == h.DefaultStateDir() {
+		ring, err := h.openKeyring(dir, o)
+		return ring, dir, err
+	}
+	ring, err := keyring.OpenFile(dir.statePath(fileKeyring), o.Locker)
+	if err == nil {
+		if err = secgossip.CheckKeyring(ring.Keyring(), trust); err == nil {
+			return ring, dir, nil
+		}
+		ring.Keyring().Destroy()
+	}
+	for _, another := range []error{fs.ErrNotExist, keyring.ErrWrongKey, keyring.ErrDamaged, pki.ErrForeign} {
+		if errors.Is(err, another) { // missing, damaged, or left by a previous home
+			ring, err = h.openKeyring(h.DefaultStateDir(), o)
+			return ring, h.DefaultStateDir(), err
+		}
+	}
+	return nil, "", h.explainFileError(fileKeyring, err)
+}
+
+// copyKeyringToStateDir copies the home's initial keyring to dir, unless dir already has a keyring of this
+// node. If inMemory is true, it also removes the epoch keys from the keyring in the home.
+func (h Home) copyKeyringToStateDir(dir StateDir, o unlocker, trust *pki.Trust, inMemory bool) error {
+	if dir == h.DefaultStateDir() {
+		return nil
+	}
+	ring, from, err := h.currentKeyring(dir, o, trust)
+	if err != nil {
+		return err
+	}
+	defer ring.Keyring().Destroy()
+	if from == dir {
+		return nil
+	}
+	if err := dir.removeKeyring(); err != nil {
+		return err
+	}
+	var left error
+	if inMemory { // do this first, or a crash would leave the keys in the home forever
+		left = ring.MemoryOnly()
+	}
+	if _, err := keyring.CreateFile(dir.statePath(fileKeyring), o.Locker, ring.Keyring()); err != nil {
+		return errors.Join(left, err)
+	}
+	if left != nil {
+		return &Problem{Err: left, Next: "with `keyring: memory` the home must be writable at the first start: its epochs are removed"}
+	}
+	return nil
+}
+
+func (d StateDir) removeKeyring() error {
+	var problems []error
+	for _, path := range d.Keyring() {
+		if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+			problems = append(problems, err)
+		}
+	}
+	return errors.Join(problems...)
+}

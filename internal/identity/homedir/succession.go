@@ -1,0 +1,276 @@
+package homedir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/keyring"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// The root key is replaced in four steps. Repeating the command resumes an interrupted replacement.
+//
+//	1. The new root key is encrypted with its own passphrase and written to ca/next.key.age.
+//	2. The old root key signs the new one. The result is added to bundle.pem and sent to the agents.
+//	3. When all agents are ready, one agent receives the certificate that retires the old root key.
+//	4. One transaction adds that certificate to bundle.pem and replaces the old key in ca/.
+//
+// Step 3 must precede step 4. Until step 3, agents present chains from the old root, which the home's client
+// would then reject. The home's agent may update bundle.pem before step 4, so openRoot tries both keys.
+
+// Succession is a replacement of the cluster's root key that is in progress or complete.
+type Succession struct {
+	Trust *pki.Trust
+
+	home Home
+	root *pki.Authority // the new root authority
+}
+
+// ReplaceRootOptions holds the parameters of ReplaceRoot.
+type ReplaceRootOptions struct {
+	Trust   *pki.Trust // from a client that has contacted an agent; may be newer than bundle.pem
+	Root    Passphrase // passphrase of the old root key, needed only to sign the new key
+	NewRoot Passphrase
+
+	WorkFactor int  // scrypt work factor for the new passphrase; 0 for the default
+	IsRepeat   bool // start a new replacement even if one is complete or was begun elsewhere
+}
+
+// CheckSuccession returns an error if ReplaceRoot cannot start. It changes nothing and asks for no passphrase.
+func (h Home) CheckSuccession(order ReplaceRootOptions) error {
+	trust := order.Trust
+	switch {
+	case !h.HasRoot():
+		return h.missingRootError("name a backup that has it by --root-file")
+	case trust.IsRootChanging() && !h.HasNextRoot() && !order.IsRepeat:
+		return &Problem{
+			Err:  fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w", h, ErrOtherSuccession),
+			Next: "continue on the host where the replacement began; if its key is lost, start over with --again",
+		}
+	}
+	return nil
+}
+
+// ErrOtherSuccession is returned if a root key replacement was started on another host.
+var ErrOtherSuccession = errors.New("begun elsewhere")
+
+// KnownNodes returns the names of the nodes that the agent has stored in dir.
+func (h Home) KnownNodes(dir StateDir, now time.Time) ([]string, error) {
+	trust, err := h.loadTrust()
+	if err != nil {
+		return nil, err
+	}
+	known := h.readKnownCluster(dir, trust, now)
+	trust.SetRevoked(known.Revoked())
+	return known.Nodes(), nil
+}
+
+// HasNextRoot reports whether the home has a new root key that has not replaced the old key yet.
+func (h Home) HasNextRoot() bool { return homeFileExists(h.filePath(fileNextRootKey)) }
+
+// IsRootReplacementComplete reports whether the root key has been replaced, and no step of that replacement remains in this
+// home.
+func (h Home) IsRootReplacementComplete(trust *pki.Trust) bool {
+	return trust.IsRootReplaced() && !trust.IsRootChanging() && !h.HasNextRoot()
+}
+
+// ReplaceRoot starts or resumes the replacement of the root key. The caller must close the result.
+func (h Home) ReplaceRoot(order ReplaceRootOptions, now time.Time) (*Succession, error) {
+	if err := h.CheckSuccession(order); err != nil {
+		return nil, err
+	}
+	s := &Succession{Trust: order.Trust, home: h}
+	if h.IsRootReplacementComplete(s.Trust) && !order.IsRepeat {
+		var err error // the new root key may still have to sign some issuers
+		s.root, err = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot)
+		if errors.Is(err, keyring.ErrWrongKey) {
+			err = &Problem{
+				Err:  fmt.Errorf("the root was replaced before; the current root key: %w", err),
+				Next: "to replace that one too, add --again; to resume the last rotation, give the new passphrase of that",
+			}
+		}
+		return s, err
+	}
+	var key *keyring.SigningKey
+	if h.HasNextRoot() {
+		var err error
+		if key, err = h.openNextRoot(order); err != nil {
+			return nil, err
+		}
+		if s.root, err = pki.NewRootAuthority(key, s.Trust); err == nil {
+			if !s.Trust.IsRootChanging() {
+				return s, nil // only Finish is left
+			}
+			return s, s.saveSuccession()
+		}
+	}
+	old, err := h.issuingAuthority(s.Trust, Unlock{}, true, order.Root)
+	if errors.Is(err, keyring.ErrWrongKey) && h.IsRootReplacementComplete(s.Trust) {
+		// The same command may have been interrupted after the new key had replaced the old key. Try the new
+		// passphrase.
+		var resumed error
+		if s.root, resumed = h.issuingAuthority(s.Trust, Unlock{}, true, order.NewRoot); resumed == nil {
+			key.Destroy()
+			return s, nil
+		}
+	}
+	if err != nil {
+		key.Destroy()
+		return nil, err
+	}
+	defer destroyKey(old)
+	if key == nil {
+		if key, err = h.makeNextRoot(order); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.signSuccessor(old, key, now); err != nil {
+		key.Destroy()
+		return nil, err
+	}
+	return s, nil
+}
+
+// signSuccessor signs the new root key with the old root key, and saves the certificates.
+func (s *Succession) signSuccessor(old *pki.Authority, key *keyring.SigningKey, now time.Time) error {
+	certs, err := old.Successor(key, now)
+	if err != nil {
+		return err
+	}
+	for _, cert := range certs {
+		if _, err := s.Trust.AddIssuer(cert, now); err != nil {
+			return err
+		}
+	}
+	if s.root, err = pki.NewRootAuthority(key, s.Trust); err != nil {
+		return err
+	}
+	return s.saveSuccession()
+}
+
+// openNextRoot decrypts the new root key in ca/next.key.age.
+func (h Home) openNextRoot(order ReplaceRootOptions) (*keyring.SigningKey, error) {
+	locker, err := passphraseLocker(order.NewRoot)
+	if err != nil {
+		return nil, err
+	}
+	defer locker.Destroy()
+	key, err := keyring.LoadSigningKey(h.filePath(fileNextRootKey), locker)
+	if errors.Is(err, keyring.ErrWrongKey) {
+		next := "give the passphrase that the new root was given when this began"
+		if !order.Trust.IsRootChanging() && !order.Trust.IsRootReplaced() {
+			next += "; if that is lost, remove " + shell.Quote(h.filePath(fileNextRootKey)) + " and begin again: no host has received it"
+		}
+		return nil, &Problem{Err: fmt.Errorf("the new root: %w", err), Next: next}
+	}
+	return key, err
+}
+
+// makeNextRoot creates the new root key and stores it in ca/next.key.age.
+func (h Home) makeNextRoot(order ReplaceRootOptions) (*keyring.SigningKey, error) {
+	passphrase, err := order.NewRoot()
+	if err != nil {
+		return nil, err
+	}
+	defer clear(passphrase)
+	if err := keyring.CheckNewPassphrase(passphrase); err != nil {
+		return nil, err
+	}
+	locker, err := keyring.PassphraseTextLocker(passphrase, order.WorkFactor)
+	if err != nil {
+		return nil, err
+	}
+	defer locker.Destroy()
+	key, err := keyring.NewSigningKey()
+	if err != nil {
+		return nil, err
+	}
+	err = keyring.RemoveTemporary(h.filePath(fileNextRootKey)) // left by a killed rotation
+	if err == nil {
+		err = errors.Join(keyring.StoreSigningKey(h.filePath(fileNextRootKey), locker, key), disk.SyncFolder(h.filePath("ca")))
+	}
+	if err != nil {
+		key.Destroy()
+		return nil, err
+	}
+	return key, nil
+}
+
+// Reissue signs the issuing keys of keepers with the new root key, and skips keys that are already signed.
+// issuers maps keeper names to key IDs. Reissue returns the number of new certificates.
+func (s *Succession) Reissue(issuers map[pki.Name][16]byte, now time.Time) (count int, err error) {
+	for keeper, id := range issuers {
+		former := s.Trust.IssuerToReissue(keeper, id)
+		if former == nil {
+			continue
+		}
+		cert, err := s.root.Reissue(former, now)
+		if err == nil {
+			_, err = s.Trust.AddIssuer(cert, now)
+		}
+		if err != nil {
+			return count, err
+		}
+		count++
+	}
+	return count, nil
+}
+
+// RepeatTrustList signs the trust lists in force with the new root key. It returns nil if that is not necessary.
+func (s *Succession) RepeatTrustList() ([]byte, error) { return s.root.RepeatTrustList() }
+
+// Finish retires the old root key. It first calls notify to send the certificates to an agent, and then
+// replaces the old key in the home with the new key.
+func (s *Succession) Finish(notify func(certificates [][]byte) error, now time.Time) error {
+	if s.Trust.IsRootChanging() {
+		retired, err := s.root.Retire(now)
+		if err != nil {
+			return err
+		}
+		if _, err := s.Trust.AddIssuer(retired, now); err != nil {
+			return err
+		}
+	}
+	if err := notify(s.Certificates()); err != nil {
+		return err
+	}
+	return s.home.replaceFiles(func() ([]disk.File, error) {
+		files, err := s.newBundle()
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, disk.File{Name: fileRootCert, Content: pki.EncodeCertificates([][]byte{s.root.Certificate(now).Raw})})
+		if !s.home.HasNextRoot() {
+			return files, nil
+		}
+		key, err := os.ReadFile(s.home.filePath(fileNextRootKey))
+		return append(files, disk.File{Name: fileRootKey, Content: key}, disk.File{Name: fileNextRootKey}), err
+	})
+}
+
+// Certificates returns the DER certificates that all members need for the replacement.
+func (s *Succession) Certificates() [][]byte { return s.Trust.Issuers() }
+
+// Close wipes the new root key from memory.
+func (s *Succession) Close() { destroyKey(s.root) }
+
+// saveSuccession adds the new certificates to the home's bundle.pem.
+func (s *Succession) saveSuccession() error { return s.home.replaceFiles(s.newBundle) }
+
+// newBundle returns the updated bundle.pem, or nothing if the file is current. It ignores the bundle in the
+// state directory, because the home may be copied without that directory.
+func (s *Succession) newBundle() ([]disk.File, error) {
+	bundle, err := s.home.readBundle()
+	if err != nil {
+		return nil, err
+	}
+	trust, err := s.home.parseBundle(bundle)
+	if err != nil {
+		return nil, err
+	}
+	return s.home.extendBundle(trust, s.Trust.Bundle())
+}

@@ -1,0 +1,221 @@
+// Package reconcile decides when a handler runs for a value. A value is a named text that all hosts store.
+//
+// A handler has completed a value if its run for that value succeeded. Each handler has a Tracker, which allows one
+// run at a time until the handler has completed the current value. The Tracker waits longer after each failure. It
+// never allows a run for a value that is older than a completed value or a completed event of that name. The package
+// reads no clock and starts no program, so that tests can drive it in virtual time.
+package reconcile
+
+import (
+	"cmp"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// The pause after a failed run doubles from firstPause to maxPause, and is shortened at random by up to 50%.
+	firstPause = 5 * time.Second
+	maxPause   = time.Hour
+
+	// maxClockLead is how far the number of a value can be ahead of the clock if all clocks are right. A higher number
+	// comes from a wrong clock or from an attacker who controls a keeper. It must not block later values and events.
+	maxClockLead = 10 * time.Minute
+
+	// maxNames is the maximum number of names in a Tracker. It exceeds the number of names that a host stores.
+	maxNames = 512
+
+	// MaxText is the maximum length of Progress.Text, in bytes.
+	MaxText = 512
+)
+
+// Value identifies one version of a named value, without its text, and the program that runs for it. A run of
+// one program completes nothing for another program.
+type Value struct {
+	Name   string
+	ID     string
+	Number uint64 // Lamport time in milliseconds, comparable with the times of events
+
+	Program string `json:",omitempty"` // empty in the records of earlier releases
+}
+
+// Record is the part of a handler's progress that must survive a restart.
+type Record struct {
+	Value        // the latest completed value
+	Text  []byte // first MaxText bytes of the input of the latest successful run, which may have been for an event
+
+	LaterEvent Event      `json:",omitzero"`  // the latest completed event, if no value was completed afterwards
+	FailedRun  *FailedRun `json:",omitempty"` // the latest run, if it has failed
+
+	// Only Records sets the following fields, and only Restore reads them.
+	Retry   Retry `json:",omitzero"`
+	History []Run `json:",omitempty"`
+}
+
+// FailedRun describes a run for a value or an event that has started and failed.
+type FailedRun struct {
+	Text   []byte // first MaxText bytes of the input
+	Reason string
+}
+
+// Progress holds the state of one handler for one value name: the completed version, the current version and the
+// next retry.
+type Progress struct {
+	Record
+	CurrentValue Value     // the value of the latest call of ClaimRun
+	IsBusy       bool      // a run is queued or has started
+	Failure      string    // why the latest run for the present value failed; empty if none failed
+	NextRun      time.Time // earliest time of the next run after a failure
+
+	failures int
+	history  []Run // oldest first
+}
+
+// selectValue makes v the current value. A new value does not wait for the pause of an earlier value.
+func (p *Progress) selectValue(v Value) {
+	if p.CurrentValue != v {
+		p.CurrentValue, p.failures, p.Failure, p.NextRun = v, 0, "", time.Time{}
+	}
+}
+
+// noteFailure counts a failed attempt for the current value, and schedules the next run.
+func (p *Progress) noteFailure(failure string, now time.Time) {
+	pause := min(firstPause<<min(p.failures, 16), maxPause)
+	p.failures, p.Failure, p.NextRun = p.failures+1, failure, now.Add(pause-rand.N(pause/2))
+}
+
+// HasCompleted reports whether the program of v has succeeded for v. It ignores the number, which a keeper may raise
+// when it signs a value again.
+func (p Progress) HasCompleted(v Value) bool { return p.ID == v.ID && p.Program == v.Program }
+
+// Tracker holds the progress of one handler. The zero value is ready for use. It is safe for concurrent use.
+type Tracker struct {
+	mu     sync.Mutex
+	byName map[string]*Progress
+}
+
+func (t *Tracker) progressLocked(name string) *Progress {
+	if t.byName == nil {
+		t.byName = make(map[string]*Progress)
+	}
+	if t.byName[name] == nil {
+		if len(t.byName) >= maxNames {
+			oldest := slices.MinFunc(slices.Collect(maps.Keys(t.byName)), func(a, b string) int {
+				return cmp.Compare(t.byName[a].highestNumber(), t.byName[b].highestNumber())
+			})
+			delete(t.byName, oldest)
+		}
+		t.byName[name] = &Progress{Record: Record{Value: Value{Name: name}}}
+	}
+	return t.byName[name]
+}
+
+func (p *Progress) highestNumber() uint64 { return max(p.Number, p.CurrentValue.Number) }
+
+// isPlausiblyNewer reports whether number is higher than other. It returns false if number is more than maxClockLead ahead of
+// now.
+func isPlausiblyNewer(number, other uint64, now time.Time) bool {
+	return number > other && number <= uint64(now.Add(maxClockLead).UnixMilli())
+}
+
+// ClaimRun reports whether the handler must run for the present value now. The caller then calls EndRun after the run. If
+// the handler waits after a failure, ClaimRun returns the time at which to call it again.
+func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.progressLocked(present.Name)
+	p.selectValue(present)
+	switch {
+	case p.IsBusy || p.HasCompleted(present) || p.IsOvertaken(present, now):
+		return false, time.Time{}
+	case isPlausiblyNewer(p.Number, present.Number, now):
+		p.Failure = "this host has completed a later value"
+		return false, time.Time{}
+	case now.Before(p.NextRun):
+		return false, p.NextRun
+	}
+	p.IsBusy = true
+	return true, time.Time{}
+}
+
+// EndRun records the end of a run that ClaimRun has allowed. An empty failure means that the handler completed the value.
+func (t *Tracker) EndRun(v Value, text []byte, failure string, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.progressLocked(v.Name)
+	p.IsBusy = false
+	switch {
+	case failure == "":
+		p.Record, p.Failure, p.NextRun = Record{Value: v, Text: text}, "", time.Time{}
+	case v == p.CurrentValue:
+		p.noteFailure(failure, now)
+	}
+}
+
+// CancelBackoff cancels the backoff for all names, so that ClaimRun allows the retry of a failed run at once.
+func (t *Tracker) CancelBackoff() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.byName {
+		p.NextRun = time.Time{}
+	}
+}
+
+// IsSuperseded reports whether an event is older than the current or the completed value with the same name. A host
+// that was offline may receive the newer value first. A run for the older event would then undo that value.
+func (t *Tracker) IsSuperseded(name string, ltime uint64, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.byName[name]
+	return p != nil && (isPlausiblyNewer(p.Number, ltime, now) || isPlausiblyNewer(p.CurrentValue.Number, ltime, now))
+}
+
+// NoteFailedRun records that a run for a value or an event of this name has started and failed.
+func (t *Tracker) NoteFailedRun(name string, input []byte, reason string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.progressLocked(name).FailedRun = &FailedRun{Text: copyText(input), Reason: reason}
+}
+
+func copyText(input []byte) []byte { return slices.Clone(input[:min(len(input), MaxText)]) }
+
+// Progress returns the handler's state for the named value.
+func (t *Tracker) Progress(name string) Progress {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.byName[name]; p != nil {
+		return *p
+	}
+	return Progress{}
+}
+
+// Records returns the state to store, ordered by name.
+func (t *Tracker) Records() (records []Record) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(t.byName)) {
+		if p := t.byName[name]; p.ID != "" || p.Program != "" || p.FailedRun != nil || len(p.history) > 0 {
+			record := p.Record
+			record.History = slices.Clone(p.history)
+			if p.failures > 0 && !p.HasCompleted(p.CurrentValue) {
+				record.Retry = Retry{p.CurrentValue, p.failures, p.Failure, p.NextRun}
+			}
+			records = append(records, record)
+		}
+	}
+	return records
+}
+
+// Restore adds the records of an earlier run of the agent.
+func (t *Tracker) Restore(records []Record) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, record := range records {
+		p, retry := t.progressLocked(record.Name), record.Retry
+		p.CurrentValue, p.failures, p.Failure, p.NextRun = retry.Value, retry.Failures, retry.Failure, retry.NextRun
+		p.history, record.History, record.Retry = record.History, nil, Retry{}
+		p.Record = record
+	}
+}

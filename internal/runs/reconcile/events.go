@@ -1,0 +1,63 @@
+package reconcile
+
+import (
+	"slices"
+	"time"
+)
+
+// One handler usually serves the events and the value of a name. An event whose payload could be the text of a value
+// takes the place of all earlier values on its host. So no retry of a value undoes a rollback by event, and a host
+// does not run twice for a rollout, which fires events and then stores a value with an earlier number.
+
+// Event is an event with 1 to MaxText bytes of payload for which a run has succeeded.
+type Event struct {
+	LTime uint64
+	Text  []byte
+}
+
+// IsText reports whether the payload of an event could be the text of a value.
+func IsText(payload []byte) bool { return len(payload) > 0 && len(payload) <= MaxText }
+
+// IsOvertaken reports whether the program of v has succeeded for a later event. The handler must not run for v then.
+func (p Progress) IsOvertaken(v Value, now time.Time) bool {
+	return p.Program == v.Program && isPlausiblyNewer(p.LaterEvent.LTime, v.Number, now)
+}
+
+// IsCompletedByEvent reports whether v is overtaken by an event whose payload is text, the text of v.
+func (p Progress) IsCompletedByEvent(v Value, text []byte, now time.Time) bool {
+	return p.IsOvertaken(v, now) && slices.Equal(p.LaterEvent.Text, text)
+}
+
+// AdoptEvent records the present value as completed if Progress.IsCompletedByEvent is true, so that the value stays
+// completed after further events. It reports whether a Record changed.
+func (t *Tracker) AdoptEvent(present Value, text []byte, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.progressLocked(present.Name)
+	if p.HasCompleted(present) || !p.IsCompletedByEvent(present, text, now) {
+		return false
+	}
+	if isPlausiblyNewer(p.Number, present.Number, now) {
+		present.Number = p.Number // older values must remain blocked
+	}
+	p.Value = present
+	return true
+}
+
+// NoteEvent records that program has run for an event. An empty failure means that the run succeeded.
+func (t *Tracker) NoteEvent(name, program string, ltime uint64, payload []byte, failure string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.progressLocked(name)
+	if p.Program != program {
+		p.Record = Record{Value: Value{Name: name, Number: p.Number, Program: program}}
+	}
+	if failure != "" { // the run may have undone a part of the earlier text
+		p.Text, p.FailedRun = nil, &FailedRun{Text: copyText(payload), Reason: failure}
+		return
+	}
+	p.Text, p.FailedRun = copyText(payload), nil
+	if IsText(payload) {
+		p.LaterEvent = Event{LTime: ltime, Text: p.Text}
+	}
+}

@@ -1,0 +1,63 @@
+package reconcile
+
+import (
+	"slices"
+	"time"
+)
+
+// MaxHistory is the number of finished runs that a Tracker stores for each name.
+const MaxHistory = 20
+
+// Run is an entry in the history of a name. Consecutive failures for one text and one client form one entry.
+type Run struct {
+	Value          // for an event: its name, id and Lamport time
+	IsEvent bool   `json:",omitempty"`
+	Text    []byte // first MaxText bytes of the input
+	Client  string
+
+	Begin   time.Time // start of the first run of the entry
+	End     time.Time `json:",omitzero"`  // end of the latest run; zero while that run is active
+	Failure string    `json:",omitempty"` // empty if the run is active or has succeeded
+	Count   int       // number of runs in the entry
+}
+
+// BeginRun adds an active run to the history. If the caller stores the Records before the program starts, then Resume
+// counts a run that crashes its host.
+func (t *Tracker) BeginRun(run Run) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.progressLocked(run.Name)
+	run.Text, run.Count = copyText(run.Text), 1
+	p.history = append(p.history, run)
+}
+
+// FinishRun sets the result of an active run in the history. An empty failure means that the run succeeded.
+func (t *Tracker) FinishRun(name, id, failure string, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.progressLocked(name)
+	i := slices.IndexFunc(p.history, func(run Run) bool { return run.ID == id && run.End.IsZero() })
+	if i < 0 {
+		return
+	}
+	run := &p.history[i]
+	run.End, run.Failure = now, failure
+	if i > 0 && failure != "" {
+		before := p.history[i-1]
+		if before.Failure != "" && before.Client == run.Client && slices.Equal(before.Text, run.Text) {
+			run.Begin, run.Count = before.Begin, before.Count+1
+			p.history = slices.Delete(p.history, i-1, i)
+		}
+	}
+	p.history = slices.Delete(p.history, 0, max(0, len(p.history)-MaxHistory))
+}
+
+// History returns the latest runs for a name, oldest first.
+func (t *Tracker) History(name string) []Run {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.byName[name]; p != nil {
+		return slices.Clone(p.history)
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package reconcile
+
+import (
+	"slices"
+	"time"
+)
+
+// maxPauseAfterStart limits the rest of a pause when the agent starts, because the operator may have repaired the host.
+const maxPauseAfterStart = 5 * time.Minute
+
+// interruptedReason is the failure of a run that was active when the agent ended.
+const interruptedReason = "interrupted: the agent or its host stopped"
+
+// Retry holds the failed attempts for a value, so that the pauses keep growing across restarts.
+type Retry struct {
+	Value
+	Failures int
+	Failure  string
+	NextRun  time.Time
+}
+
+// Resume follows Restore. It counts each run that is still active as a failed attempt, and shortens long pauses. It
+// reports whether it has found such a run.
+func (t *Tracker) Resume(now time.Time) (hasChanged bool) {
+	for _, record := range t.Records() {
+		for _, run := range slices.DeleteFunc(record.History, func(run Run) bool { return !run.End.IsZero() }) {
+			hasChanged = true
+			t.FinishRun(run.Name, run.ID, interruptedReason, now)
+			if run.IsEvent {
+				t.NoteEvent(run.Name, run.Program, run.Number, run.Text, interruptedReason)
+			} else {
+				t.noteInterruptedValue(run, now)
+			}
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.byName {
+		if latest := now.Add(maxPauseAfterStart); p.NextRun.After(latest) {
+			p.NextRun = latest
+		}
+	}
+	return hasChanged
+}
+
+func (t *Tracker) noteInterruptedValue(run Run, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.progressLocked(run.Name)
+	if p.HasCompleted(run.Value) {
+		return
+	}
+	p.selectValue(run.Value)
+	p.FailedRun = &FailedRun{Text: run.Text, Reason: interruptedReason}
+	if p.noteFailure(interruptedReason, now); p.failures == 1 {
+		p.Failure = "" // one restart is usual, so a client keeps waiting for the next run
+	}
+}
