@@ -74,11 +74,11 @@ func (r removal) packageDir() string { return cmp.Or(r.testDir, path.Dir(r.file)
 // changedSource returns the text of the removal's file without the defence.
 func changedSource(t *testing.T, r removal) string {
 	t.Helper()
-	source := readFile(t, r.file)
-	if count := strings.Count(source, r.old); count != 1 {
-		t.Fatalf("%s contains %q %d times, want once: adapt removals_test.go to the code", r.file, r.old, count)
+	source, err := replaceCode(readFile(t, r.file), r.old, r.new)
+	if err != nil {
+		t.Fatalf("%s: %v: adapt the removal to the code", r.file, err)
 	}
-	return strings.Replace(source, r.old, r.new, 1)
+	return source
 }
 
 // writeOverlay writes a copy of the removal's file without the defence. It returns a file for `go test -overlay`
