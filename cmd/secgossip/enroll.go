@@ -100,7 +100,7 @@ func (e *env) enrollHome(ctx context.Context, at homedir.Home, first settings.In
 			return nil
 		}
 		first.RetryJoin, first.Profile = got.Join, got.Profile
-		admitted.Config, err = first.Marshal()
+		admitted.Config, err = first.MarshalFor(at)
 		return err
 	})
 	return who, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 )
@@ -40,10 +41,13 @@ func newInitCmd(e *env) *cobra.Command {
 			if isLocalAddress(e.rpcAddr) {
 				first.RPCAddr = e.rpcAddr
 			}
-			if req.Config, err = first.Marshal(); err != nil {
+			if e.rpcAddr == "" && settings.RPCAddrOf(at) != "" {
+				req.RPCAddr = "" // the operator's client follows the settings
+			}
+			if req.Config, err = first.MarshalFor(at); err != nil {
 				return fmt.Errorf("%w: %w", errUsage, err)
 			}
-			if err := cmp.Or(passphrase.checkFlags(at), at.CheckVacant(), agent.checkStartable(at)); err != nil {
+			if err := cmp.Or(passphrase.checkFlags(at), at.CheckNew(), agent.checkStartable(at)); err != nil {
 				return err // fail before the passphrase prompt
 			}
 			ctx, stop := untilSignal(cmd.Context())

@@ -16,8 +16,8 @@ import (
 // file use the root key to create a new client and a new keeper. The pki.Trust of the root authority must
 // already contain the new list. The caller must hold LockRoot. The agent may be running.
 
-// afterTheftDraft is the folder for files that are not complete yet. Backups skip names that contain ".tmp-".
-const afterTheftDraft = "after-theft.tmp-draft"
+// innerDraft is the folder for files that are not complete yet. Backups skip names that contain ".tmp-".
+const innerDraft = "identity.tmp-draft"
 
 // ReplaceClient creates a new client in this home, with the name and grants of the client that Init creates.
 // It moves an existing client to client.old. After a crash the home has the old client, the new client or no
@@ -142,7 +142,7 @@ func (h Home) storeKeeper(draft Home, dir StateDir, node Files, now time.Time) e
 
 // withDraft calls fill with an empty folder inside the home, and removes the folder afterwards.
 func (h Home) withDraft(fill func(draft Home) error) error {
-	draft := h.rawPath(afterTheftDraft)
+	draft := h.rawPath(innerDraft)
 	if err := os.RemoveAll(draft); err != nil { // left by a crash
 		return err
 	}

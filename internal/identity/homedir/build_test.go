@@ -148,7 +148,7 @@ func TestLeftoverDraftIsReported(t *testing.T) {
 }
 
 func TestNonEmptyFolderIsNotOverwritten(t *testing.T) {
-	for _, name := range []string{fileBundle, fileConfig, fileUnlock, fileRootKey, fileClientToken, "anything"} {
+	for _, name := range []string{fileBundle, fileUnlock, fileRootKey, fileClientToken, "anything"} {
 		t.Run(name, func(t *testing.T) {
 			h := Home(t.TempDir())
 			if err := h.writeFile(name, []byte("x"), 0o600); err != nil {

@@ -44,7 +44,7 @@ func operatorRequest(life time.Duration) rpcauth.TokenRequest {
 // and an operator client with all grants. It overwrites nothing. If it fails or ctx is cancelled, it leaves
 // no files.
 func (h Home) Init(ctx context.Context, req InitRequest, now time.Time) error {
-	return h.buildAtomically(ctx, func(draft Home) error { return draft.initialise(req, now) })
+	return h.buildNew(ctx, func(draft Home) error { return draft.initialise(req, now) })
 }
 
 func (h Home) initialise(req InitRequest, now time.Time) error {

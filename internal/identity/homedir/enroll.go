@@ -43,8 +43,8 @@ type IssuedIdentity struct {
 
 // CheckEnroll returns an error if enrolling would overwrite files in this home.
 func (h Home) CheckEnroll() error {
-	if !h.HasNodeAlone() {
-		return h.CheckVacant()
+	if err := h.CheckNew(); !h.HasNodeAlone() {
+		return err
 	}
 	_, err := h.loadTrust()
 	return errors.Join(err, Home(h.clientFolder()).CheckVacant())
@@ -72,7 +72,7 @@ func (h Home) CheckCluster(invitation enroll.Invitation) error {
 func (h Home) CheckInvitation(invitation enroll.Invitation) error {
 	err := h.CheckCluster(invitation)
 	if err == nil && invitation.IsShared {
-		err = h.CheckVacant() // a shared invitation can only create a node, in an empty home
+		err = h.CheckNew() // a shared invitation can only create a node
 	}
 	return err
 }
@@ -114,23 +114,23 @@ func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki
 // Enroll does as many local checks as possible before it calls ask, because an invitation can be used only
 // once.
 func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, error)) error {
-	part := wholeHome
-	if h.HasNodeAlone() {
-		part = "client"
-	} else if err := h.checkReplaceable(); err != nil {
-		return err
-	}
 	if err := h.CheckEnroll(); err != nil {
 		return err
 	}
-	return h.buildPart(ctx, part, func(draft Home) error {
+	hasNode := h.HasNodeAlone()
+	if !hasNode && !h.isPrepared() {
+		if err := h.checkReplaceable(); err != nil {
+			return err
+		}
+	}
+	fill := func(draft Home) error {
 		signing, err := keyring.NewSigningKey()
 		if err != nil {
 			return err
 		}
 		defer signing.Destroy()
 		var agreement *keyring.AgreementKey
-		if part == wholeHome {
+		if !hasNode {
 			if agreement, err = keyring.NewAgreementKey(); err != nil {
 				return err
 			}
@@ -153,7 +153,11 @@ func (h Home) Enroll(ctx context.Context, ask func(NewKeys) (*IssuedIdentity, er
 			return draft.fillClient(signing, got)
 		}
 		return draft.fillNode(signing, agreement, got)
-	})
+	}
+	if hasNode {
+		return h.buildPart(ctx, "client", fill)
+	}
+	return h.buildNew(ctx, fill)
 }
 
 // reservedSpace is an upper bound on the size of a new home in bytes, with a trust list of 4,096 nodes.

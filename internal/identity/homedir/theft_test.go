@@ -209,9 +209,9 @@ func TestReplacedClientCountsAndTheFormerClientIsKept(t *testing.T) {
 	}
 
 	// A crash between the two renames leaves a draft and no client.
-	mustSucceed(t, errors.Join(os.Mkdir(h.rawPath(afterTheftDraft), 0o700), os.Rename(h.clientFolder(), h.rawPath(afterTheftDraft+"/client"))))
+	mustSucceed(t, errors.Join(os.Mkdir(h.rawPath(innerDraft), 0o700), os.Rename(h.clientFolder(), h.rawPath(innerDraft+"/client"))))
 	replace(kept)
-	if homeFileExists(h.rawPath(afterTheftDraft)) {
+	if homeFileExists(h.rawPath(innerDraft)) {
 		t.Error("the draft is left, want it removed")
 	}
 }

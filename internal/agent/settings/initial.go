@@ -1,0 +1,30 @@
+package settings
+
+import (
+	"slices"
+
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/parse/scalar"
+)
+
+// MarshalFor is like Marshal, but omits the values that the settings of the home have already. Lists are merged
+// across files, so a repeated handler would run twice.
+func (c InitialConfig) MarshalFor(at homedir.Home) ([]byte, error) {
+	values, _ := NewFiles(at, nil).Read() // the agent reports mistakes in the files
+	omit := func(texts []string, present Values) []string {
+		return slices.DeleteFunc(slices.Clone(texts), func(text string) bool {
+			return slices.ContainsFunc(present, func(have Value) bool { return have.text == text })
+		})
+	}
+	c.Advertise = omit(c.Advertise, values.itemsOf("advertise").split(scalar.SplitWords))
+	c.RetryJoin = omit(c.RetryJoin, values.itemsOf("retry-join").split(splitJoinTargets))
+	c.EventHandlers = omit(c.EventHandlers, values.itemsOf("event-handler"))
+	c.HandlerWritable = omit(c.HandlerWritable, values.itemsOf("handler-writable").split(scalar.SplitPaths))
+	if values.Text("profile") == c.Profile {
+		c.Profile = ""
+	}
+	if values.Text("rpc-addr") == c.RPCAddr {
+		c.RPCAddr = ""
+	}
+	return c.Marshal()
+}

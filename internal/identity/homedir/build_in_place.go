@@ -1,0 +1,173 @@
+package homedir
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+)
+
+// A prepared home has settings or handlers, but no identity. An image or a configuration tool creates such a home.
+// It cannot be replaced by a rename, because its folders may be mounts or may belong to a lower layer of an overlay.
+// One transaction therefore adds the identity to it.
+
+// CheckNew returns an error unless h is vacant or prepared, so that Init or Enroll can give it an identity. Call it
+// before prompting for a secret.
+func (h Home) CheckNew() error {
+	h.settleBuild()
+	if !h.isPrepared() {
+		return h.CheckVacant()
+	}
+	info, err := os.Stat(string(h))
+	if err == nil {
+		err = checkTrusted(string(h), info, os.Geteuid())
+	}
+	if err != nil {
+		return &Problem{Err: err, Next: "nothing was changed; correct that, and run the command again"}
+	}
+	target := h.filePath(h.newSettingsName())
+	if !homeFileExists(filepath.Dir(target)) {
+		return nil
+	}
+	if err := checkCanReplace(target); err != nil {
+		return &Problem{
+			Err:  fmt.Errorf("cannot write %s: %w", target, err),
+			Next: "nothing was changed; make its folder writable, or run this as a user with write access",
+		}
+	}
+	return nil
+}
+
+// isPrepared reports whether the home has settings or handlers, and no part of an identity.
+func (h Home) isPrepared() bool {
+	exists := func(name string) bool { return homeFileExists(h.filePath(name)) }
+	if !h.IsEmpty() || slices.ContainsFunc([]string{fileBundle, fileTrustLists}, exists) {
+		return false
+	}
+	return h.hasMainSettings() || exists(folderConfig) || exists(dirHandlers)
+}
+
+// hasMainSettings reports whether the home has config.yaml, also under a name such as config.yml.
+func (h Home) hasMainSettings() bool {
+	entries, _ := os.ReadDir(string(h)) // CheckVacant reports an unreadable home
+	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
+		return entry.Name() != folderConfig && strings.HasPrefix(strings.ToLower(entry.Name()), "config.")
+	})
+}
+
+// newSettingsName returns an unused name for generated settings. That is config.yaml, or else a file in config.d that
+// sorts before the operator's files.
+func (h Home) newSettingsName() string {
+	if !h.hasMainSettings() {
+		return fileConfig
+	}
+	for n := 0; ; n++ {
+		if name := path.Join(folderConfig, fmt.Sprintf("%02d-setup.yaml", n)); !homeFileExists(h.filePath(name)) {
+			return name
+		}
+	}
+}
+
+// settleBuild completes or rolls back the transaction of a killed command. If the home has no identity afterwards,
+// settleBuild removes the empty private folders. It ignores errors, because the caller refuses a home with leftovers.
+func (h Home) settleBuild() {
+	_ = disk.Recover(string(h))
+	if homeFileExists(h.filePath(fileBundle)) || !homeFileExists(h.rawPath(innerDraft)) {
+		return
+	}
+	h.removeEmptyFolders()
+}
+
+func (h Home) removeEmptyFolders() {
+	for _, name := range append([]string{dirClientState}, privateFolders...) {
+		if info, err := os.Lstat(h.rawPath(name)); err == nil && info.IsDir() {
+			_ = os.Remove(h.rawPath(name)) // fails unless the folder is empty
+		}
+	}
+}
+
+// buildNew gives a vacant or prepared home the files that fill writes to a draft. If fill fails or ctx is cancelled,
+// the home is unchanged.
+func (h Home) buildNew(ctx context.Context, fill func(draft Home) error) error {
+	if err := h.CheckNew(); err != nil {
+		return err
+	}
+	if !h.isPrepared() {
+		return h.buildAtomically(ctx, fill)
+	}
+	lock, err := h.Lock()
+	if err != nil {
+		return &Problem{Err: fmt.Errorf("another process is using %s", h), Next: "try again when it has ended"}
+	}
+	defer lock.Close()
+	if !h.isPrepared() { // the previous holder of the lock has added an identity
+		return h.CheckVacant()
+	}
+	return explainWrite(h.withDraft(func(draft Home) error {
+		if err := fill(draft); err != nil {
+			return err
+		}
+		if ctx.Err() != nil {
+			return ErrInterrupted
+		}
+		if err := h.adoptDraft(draft); err != nil {
+			h.removeEmptyFolders()
+			return err
+		}
+		for _, folder := range []string{dirState, dirRunner} {
+			_ = os.Rename(draft.rawPath(folder), h.rawPath(folder)) // a client has none, and an agent creates them
+		}
+		return nil
+	}))
+}
+
+// adoptDraft copies all files of a draft into the home, in one transaction. The draft's config.yaml gets an unused
+// name. The transaction also applies the changes in more.
+func (h Home) adoptDraft(draft Home, more ...disk.File) error {
+	files, err := draft.readAllFiles()
+	defer wipeFiles(files)
+	if err != nil {
+		return err
+	}
+	for i, file := range files {
+		if file.Name != fileConfig {
+			continue
+		}
+		if files[i].Name = h.newSettingsName(); files[i].Name != fileConfig {
+			if err := os.MkdirAll(h.ConfigDir(), 0o755); err != nil {
+				return err
+			}
+		}
+	}
+	return h.replaceFiles(func() ([]disk.File, error) { return slices.Concat(files, more), nil })
+}
+
+// readAllFiles returns the files of a draft. The caller should wipe them, also after an error.
+func (h Home) readAllFiles() (files []disk.File, err error) {
+	folder := os.DirFS(string(h))
+	err = fs.WalkDir(folder, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		info, err := entry.Info()
+		content, readErr := fs.ReadFile(folder, name)
+		if err = errors.Join(err, readErr); err == nil {
+			files = append(files, disk.File{Name: name, Content: content, Mode: info.Mode().Perm()})
+		}
+		return err
+	})
+	return files, err
+}
+
+func wipeFiles(files []disk.File) {
+	for _, file := range files {
+		clear(file.Content)
+	}
+}
