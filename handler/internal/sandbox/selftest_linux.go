@@ -113,7 +113,9 @@ func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 	}
 	breaches := make(map[string][]string)
 	if err := json.Unmarshal(result.Stdout.Bytes(), &breaches); err != nil || result.ExitCode != 0 {
-		return nil, fmt.Errorf("the self-test ended with %d and without a report: %s (%v)", result.ExitCode, Excerpt(result.Stderr), err)
+		// A Go program prints the cause of a crash first.
+		return nil, fmt.Errorf("the self-test ended with %d and without a report: %.400q (%v)",
+			result.ExitCode, result.Stderr.Head, err)
 	}
 	if result.hasSurvivor {
 		breaches[layerLifetime] = []string{"leave a process behind"}

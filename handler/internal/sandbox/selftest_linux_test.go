@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"slices"
@@ -177,5 +178,27 @@ func TestEveryTrialSucceedsWithoutALayer(t *testing.T) {
 		if !slices.Contains(breaches[trial.layer], trial.description) {
 			t.Errorf("%s: without any layer it could not %s", trial.layer, trial.description)
 		}
+	}
+}
+
+// The Go runtime crashes if it cannot start a thread, so the trial must not lower the limit even for a moment.
+func TestForkTrialLeavesTheLimitOfItsOwnProcess(t *testing.T) {
+	var before, after unix.Rlimit
+	var status unix.WaitStatus
+	errBefore := unix.Getrlimit(unix.RLIMIT_NPROC, &before)
+	pid, errno := forkUnderLimit(&unix.Rlimit{})
+	if errno != 0 {
+		t.Fatal(errno)
+	}
+	errAfter := unix.Getrlimit(unix.RLIMIT_NPROC, &after)
+	_, err := unix.Wait4(int(pid), &status, 0, nil)
+	if err := errors.Join(errBefore, errAfter, err); err != nil {
+		t.Fatal(err)
+	}
+	if after != before {
+		t.Errorf("got the limit %v, want %v", after, before)
+	}
+	if os.Geteuid() != 0 && status.ExitStatus() != int(unix.EAGAIN) { // root has no such limit
+		t.Errorf("the child exited with %d, want %d", status.ExitStatus(), int(unix.EAGAIN))
 	}
 }

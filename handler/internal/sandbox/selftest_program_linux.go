@@ -294,26 +294,6 @@ func tryMapMemory(size uint64) error {
 	return err // no need to unmap, because this process exits soon
 }
 
-// tryForkOverLimit returns nil if the process limit is too high or the kernel does not enforce it for this
-// user. It lowers the limit to 0 for the test, so that it does not have to start thousands of processes.
-func tryForkOverLimit() error {
-	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NPROC, &limit); err != nil || limit.Max > MaxProcesses*4 {
-		return nil
-	}
-	runtime.LockOSThread()
-	if err := unix.Setrlimit(unix.RLIMIT_NPROC, &unix.Rlimit{Cur: 0, Max: limit.Max}); err != nil {
-		return nil
-	}
-	pid, err := syscall.ForkExec("/proc/self/exe", []string{leftoverName}, &syscall.ProcAttr{})
-	_ = unix.Setrlimit(unix.RLIMIT_NPROC, &limit)
-	if err == nil {
-		_ = unix.Kill(pid, unix.SIGKILL)
-		_, _ = unix.Wait4(pid, nil, 0, nil)
-	}
-	return err
-}
-
 func succeedsIf(could bool) error {
 	if could {
 		return nil
