@@ -36,8 +36,8 @@ import (
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
-	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // DefaultAddr is the default RPC address of an agent.
@@ -99,7 +99,7 @@ func Open(dir, addr string) (*Client, error) {
 // CheckAddr returns an error unless addr has the form "HOST:PORT" or "NODE@HOST:PORT".
 func CheckAddr(addr string) error {
 	_, err := homedir.ParseAgent(addr)
-	return shell.RemoveHostLabels(err)
+	return problem.RemoveHostLabels(err)
 }
 
 // New is like Open, but takes an identity that is already loaded. Close destroys the key of that identity.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip"
@@ -35,10 +35,10 @@ func (h Home) Lock() (io.Closer, error) {
 		_, err = homedir.Home(h).ReadFiles(homedir.Home(h).DefaultStateDir()) // returns an error with a hint
 	}
 	if err != nil {
-		return nil, shell.RemoveHostLabels(err) // a nil *os.File would be a non-nil io.Closer
+		return nil, problem.RemoveHostLabels(err) // a nil *os.File would be a non-nil io.Closer
 	}
 	if err := homedir.Home(h).Recover(homedir.Home(h).DefaultStateDir()); err != nil {
-		return nil, errors.Join(shell.RemoveHostLabels(err), lock.Close())
+		return nil, errors.Join(problem.RemoveHostLabels(err), lock.Close())
 	}
 	return lock, nil
 }
@@ -62,7 +62,7 @@ type Node struct {
 func (h Home) LoadNode(unlock Unlock) (*Node, error) {
 	n, err := homedir.Home(h).LoadNode(homedir.Unlock(unlock), time.Now())
 	if err != nil {
-		return nil, shell.RemoveHostLabels(err)
+		return nil, problem.RemoveHostLabels(err)
 	}
 	return &Node{Identity: n.Identity, Trust: n.Trust, Keyring: n.Keyring, folder: homedir.Home(h), loadedNode: n}, nil
 }
@@ -95,7 +95,7 @@ type Client = homedir.Client
 // client.Open, which loads the client itself.
 func (h Home) LoadClient() (*Client, error) {
 	client, err := homedir.Home(h).LoadClient(time.Now())
-	return client, shell.RemoveHostLabels(err)
+	return client, problem.RemoveHostLabels(err)
 }
 
 // Problem is an error that the operator can fix. Use errors.As with a *Problem to get it from the errors of this package

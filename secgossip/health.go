@@ -1,6 +1,7 @@
 package secgossip
 
 import (
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/health"
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
@@ -36,10 +37,13 @@ func (n *Node) ShutOut() *ShutOut { return n.health.ShutOut() }
 
 // Problem is a fault that an operator should fix. It has these fields and methods:
 //
+//	Code       string      stable name of the kind of problem, as listed in docs/troubleshooting.md
+//	Err        error       nil; only errors, such as a *home.Problem, have it
 //	Nodes      []string    affected hosts; empty for the whole cluster or only this host
 //	What       string      description
 //	Cause      string      empty if unknown
 //	Next       string      next step for the operator
+//	Commands   map[string]string  host for each secgossip subcommand in Next
 //	Severity   Severity
 //	Kind       ProblemKind
 //	Since      time.Time
@@ -47,16 +51,19 @@ func (n *Node) ShutOut() *ShutOut { return n.health.ShutOut() }
 //
 //	String() string  describes the hosts and the problem
 //	Step() string    describes the hosts and the next step
-type Problem = problems.Problem
+//	Hint() string    returns the next step alone
+//	Error() string   is like String
+//	Unwrap() error   returns Err
+type Problem = problem.Problem
 
 // Severity is the urgency of a problem.
 type Severity = problems.Severity
 
 // These are the severities, most urgent first.
 const (
-	SeverityCritical = problems.Critical // an operator must act now
-	SeverityWarning  = problems.Warning  // the fix can wait
-	SeverityAdvice   = problems.Advice   // nothing is broken
+	SeverityCritical = problem.Critical // an operator must act now
+	SeverityWarning  = problem.Warning  // the fix can wait
+	SeverityAdvice   = problem.Advice   // nothing is broken
 )
 
 // Severities lists all values of Severity.
@@ -67,9 +74,9 @@ type ProblemKind = problems.Kind
 
 // A program can use these kinds for the problems that it returns from Config.Problems.
 const (
-	KindOther    = problems.Other
-	KindHandlers = problems.Handlers
-	KindSecurity = problems.Security
+	KindOther    = problem.Other
+	KindHandlers = problem.Handlers
+	KindSecurity = problem.Security
 )
 
 // ProblemKinds lists all values of ProblemKind.

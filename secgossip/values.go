@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
@@ -201,29 +202,20 @@ func (n *Node) listLocalProblems() (all []Problem) {
 		all = append(all, describeStranded(v, n.valueStore.Get(v.Name) == v))
 	}
 	if n.values.IsLagging() {
-		all = append(all, Problem{
-			What:     "the values of this host differ from those of other members",
-			Cause:    "no TCP connection to a member succeeds, or a host cannot verify the keeper that signed a value",
-			Next:     "`secgossip doctor` tests the connections; if they work, start a keeper, or set the values again",
-			Severity: SeverityWarning, Kind: KindHandlers,
-		})
+		all = append(all, problem.ValuesDiffer.New())
 	}
 	return all
 }
 
 // describeStranded returns the problem for a stranded value. It omits the text, which only some clients may read.
 func describeStranded(v *values.Value, isStored bool) Problem {
-	p := Problem{
-		What:     fmt.Sprintf("new hosts do not receive value %s", v.Name),
-		Cause:    fmt.Sprintf("its keeper %s has ended, and no other keeper has signed the value", v.Keeper),
-		Next:     fmt.Sprintf("let any client run `secgossip set %s VALUE`. `secgossip get` shows the value", v.Name),
-		Severity: SeverityWarning, Kind: KindHandlers,
+	fix := problem.Do("let any client run {}. {} shows the value",
+		problem.Here("secgossip set {1} VALUE"), problem.Here("secgossip get"))
+	if !v.IsSet() {
+		fix = problem.Do("let any client run {}", problem.Here("secgossip unset {1}"))
 	}
 	if !isStored {
-		p.What = "the values of this host differ from those of other members: it lacks the latest value " + v.Name
+		return problem.ValueLacking.New(v.Name, v.Keeper, fix.Format(v.Name))
 	}
-	if !v.IsSet() {
-		p.Next = fmt.Sprintf("let any client run `secgossip unset %s`", v.Name)
-	}
-	return p
+	return problem.ValueStranded.New(v.Name, v.Keeper, fix.Format(v.Name))
 }

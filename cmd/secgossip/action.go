@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/action"
-	"github.com/secgossip/secgossip/internal/shell"
 )
 
 func newActionCmd(e *env) *cobra.Command {
@@ -54,7 +54,7 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	case err != nil:
 		return err
 	case outcome.Forbidden:
-		problem, fix, _ := shell.CutFix(outcome.Problem)
+		problem, fix, _ := problem.CutFix(outcome.Problem)
 		return &homedir.Problem{Err: fmt.Errorf("%w: action %q: %s", errForbidden, name, problem), Next: fix}
 	case outcome.Problem != "":
 		return fmt.Errorf("action %q: %s", name, outcome.Problem)

@@ -9,7 +9,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/limit/retry"
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -31,7 +31,7 @@ func (e *env) reportBlockedHandlers(ctx context.Context, s *session, wait eventW
 				isAwaited := func(node string) bool { return progress.hasState(safeText(node), "has it") }
 				if !isPrinted[p.GetWhat()] && slices.ContainsFunc(p.GetNodes(), isAwaited) {
 					isPrinted[p.GetWhat()] = true
-					next := e.localizeHint(shell.AddHostLabels(p.GetNext(), p.GetCommands()))
+					next := e.localizeHint(problem.AddHostLabels(p.GetNext(), p.GetCommands()))
 					progress.showNote("secgossip: " + safeText(p.GetWhat()) + "\n  next: " + safeText(next))
 				}
 			}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -10,7 +11,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // healthView is the health of the cluster as one agent sees it. It is the JSON output of `status`.
@@ -75,12 +76,8 @@ func (s *session) healthAndMembers(ctx context.Context) (healthView, *secgossipv
 // problemsOfOldAgent derives problems from the other responses of an agent that lacks ListProblems. It adds a
 // note that the list may be incomplete.
 func problemsOfOldAgent(a healthAnswers) []*secgossipv1.Problem {
-	all := []*secgossipv1.Problem{{
-		What:     "the agent has an earlier version, which does not list all problems",
-		Cause:    "secgossip was upgraded here, and not on the host of that agent",
-		Next:     "upgrade secgossip there, and restart the agent",
-		Severity: "advice",
-	}}
+	old := problem.OldAgent.New()
+	all := []*secgossipv1.Problem{{Code: old.Code, What: old.What, Cause: old.Cause, Next: old.Next, Severity: "advice"}}
 	add := func(what, next string, unanswered bool) {
 		all = append(all, &secgossipv1.Problem{What: what, Next: next, Severity: "critical", Unanswered: unanswered})
 	}
@@ -148,7 +145,7 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 	}
 	heldBack := a.info.GetSections()["held_back"].GetValues()
 	for _, what := range slices.Sorted(maps.Keys(heldBack)) {
-		v.HeldBack = append(v.HeldBack, doctor.Finding{Description: what, NextStep: heldBack[what]})
+		v.HeldBack = append(v.HeldBack, doctor.NewFinding("", problem.HeldBack.New(what, heldBack[what])))
 	}
 	for _, p := range a.problems {
 		v.addProblem(p)
@@ -159,7 +156,8 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 // addProblem appends a problem from the agent to the warnings or the advice.
 func (v *healthView) addProblem(p *secgossipv1.Problem) {
 	w := doctor.Finding{
-		Description: p.GetWhat(), NextStep: shell.AddHostLabels(p.GetNext(), p.GetCommands()),
+		Code:        cmp.Or(p.GetCode(), problem.CodeOfOlderText(p.GetWhat())),
+		Description: p.GetWhat(), NextStep: problem.AddHostLabels(p.GetNext(), p.GetCommands()),
 		Nodes: p.GetNodes(), Cause: p.GetCause(), Severity: p.GetSeverity(), Kind: p.GetKind(), IsUnanswered: p.GetUnanswered(),
 	}
 	if w.Cause == "" && len(w.Nodes) > 0 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -14,7 +15,7 @@ var commandsWithoutCalls = []string{"agent", "init", "enroll"}
 // localizeHint formats a hint for the user. It adds the user's --home and --rpc-addr flags to the commands
 // for this host, so that the user can paste them.
 func (e *env) localizeHint(written string) string {
-	return shell.AddFlagsToLocalCommands(written, func(command string) (flags string) {
+	return problem.AddFlagsToLocalCommands(written, func(command string) (flags string) {
 		if e.homeDir != "" {
 			flags = "--home " + shell.Quote(e.homeDir) + " "
 		}

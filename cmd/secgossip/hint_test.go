@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func TestCommandsOfHintsWorkWhenTheyArePasted(t *testing.T) {
@@ -26,7 +26,7 @@ func TestCommandsOfHintsWorkWhenTheyArePasted(t *testing.T) {
 		if got := e.localizeHint(written); got != want {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
-		plain, _ := shell.ParseLabeledHint(written)
+		plain, _ := problem.ParseLabeledHint(written)
 		if got := new(env).localizeHint(written); got != plain {
 			t.Errorf("nothing was typed, and %q became %q", written, got)
 		}
@@ -39,12 +39,12 @@ func TestOnlyLocalCommandsInAgentHintsGetFlags(t *testing.T) {
 	e := &env{homeDir: "x"}
 	const next = "on a keeper, `secgossip invite web-2`; here, `secgossip enroll`"
 	for want, commands := range map[string]map[string]string{
-		"on a keeper, `secgossip invite web-2`; here, `secgossip --home x enroll`": {"invite": shell.HostLabelKeeper, "enroll": ""},
+		"on a keeper, `secgossip invite web-2`; here, `secgossip --home x enroll`": {"invite": problem.HostLabelKeeper, "enroll": ""},
 		next: nil,
 	} {
 		var v healthView
 		v.addProblem(&secgossipv1.Problem{Next: next, Commands: commands})
-		if got := e.localizeHint(v.Warnings[0].NextStep); got != want || shell.PlainHint(v.Warnings[0].NextStep) != next {
+		if got := e.localizeHint(v.Warnings[0].NextStep); got != want || problem.PlainHint(v.Warnings[0].NextStep) != next {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
-	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -69,8 +69,8 @@ func (e *env) explainMissingHandlers(ctx context.Context, s *session, name strin
 
 // dropHintIf returns err without its general hint if the command has already printed the specific fix.
 func dropHintIf(isExplained bool, err error) error {
-	if problem, ok := errors.AsType[*shell.Problem](err); ok && isExplained {
-		return problem.Err
+	if hinted, ok := errors.AsType[*problem.Problem](err); ok && isExplained {
+		return hinted.Err
 	}
 	return err
 }
@@ -97,7 +97,7 @@ func (e *env) warnOfUnusedFiles(search handlerSearch) bool {
 	hostsByText := make(map[string][]string)
 	for _, node := range slices.Sorted(maps.Keys(search)) {
 		for _, file := range search[node].GetUnusedFiles() {
-			fix := shell.AddHostLabels(safeText(file.GetFix()), nil) // the flags of this command do not apply there
+			fix := problem.AddHostLabels(safeText(file.GetFix()), nil) // the flags of this command do not apply there
 			text := safeText(file.GetReason()) + "; fix there: " + fix
 			hostsByText[text] = append(hostsByText[text], safeText(node))
 		}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/serf/config"
-	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // settingsOfSerf translates the agent flags that only Serf has into settings; see normalizeFlags.
@@ -30,7 +30,7 @@ func (e *env) settingsOfSerf(at homedir.Home) (settings.Values, error) {
 func (e *env) translateSerfSettings(theirs config.Config, at homedir.Home) (settings.Values, error) {
 	ours, err := settings.FromSerf(theirs, config.Host{Node: nodeOf(at), Open: settings.ReadTrusted})
 	for _, remark := range ours.Remarks {
-		e.warn(fmt.Sprintf("%s: %s", remark.Setting, shell.AddHostLabels(remark.NextStep, nil)))
+		e.warn(fmt.Sprintf("%s: %s", remark.Setting, problem.AddHostLabels(remark.NextStep, nil)))
 	}
 	return ours.Values, err
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -168,13 +169,9 @@ func (e *env) addClientExpiryWarning(s *session, v *healthView) {
 		}
 	}
 	if overdue {
-		v.Warnings = append(v.Warnings, doctor.Finding{
-			Description: fmt.Sprintf("client %s, which runs this command, expires at %s", s.operator.Name, formatDate(until)),
-			Cause:       "it has reached no keeper since its renewal was due, or its files cannot be written",
-			NextStep: fmt.Sprintf("make sure that a keeper runs and that client/ in the home is writable, so that the client is renewed. Or, on a keeper, "+
-				"`keeper: secgossip pki issue client %s --grant GRANT --out DIR`; then replace client/ here with DIR/client", s.operator.Name),
-			Severity: "warning",
-		})
+		warning := doctor.NewFinding("", problem.ClientEnds.New(s.operator.Name, formatDate(until)))
+		warning.Severity = string(problem.ClientEnds.Severity)
+		v.Warnings = append(v.Warnings, warning)
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
-	"github.com/secgossip/secgossip/internal/shell"
 )
 
 const (
@@ -106,7 +106,7 @@ func (w *watcher) askStatus(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	doctor.FormatHints(shell.PlainHint, health.Warnings, health.HeldBack, health.Advice)
+	doctor.FormatHints(problem.PlainHint, health.Warnings, health.HeldBack, health.Advice)
 	w.updateView(func(now *clusterView) {
 		if now.Problem = ""; err != nil {
 			now.Problem = rpc.ErrorText(w.session.explainCallError(err))

@@ -1,6 +1,4 @@
-// Package shell formats the commands in hints, which operators paste into a shell. [Quote] quotes an argument.
-// [ParseLabeledHint] and [AddHostLabels] remove and add the labels, such as "keeper: ", that name the host on which a command must
-// run.
+// Package shell quotes the arguments of commands that operators paste into a shell.
 package shell
 
 import "strings"

@@ -2,13 +2,14 @@
 groups:
 - name: secgossip
   rules:
-  # Every agent lists the problems of the whole cluster, so each kind has one alert, whichever hosts have it.
+  # Every agent lists the problems of the whole cluster, so each code has one alert, whichever hosts have it.
+  # Agents of earlier releases have no codes, and count by kind.
   - alert: SecgossipProblem
-    expr: max by (job, kind) (secgossip_problems) > 0
+    expr: max by (job, code) (secgossip_problems_by_code) > 0 or max by (job, kind) (secgossip_problems unless on (job, instance) secgossip_problems_by_code) > 0
     for: 2m
     labels: {severity: warning}
     annotations:
-      summary: "Cluster {{ $labels.job }} has {{ $value }} problems with {{ $labels.kind }}"
+      summary: "Cluster {{ $labels.job }} has {{ $value }} problems: {{ or $labels.code $labels.kind }}"
       action: "`secgossip status`, on any host, names each with its next step"
   # The alert lasts for 30 days at most. It ends an hour after Prometheus has lost the last target of the job.
   - alert: SecgossipNoAgent

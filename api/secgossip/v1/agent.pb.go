@@ -6057,7 +6057,10 @@ type Problem struct {
 	Commands map[string]string `protobuf:"bytes,8,rep,name=commands,proto3" json:"commands,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The category: one of members, events, handlers, keys, certificates, network, disk, clock,
 	// security, other. Empty when the answering agent is older than this field.
-	Kind          string `protobuf:"bytes,9,opt,name=kind,proto3" json:"kind,omitempty"`
+	Kind string `protobuf:"bytes,9,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The stable name of this kind of problem, as listed in docs/troubleshooting.md. Empty when the
+	// answering agent is older than this field.
+	Code          string `protobuf:"bytes,10,opt,name=code,proto3" json:"code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6151,6 +6154,13 @@ func (x *Problem) GetCommands() map[string]string {
 func (x *Problem) GetKind() string {
 	if x != nil {
 		return x.Kind
+	}
+	return ""
+}
+
+func (x *Problem) GetCode() string {
+	if x != nil {
+		return x.Code
 	}
 	return ""
 }
@@ -7839,7 +7849,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x13ReplaceRootResponse\"\x15\n" +
 	"\x13ListProblemsRequest\"I\n" +
 	"\x14ListProblemsResponse\x121\n" +
-	"\bproblems\x18\x01 \x03(\v2\x15.secgossip.v1.ProblemR\bproblems\"\xdd\x02\n" +
+	"\bproblems\x18\x01 \x03(\v2\x15.secgossip.v1.ProblemR\bproblems\"\xf1\x02\n" +
 	"\aProblem\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x12\n" +
 	"\x04what\x18\x02 \x01(\tR\x04what\x12\x14\n" +
@@ -7851,7 +7861,9 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"unanswered\x18\a \x01(\bR\n" +
 	"unanswered\x12?\n" +
 	"\bcommands\x18\b \x03(\v2#.secgossip.v1.Problem.CommandsEntryR\bcommands\x12\x12\n" +
-	"\x04kind\x18\t \x01(\tR\x04kind\x1a;\n" +
+	"\x04kind\x18\t \x01(\tR\x04kind\x12\x12\n" +
+	"\x04code\x18\n" +
+	" \x01(\tR\x04code\x1a;\n" +
 	"\rCommandsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x13\n" +

@@ -3,7 +3,7 @@ package link
 import (
 	"errors"
 
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // ErrSetup is returned if the agent did not start because of its settings or its home. Nothing was changed,
@@ -37,7 +37,7 @@ func NewError(err error) *Error {
 	if same, ok := err.(*Error); ok || err == nil {
 		return same
 	}
-	return &Error{Text: TruncateText(err.Error(), MaxText), Hint: TruncateText(shell.LabeledHintOf(err), MaxText), IsSetup: errors.Is(err, ErrSetup)}
+	return &Error{Text: TruncateText(err.Error(), MaxText), Hint: TruncateText(problem.LabeledHintOf(err), MaxText), IsSetup: errors.Is(err, ErrSetup)}
 }
 
 func (e *Error) Error() string { return e.Text }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // A configured address may not exist on this host yet, for example because a VPN starts later, DHCP is slow,
@@ -115,11 +116,9 @@ func (a *agent) listenLater(setting, address string, listen func() (net.Listener
 			a.problems.Clear(setting)
 			a.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
 		case isAddressMissing(err):
-			a.problems.Set(setting, fmt.Sprintf("the address %s (%s) is not on this host: it does not accept connections there", address, setting),
-				"bring its network up, or correct the setting and restart the agent")
+			a.problems.Set(setting, problem.AddressMissing.New(address, setting))
 		default: // usually the port is in use
-			a.problems.Set(setting, fmt.Sprintf("the agent does not accept connections at %s (%s): %v", address, setting, err),
-				"stop the program that has the port, or correct the setting and restart the agent")
+			a.problems.Set(setting, problem.CannotListen.New(address, setting, err))
 		}
 	}
 	failed(reason)

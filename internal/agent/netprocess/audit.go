@@ -11,6 +11,7 @@ import (
 
 	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -57,7 +58,7 @@ func (a *agent) openAudit() {
 	a.audits = &auditor{dir: a.stateDir.State(), counts: make(map[caller]recordCount), lastWitnessed: make(map[string]time.Time)}
 	noted := func(err error) {
 		if err != nil {
-			a.problems.Set("audit", "the audit log cannot be written: "+err.Error(), disk.SuggestWriteFix(err)+"; the agent retries every second")
+			a.problems.Set("audit", problem.AuditUnwritable.New(err, disk.SuggestWriteFix(err)))
 			return
 		}
 		a.problems.Clear("audit")

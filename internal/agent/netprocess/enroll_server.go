@@ -3,7 +3,6 @@ package netprocess
 import (
 	"bytes"
 	"crypto/tls"
-	"fmt"
 	"net"
 	"net/netip"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/service"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/limit/slots"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -145,19 +145,15 @@ func (a *agent) warnInvitationExhausted(guest link.Invitation, source net.Addr) 
 		_, isMember := a.node.Member(guest.Name)
 		return isMember && !isTaken
 	}
-	a.warnOfInvitation(string(id), hasJoined,
-		fmt.Sprintf("%s has served all its hosts, %d, and %s at %s got nothing", id, guest.Hosts, guest.Name, source),
-		"check `secgossip members`, and evict the hosts that are not yours. "+
-			"Then invite this host. This warning ends then, or after a day")
+	a.warnOfInvitation(string(id), hasJoined, problem.InvitationExhausted.New(id, guest.Hosts, guest.Name, source))
 }
 
 // warnInvitationReused reports that a second host has presented a single-use invitation, which means that the
 // invitation has leaked. The warning ends with a new revocation of the name.
 func (a *agent) warnInvitationReused(name string, source net.Addr, revocations func() []secgossip.Revocation) {
-	what := fmt.Sprintf("the invitation of %s was used by a second host, %s, which got nothing", name, source)
-	next := fmt.Sprintf("if %s is not the host that you invited, `secgossip evict %s`, and invite it again. If it is, do nothing: this warning ends after a day", name, name)
 	earlier := latestRevocationOf(name, revocations())
-	a.warnOfInvitation(name, func() bool { return latestRevocationOf(name, revocations()).After(earlier) }, what, next)
+	isRevoked := func() bool { return latestRevocationOf(name, revocations()).After(earlier) }
+	a.warnOfInvitation(name, isRevoked, problem.InvitationReused.New(name, source))
 }
 
 // latestRevocationOf returns when a keeper last revoked the name, or the zero time.
@@ -171,9 +167,9 @@ func latestRevocationOf(name string, all []secgossip.Revocation) (latest time.Ti
 }
 
 // warnOfInvitation reports a problem until isSolved returns true, but at most for a day.
-func (a *agent) warnOfInvitation(name string, isSolved func() bool, what, next string) {
+func (a *agent) warnOfInvitation(name string, isSolved func() bool, p problem.Problem) {
 	const saidFor = 24 * time.Hour
-	a.logger.Error(what, "next", next)
+	a.logger.Error(p.What, "next", p.Hint())
 	end := time.Now().Add(saidFor)
-	a.problems.SetWhile(func() bool { return time.Now().Before(end) && !isSolved() }, "invitation "+name, what, next)
+	a.problems.SetWhile(func() bool { return time.Now().Before(end) && !isSolved() }, "invitation "+name, p)
 }

@@ -2,12 +2,12 @@ package netprocess
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"os/user"
 	"strconv"
 	"syscall"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -20,14 +20,12 @@ func (a *agent) listenHostSocket() {
 	if err != nil {
 		a.logger.Warn("local-group has no access to this agent", "error", err)
 		isMissing := func() bool { return a.options.isGroupAdmitted == nil || !a.options.isGroupAdmitted() }
-		a.problems.SetWhile(isMissing, key, fmt.Sprintf("local-group: %v", err),
-			"create the group; or name a group that this host has, and restart the agent")
+		a.problems.SetWhile(isMissing, key, problem.LocalGroupMissing.New(err))
 	}
 	a.hostPort.Listener, err = rpc.ListenHost(a.stateDir.Socket(), gid)
 	if gid >= 0 && errors.Is(err, syscall.EPERM) { // an ordinary user can give a file only to its own groups
 		a.logger.Warn("local-group has no access to this agent", "error", err)
-		a.problems.Set(key, "local-group: the agent's user is not a member of this group",
-			"add the user to the group, and restart the agent")
+		a.problems.Set(key, problem.NotInLocalGroup.New())
 		a.hostPort.Listener, err = rpc.ListenHost(a.stateDir.Socket(), -1)
 	}
 	if err != nil {

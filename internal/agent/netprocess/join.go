@@ -13,6 +13,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/discover"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -162,8 +163,7 @@ func (j *joiner) tryToJoin() (answered int, err error) {
 	if j.ctx.Err() != nil {
 		return 0, err
 	}
-	j.problems.SetWhile(j.hasMetNoMember, joinProblemKey, "no member answered yet: "+strings.ReplaceAll(err.Error(), "\n", "; "),
-		"start the agent there, open its port, TCP and UDP, or correct `join` and `retry-join` in the settings of this host")
+	j.problems.SetWhile(j.hasMetNoMember, joinProblemKey, problem.NotJoined.New(strings.ReplaceAll(err.Error(), "\n", "; ")))
 	level := slog.LevelDebug
 	if j.isAlone() && j.reminder.IsDue(err, time.Now()) {
 		level = slog.LevelWarn

@@ -11,6 +11,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/metrics"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -36,11 +37,9 @@ func (a *agent) listenMetrics(options startOptions) error {
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		// A later attempt would fail, because the confined process has no access to a new folder.
-		what := fmt.Sprintf("the agent serves no metrics, because the folder of %s (%s) was missing at its start",
-			a.settings.Metrics.Addr, metricsAddrSetting)
-		next := "create the folder, or correct the setting, and run `systemctl restart secgossip`"
-		a.logger.Warn("cannot serve metrics", "error", err, "next", next)
-		a.problems.Set(metricsAddrSetting, what, next)
+		p := problem.MetricsFolderMissing.New(a.settings.Metrics.Addr, metricsAddrSetting)
+		a.logger.Warn("cannot serve metrics", "error", err, "next", p.Hint())
+		a.problems.Set(metricsAddrSetting, p)
 		return nil
 	}
 	if err != nil {
@@ -117,9 +116,11 @@ func (a *agent) collectMetrics() []metrics.Metric {
 	for _, kind := range secgossip.ProblemKinds {
 		problems[string(kind)] = 0
 	}
-	for _, problem := range a.node.ListProblems() {
-		if problem.Severity != secgossip.SeverityAdvice {
-			problems[string(problem.Kind)]++
+	problemsByCode := map[string]float64{problem.Unknown.Code: 0} // the metric exists without problems, too
+	for _, p := range a.node.ListProblems() {
+		if p.Severity != problem.Advice {
+			problems[string(p.Kind)]++
+			problemsByCode[problem.DeclarationOf(p.Code).Code]++ // other hosts cannot add label values
 		}
 	}
 	ends := map[string]float64{"node": float64(f.Until.Unix())}
@@ -137,6 +138,10 @@ func (a *agent) collectMetrics() []metrics.Metric {
 		{Name: "secgossip_members", Help: "Members by status.", Kind: metrics.Gauge, Label: "status", Values: members},
 		{Name: "secgossip_members_absent", Help: "Members that are not there: away after a stop, unseen since this agent started, or gone for good.", Kind: metrics.Gauge, Label: "state", Values: states},
 		{Name: "secgossip_problems", Help: "Problems that need an operator, by kind, on all hosts of the cluster: see secgossip status.", Kind: metrics.Gauge, Label: "kind", Values: problems},
+		{
+			Name: "secgossip_problems_by_code", Help: "Problems that need an operator, by code, on all hosts.",
+			Kind: metrics.Gauge, Label: "code", Values: problemsByCode,
+		},
 		metrics.NewSingle("secgossip_epoch", "Number of the epoch in use.", metrics.Gauge, float64(f.Epoch)),
 		metrics.NewSingle("secgossip_epoch_age_seconds", "Age of the epoch in use.", metrics.Gauge, f.Age.Seconds()),
 		metrics.NewSingle("secgossip_epoch_sealed", "Datagrams that live members have sealed in the epoch in use.", metrics.Gauge, float64(f.Sealed)),

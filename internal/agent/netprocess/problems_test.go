@@ -8,6 +8,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -22,11 +23,11 @@ func problemTexts(all []secgossip.Problem) (texts []string) {
 func TestProblemsAreListedUntilCleared(t *testing.T) {
 	var f problemSet
 	f.Clear("port")
-	f.Set("port", "nobody reaches port 7946", "open it")
-	f.Set("port", "nobody reaches port 7947", "open it")
-	f.Set("clock", "the clock is wrong", "set it")
+	f.Set("port", problem.Problem{What: "nobody reaches port 7946"})
+	f.Set("port", problem.Problem{What: "nobody reaches port 7947"})
+	f.Set("clock", problem.Problem{What: "the clock is wrong"})
 	there := true
-	f.SetWhile(func() bool { return there }, "alone", "nobody answers", "wait")
+	f.SetWhile(func() bool { return there }, "alone", problem.Problem{What: "nobody answers"})
 	if got := problemTexts(f.listActive()); !slices.Equal(got, []string{"nobody answers", "nobody reaches port 7947", "the clock is wrong"}) {
 		t.Errorf("got %q", got)
 	}
@@ -48,7 +49,7 @@ func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 		{link.Handler{Record: &secgossipv1.Handler{Degraded: "it cannot run: mode 0644; fix: chmod 755 x"}}, "is degraded: it cannot run: mode 0644", "chmod 755 x"},
 		{link.Handler{Record: &secgossipv1.Handler{Degraded: "x: no such file or directory"}}, "no such file", "put it there"},
 		{link.Handler{Record: &secgossipv1.Handler{Degraded: "it cannot run, and is tried again: the file is empty"}}, "is empty", "agent --check"},
-		{link.Handler{Record: &secgossipv1.Handler{Degraded: "too slow"}, Failures: failing}, "too slow", "handlers runs"},
+		{link.Handler{Record: &secgossipv1.Handler{Degraded: "too slow"}, Failures: failing}, "too slow", "`queue`"},
 		{link.Handler{Record: &secgossipv1.Handler{Degraded: "the latest run was killed by the time limit"}}, "time limit", "`timeout`"},
 		{link.Handler{Record: &secgossipv1.Handler{Degraded: "too slow: the oldest events are dropped"}}, "too slow", "`queue`"},
 		{link.Handler{Failures: failing}, "failed for user:deploy at ", "fire the event again"},

@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/identity/succession"
 	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -46,7 +47,7 @@ func (a *agent) storeIdentityLoop() {
 // storeIdentity writes this node's certificate and the trust bundle, if the files on disk are outdated. It
 // returns the current certificate chain and, if writing failed, the error text. The chain is nil unless there
 // is a root key replacement or an unsaved renewal.
-func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem string) {
+func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, reason string) {
 	a.identityStore.mu.Lock()
 	defer a.identityStore.mu.Unlock()
 	trust, issued := a.identity.Trust, a.credential.Load()
@@ -71,7 +72,7 @@ func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, problem stri
 		// Do not report the first failure. The issuer certificate that the new root key has signed may not
 		// have arrived yet.
 		if a.identityStore.failures++; a.identityStore.failures > 1 && ctx.Err() == nil {
-			a.problems.Set("identity", "the certificate of this node cannot be written: "+err.Error(), disk.SuggestWriteFix(err)+"; the agent retries every 10 s")
+			a.problems.Set("identity", problem.CertificateUnwritable.New(err, disk.SuggestWriteFix(err)))
 			if a.identityStore.reminder.IsDue(err, time.Now()) {
 				a.logger.Error("cannot store the certificate of this node: the agent retries", "error", err)
 			}
@@ -110,11 +111,11 @@ func (a *agent) issuingKeyID() (id [16]byte) {
 
 // answerRootQuery returns the progress of this node in the replacement of the root key.
 func (a *agent) answerRootQuery([]byte) ([]byte, error) {
-	chain, problem := a.storeIdentity(a.ctx)
+	chain, reason := a.storeIdentity(a.ctx)
 	trust := a.identity.Trust
 	id, _ := trust.NewestRoot()
-	s := succession.State{Root: id, Issuer: a.issuingKeyID(), Problem: problem}
-	if problem == "" && chain != nil {
+	s := succession.State{Root: id, Issuer: a.issuingKeyID(), Problem: reason}
+	if reason == "" && chain != nil {
 		var certs []*x509.Certificate
 		for _, raw := range chain {
 			if cert, err := x509.ParseCertificate(raw); err == nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
-	"github.com/secgossip/secgossip/secgossip"
 )
 
 // maxUnusedFileProblems limits the problems about unused files, because all problems of a host share one packet.
@@ -17,19 +17,15 @@ const maxUnusedFileProblems = 3
 
 // unusedFileProblems returns a warning for settings that the agent has not applied, and advice for each file that the
 // agent skips. An operator may have disabled such a file on purpose, so it raises no alert.
-func unusedFileProblems(report *link.Report) (all []secgossip.Problem) {
+func unusedFileProblems(report *link.Report) (all []problem.Problem) {
 	for _, file := range report.UnusedFiles {
-		p := secgossip.Problem{What: file.Record.GetReason(), Next: file.Record.GetFix()}
 		switch {
 		case file.MayBeIntended, len(all) == maxUnusedFileProblems:
-			continue
 		case file.IsUnapplied:
-			p.Severity = secgossip.SeverityWarning
-			p.Cause = "the settings were changed, and the agent still uses the old settings"
+			all = append(all, problem.ReloadNeeded.New(file.Record.GetReason(), file.Record.GetFix()))
 		default:
-			p.Severity, p.Cause = secgossip.SeverityAdvice, "the agent skips this file"
+			all = append(all, problem.FileSkipped.New(file.Record.GetReason(), file.Record.GetFix()))
 		}
-		all = append(all, p)
 	}
 	return all
 }

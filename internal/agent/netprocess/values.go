@@ -3,13 +3,13 @@ package netprocess
 import (
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/limit/pace"
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/reconcile"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -57,32 +57,20 @@ func (a *agent) forwardValues() {
 
 // valueProblems returns a problem for each value that a handler of this host has not completed. Other hosts show these
 // problems, too, so they do not contain the text of the value.
-func valueProblems(report *link.Report) (all []secgossip.Problem) {
+func valueProblems(report *link.Report) (all []problem.Problem) {
 	for _, record := range report.Values {
-		name, reason := record.GetName(), record.GetReason()
-		p := secgossip.Problem{Kind: secgossip.KindHandlers, Severity: secgossip.SeverityAdvice}
-		switch record.GetState() {
-		case reconcile.StateFailed:
-			p.Severity, p.Cause = secgossip.SeverityCritical, "a handler for the value has failed or cannot run"
-			p.Next = "`secgossip handlers runs` shows the output. The agent repeats the run by itself, and at once after `secgossip reload`"
-		case reconcile.StateNotRun:
-			p.Severity, p.Cause = secgossip.SeverityWarning, "a host runs a value only while its client and its keeper are valid"
-			p.Next = "nothing is to do on this host: if the value is still right, let any client set it again"
-			if record.GetOvertaken() {
-				reason, p.Cause = "a later event has replaced it on this host", "new hosts still get the value"
-				p.Next = fmt.Sprintf("`secgossip get %s` shows both texts; set the right text again", name)
-			}
-		case reconcile.StateStarting:
-			reason = "the agent has started, and first compares its values with other hosts"
-			p.Next = "wait: this takes at most 2 minutes"
-		case reconcile.StateRunning:
-			reason = "a handler is running or waits for its turn"
-			p.Next = fmt.Sprintf("wait: `secgossip get %s` shows the progress", name)
-		default:
-			continue
+		switch name, state := record.GetName(), record.GetState(); {
+		case state == reconcile.StateFailed:
+			all = append(all, problem.ValueFailed.New(name, record.GetReason()))
+		case state == reconcile.StateNotRun && record.GetOvertaken():
+			all = append(all, problem.ValueOvertaken.New(name))
+		case state == reconcile.StateNotRun:
+			all = append(all, problem.ValueNotRun.New(name, record.GetReason()))
+		case state == reconcile.StateStarting:
+			all = append(all, problem.ValueStarting.New(name))
+		case state == reconcile.StateRunning:
+			all = append(all, problem.ValueRunning.New(name))
 		}
-		p.What = fmt.Sprintf("value %s is not completed: %s", name, reason)
-		all = append(all, p)
 	}
 	return all
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/host/disk"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/limit/pace"
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // A service manager requests a reload with SIGHUP, which has no reply. The runner therefore writes the
@@ -49,7 +49,7 @@ func recordReload() (done func(ReloadResult, error) error) {
 		record.IsDone, record.Result = true, out
 		if err != nil {
 			record.Problem = err.Error()
-			record.Hint = shell.PlainHint(shell.LabeledHintOf(err))
+			record.Hint = problem.PlainHint(problem.LabeledHintOf(err))
 		}
 		return errors.Join(begun, record.write(dir))
 	}

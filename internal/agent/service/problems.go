@@ -16,7 +16,7 @@ func (s *service) ListProblems(context.Context, *secgossipv1.ListProblemsRequest
 	out := new(secgossipv1.ListProblemsResponse)
 	for _, p := range s.Node.ListProblems() {
 		out.Problems = append(out.Problems, &secgossipv1.Problem{
-			Nodes: p.Nodes, What: p.String(), Cause: p.Cause, Next: p.Step(),
+			Code: p.Code, Nodes: p.Nodes, What: p.String(), Cause: p.Cause, Next: p.Step(),
 			Severity: string(p.Severity), Since: timestamppb.New(p.Since), Unanswered: p.Unanswered,
 			Kind:     string(cmp.Or(p.Kind, secgossip.KindOther)),
 			Commands: p.Commands,

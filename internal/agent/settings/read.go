@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/serf/config"
-	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // Files reads and merges the settings files of an agent, at startup and at every reload.
@@ -167,11 +167,11 @@ func (f *Files) merge(all []file) (Values, error) {
 		said[one.key] = !onlyCommentsPattern().Match(one.content)
 	}
 	if len(mistakes) > 0 {
-		problem := &shell.Problem{Err: &Mistakes{strings.Join(mistakes, "\n")}}
-		if strings.Contains(problem.Error(), config.HintPrefix) {
-			problem.Next = "`secgossip import-serf FILE` translates settings of Serf"
+		hinted := &problem.Problem{Err: &Mistakes{strings.Join(mistakes, "\n")}}
+		if strings.Contains(hinted.Error(), config.HintPrefix) {
+			hinted.Next = "`secgossip import-serf FILE` translates settings of Serf"
 		}
-		return merged, problem
+		return merged, hinted
 	}
 	f.hadSettings = said
 	return merged, nil

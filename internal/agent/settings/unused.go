@@ -22,7 +22,7 @@ type UnusedFile struct {
 	MayBeIntended bool
 }
 
-// String returns the reason and the fix in the format of shell.CutFix.
+// String returns the reason and the fix in the format of problem.CutFix.
 func (f UnusedFile) String() string { return f.Reason + "; fix: " + f.Fix }
 
 // FiltersForAllNames returns the filters of an UnusedFile whose handlers are not known.

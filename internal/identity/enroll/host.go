@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -244,7 +244,7 @@ func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 		if ahead < 0 {
 			side = "behind"
 		}
-		return nil, &shell.Problem{
+		return nil, &problem.Problem{
 			Err:  fmt.Errorf("%w: the clock of this host is %s %s that of the keeper at %s", ErrClock, ahead.Abs(), side, at),
 			Next: "set the clock that is wrong, then paste the same line again: it was not used",
 		}
@@ -265,7 +265,7 @@ func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 
 // notKeeperError returns the error for a peer that failed the verification as the keeper.
 func notKeeperError(at netip.AddrPort, err error) error {
-	return &shell.Problem{
+	return &problem.Problem{
 		Err:  fmt.Errorf("%w: another program answers at %s: %w", ErrUnreachable, at, err),
 		Next: "does the keeper have another address now? " + inviteAgainHint,
 	}
@@ -276,12 +276,12 @@ func noConnectionError(at netip.AddrPort, err error) error {
 	var late net.Error
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return &shell.Problem{
+		return &problem.Problem{
 			Err:  fmt.Errorf("%w: %s refuses the connection", ErrUnreachable, at),
 			Next: withPrivateAddressHint(at, "is the keeper's agent running? If the keeper has another address now, correct `advertise` in its config.yaml, restart it and invite again"),
 		}
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &late) && late.Timeout():
-		return &shell.Problem{
+		return &problem.Problem{
 			Err:  fmt.Errorf("%w: no answer from %s", ErrUnreachable, at),
 			Next: withPrivateAddressHint(at, fmt.Sprintf("is port %d of the keeper open, TCP and UDP?", at.Port())),
 		}
@@ -290,7 +290,7 @@ func noConnectionError(at netip.AddrPort, err error) error {
 		if at.Addr().Is6() {
 			next = "does this host have an IPv6 address? Without one it needs an IPv4 address of the keeper: add that to `advertise` in its config.yaml, restart it and invite again"
 		}
-		return &shell.Problem{Err: fmt.Errorf("%w: no route to %s", ErrUnreachable, at), Next: withPrivateAddressHint(at, next)}
+		return &problem.Problem{Err: fmt.Errorf("%w: no route to %s", ErrUnreachable, at), Next: withPrivateAddressHint(at, next)}
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnreachable, at, err)
 }
@@ -314,12 +314,12 @@ func (e *Enrollee) explainSilence(ctx context.Context, at netip.AddrPort, err er
 		return fmt.Errorf("%w: %s: %w", ErrUnreachable, at, err)
 	}
 	if ends := e.Invitation.Ends; e.Now().After(ends) {
-		return &shell.Problem{
+		return &problem.Problem{
 			Err:  fmt.Errorf("%w: the invitation has expired, at %s", ErrRefused, ends.Local().Format("15:04:05 MST on 2006-01-02")),
 			Next: inviteAgainHint,
 		}
 	}
-	return &shell.Problem{
+	return &problem.Problem{
 		Err:  fmt.Errorf("%w: %s closed the connection without an answer, so it has no such open invitation", ErrUnreachable, at),
 		Next: "was another line made for that name later, or by another keeper? then use that one. Otherwise, " + inviteAgainHint,
 	}
@@ -337,7 +337,7 @@ func isConnectionClosed(err error) bool {
 // clientRefusalError returns the error and the hint for a CannotSign refusal to a host that is already a node and asked
 // only for a client identity.
 func clientRefusalError(a *Answer) error {
-	return &shell.Problem{
+	return &problem.Problem{
 		Err:  fmt.Errorf("%w: this host is already set up as a node, and can only get a client: %q", ErrRefused, a.Detail),
 		Next: "the line was not used. For a client, make one by `keeper: secgossip invite --client NAME --grant GRANT` on a keeper. To enroll this node again, move its home away first",
 	}
@@ -347,32 +347,32 @@ func clientRefusalError(a *Answer) error {
 func refusalError(a *Answer, isShared bool) error {
 	switch a.Refusal {
 	case NameMismatch:
-		return &shell.Problem{
+		return &problem.Problem{
 			Err:  fmt.Errorf("%w: the invitation is not for a host of this name: %q", ErrRefused, a.Detail),
 			Next: "name this host by --node, or invite it by its name",
 		}
 	case Full:
-		return &shell.Problem{
+		return &problem.Problem{
 			Err:  fmt.Errorf("%w: the invitation has served all hosts that it was for: %q", ErrRefused, a.Detail),
 			Next: "are all of them yours? `secgossip members` lists them. Then make another invitation on the keeper",
 		}
 	case Used:
-		return &shell.Problem{
+		return &problem.Problem{
 			Err:  fmt.Errorf("%w: the invitation was used already: %q", ErrRefused, a.Detail),
 			Next: "if that was not you, another person has read the line: on the keeper, run `keeper: secgossip evict NAME` with that name. Then make another invitation",
 		}
 	case Ended:
 		if a.Detail != "" {
-			return &shell.Problem{Err: fmt.Errorf("%w: the invitation is no longer valid: %q", ErrRefused, a.Detail), Next: inviteAgainHint}
+			return &problem.Problem{Err: fmt.Errorf("%w: the invitation is no longer valid: %q", ErrRefused, a.Detail), Next: inviteAgainHint}
 		}
-		return &shell.Problem{Err: fmt.Errorf("%w: the invitation has expired", ErrRefused), Next: inviteAgainHint}
+		return &problem.Problem{Err: fmt.Errorf("%w: the invitation has expired", ErrRefused), Next: inviteAgainHint}
 	case Taken:
 		next := "invite this host by another name, or stop and evict the host that has it"
 		if isShared {
 			// Evicting the other host would also close the shared invitation, if that host has used it.
 			next = "run `secgossip enroll --node NAME` with another name and the same line"
 		}
-		return &shell.Problem{Err: fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), Next: next}
+		return &problem.Problem{Err: fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), Next: next}
 	}
-	return &shell.Problem{Err: fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail), Next: "see the log of the keeper's agent for details"}
+	return &problem.Problem{Err: fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail), Next: "see the log of the keeper's agent for details"}
 }

@@ -24,7 +24,7 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Home is the path of a folder with the keys, certificates and settings of a node or a client.
@@ -161,7 +161,7 @@ func homeFileExists(path string) bool {
 }
 
 // Problem is an error with a hint that describes the operator's next step.
-type Problem = shell.Problem
+type Problem = problem.Problem
 
 // ErrMissing is returned if a home lacks a required file.
 var ErrMissing = errors.New("not set up")

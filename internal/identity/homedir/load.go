@@ -16,7 +16,7 @@ import (
 	"unicode"
 
 	"github.com/secgossip/secgossip/internal/parse/textfile"
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -351,7 +351,7 @@ func (h Home) readText(name string) (string, error) {
 // because the public package home exports Client.
 func SigningToken(c *Client, now time.Time) ([]byte, error) {
 	if c == nil {
-		return nil, shell.RemoveHostLabels(&Problem{Err: fmt.Errorf("%w: only a client can sign this", ErrMissing), Next: enrollClientHint})
+		return nil, problem.RemoveHostLabels(&Problem{Err: fmt.Errorf("%w: only a client can sign this", ErrMissing), Next: enrollClientHint})
 	}
 	if err := c.CheckToken(now); err != nil {
 		return nil, err
@@ -382,7 +382,7 @@ func inspectToken(text string) (*rpcauth.Token, error) {
 
 // CheckToken checks that the token matches the client's name and key, and is valid at now. It does not verify
 // the signature. It explains failures for which an agent would only answer "unauthenticated".
-func (c *Client) CheckToken(now time.Time) error { return shell.RemoveHostLabels(c.checkToken(now)) }
+func (c *Client) CheckToken(now time.Time) error { return problem.RemoveHostLabels(c.checkToken(now)) }
 
 func (c *Client) checkToken(now time.Time) error {
 	token, err := inspectToken(c.Token)

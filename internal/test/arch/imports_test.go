@@ -112,6 +112,8 @@ func (r row) checkImport(imported string, test bool) string {
 	ours, isOurs := strings.CutPrefix(imported, module+"/")
 	first, _, _ := strings.Cut(imported, "/")
 	switch {
+	case ours == "internal/problem": // each package may report problems
+		return ""
 	case isOurs && !test && !slices.Contains(strings.Fields(r.ownImports), ours):
 		return no
 	case isOurs:

@@ -6,13 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
-	"github.com/secgossip/secgossip/secgossip/internal/problems"
 )
-
-// ownExpiryProblemKey is the problem key for the upcoming expiry of this node's certificate.
-const ownExpiryProblemKey = "own certificate"
 
 // OwnCredential returns this node's current credential.
 func (m *Monitor) OwnCredential() *pki.Credential {
@@ -78,42 +75,27 @@ func (m *Monitor) Authorities() (all []pki.Description) {
 // expiringCertificates returns problems for overdue or expired certificates of this node, other members and the
 // authorities. It includes other members, because their operator may look only at this host. It omits an expired
 // certificate of this node, which ShutOut reports.
-func (m *Monitor) expiringCertificates() []problem {
+func (m *Monitor) expiringCertificates() []problem.Problem {
 	now := m.config.Now()
-	var all []problem
+	var all []problem.Problem
 	if own := m.OwnCredential(); isRenewalOverdue(own, now) && validityError(own, now) == nil {
-		all = append(all, problem{
-			key: ownExpiryProblemKey, severity: problems.Warning,
-			summary: fmt.Sprintf("the certificate of this node ends at %s: then no member accepts it", minuteText(own.NotAfter)),
-			cause:   "this node has reached no keeper since the renewal became due",
-			hint:    "make sure that this node reaches a keeper, which renews the certificate. Or, before it expires, " + reenrollHint(own),
-		})
+		all = append(all, problem.CertificateEnds.New(minuteText(own.NotAfter), reenrollHint(own)))
 	}
 	var others []string
 	for _, c := range m.overdueOthers(now) {
 		others = append(others, fmt.Sprintf("that of %s %s", c.Name, formatExpiry(c.NotAfter, now)))
 	}
 	if len(others) > 0 {
-		all = append(all, problem{
-			key: "others' certificates", severity: problems.Warning,
-			summary: "certificates end: " + joinTruncated(others),
-			cause:   "these hosts are off, or reach no keeper",
-			hint:    "a keeper renews them when these hosts reach it: see their logs. A host that is off for more than 30 days after the expiry must be enrolled again",
-		})
+		all = append(all, problem.MemberCertificatesEnd.New(joinTruncated(others)))
 	}
 	return append(all, m.expiringAuthorities(now)...)
 }
 
 // expiringAuthorities returns problems for root CAs and issuers that expire soon, and for an unfinished root
 // rotation.
-func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
+func (m *Monitor) expiringAuthorities(now time.Time) (all []problem.Problem) {
 	if m.config.Trust.IsRootChanging() {
-		all = append(all, problem{
-			key: "two roots", severity: problems.Warning,
-			summary: "the root of the cluster is being replaced, and the old one is still trusted",
-			cause:   "`secgossip pki rotate` runs, was interrupted, or waits for hosts that are away",
-			hint:    "if it is not running, repeat `other: secgossip pki rotate` on the host where it began; --status shows the progress of each host",
-		})
+		all = append(all, problem.RootRotating.New())
 	}
 	var issuers []string
 	for _, one := range m.Authorities() {
@@ -121,24 +103,14 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem) {
 		case !one.Term.Overdue(one.NotAfter, now):
 		case one.Class == "root" && m.config.Trust.IsRootChanging(): // already being replaced
 		case one.Class == "root":
-			all = append(all, problem{
-				key: "root", severity: problems.Warning,
-				summary: fmt.Sprintf("the root of the cluster %s, and all its certificates with it", formatExpiry(one.NotAfter, now)),
-				cause:   "a root lasts for ten years",
-				hint:    "on the host with the root key, replace it: `root: secgossip pki rotate`",
-			})
+			all = append(all, problem.RootEnds.New(formatExpiry(one.NotAfter, now)))
 		case m.isGone(one.Name):
 		default:
 			issuers = append(issuers, fmt.Sprintf("that of %s %s", one.Name, formatExpiry(one.NotAfter, now)))
 		}
 	}
 	if len(issuers) > 0 {
-		all = append(all, problem{
-			key: "issuers", severity: problems.Warning,
-			summary: "issuing CAs of keepers end: " + joinTruncated(issuers),
-			cause:   "only the root key can renew them",
-			hint:    "on each of them, run `other: secgossip pki renew --root-file FILE` with a backup that has the root, and restart the agent",
-		})
+		all = append(all, problem.IssuersEnd.New(joinTruncated(issuers)))
 	}
 	return all
 }
@@ -170,9 +142,11 @@ func joinTruncated(all []string) string {
 // reenrollHint returns the instructions for giving this node a new identity.
 func reenrollHint(own *pki.Credential) string {
 	if own.HasRole(pki.RoleKeeper) {
-		return fmt.Sprintf("on the host with the root key, `root: secgossip pki issue node %s --role keeper --out DIR`; then replace node/ in this home with DIR/node", own.Name)
+		return problem.Do("on the host with the root key, {}; then replace node/ in this home with DIR/node",
+			problem.OnRoot("secgossip pki issue node {1} --role keeper --out DIR")).Format(own.Name)
 	}
-	return fmt.Sprintf("on a keeper, `keeper: secgossip invite %s`. Here, move the home away, run `secgossip enroll`, paste the line, and put config.yaml back", own.Name)
+	return problem.Do("on a keeper, {}. Here, move the home away, run {}, paste the line, and put config.yaml back",
+		problem.OnKeeper("secgossip invite {1}"), problem.Here("secgossip enroll")).Format(own.Name)
 }
 
 // issuedAt returns when a credential was issued, which is pki.Backdate after the start of its validity.

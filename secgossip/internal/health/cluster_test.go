@@ -8,8 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
-	"github.com/secgossip/secgossip/secgossip/internal/problems"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 func TestProblemsOfTheClusterAreNamed(t *testing.T) {
@@ -43,7 +44,7 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 		{name: "a member that fails and is back", change: func(n *node, _ *Monitor) { n.members = changed(func(b *members.Member) { b.Flapping = true }) }, says: "flapping: b"},
 		{name: "a member behind", change: func(n *node, _ *Monitor) { n.members = changed(func(b *members.Member) { b.Epoch = 2 }) }, says: "not known to use epoch 1: b", silent: true},
 		{name: "a handler", change: func(n *node, _ *Monitor) {
-			n.foundProblems = []problems.Problem{{What: "handler 0 cannot run", Cause: "it is not executable", Next: "chmod +x", Severity: problems.Warning}}
+			n.foundProblems = []problem.Problem{{What: "handler 0 cannot run", Cause: "it is not executable", Next: "chmod +x", Severity: problem.Warning}}
 		}, says: "handler 0 cannot run", shared: true},
 	} {
 		runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
@@ -65,9 +66,9 @@ func TestProblemsOfTheClusterAreNamed(t *testing.T) {
 func TestInfoOmitsProblemsThatOldClientsDerive(t *testing.T) {
 	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
 		n.keeper = ""
-		n.foundProblems = []problems.Problem{{What: "the root is here", Next: "export it", Severity: problems.Advice}}
-		n.remoteProblems = []problems.Problem{{Nodes: []string{"b"}, What: "its disk is full", Next: "free space", Severity: problems.Critical}}
-		if all := m.List(); len(all) != 3 || all[2].Severity != problems.Advice {
+		n.foundProblems = []problem.Problem{{What: "the root is here", Next: "export it", Severity: problem.Advice}}
+		n.remoteProblems = []problem.Problem{{Nodes: []string{"b"}, What: "its disk is full", Next: "free space", Severity: problem.Critical}}
+		if all := m.List(); len(all) != 3 || all[2].Severity != problem.Advice {
 			t.Errorf("the list is %+v", all)
 		}
 		next, _ := m.LegacyProblemInfo()
@@ -155,8 +156,21 @@ func TestReportContainsTheLatestJoinTime(t *testing.T) {
 // The log level ERROR is reserved for problems that require action.
 func TestAdviceIsNoErrorInTheLog(t *testing.T) {
 	var out bytes.Buffer
-	make(problemLog).logChanged(slog.New(slog.NewTextHandler(&out, nil)), []problem{{key: "x", summary: "the root is here", hint: "move it", severity: problems.Advice}})
+	make(problemLog).logChanged(slog.New(slog.NewTextHandler(&out, nil)), []problem.Problem{problem.RootOnHost.New()}, logAll)
 	if !strings.Contains(out.String(), "level=WARN") {
 		t.Errorf("logged %q", out.String())
 	}
+}
+
+func TestReportHasCodesOnlyIfAllMembersReadThem(t *testing.T) {
+	runMonitorTest(t, func(t *testing.T, n *node, m *Monitor) {
+		n.members = []members.Member{{Name: "b", Status: members.StatusAlive}}
+		for minor, want := range map[uint8]string{9: "", 10: "root-on-host"} {
+			n.b.Record.Boot = wire.NewBootNonce([8]byte{}, wire.Version{Minor: minor})
+			m.reportProblems([]problem.Problem{problem.RootOnHost.New()})
+			if got := n.reportedProblems[0].Code; got != want {
+				t.Errorf("with a member of 1.%d: got the code %q, want %q", minor, got, want)
+			}
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -132,11 +133,11 @@ func (c *copyDetector) lastEvidenceOf(name pki.Name) time.Time {
 
 // copyProblems returns a problem for each node that currently has a copy. It also drops the history of nodes
 // that are no longer in the roster.
-func (c *copyDetector) copyProblems(roster Roster) []problem {
+func (c *copyDetector) copyProblems(roster Roster) []problem.Problem {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.byNode, func(name pki.Name, _ *runHistory) bool { return roster.Get(name) == nil })
-	var all []problem
+	var all []problem.Problem
 	for name, s := range c.byNode {
 		if time.Since(s.lastEvidence) > copyReportTime {
 			continue
@@ -146,16 +147,8 @@ func (c *copyDetector) copyProblems(roster Roster) []problem {
 		if s.addresses[0] == s.addresses[1] {
 			where = fmt.Sprintf("which both advertise %s", s.addresses[0])
 		}
-		all = append(all, problem{
-			key:     "copy of " + string(name),
-			summary: fmt.Sprintf("two hosts run as node %s, %s: one is a copy of the other", name, where),
-			cause:   "a home, or the disk of a host, was copied with its identity, by mistake or by theft",
-			hint: fmt.Sprintf("if you did not make the copy, the keys are stolen: run `secgossip evict node %s`, "+
-				"for a keeper with `--root-file FILE --since TIME`. If the copy is yours, stop its agent, "+
-				"remove its home, and run `secgossip enroll` there with an invitation for another name from "+
-				"`secgossip invite NAME`", name),
-		})
+		all = append(all, problem.NodeCopied.New(name, where))
 	}
-	slices.SortFunc(all, func(a, b problem) int { return strings.Compare(a.key, b.key) })
+	slices.SortFunc(all, func(a, b problem.Problem) int { return strings.Compare(a.What, b.What) })
 	return all
 }

@@ -11,12 +11,12 @@ import (
 	"context"
 	"crypto/ed25519"
 	"log/slog"
-	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
@@ -25,6 +25,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
 // Monitor detects the problems of a node and its cluster.
@@ -65,7 +66,7 @@ type Config struct {
 	EpochUsedSince func() time.Time
 
 	// AgentProblems returns the problems that the embedding program has found on this host. It may be nil.
-	AgentProblems func() []problems.Problem
+	AgentProblems func() []problem.Problem
 	// FirstSeen returns when this host first verified each identity and revocation.
 	FirstSeen func() firstseen.Records
 	// Exchange shares the problems of this host with the other members and collects their problems.
@@ -81,8 +82,8 @@ type Clock interface {
 
 // Exchange is the part of problems.Exchange that a Monitor uses.
 type Exchange interface {
-	Report(keys []string, own []problems.Problem, joined time.Time)
-	RemoteProblems() []problems.Problem
+	Report(keys []string, own []problem.Problem, joined time.Time)
+	RemoteProblems() []problem.Problem
 }
 
 // Trust is the part of pki.Trust that a Monitor uses.
@@ -153,35 +154,9 @@ func New(config Config) *Monitor {
 	return &Monitor{config: config, startedAt: config.Now(), loggedProblems: make(problemLog)}
 }
 
-// problem is a condition that an operator should fix. `secgossip status` shows all current problems, and the log
-// repeats most problems once a day (see isLogged).
-type problem struct {
-	key     string // stable identifier; the summary may change while the problem lasts
-	summary string
-	cause   string // likely cause
-	hint    string // next step for the operator, in the format of shell.ParseLabeledHint
-	kind    problems.Kind
-
-	severity     problems.Severity // default: problems.Critical
-	isUnanswered bool              // the problem is that members do not answer
-	isShared     bool              // sent to the other members, which cannot detect it
-	// isDerived reports whether early versions of the command-line client detect the problem themselves, from other
-	// RPC responses. Info omits such a problem, so that these clients do not show it twice.
-	isDerived bool
-	// isLogged reports whether a derived problem is logged now, as a warning. Other problems are always logged.
-	isLogged      bool
-	logInterval   time.Duration // default: logRepeatInterval
-	solvedMessage string        // logged when the problem ends; default: "problem solved"
-
-	replacedKey string // key of an earlier problem that has turned into this problem
-}
-
-// logRepeatInterval is the interval at which the log repeats a lasting problem.
-const logRepeatInterval = 24 * time.Hour
-
 // List returns the current problems of this host and the cluster, and the problems that other hosts report.
-func (m *Monitor) List() []problems.Problem {
-	var own []problems.Problem
+func (m *Monitor) List() []problem.Problem {
+	var own []problem.Problem
 	for _, p := range m.findProblems() {
 		own = append(own, m.describeProblem(p))
 	}
@@ -192,37 +167,51 @@ func (m *Monitor) List() []problems.Problem {
 // List. It omits advice and derived problems, because early clients derive these problems themselves and warn
 // about every entry.
 func (m *Monitor) LegacyProblemInfo() (next, causes map[string]string) {
-	var all []problems.Problem
+	var all []problem.Problem
 	for _, p := range m.findProblems() {
-		if !p.isDerived {
+		if !isDerived(p) {
 			all = append(all, m.describeProblem(p))
 		}
 	}
 	next, causes = make(map[string]string), make(map[string]string)
 	for _, p := range problems.Merge(string(m.config.Name), all, m.config.Exchange.RemoteProblems()) {
-		if p.Severity != problems.Advice {
+		if p.Severity != problem.Advice {
 			next[p.String()], causes[p.String()] = p.Step(), p.Cause
 		}
 	}
 	return next, causes
 }
 
-func (m *Monitor) describeProblem(p problem) problems.Problem {
-	next, commands := shell.ParseLabeledHint(p.hint)
-	return problems.Problem{
-		What: p.summary, Cause: p.cause, Next: next, Commands: commands, Severity: cmp.Or(p.severity, problems.Critical), Kind: cmp.Or(p.kind, problems.Other),
-		Since: m.problemTimes.sinceWhen(p.key), Unanswered: p.isUnanswered,
-	}
+// isDerived reports whether early versions of the command-line client derive p from other responses.
+func isDerived(p problem.Problem) bool {
+	return slices.Contains([]*problem.Declaration{
+		problem.FilesUnwritable, problem.ClockWrong, problem.ClocksDiffer, problem.ClockIsolates,
+		problem.MemberClockWrong, problem.NoEpoch, problem.EpochOverdue, problem.EpochBehind, problem.NoKeeper,
+		problem.Quarantine, problem.NoAnswer, problem.Flapping,
+	}, problem.DeclarationOf(p.Code))
+}
+
+// describeProblem returns p as it leaves this package: with its start time, and with a fix without host labels.
+func (m *Monitor) describeProblem(p problem.Problem) problem.Problem {
+	p.Next, p.Commands = problem.ParseLabeledHint(p.Next)
+	p.Since = m.problemTimes.sinceWhen(problem.KeyOf(p))
+	return p
 }
 
 // reportProblems passes the shared problems of this host to the Exchange.
-func (m *Monitor) reportProblems(all []problem) {
+func (m *Monitor) reportProblems(all []problem.Problem) {
 	var keys []string
-	var own []problems.Problem
+	var own []problem.Problem
 	for _, p := range all {
-		if p.isShared {
-			keys, own = append(keys, p.key), append(own, m.describeProblem(p))
+		if !problem.DeclarationOf(p.Code).IsUnshared {
+			keys, own = append(keys, problem.KeyOf(p)), append(own, m.describeProblem(p))
 		}
+	}
+	if len(own) > 0 && len(m.membersWithoutFeature(wire.ProblemCodes)) > 0 { // such members refuse a report with codes
+		for i := range own {
+			own[i].Code = ""
+		}
+		keys = append(keys, "without codes") // so that the upgrade of the last member causes a new report
 	}
 	var joined time.Time
 	for _, member := range m.config.Members.All() {
@@ -233,32 +222,18 @@ func (m *Monitor) reportProblems(all []problem) {
 	m.config.Exchange.Report(keys, own, joined)
 }
 
-func (m *Monitor) findProblems() []problem {
-	var all []problem
+func (m *Monitor) findProblems() []problem.Problem {
+	var all []problem.Problem
 	out := m.ShutOut()
 	if out != nil {
-		all = append(all, problem{key: "shut out", summary: out.Error(), cause: out.causeText(), hint: out.Step(), replacedKey: ownExpiryProblemKey, kind: problems.Members})
+		all = append(all, out.problem)
 	}
-	all = append(all, problemsOfKind(problems.Security, m.copies.copyProblems(m.config.Roster))...)
-	all = append(all, m.impostorProblems()...)
-	all = append(all, problemsOfKind(problems.Certificates, m.expiringCertificates())...)
-	all = append(all, problemsOfKind(problems.Security, m.revokedIssuerProblems())...)
-	all = append(all, problemsOfKind(problems.Security, m.trustListProblems())...)
-	all = append(all, problemsOfKind(problems.Events, m.missedEventProblems())...)
-	all = append(all, m.hostProblems()...)
-	all = append(all, m.clusterProblems()...)
+	all = slices.Concat(all, m.copies.copyProblems(m.config.Roster), m.impostorProblems(), m.expiringCertificates(),
+		m.revokedIssuerProblems(), m.trustListProblems(), m.missedEventProblems(), m.hostProblems(), m.clusterProblems())
 	// Skip the network checks if missing traffic has another cause. Members send nothing to a rejected node.
 	// After a copy of this node has run, packets do not arrive until the epoch of that time is removed.
 	if out == nil && time.Since(m.copies.lastEvidenceOf(m.config.Name)) > 2*m.config.RotateEvery {
-		all = append(all, problemsOfKind(problems.Network, m.networkProblems())...)
-	}
-	return all
-}
-
-// problemsOfKind sets the kind of all problems and returns the slice.
-func problemsOfKind(kind problems.Kind, all []problem) []problem {
-	for i := range all {
-		all[i].kind = kind
+		all = append(all, m.networkProblems()...)
 	}
 	return all
 }
@@ -280,17 +255,14 @@ func (f *problemTimes) sinceWhen(key string) time.Time {
 }
 
 // keepCurrent records the current problems and forgets all other problems.
-func (f *problemTimes) keepCurrent(now []problem) {
+func (f *problemTimes) keepCurrent(now []problem.Problem) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	before := f.byProblem
 	f.byProblem = make(map[string]time.Time)
 	for _, p := range now {
-		if since, ok := before[p.key]; ok {
-			f.byProblem[p.key] = since
-		} else {
-			f.byProblem[p.key] = time.Now()
-		}
+		key := problem.KeyOf(p)
+		f.byProblem[key] = cmp.Or(before[key], time.Now())
 	}
 }
 
@@ -319,44 +291,5 @@ func (m *Monitor) checkProblems() {
 	all := append(m.findProblems(), m.memberClockProblems()...)
 	m.problemTimes.keepCurrent(all)
 	m.reportProblems(all)
-	m.loggedProblems.logChanged(m.config.Logger, all)
-}
-
-// problemLog records when each problem was logged, by key. It holds at most a few entries per member.
-type problemLog map[string]*loggedProblem
-
-type loggedProblem struct {
-	problem
-	loggedAt time.Time // when the problem was last logged
-	isOpen   bool      // the end of the problem has not been logged yet
-}
-
-// logChanged logs new problems, solved problems, and problems whose log interval has passed. A problem that comes and
-// goes is also logged only once per interval. A problem with isDerived is logged only if isLogged is set.
-func (l problemLog) logChanged(logger *slog.Logger, all []problem) {
-	now := time.Now()
-	there := make(map[string]bool)
-	for _, p := range all {
-		there[p.key], there[p.replacedKey] = true, true
-		if s := l[p.key]; (!p.isDerived || p.isLogged) && (s == nil || s.isDue(now)) {
-			l[p.key] = &loggedProblem{p, now, true}
-			level := slog.LevelError
-			if p.isDerived || cmp.Or(p.severity, problems.Critical) != problems.Critical {
-				level = slog.LevelWarn
-			}
-			logger.Log(context.Background(), level, p.summary, slog.String("next", shell.PlainHint(p.hint)))
-		}
-	}
-	for key, s := range l {
-		if s.isOpen && !there[key] {
-			s.isOpen = false
-			logger.Info(cmp.Or(s.solvedMessage, "problem solved"), slog.String("problem", s.summary))
-		}
-	}
-	maps.DeleteFunc(l, func(key string, s *loggedProblem) bool { return !there[key] && s.isDue(now) })
-}
-
-// isDue reports whether the log may repeat the problem.
-func (s *loggedProblem) isDue(now time.Time) bool {
-	return now.Sub(s.loggedAt) >= cmp.Or(s.logInterval, logRepeatInterval)
+	m.loggedProblems.logChanged(m.config.Logger, all, m.isLogged)
 }

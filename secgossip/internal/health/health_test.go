@@ -14,12 +14,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
-	"github.com/secgossip/secgossip/secgossip/internal/problems"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -42,9 +42,9 @@ type node struct {
 	clockOffset      time.Duration // how far the clock of b is ahead
 	members          []members.Member
 	quarantine       map[string]string
-	foundProblems    []problems.Problem
-	reportedProblems []problems.Problem
-	remoteProblems   []problems.Problem
+	foundProblems    []problem.Problem
+	reportedProblems []problem.Problem
+	remoteProblems   []problem.Problem
 	joinedAt         time.Time // join time passed to Report
 	epochUsed        time.Time // when the node switched to its epoch
 
@@ -77,7 +77,7 @@ func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor))
 			Epoch: func() uint64 { return 1 }, RotateEvery: time.Hour, Suspicion: func(int) time.Duration { return 24 * time.Second },
 			MissedEvents: func() []persist.MissedEvent { return n.missedEvents },
 			Clock:        n, EpochCreated: func() time.Time { return n.epochCreatedAt }, ActingKeeper: func() string { return n.keeper },
-			AgentProblems: func() []problems.Problem { return n.foundProblems }, Exchange: n,
+			AgentProblems: func() []problem.Problem { return n.foundProblems }, Exchange: n,
 			EpochUsedSince: func() time.Time { return n.epochUsed },
 		}))
 	})
@@ -91,7 +91,7 @@ func (m *Monitor) expectProblem(t *testing.T, when, text string) {
 	if text == "" && len(all) == 0 {
 		return
 	}
-	if len(all) != 1 || text == "" || !strings.Contains(all[0].summary, text) || all[0].hint == "" || all[0].cause == "" {
+	if len(all) != 1 || text == "" || !strings.Contains(all[0].What, text) || all[0].Next == "" || all[0].Cause == "" {
 		t.Errorf("%s: got %+v, want %q", when, all, text)
 	}
 }
@@ -285,17 +285,19 @@ func TestPortIsReportedClosedIfNoMemberCallsBack(t *testing.T) {
 	})
 }
 
+func logAll(problem.Problem) bool { return true }
+
 func TestProblemsAreLoggedOnceADayAndWhenTheyAreOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		logger, said := slog.New(slog.NewTextHandler(&out, nil)), make(problemLog)
-		there := []problem{{key: "x", summary: "it burns", hint: "put it out"}}
+		there := []problem.Problem{{What: "it burns", Next: "put it out"}}
 		var got []int // number of log lines after each hour
 		for hour := range 30 {
 			if hour == 26 {
 				there = nil
 			}
-			said.logChanged(logger, there)
+			said.logChanged(logger, there, logAll)
 			got = append(got, strings.Count(out.String(), "\n"))
 			time.Sleep(time.Hour)
 		}
@@ -360,7 +362,7 @@ func (n *node) OffsetOf(*guard.Peer) (time.Duration, bool)  { return n.clockOffs
 func (n *node) Cluster() time.Time                          { return time.Now() }
 func (n *node) All() []members.Member                       { return n.members }
 func (n *node) ListQuarantined() map[string]string          { return n.quarantine }
-func (n *node) RemoteProblems() []problems.Problem          { return n.remoteProblems }
-func (n *node) Report(_ []string, own []problems.Problem, joined time.Time) {
+func (n *node) RemoteProblems() []problem.Problem           { return n.remoteProblems }
+func (n *node) Report(_ []string, own []problem.Problem, joined time.Time) {
 	n.reportedProblems, n.joinedAt = own, joined
 }

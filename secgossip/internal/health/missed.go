@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/secgossip/secgossip/secgossip/internal/problems"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // missedEventProblems returns problems for the events that this host missed while it was down or partitioned.
-func (m *Monitor) missedEventProblems() (all []problem) {
+func (m *Monitor) missedEventProblems() (all []problem.Problem) {
 	var expired, lost []string
 	var expiredCount, lostCount uint64
 	for _, one := range m.config.MissedEvents() {
@@ -23,21 +23,10 @@ func (m *Monitor) missedEventProblems() (all []problem) {
 		}
 	}
 	if len(expired) > 0 {
-		all = append(all, problem{
-			key: "expired events", severity: problems.Warning, isShared: true,
-			summary: fmt.Sprintf("%s expired while this host was down or cut off: %s", missedEventsText(expiredCount), joinLatestFirst(expired)),
-			cause:   "an event expires after 5 minutes unless the client sets another lifetime",
-			hint: "fire them again if they still matter. This warning ends then, with a later value of that name, " +
-				"or after 3 days. `event --ttl` gives hosts more time",
-		})
+		all = append(all, problem.EventsExpired.New(missedEventsText(expiredCount), joinLatestFirst(expired)))
 	}
 	if len(lost) > 0 {
-		all = append(all, problem{
-			key: "lost events", severity: problems.Warning, isShared: true,
-			summary: fmt.Sprintf("%s missing that no member has any more, accepted by other hosts: %s", missedEventsText(lostCount), joinLatestFirst(lost)),
-			cause:   "this host was cut off for longer than members keep events, or the host that accepted them was lost",
-			hint:    "if this host should have run these events, fire them again. This warning ends after 3 days",
-		})
+		all = append(all, problem.EventsLost.New(missedEventsText(lostCount), joinLatestFirst(lost)))
 	}
 	return all
 }

@@ -2,10 +2,10 @@ package health
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -45,15 +45,10 @@ func (m *Monitor) membersWithoutFeature(feature wire.Feature) (names []string) {
 }
 
 // revokedIssuerProblems returns the result of FindAcceptedRevokedKeepers as a problem.
-func (m *Monitor) revokedIssuerProblems() []problem {
+func (m *Monitor) revokedIssuerProblems() []problem.Problem {
 	keepers, by := m.FindAcceptedRevokedKeepers()
 	if len(by) == 0 {
 		return nil
 	}
-	return []problem{{
-		key:     "revoked issuers",
-		summary: fmt.Sprintf("%s was evicted, and members go on to accept what its issuing CA signs: %s", strings.Join(keepers, ", "), strings.Join(by, ", ")),
-		cause:   "the first release does not revoke a CA together with its keeper: an attacker who has the key can add hosts through these members",
-		hint:    "upgrade secgossip on " + strings.Join(by, ", "),
-	}}
+	return []problem.Problem{problem.EvictionIgnored.New(strings.Join(keepers, ", "), strings.Join(by, ", "))}
 }

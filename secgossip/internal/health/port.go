@@ -1,15 +1,14 @@
 package health
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
-	"github.com/secgossip/secgossip/secgossip/internal/problems"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -68,19 +67,18 @@ func (m *Monitor) isBehindNAT() bool {
 }
 
 // networkProblems returns problems for blocked incoming TCP, incoming UDP and outgoing UDP.
-func (m *Monitor) networkProblems() []problem {
+func (m *Monitor) networkProblems() []problem.Problem {
 	m.port.mu.Lock()
-	company, calls, called := m.port.peersSince, m.port.calls, m.port.lastCall
+	peersSince, calls, called := m.port.peersSince, m.port.calls, m.port.lastCall
 	m.port.mu.Unlock()
-	if company.IsZero() {
+	if peersSince.IsZero() {
 		return nil
 	}
-	var all []problem
+	var all []problem.Problem
 	transport, at := m.config.Transport, m.config.LocalNode.Endpoint()
-	standing := transport.Acceptance()
-	open := fmt.Sprintf("open port %d, TCP and UDP, in the firewall of this host; behind port mapping, forward both and set the public address with --advertise", transport.Port())
-	if calls >= minUnansweredCallbacks && time.Since(called) >= callTimeout && standing.LastStream.Before(called) && !m.isBehindNAT() {
-		all = append(all, problem{key: "tcp", summary: fmt.Sprintf("no member can open a TCP connection to this host at %s", at), cause: "a firewall, or port mapping that does not lead here", hint: open, severity: problems.Warning, isShared: true})
+	acceptance := transport.Acceptance()
+	if calls >= minUnansweredCallbacks && time.Since(called) >= callTimeout && acceptance.LastStream.Before(called) && !m.isBehindNAT() {
+		all = append(all, problem.TCPBlocked.New(at, transport.Port()))
 	}
 	// Only members with the same epoch can exchange packets with this node.
 	heard, blocked, epoch := false, true, m.config.Epoch()
@@ -97,22 +95,16 @@ func (m *Monitor) networkProblems() []problem {
 		return all
 	}
 	// After this time, memberlist would have declared a silent member failed.
-	patience := m.config.Suspicion(m.config.Members.Count()) + 2*checkInterval
-	if time.Since(company) >= patience && time.Since(standing.LastDatagram) >= patience {
-		all = append(all, problem{key: "udp", summary: fmt.Sprintf("no UDP packet of the other members reaches this host at %s", at), cause: "a firewall, or port mapping that forwards only TCP", hint: open, severity: problems.Warning, isShared: true})
+	failureTime := m.config.Suspicion(m.config.Members.Count()) + 2*checkInterval
+	if time.Since(peersSince) >= failureTime && time.Since(acceptance.LastDatagram) >= failureTime {
+		all = append(all, problem.UDPBlocked.New(at, transport.Port()))
 	}
 	if blocked {
-		p := problem{
-			key: "udp out", severity: problems.Warning, isShared: true,
-			summary: "no UDP packet of this host reaches another member: all traffic uses TCP, which is slower",
-			cause:   "a firewall drops UDP, or a link on the path drops packets of 1,244 bytes",
-			hint:    fmt.Sprintf("let UDP through the firewalls between this host and the others, from and to port %d", transport.Port()),
-		}
+		found := problem.UDPOutBlocked
 		if own := m.config.Roster.Get(m.config.Name); own != nil && !hasCommonAddressFamily(own, m.config.Members.Peers()) {
-			p.cause = "this host and the others have no address family in common, IPv4 or IPv6"
-			p.hint = fmt.Sprintf("make the hosts that have IPv4 and IPv6 listen on both: `bind: \"[::]:%d\"` in their settings", transport.Port())
+			found = problem.NoCommonAddressFamily
 		}
-		all = append(all, p)
+		all = append(all, found.New(transport.Port()))
 	}
 	return all
 }

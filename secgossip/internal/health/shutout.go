@@ -3,13 +3,12 @@ package health
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
 
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
@@ -19,35 +18,18 @@ import (
 // ShutOut is the error of a node that the cluster does not accept as a member. It wraps pki.ErrRevoked,
 // pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrRefused.
 type ShutOut struct {
-	message, hint string
-	cause         error
+	problem problem.Problem
+	cause   error
 }
 
-func (s *ShutOut) Error() string { return s.message }
+func (s *ShutOut) Error() string { return s.problem.What }
 func (s *ShutOut) Unwrap() error { return s.cause }
 
 // Hint returns the next step for the operator, as plain text.
-func (s *ShutOut) Hint() string { return shell.PlainHint(s.hint) }
+func (s *ShutOut) Hint() string { return s.problem.Hint() }
 
-// Step is like Hint, but keeps the prefixes that mark on which host each command runs. See shell.ParseLabeledHint.
-func (s *ShutOut) Step() string { return s.hint }
-
-// causeText returns the cause as text for the operator.
-func (s *ShutOut) causeText() string {
-	switch {
-	case errors.Is(s.cause, pki.ErrRevoked):
-		return "a keeper revoked the identity of this host"
-	case errors.Is(s.cause, pki.ErrNotListed):
-		return "a keeper was stolen, and the root key has signed a list of the hosts that stay"
-	case errors.Is(s.cause, pki.ErrExpired):
-		return "this host was off, or reached no keeper, when its certificate was due for renewal"
-	case errors.Is(s.cause, pki.ErrNotYetValid):
-		return "the clock of this host is behind"
-	case errors.Is(s.cause, ErrReplaced):
-		return "an identity with the same name was issued for another host"
-	}
-	return "a keeper revoked this identity, or issued another identity with its name"
-}
+// Step is like Hint, but keeps the prefixes that mark on which host each command runs.
+func (s *ShutOut) Step() string { return s.problem.Next }
 
 var (
 	// ErrReplaced is the cause of a ShutOut if another host has a newer certificate for this node's name.
@@ -72,10 +54,7 @@ func (m *Monitor) ShutOut() *ShutOut {
 	}
 	if by := m.replacement.currentHolder(standing.LastAccepted); by != nil && m.config.Trust.CheckListed(by.Credential) == nil {
 		return &ShutOut{
-			message: fmt.Sprintf("the name %s was issued anew at %s, and the host at %s uses it: this host is not a member any more",
-				by.Name, minuteText(issuedAt(by.Credential)), by.Record.Endpoints[0]),
-			hint:  "if that host replaces this one, stop this agent; to keep both, enroll this one under another name: `keeper: secgossip invite NAME` on a keeper, and `secgossip enroll` here once this home is moved away",
-			cause: ErrReplaced,
+			problem.NameReissued.New(by.Name, minuteText(issuedAt(by.Credential)), by.Record.Endpoints[0]), ErrReplaced,
 		}
 	}
 	if isRefusedByAll(standing) || standing.IsDismissed && standing.LastAccepted.IsZero() {
@@ -105,17 +84,16 @@ func RevocationError(about []*epochs.VerifiedRevocation, own *pki.Credential, re
 	one := slices.MaxFunc(all, func(a, b *epochs.VerifiedRevocation) int {
 		return cmp.Or(a.IssuedBefore.Compare(b.IssuedBefore), a.IssuedAt.Compare(b.IssuedAt)) // a ban has the latest cutoff time
 	})
-	done, unban := "revoked", ""
+	done, found := "revoked", problem.Evicted
 	switch one.Verb {
 	case wire.VerbEvict:
 		done = "evicted"
 	case wire.VerbBan:
-		done, unban = "banned", fmt.Sprintf("`keeper: secgossip unban %s` lifts the ban; then ", one.Name)
+		done, found = "banned", problem.Banned
 	}
 	return &ShutOut{
-		message: fmt.Sprintf("this node was %s by keeper %s at %s (%s)", done, one.Keeper, minuteText(one.IssuedAt), printableReason(one.Reason)),
-		hint:    unban + reenrollHint(own),
-		cause:   pki.ErrRevoked,
+		found.New(done, one.Keeper, minuteText(one.IssuedAt), printableReason(one.Reason), reenrollHint(own), one.Name),
+		pki.ErrRevoked,
 	}
 }
 
@@ -133,15 +111,10 @@ func printableReason(text string) string {
 func validityError(own *pki.Credential, now time.Time) *ShutOut {
 	switch err := pki.CheckTime(own.NotBefore, own.NotAfter, now); {
 	case errors.Is(err, pki.ErrExpired):
-		return &ShutOut{
-			message: fmt.Sprintf("the certificate of this node has expired, at %s", minuteText(own.NotAfter)),
-			hint:    fmt.Sprintf("make sure that this node reaches a member: until %s a keeper renews it; after that, %s", minuteText(own.NotAfter.Add(pki.ReturnTime)), reenrollHint(own)), cause: err,
-		}
+		renewableUntil := minuteText(own.NotAfter.Add(pki.ReturnTime))
+		return &ShutOut{problem.Expired.New(minuteText(own.NotAfter), renewableUntil, reenrollHint(own)), err}
 	case errors.Is(err, pki.ErrNotYetValid):
-		return &ShutOut{
-			message: fmt.Sprintf("the certificate of this node is valid from %s, and the clock of this host shows %s", minuteText(own.NotBefore), minuteText(now)),
-			hint:    "set the clock of this host", cause: err,
-		}
+		return &ShutOut{problem.NotYetValid.New(minuteText(own.NotBefore), minuteText(now)), err}
 	}
 	return nil
 }
@@ -160,18 +133,9 @@ func isRefusedByAll(s transport.Acceptance) bool {
 
 // refusalError returns the error for a node that no member accepts.
 func (m *Monitor) refusalError(s transport.Acceptance) *ShutOut {
-	if own := m.OwnCredential(); m.config.Trust.IssuerRevoked(own) {
-		return &ShutOut{
-			message: fmt.Sprintf("the keeper that issued this node was revoked, and members that had not met the node before refuse it, the last one was %s", s.RefusedBy),
-			hint:    "make sure that this node reaches a keeper, which renews its certificate within a minute; or " + reenrollHint(own),
-			cause:   ErrRefused,
-		}
+	own := m.OwnCredential()
+	if m.config.Trust.IssuerRevoked(own) {
+		return &ShutOut{problem.RefusedForIssuer.New(s.RefusedBy, reenrollHint(own)), ErrRefused}
 	}
-	return &ShutOut{
-		message: fmt.Sprintf("members close the connections of this node when they see its certificate, the last one was %s: "+
-			"it was probably evicted, or its name was issued again", s.RefusedBy),
-		hint: fmt.Sprintf("at another host, `other: secgossip evict --list` and `other: secgossip members --name %s` show the cause; for a new identity, %s",
-			m.config.Name, reenrollHint(m.OwnCredential())),
-		cause: ErrRefused,
-	}
+	return &ShutOut{problem.Refused.New(s.RefusedBy, reenrollHint(own), m.config.Name), ErrRefused}
 }

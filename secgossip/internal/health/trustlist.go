@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/cose"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
-	"github.com/secgossip/secgossip/secgossip/internal/problems"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -22,39 +22,25 @@ func UnlistedError(trust Trust, own *pki.Credential) *ShutOut {
 	if trust.CheckListed(own) == nil {
 		return nil
 	}
-	return &ShutOut{
-		message: fmt.Sprintf("this node is not on the trust list that the root key signed after a theft, at %s", minuteText(trust.MarkedSince())),
-		hint:    reenrollHint(own),
-		cause:   pki.ErrNotListed,
-	}
+	return &ShutOut{problem.NotListed.New(minuteText(trust.MarkedSince()), reenrollHint(own)), pki.ErrNotListed}
 }
 
 // trustListProblems returns problems for members that ignore the trust list, and for this keeper's statements
 // that the list has cancelled.
-func (m *Monitor) trustListProblems() (all []problem) {
+func (m *Monitor) trustListProblems() (all []problem.Problem) {
 	marked := m.config.Trust.MarkedSince()
 	if marked.IsZero() {
 		return nil
 	}
 	if older := strings.Join(m.membersWithoutFeature(wire.TrustLists), ", "); older != "" {
-		all = append(all, problem{
-			key:     "trust lists",
-			summary: "too old for trust lists, and may still accept the attacker: " + older,
-			cause:   "older versions ignore the trust list. Invitations and evictions by an older keeper do not count",
-			hint:    "upgrade secgossip on " + older,
-		})
+		all = append(all, problem.TrustListIgnored.New(older))
 	}
 	if m.config.Now().Sub(marked) > trustListReminderPeriod || !m.OwnCredential().HasRole(pki.RoleKeeper) {
 		return all
 	}
 	records := m.config.FirstSeen()
 	if ended := slices.Concat(m.endedInvitations(records, marked), m.endedEvictions(records)); len(ended) > 0 {
-		all = append(all, problem{
-			key: "before the trust list", isShared: true, severity: problems.Warning,
-			summary: "the trust list has ended statements that this keeper signed without it: " + strings.Join(ended[:min(len(ended), 8)], ", "),
-			cause:   "a keeper without the list may have obeyed a client of the attacker",
-			hint:    "if you ordered them, repeat them: `keeper: secgossip invite NAME`, `keeper: secgossip evict NAME`. Otherwise this warning ends after a week",
-		})
+		all = append(all, problem.StatementsEnded.New(strings.Join(ended[:min(len(ended), 8)], ", ")))
 	}
 	return all
 }

@@ -1,8 +1,8 @@
 package problems
 
 import (
+	"cmp"
 	"crypto"
-	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/internal/limit/slots"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -60,7 +61,7 @@ type report struct {
 	boot       [wire.BootSize]byte
 	number     uint64
 	receivedAt time.Time // when the report was received
-	list       []Problem
+	list       []problem.Problem
 }
 
 const (
@@ -91,7 +92,7 @@ func New(config Config) *Exchange {
 // Report gossips the problems of this host if their keys have changed. keys identifies the problems, whose
 // texts may vary. While there are problems, it also repeats the report every repeatEvery, and after a member
 // has joined. joined is the time of the latest join.
-func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
+func (e *Exchange) Report(keys []string, own []problem.Problem, joined time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now, names := time.Now(), strings.Join(keys, "\n")
@@ -105,7 +106,8 @@ func (e *Exchange) Report(keys []string, own []Problem, joined time.Time) {
 	for _, p := range sortByUrgency(own) { // the last problems may not fit the packet
 		r.Problems = append(r.Problems, wire.HealthProblem{
 			Description: strings.ToValidUTF8(p.What, "?"), NextStep: strings.ToValidUTF8(p.Next, "?"),
-			Severity: p.Severity.number(), Kind: p.Kind.number(), Seconds: uint32(now.Sub(p.Since) / time.Second),
+			Code: p.Code, Severity: severityNumber(p.Severity), Kind: kindNumber(p.Kind),
+			Seconds: uint32(now.Sub(p.Since) / time.Second),
 		})
 	}
 	raw, err := wire.SignHealthReport(e.config.SigningKey, e.config.Cluster, r)
@@ -159,22 +161,21 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 }
 
 // problemsOfReport returns the problems in a report of another host.
-func problemsOfReport(r wire.HealthReport, now time.Time) (list []Problem) {
+func problemsOfReport(r wire.HealthReport, now time.Time) (list []problem.Problem) {
 	nodes := []string{r.Name}
 	for _, p := range r.Problems {
-		list = append(list, Problem{
+		list = append(list, problem.Problem{
+			Code:  cmp.Or(p.Code, problem.CodeOfOlderText(p.Description)),
 			Nodes: nodes, What: p.Description, Next: p.NextStep, Severity: Severities[p.Severity-1], Kind: kindOf(p.Kind),
 			Since: now.Add(-time.Duration(p.Seconds) * time.Second),
 		})
 	}
 	if r.OmittedCount > 0 {
-		more := Problem{
-			Nodes: nodes, What: fmt.Sprintf("%d more problems", r.OmittedCount), Next: "`secgossip status` shows them",
-			Severity: Warning, Kind: Other, Since: now,
-		}
+		more := problem.MoreProblems.New(r.OmittedCount)
+		more.Nodes, more.Since = nodes, now
 		// Older agents also count omitted advice. They omit the least urgent problems.
-		if len(list) > 0 && list[len(list)-1].Severity == Advice {
-			more.Severity = Advice
+		if len(list) > 0 && list[len(list)-1].Severity == problem.Advice {
+			more.Severity = problem.Advice
 		}
 		list = append(list, more)
 	}
@@ -202,7 +203,7 @@ func (e *Exchange) pruneAndCountLocked() (count int) {
 }
 
 // RemoteProblems returns the problems that the other hosts report.
-func (e *Exchange) RemoteProblems() (all []Problem) {
+func (e *Exchange) RemoteProblems() (all []problem.Problem) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.pruneAndCountLocked()

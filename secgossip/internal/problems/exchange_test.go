@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -52,7 +53,7 @@ func (c *cluster) report(e *Exchange, what string) []byte {
 	if what == "" {
 		e.Report(nil, nil, c.joinedAt)
 	} else {
-		e.Report([]string{what}, []Problem{{What: what, Next: "mend it", Severity: Warning, Kind: Disk, Since: time.Now().Add(-time.Minute)}}, c.joinedAt)
+		e.Report([]string{what}, []problem.Problem{{What: what, Next: "mend it", Severity: problem.Warning, Kind: problem.Disk, Since: time.Now().Add(-time.Minute)}}, c.joinedAt)
 	}
 	if len(c.sentPackets) == 0 {
 		return nil
@@ -60,7 +61,7 @@ func (c *cluster) report(e *Exchange, what string) []byte {
 	return c.sentPackets[0]
 }
 
-func texts(all []Problem) (texts []string) {
+func texts(all []problem.Problem) (texts []string) {
 	for _, p := range all {
 		texts = append(texts, p.String())
 	}
@@ -78,7 +79,7 @@ func TestRemoteProblemsAreReportedUntilSolved(t *testing.T) {
 			t.Error("the report is not passed on")
 		}
 		got := a.RemoteProblems()
-		if len(got) != 1 || got[0].String() != "b: disk full" || got[0].Next != "mend it" || got[0].Severity != Warning || got[0].Kind != Disk || time.Since(got[0].Since) != time.Minute {
+		if len(got) != 1 || got[0].String() != "b: disk full" || got[0].Next != "mend it" || got[0].Severity != problem.Warning || got[0].Kind != problem.Disk || time.Since(got[0].Since) != time.Minute {
 			t.Errorf("got %+v", got)
 		}
 		if c.report(b, "disk full") != nil {
@@ -105,7 +106,7 @@ func TestRemoteProblemsAreReportedUntilSolved(t *testing.T) {
 
 func TestMostUrgentProblemsAreReportedFirst(t *testing.T) {
 	c := new(cluster)
-	c.start("a", 1).Report([]string{"x"}, []Problem{{What: "x", Severity: Advice}, {What: "y", Severity: Warning}, {What: "z", Severity: Critical}}, time.Time{})
+	c.start("a", 1).Report([]string{"x"}, []problem.Problem{{What: "x", Severity: problem.Advice}, {What: "y", Severity: problem.Warning}, {What: "z", Severity: problem.Critical}}, time.Time{})
 	got, err := wire.ParseHealthReport(c.sentPackets[0])
 	if err != nil || len(got.Problems) != 3 || got.Problems[0].Description != "z" || got.Problems[2].Description != "x" {
 		t.Errorf("got %+v, %v, want z first and x last", got.Problems, err)
@@ -182,7 +183,7 @@ func TestNumberOfHostsWithProblemsIsLimited(t *testing.T) {
 		if got := a.RemoteProblems(); len(got) != maxHosts {
 			t.Errorf("%d hosts, want %d", len(got), maxHosts)
 		}
-		merged := Merge("a", []Problem{{What: "no UDP", Next: "mend it", Severity: Warning}}, a.RemoteProblems())
+		merged := Merge("a", []problem.Problem{{What: "no UDP", Next: "mend it", Severity: problem.Warning}}, a.RemoteProblems())
 		if len(merged) != 1 || len(merged[0].Nodes) != maxHosts+1 || merged[0].String() != "a, b0, b1, b10, b11, b12, b13, b14, others: no UDP" {
 			t.Errorf("got %d problems, %q", len(merged), merged[0])
 		}
@@ -190,10 +191,30 @@ func TestNumberOfHostsWithProblemsIsLimited(t *testing.T) {
 }
 
 func TestProblemsOmittedAfterAdviceAreAdvice(t *testing.T) {
-	for last, want := range map[Severity]Severity{Critical: Warning, Warning: Warning, Advice: Advice} {
-		r := wire.HealthReport{Problems: []wire.HealthProblem{{Severity: last.number()}}, OmittedCount: 2}
+	for last, want := range map[Severity]Severity{
+		problem.Critical: problem.Warning, problem.Warning: problem.Warning, problem.Advice: problem.Advice,
+	} {
+		r := wire.HealthReport{Problems: []wire.HealthProblem{{Severity: severityNumber(last)}}, OmittedCount: 2}
 		if got := problemsOfReport(r, time.Now())[1].Severity; got != want {
 			t.Errorf("after a problem of severity %s: got %s, want %s", last, got, want)
+		}
+	}
+}
+
+func TestCodeReachesOtherHostsWhateverTheText(t *testing.T) {
+	for want, sent := range map[string]problem.Problem{
+		"handler-failed":  {Code: "handler-failed", What: "no answer from a"},
+		"of-a-later-one":  {Code: "of-a-later-one", What: "it burns"},
+		"disk-unwritable": {What: "files cannot be written: keyring"}, // from an earlier release
+		"unknown":         {What: "it burns"},
+	} {
+		var c cluster
+		sender, receiver := c.start("a", 1), c.start("b", 1)
+		sent.Severity, sent.Since = problem.Warning, time.Now()
+		sender.Report([]string{sent.What}, []problem.Problem{sent}, time.Time{})
+		receiver.StoreReports(nil, c.sentPackets)
+		if got := receiver.RemoteProblems(); len(got) != 1 || got[0].Code != want {
+			t.Errorf("%s: got %#v, want the code %s", sent, got, want)
 		}
 	}
 }

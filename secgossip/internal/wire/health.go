@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/secgossip/secgossip/internal/cose"
@@ -31,7 +33,13 @@ type HealthProblem struct {
 	Severity    uint8  // 1: needs action; 2: can wait; 3: advice
 	Kind        uint8  // category for metrics, defined by package problems
 	Seconds     uint32 // how long the host has had the problem
+
+	// Code names the kind of problem. Either all problems of a report have a code, or none. See ProblemCodes.
+	Code string `cbor:"-"`
 }
+
+// maxProblemCode is the maximum length of a code in bytes.
+const maxProblemCode = 32
 
 // severityAdvice is the Severity of a problem that raises no alert.
 const severityAdvice = 3
@@ -43,6 +51,7 @@ type healthBody struct {
 	Number       uint64          `cbor:"3,keyasint"`
 	List         []HealthProblem `cbor:"4,keyasint,omitempty"`
 	OmittedCount uint32          `cbor:"5,keyasint,omitempty"`
+	Codes        []string        `cbor:"6,keyasint,omitempty"` // of the problems in List
 }
 
 // A SignedHealthReport is a parsed health report with its signature. It is not authentic until Verify
@@ -78,8 +87,14 @@ func ParseHealthReport(raw []byte) (SignedHealthReport, error) {
 	if err == nil && len(body.Boot) != BootSize {
 		err = fmt.Errorf("boot nonce of %d bytes, want %d", len(body.Boot), BootSize)
 	}
+	if err == nil && body.Codes != nil && (len(body.Codes) != len(body.List) || slices.Contains(body.Codes, "")) {
+		err = errors.New("the codes do not match the problems")
+	}
 	if err != nil {
 		return SignedHealthReport{}, fmt.Errorf("health report: %w", err)
+	}
+	for i, code := range body.Codes {
+		body.List[i].Code = code
 	}
 	r := HealthReport{body.Name, [BootSize]byte(body.Boot), body.Number, body.List, body.OmittedCount}
 	if err := r.checkHealthReport(); err != nil {
@@ -89,7 +104,13 @@ func ParseHealthReport(raw []byte) (SignedHealthReport, error) {
 }
 
 func (r HealthReport) toBody() healthBody {
-	return healthBody{r.Name, r.Boot[:], r.Number, r.Problems, r.OmittedCount}
+	body := healthBody{r.Name, r.Boot[:], r.Number, r.Problems, r.OmittedCount, nil}
+	for _, p := range r.Problems {
+		if p.Code != "" {
+			body.Codes = append(body.Codes, p.Code)
+		}
+	}
+	return body
 }
 
 func (r HealthReport) checkHealthReport() error {
@@ -102,6 +123,10 @@ func (r HealthReport) checkHealthReport() error {
 			return errors.New("a problem without a description")
 		case !utf8.ValidString(p.Description) || !utf8.ValidString(p.NextStep):
 			return errors.New("a problem that is not UTF-8")
+		case (p.Code == "") != (r.Problems[0].Code == ""):
+			return errors.New("only some problems have a code")
+		case len(p.Code) > maxProblemCode || strings.Trim(p.Code, "abcdefghijklmnopqrstuvwxyz0123456789-") != "":
+			return errors.New("an invalid code")
 		case p.Severity < 1 || p.Severity > 3:
 			return fmt.Errorf("severity %d, want 1 to 3", p.Severity)
 		}

@@ -58,7 +58,12 @@ func TestHealthReportWithUnreadableContentIsRefused(t *testing.T) {
 		"no description": func(r *HealthReport) { r.Problems[0].Description = "" },
 		"no UTF-8":       func(r *HealthReport) { r.Problems[0].NextStep = "\xff" },
 		"no severity":    func(r *HealthReport) { r.Problems[0].Severity = 0 },
-		"no name":        func(r *HealthReport) { r.Name = "" },
+		"a bad code":     func(r *HealthReport) { r.Problems[0].Code = "a\"b" },
+		"a long code":    func(r *HealthReport) { r.Problems[0].Code = strings.Repeat("a", 33) },
+		"too few codes": func(r *HealthReport) {
+			r.Problems = append(r.Problems, HealthProblem{Description: "x", Severity: 1, Code: "x"})
+		},
+		"no name": func(r *HealthReport) { r.Name = "" },
 	} {
 		r := testHealthReport()
 		change(&r)

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // The categories of findings.
@@ -31,12 +31,13 @@ const (
 	Cluster     = "cluster"  // other problems that the agent reports
 )
 
-// Finding is one problem with its cause and the next step. The commands doctor, status, top and ui all show this type.
+// Finding is a problem in the JSON format of doctor, status, top and ui.
 type Finding struct {
+	Code        string `json:"code"`            // stable name of the kind of problem
 	Check       string `json:"check,omitempty"` // category of doctor, such as Settings or Disk
 	Description string `json:"what"`
 	Cause       string `json:"cause,omitempty"`
-	NextStep    string `json:"next"` // has the host labels of package shell until it is shown
+	NextStep    string `json:"next"` // has the host labels of package problem until it is shown
 
 	// Only the problems that an agent reports have the remaining fields.
 	Nodes        []string  `json:"nodes,omitempty"` // affected hosts; empty for the whole cluster or the agent's host
@@ -44,6 +45,11 @@ type Finding struct {
 	StartTime    time.Time `json:"since,omitzero"`
 	Kind         string    `json:"-"` // category of the agent, such as "handlers"
 	IsUnanswered bool      `json:"-"` // the problem is only that members do not answer
+}
+
+// NewFinding converts p to the JSON format. check is the category of doctor, or "".
+func NewFinding(check string, p problem.Problem) Finding {
+	return Finding{Code: p.Code, Check: check, Description: p.String(), Cause: p.Cause, NextStep: p.Next}
 }
 
 // FormatHints replaces the next step of each finding with the result of format.
@@ -61,8 +67,8 @@ func splitErrors(err error) (all []error) {
 		return nil
 	}
 	// Drop a hint that covers several errors, because each error gets a more specific hint.
-	if problem, ok := err.(*homedir.Problem); ok {
-		if parts := splitErrors(problem.Err); len(parts) > 1 {
+	if hinted, ok := err.(*problem.Problem); ok {
+		if parts := splitErrors(hinted.Err); len(parts) > 1 {
 			return parts
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -83,7 +84,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 	}
 	// Prefer a command in the error itself, because it refers to the affected file.
 	if f.NextStep == "" || command != "" {
-		own := slices.DeleteFunc([]string{command, shell.LabeledHintOf(err)}, func(text string) bool { return text == "" })
+		own := slices.DeleteFunc([]string{command, problem.LabeledHintOf(err)}, func(text string) bool { return text == "" })
 		f.NextStep = h.fillNodeName(strings.Join(own, "; "))
 	}
 	if rest, holder, found := strings.Cut(f.NextStep, "; it is taken by "); found {
@@ -239,7 +240,7 @@ func startAgentHint(at homedir.Home) string {
 
 // ClusterFinding returns a problem that the agent reports in the form that doctor shows, which always has a cause.
 func ClusterFinding(reported Finding) Finding {
-	f := Finding{Check: Cluster, Description: reported.Description, Cause: reported.Cause, NextStep: reported.NextStep}
+	f := Finding{Code: reported.Code, Check: Cluster, Description: reported.Description, Cause: reported.Cause, NextStep: reported.NextStep}
 	if f.Cause == "" { // some problems, such as those of handlers, have the cause after a colon
 		f.Description, f.Cause, _ = strings.Cut(f.Description, ": ")
 		f.Cause = cmp.Or(f.Cause, "see the log of the agent")
@@ -258,7 +259,7 @@ func SandboxNotes(layers map[string]string) (notes []Finding) {
 			continue
 		}
 		said[layer] = true
-		cause, next, found := shell.CutFix(strings.TrimSuffix(detail, ")"))
+		cause, next, found := problem.CutFix(strings.TrimSuffix(detail, ")"))
 		if !found {
 			next = "`secgossip handlers` lists the other layers, which remain in effect"
 		}

@@ -1,4 +1,4 @@
-package shell
+package problem
 
 import (
 	"strings"

@@ -1,0 +1,62 @@
+package problem
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// Declaration describes one kind of problem. In its texts and commands, {1} stands for the first argument of New, {2}
+// for the second argument, and so on.
+type Declaration struct {
+	Code     string // name for scripts and alerts, with a row in docs/troubleshooting.md; never change it
+	Severity Severity
+	Kind     Kind // default: Other
+	Text     string
+	Cause    string
+	Fix      Fix
+
+	// Key identifies a problem whose text changes while it lasts. By default, another text is another problem.
+	Key string
+	// IsUnshared keeps the problem out of gossip, because each host finds it by itself or cannot receive it.
+	IsUnshared bool
+	// IsUnanswered marks a problem that is only that members do not answer.
+	IsUnanswered bool
+}
+
+// declarations holds all declarations by code. Only the initializers of this package's variables write to it.
+var declarations = make(map[string]*Declaration)
+
+// declare records d under its code.
+func declare(d Declaration) *Declaration {
+	if declarations[d.Code] != nil {
+		panic("the code of a problem is declared twice: " + d.Code)
+	}
+	declarations[d.Code] = &d
+	return &d
+}
+
+// variant returns a declaration with the code of d, for a case that needs other words. Empty fields of words keep the
+// values of d.
+func (d Declaration) variant(words Declaration) *Declaration {
+	d.Text, d.Cause = cmp.Or(words.Text, d.Text), cmp.Or(words.Cause, d.Cause)
+	if words.Fix.Text != "" {
+		d.Fix = words.Fix
+	}
+	return &d
+}
+
+// New returns a problem of this kind. It formats each argument with fmt.Sprint, and quotes the argument in commands.
+func (d *Declaration) New(args ...any) Problem {
+	return Problem{
+		Code: d.Code, Severity: d.Severity, Kind: cmp.Or(d.Kind, Other), Unanswered: d.IsUnanswered,
+		What: fill(d.Text, args, nil), Cause: fill(d.Cause, args, nil), Next: d.Fix.Format(args...),
+		key: fill(d.Key, args, nil),
+	}
+}
+
+// DeclarationOf returns the declaration of a code. It returns Unknown for a code that this version lacks.
+func DeclarationOf(code string) *Declaration { return cmp.Or(declarations[code], Unknown) }
+
+// Codes returns all declared codes in alphabetical order.
+func Codes() []string { return slices.Sorted(maps.Keys(declarations)) }

@@ -1,0 +1,33 @@
+package problem
+
+import "strings"
+
+// This file alone reads the project's own sentences, because agents up to protocol 1.9 send no codes. The phrases below
+// are those of these agents, so they stay when a declaration gets other words.
+
+// CodeOfOlderText returns the code for a description that an agent of an earlier release has written.
+func CodeOfOlderText(description string) string {
+	for _, known := range []struct {
+		phrase string
+		*Declaration
+	}{
+		{" is degraded: it cannot run", HandlerCannotRun}, {" is degraded: too slow", HandlerSlow},
+		{" is degraded: ", HandlerTimeout}, {" events unhandled, the last at ", HandlerDropped},
+		{" was changed after it failed for ", HandlerChanged}, {") failed for ", HandlerFailed},
+		{" may not have done all of its work", HandlerIncomplete}, {" came out of order", EventLate},
+		{" expired while this host was down", EventsExpired}, {" missing that no member has", EventsLost},
+		{"no member answered yet", NotJoined}, {"no answer from ", NoAnswer}, {"flapping: ", Flapping},
+		{"no live keeper", NoKeeper}, {"not known to use epoch", EpochBehind},
+		{"files cannot be written", FilesUnwritable}, {"the audit log cannot be written", AuditUnwritable},
+		{"the clock of this host is wrong", ClockWrong}, {"changed settings need a restart", RestartNeeded},
+		{"TCP connection to this host at ", TCPBlocked}, {"reaches this host at ", UDPBlocked},
+		{"no UDP packet of this host", UDPOutBlocked}, {"the cluster's root", RootOnHost},
+		{"another host uses the keys", KeysStolen}, {"two hosts run as node", NodeCopied},
+		{" got nothing", InvitationReused}, {"the trust list has ended statements", StatementsEnded},
+	} {
+		if strings.Contains(description, known.phrase) {
+			return known.Code
+		}
+	}
+	return Unknown.Code
+}
