@@ -3,13 +3,15 @@
 package keyring
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
 )
 
 // openNoFollow opens path for reading if it is a regular file. This system has no Unix owners and modes, so
-// the ACL of the directory must protect the file.
-
+// openNoFollow checks the access list of the file.
 func openNoFollow(path string) (*os.File, error) {
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -18,7 +20,19 @@ func openNoFollow(path string) (*os.File, error) {
 	if err := checkSecret(path, info.Mode(), -1, -1); err != nil {
 		return nil, err
 	}
-	return os.Open(path)
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	fix, err := disk.SuggestPrivateFix(file)
+	if fix != "" {
+		err = fmt.Errorf("%w: its access list gives others access; run: %s", ErrPermissions, fix)
+	}
+	if err != nil {
+		file.Close()
+		return nil, err
+	}
+	return file, nil
 }
 
 func ownerOf(fs.FileInfo) int { return -1 }

@@ -22,6 +22,7 @@ import (
 
 func main() {
 	agent.RunIfChildProcess()
+	enableEscapes()
 	cobra.EnableCommandSorting = false // list commands in the order in which users need them
 	if isSerf(os.Args[0]) {
 		e := &env{stdout: os.Stdout, stderr: os.Stderr, timeout: defaultTimeout}

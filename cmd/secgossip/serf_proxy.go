@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/secgossip/secgossip/internal/host/errno"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -63,7 +64,7 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 			switch {
 			case errors.Is(err, proxy.ErrAddress):
 				return fmt.Errorf("%w: --listen %w", errUsage, err)
-			case errors.Is(err, syscall.EADDRINUSE):
+			case errors.Is(err, errno.AddrInUse):
 				return &homedir.Problem{Err: err, Next: "choose another port with --listen. The agent uses 7373 by default"}
 			case err != nil:
 				return err

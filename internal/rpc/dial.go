@@ -8,8 +8,9 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"syscall"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/host/errno"
 )
 
 // An agent that has no free connection slot closes new connections without a reply. An HTTP/2 server sends
@@ -74,7 +75,7 @@ func (d agentAddr) String() string { return string(d) }
 
 // isClosedWithoutReply reports whether err means that the peer closed or reset the connection.
 func isClosedWithoutReply(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return errors.Is(err, io.EOF) || errors.Is(err, errno.ConnReset) || errors.Is(err, errno.BrokenPipe)
 }
 
 func (d dialer) dialOnce(ctx context.Context, network, address string) (net.Conn, error) {

@@ -4,10 +4,13 @@ package rpc
 
 import (
 	"context"
+	"fmt"
+	"io/fs"
 	"net"
 )
 
-// dialSocket connects to the Unix socket at path.
-func dialSocket(ctx context.Context, dial dialFunc, path string) (net.Conn, error) {
-	return dial(ctx, "unix", path)
+// dialSocket returns fs.ErrNotExist without a connection attempt. Agents are supported only on Linux, so another
+// program would answer at the path.
+func dialSocket(context.Context, dialFunc, string) (net.Conn, error) {
+	return nil, fmt.Errorf("the socket of an agent is used only on Linux: %w", fs.ErrNotExist)
 }

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// copyPermissions does nothing on this platform, where files inherit the access list of their folder.
+// copyPermissions does nothing on this platform, where a replaced file becomes private to the current user.
 func copyPermissions(string, fs.FileInfo) error { return nil }
 
 func hasTrustedOwner(fs.FileInfo) bool { return true }

@@ -27,7 +27,12 @@ type fileOps struct {
 var defaultFileOps = fileOps{
 	write:  func(f *os.File, content []byte) error { _, err := f.Write(content); return err },
 	sync:   (*os.File).Sync,
-	rename: os.Rename,
+	rename: rename,
+}
+
+// rename is like os.Rename, but waits briefly for readers of both files on Windows.
+func rename(from, to string) error {
+	return retryWhileInUse(func() error { return os.Rename(from, to) })
 }
 
 // Stage writes content to the new file temporary with mode 0600. temporary must be in the same folder as
@@ -37,7 +42,7 @@ func Stage(path, temporary string, content []byte) (StagedFile, error) {
 }
 
 // Replace renames the file to its final path, and overwrites an existing file.
-func (s StagedFile) Replace() error { return os.Rename(s.tempPath, s.path) }
+func (s StagedFile) Replace() error { return rename(s.tempPath, s.path) }
 
 // Create gives the file its final path. It atomically fails with fs.ErrExist if the path exists, even as a
 // dangling symbolic link.
@@ -67,7 +72,8 @@ func (s StagedFile) createWith(link, rename func(from, to string) error) error {
 func (s StagedFile) Discard() { os.Remove(s.tempPath) }
 
 // WriteNew creates and syncs a file, and fails if path exists. It does not sync the folder, so that the
-// caller can call SyncFolder once for several files.
+// caller can call SyncFolder once for several files. On Windows, mode 0600 becomes an access list with only the
+// current user.
 func WriteNew(path string, content []byte, mode fs.FileMode) error {
 	file, err := defaultFileOps.createFile(path, content, mode)
 	if err != nil {
@@ -79,7 +85,7 @@ func WriteNew(path string, content []byte, mode fs.FileMode) error {
 // createFile creates, writes and syncs a new file, and removes it again after an error. It opens the file
 // write-only, because a confined agent may not read its own secret files.
 func (s fileOps) createFile(path string, content []byte, mode fs.FileMode) (*os.File, error) {
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	file, err := createExclusive(path, mode)
 	if err != nil {
 		return nil, err
 	}

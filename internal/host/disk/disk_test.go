@@ -5,10 +5,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
 )
+
+// isWindows reports whether the tests run without Unix modes and symbolic links.
+const isWindows = runtime.GOOS == "windows"
 
 func TestReplacedFileIsTheOneThatIsOpen(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
@@ -30,7 +34,7 @@ func TestReplacedFileIsTheOneThatIsOpen(t *testing.T) {
 		if got, err := os.ReadFile(path); string(got) != content+"+" {
 			t.Errorf("got %q, %v, want %q", got, err, content+"+")
 		}
-		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 && !isWindows {
 			t.Errorf("got mode %v, %v, want 0600", info.Mode(), err)
 		}
 	}
@@ -122,6 +126,9 @@ func checkCreatesOnce(t *testing.T, create func(StagedFile) error) {
 
 // The content must be synced before the rename, and the folder must be synced before Replace reports success.
 func TestFileIsOnDiskBeforeItsNameAndThenItsFolder(t *testing.T) {
+	if isWindows {
+		t.Skip("Windows cannot sync a folder")
+	}
 	folder := filepath.Join(t.TempDir(), "folder")
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		t.Fatal(err)
@@ -149,6 +156,9 @@ func TestFileIsOnDiskBeforeItsNameAndThenItsFolder(t *testing.T) {
 
 // WriteNew must not overwrite an existing file or follow a symbolic link.
 func TestWriteNewDoesNotOverwrite(t *testing.T) {
+	if isWindows {
+		t.Skip("a symbolic link needs a privilege on Windows")
+	}
 	folder := t.TempDir()
 	precious, link := filepath.Join(folder, "precious"), filepath.Join(folder, "link")
 	if err := errors.Join(os.WriteFile(precious, []byte("precious"), 0o644), os.Symlink(precious, link)); err != nil {

@@ -131,7 +131,11 @@ func Locate(folder, name string) string {
 func openTransaction(folder string, create int) (*transaction, error) {
 	path := filepath.Join(folder, ListName)
 	for {
-		list, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND|create, 0o644)
+		var list *os.File
+		err := retryWhileInUse(func() (err error) {
+			list, err = os.OpenFile(path, os.O_RDWR|create, 0o644) // Windows cannot truncate a file with O_APPEND
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -202,7 +206,7 @@ func (t *transaction) commit(files []File) error {
 		if err := t.list.Truncate(0); err != nil { // a power cut may have left a partial line
 			return err
 		}
-		_, err := t.list.Write(append(line, '\n'))
+		_, err := t.list.WriteAt(append(line, '\n'), 0)
 		return err
 	})
 	if err == nil {
@@ -228,7 +232,11 @@ func (t *transaction) commit(files []File) error {
 	if err := t.syncFolders(); err != nil {
 		return err
 	}
-	if err := t.runHookedStep("commit", func() error { _, err := t.list.WriteString(commitLine(line)); return err }); err != nil {
+	err = t.runHookedStep("commit", func() error {
+		_, err := t.list.WriteAt([]byte(commitLine(line)), int64(len(line))+1)
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	if err := t.runHookedStep("sync the commit", t.list.Sync); err != nil {
@@ -302,7 +310,7 @@ func (t *transaction) discard() error {
 }
 
 func (t *transaction) removeList() error {
-	if err := t.runHookedStep("remove the list", func() error { return os.Remove(t.list.Name()) }); err != nil {
+	if err := t.runHookedStep("remove the list", func() error { return removeLocked(t.list) }); err != nil {
 		return err
 	}
 	if len(t.entries) == 0 {
@@ -323,12 +331,12 @@ func (t *transaction) renameStaged() error {
 		if err != nil {
 			return err
 		}
-		do := func() error { return os.Rename(staged, path) }
+		do := func() error { return rename(staged, path) }
 		switch {
 		case !fileExists(from), e.IsRemoved && sum != e.Sum:
 			continue // an earlier attempt has done this step
 		case e.IsRemoved:
-			do = func() error { return os.Remove(path) }
+			do = func() error { return retryWhileInUse(func() error { return os.Remove(path) }) }
 		case sum != e.Sum: // written by a later transaction or by another user
 			do = func() error { return os.Remove(staged) }
 		}

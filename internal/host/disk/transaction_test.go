@@ -212,6 +212,9 @@ func TestListOfAnEndedTransactionChangesNothing(t *testing.T) {
 
 // A replaced file keeps its mode, and a symbolic link still points to the new content.
 func TestTransactionKeepsAccessAndLinks(t *testing.T) {
+	if isWindows {
+		t.Skip("Windows has no modes, and a symbolic link needs a privilege")
+	}
 	folder, elsewhere := newFolder(t), filepath.Join(t.TempDir(), "bundle")
 	if err := errors.Join(os.Rename(filepath.Join(folder, "bundle"), elsewhere), os.Symlink(elsewhere, filepath.Join(folder, "bundle"))); err != nil {
 		t.Fatal(err)

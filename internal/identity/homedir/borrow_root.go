@@ -73,7 +73,7 @@ func (h Home) tryLockRoot() (release func(), err error) {
 	locked, err := folder.Stat()
 	if err == nil {
 		var now fs.FileInfo
-		if now, err = os.Stat(path); err == nil && !os.SameFile(locked, now) {
+		if now, err = os.Stat(folder.Name()); err == nil && !os.SameFile(locked, now) {
 			err = fs.ErrNotExist
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 
@@ -64,7 +65,10 @@ func (h Home) explainFileError(name string, err error) error {
 	case errors.Is(err, keyring.ErrLockedMemory):
 		return err // the error already names the limit to raise
 	case errors.As(err, new(syscall.Errno)): // an I/O error; the file may be intact
-		next = "try again; if the error persists, check the disk and the limit of open files: `dmesg | tail`, `ulimit -n`"
+		next = "try again; if the error persists, check the disk"
+		if runtime.GOOS == "linux" {
+			next += " and the limit of open files: `dmesg | tail`, `ulimit -n`"
+		}
 	case strings.HasPrefix(name, "ca/"):
 		next = h.recreateHint(name)
 	default:

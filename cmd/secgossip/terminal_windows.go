@@ -1,0 +1,16 @@
+package main
+
+import "golang.org/x/sys/windows"
+
+// discardInput discards the unread input of a console. It ignores errors.
+func discardInput(fd int) { _ = windows.FlushConsoleInputBuffer(windows.Handle(fd)) }
+
+// enableEscapes makes the console interpret the escape sequences that redraw tables. It ignores errors.
+func enableEscapes() {
+	for _, stream := range []windows.Handle{windows.Stdout, windows.Stderr} {
+		var mode uint32
+		if windows.GetConsoleMode(stream, &mode) == nil {
+			_ = windows.SetConsoleMode(stream, mode|windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING)
+		}
+	}
+}

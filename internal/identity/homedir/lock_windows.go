@@ -1,0 +1,25 @@
+package homedir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+)
+
+// Lock prevents other processes from using this home, until the returned file is closed or the process exits.
+func (h Home) Lock() (*os.File, error) {
+	lock, err := lockFolder(string(h))
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, &Problem{
+			Err:  fmt.Errorf("another agent is running with %s", h),
+			Next: "stop that one first, or name another home by --home",
+		}
+	}
+	return lock, err
+}
+
+// lockFolder locks a folder. It returns syscall.EWOULDBLOCK immediately if another process holds the lock.
+func lockFolder(path string) (*os.File, error) { return disk.LockFolder(path) }
