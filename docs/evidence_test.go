@@ -279,7 +279,8 @@ var defences = map[string]string{
 	"C24": "TestValueNeedsTheSignatureOfAValidKeeper TestSlowClockAndRepeatedRequestDoNotBringAnOldValueBack " +
 		"TestOnlyAClientWithTheGrantSetsAValue",
 	"L01": "TestCallWithoutTLSIsRefused TestGateOverTLS TestContextWithoutGateHasNoPrincipal " +
-		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths",
+		"TestHostSocketAllowsOnlyLocalProcedures TestHostSocketRejectsEscapedPaths " +
+		"TestOnlyRootAndTheAgentsUserCanLeaveThroughTheSocket",
 	"L02": "TestSecretFileMustBePrivateToItsOwner TestEveryReaderRefusesUnsafeFiles TestNothingPrintsASecret " +
 		"TestKeysAreNotPrinted TestRootMayLetAGroupRead TestBadUnlockFilesAreRefusedWithoutQuotingThem " +
 		"TestPrivateFileCannotBeReadAndItsNeighboursCan TestPrivateFileCannotBeMadeReadable " +

@@ -3,9 +3,9 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
+	"os"
 
+	"connectrpc.com/connect/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
@@ -19,10 +19,10 @@ func newLeaveCmd(e *env) *cobra.Command {
 		Example: "  secgossip leave",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.explainLeave(e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.callWith(cmd.Context(), e.connectToLeave, func(ctx context.Context, s *session) error {
 				unreached := s.listMembersIfCutOff(ctx)
 				if err := s.LeaveAndStop(ctx); err != nil {
-					return err
+					return s.explainLeave(err)
 				}
 				e.recordChange("the agent has left and stopped")
 				if len(unreached) == 0 {
@@ -30,15 +30,29 @@ func newLeaveCmd(e *env) *cobra.Command {
 				}
 				return cmp.Or(e.printJSON(map[string]bool{"leaving": true}),
 					silentNodesError(unreached, "the agent has stopped, and other hosts count it as failed: run `other: secgossip force-leave NODE` on a host with a client"))
-			}))
+			})
 		},
 	}
+}
+
+// connectToLeave returns a session with the home's client. It returns a session through the host socket if the home has
+// no client, or if the client calls the local agent and lacks the grant.
+func (e *env) connectToLeave() (*session, error) {
+	if os.Getenv(serfAddrVariable) != "" {
+		return e.connect() // the variable may name another agent
+	}
+	s, err := e.connectWithSocket()
+	if err != nil || s.host == nil || s.isGranted(rpcauth.NodeLeave) {
+		return s, err
+	}
+	s.Close()
+	return e.connectToHost(e.hostSocket()), nil
 }
 
 // listMembersIfCutOff returns the failed members if the agent reaches no member, because then no host learns that the agent leaves.
 // It returns nil if the client may not list the members.
 func (s *session) listMembersIfCutOff(ctx context.Context) (failed []string) {
-	if !s.isGranted(rpcauth.MembersRead) {
+	if s.operator != nil && !s.isGranted(rpcauth.MembersRead) {
 		return nil
 	}
 	live := 0
@@ -55,14 +69,14 @@ func (s *session) listMembersIfCutOff(ctx context.Context) (failed []string) {
 	return failed
 }
 
-// explainLeave adds instructions for a host that has no client, which is the default after enrollment.
-func (e *env) explainLeave(err error) error {
-	at, unnamed := e.home()
-	if !errors.Is(err, homedir.ErrMissing) || unnamed != nil || !at.HasNodeAlone() {
+// explainLeave adds a hint if the agent has refused the call on its socket.
+func (s *session) explainLeave(err error) error {
+	if s.operator != nil || connect.CodeOf(err) != connect.CodePermissionDenied {
 		return err
 	}
 	return &homedir.Problem{
-		Err:  fmt.Errorf("this command needs a client, and this host has none: %w", err),
-		Next: "stop the agent here: `systemctl stop secgossip`. Some seconds later, on the host of a client: `other: secgossip force-leave NODE`",
+		Err: err,
+		Next: "run this as root, or use a client with the grant node:leave. If the agent has an earlier version, " +
+			"stop it, and run `other: secgossip force-leave NODE` on a host with a client",
 	}
 }

@@ -18,10 +18,11 @@ import (
 
 // Local commands call the agent through a Unix socket in its state directory, the host socket. They need no
 // certificate, because the permissions of the socket and its folder control access and prevent a fake socket.
-// Such calls change nothing outside this host, unless the root key has signed their content.
+// Such calls change nothing outside this host, unless the root key has signed their content. The exception is Leave,
+// which only root and the agent's user may call. These users can also stop the agent.
 
 // hostProcedures lists the procedures that the host socket allows. socketCalls in cmd/secgossip lists the
-// subset that needs no root key.
+// subset that each user of the socket may call without the root key.
 var hostProcedures = [...]string{
 	secgossipv1connect.AgentServiceListMembersProcedure, secgossipv1connect.AgentServiceGetInfoProcedure,
 	secgossipv1connect.AgentServiceEstimateRoundTripProcedure, secgossipv1connect.AgentServiceListKeysProcedure,
@@ -29,6 +30,7 @@ var hostProcedures = [...]string{
 	secgossipv1connect.AgentServiceListRunsProcedure, secgossipv1connect.AgentServiceReloadProcedure,
 	secgossipv1connect.AgentServiceProbeMembersProcedure, secgossipv1connect.AgentServiceListProblemsProcedure,
 	secgossipv1connect.AgentServiceTakeTrustListProcedure, secgossipv1connect.AgentServiceListValuesProcedure,
+	secgossipv1connect.AgentServiceLeaveProcedure,
 }
 
 // maxHostConnections limits the concurrent connections on the host socket. Further callers wait.
@@ -62,24 +64,47 @@ func ListenHost(path string, gid int) (net.Listener, error) {
 // localHostAddr is the remote address in the audit log for a local caller whose user is unknown.
 const localHostAddr = "this host"
 
-// peerUserListener is a listener whose connections report the peer's Unix user as their remote address, for
-// the audit log.
+// unknownUser is the user ID of a peer if the system does not report it.
+const unknownUser = -1
+
+// peerUserListener is a listener whose connections know the peer's Unix user.
 type peerUserListener struct{ net.Listener }
 
 func (l peerUserListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	if socket, ok := conn.(*net.UnixConn); ok {
-		conn = peerUserConn{conn, &net.UnixAddr{Name: describePeer(socket), Net: "unix"}}
+	if err != nil {
+		return nil, err
 	}
-	return conn, err
+	return peerUserConn{conn, peerUser(peerUID(conn))}, nil
 }
 
+// peerUserConn is a connection whose addresses are the peer's user. The remote address appears in the audit log. The
+// local address is the only part of a connection that net/http passes to a handler unchanged.
 type peerUserConn struct {
 	net.Conn
-	peer net.Addr
+	user peerUser
 }
 
-func (c peerUserConn) RemoteAddr() net.Addr { return c.peer }
+func (c peerUserConn) RemoteAddr() net.Addr { return c.user }
+func (c peerUserConn) LocalAddr() net.Addr  { return c.user }
+
+// peerUser is the user ID of a caller on the host socket, or unknownUser. It implements net.Addr.
+type peerUser int
+
+func (peerUser) Network() string { return "unix" }
+
+func (u peerUser) String() string {
+	if u == unknownUser {
+		return localHostAddr
+	}
+	return fmt.Sprintf("user %d of %s", int(u), localHostAddr)
+}
+
+// isFromOwner reports whether root or the user of this process has sent a request.
+func isFromOwner(r *http.Request) bool {
+	user, ok := r.Context().Value(http.LocalAddrContextKey).(peerUser)
+	return ok && user != unknownUser && (user == 0 || int(user) == os.Geteuid())
+}
 
 // NewHostSocketHandler returns a handler that forwards only hostProcedures to next, and refuses other calls. It calls
 // onChange for each call that changes state.
@@ -90,7 +115,13 @@ func NewHostSocketHandler(next http.Handler, onChange func(*http.Request)) http.
 			Refuse(w, r, rpcauth.PermissionDenied, "without a client, a host can only look at its agent and reload it")
 			return
 		}
-		if r.URL.Path == secgossipv1connect.AgentServiceReloadProcedure || r.URL.Path == secgossipv1connect.AgentServiceTakeTrustListProcedure {
+		if r.URL.Path == secgossipv1connect.AgentServiceLeaveProcedure && !isFromOwner(r) {
+			Refuse(w, r, rpcauth.PermissionDenied, "without a client, only root and the agent's user can make it leave")
+			return
+		}
+		switch r.URL.Path {
+		case secgossipv1connect.AgentServiceReloadProcedure, secgossipv1connect.AgentServiceTakeTrustListProcedure,
+			secgossipv1connect.AgentServiceLeaveProcedure:
 			onChange(r)
 		}
 		next.ServeHTTP(w, r)

@@ -65,7 +65,6 @@ func TestHostSocketAllowsOnlyLocalProcedures(t *testing.T) {
 		t.Errorf("%d calls were put on record, want that of Reload", changed)
 	}
 	for procedure, call := range map[string]func() error{
-		"Leave":      func() error { _, err := client.Leave(t.Context(), new(secgossipv1.LeaveRequest)); return err },
 		"Revoke":     func() error { _, err := client.Revoke(t.Context(), new(secgossipv1.RevokeRequest)); return err },
 		"FireEvent":  func() error { _, err := client.FireEvent(t.Context(), new(secgossipv1.FireEventRequest)); return err },
 		"UpdateTags": func() error { _, err := client.UpdateTags(t.Context(), new(secgossipv1.UpdateTagsRequest)); return err },
@@ -101,6 +100,23 @@ func TestIdleHostClientsDoNotHoldSlots(t *testing.T) {
 		defer client.Close()
 		if _, err := client.GetInfo(ctx, new(secgossipv1.GetInfoRequest)); err != nil {
 			t.Fatalf("client %d, beside others that do nothing: %v", i+1, err)
+		}
+	}
+}
+
+func TestOnlyRootAndTheAgentsUserCanLeaveThroughTheSocket(t *testing.T) {
+	own := peerUser(os.Geteuid())
+	for caller, isAllowed := range map[net.Addr]bool{
+		peerUser(0): true, own: own != unknownUser, own + 7: false,
+		peerUser(unknownUser): false, new(net.UnixAddr): false,
+	} {
+		var isForwarded, isAudited bool
+		next := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { isForwarded = true })
+		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, caller)
+		request := httptest.NewRequestWithContext(ctx, http.MethodPost, "/secgossip.v1.AgentService/Leave", nil)
+		NewHostSocketHandler(next, func(*http.Request) { isAudited = true }).ServeHTTP(httptest.NewRecorder(), request)
+		if isForwarded != isAllowed || isAudited != isAllowed {
+			t.Errorf("%q: forwarded %t, audited %t, want %t", caller, isForwarded, isAudited, isAllowed)
 		}
 	}
 }

@@ -1,22 +1,25 @@
 package rpc
 
 import (
-	"fmt"
 	"net"
 	"syscall"
 )
 
-// describePeer returns a description of the Unix user at the other end of conn.
-func describePeer(conn *net.UnixConn) string {
-	who := localHostAddr
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return who
+// peerUID returns the Unix user at the other end of conn, or unknownUser.
+func peerUID(conn net.Conn) int {
+	socket, ok := conn.(*net.UnixConn)
+	if !ok {
+		return unknownUser
 	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return unknownUser
+	}
+	uid := unknownUser
 	_ = raw.Control(func(fd uintptr) {
 		if peer, err := syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED); err == nil {
-			who = fmt.Sprintf("user %d of %s", peer.Uid, localHostAddr)
+			uid = int(peer.Uid)
 		}
 	})
-	return who
+	return uid
 }

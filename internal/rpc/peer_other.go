@@ -4,5 +4,5 @@ package rpc
 
 import "net"
 
-// describePeer returns localHostAddr, because the peer's user is not available on this platform.
-func describePeer(*net.UnixConn) string { return localHostAddr }
+// peerUID returns unknownUser, because the peer's user is not available on this platform.
+func peerUID(net.Conn) int { return unknownUser }
