@@ -112,6 +112,7 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 	if err == nil {
 		done := revokedViewOf(client.GetDone())
 		done.Revocations, done.AcceptedBy = append(view.Revocations, done.Revocations...), view.AcceptedBy
+		done.ClosedInvitations = append(view.ClosedInvitations, done.ClosedInvitations...)
 		view = done
 		view.addInvited(client)
 	}

@@ -48,12 +48,12 @@ func prepareSharedInvitation(order *rpcauth.Invitation, args []string, client bo
 func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session, id string) {
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
 	isThis := func(one *secgossipv1.OpenInvitation) bool { return one.GetId() == id }
-	if err == nil && !slices.ContainsFunc(answer.GetInvitations(), isThis) {
+	if err == nil && !slices.ContainsFunc(slices.Concat(answer.GetInvitations(), answer.GetClosed()), isThis) {
 		e.warn(fmt.Sprintf("check the name: %s is not open at this keeper. If it is open at another keeper, it is closed there", safeText(id)))
 	}
 }
 
-// openInvitationView is an open invitation in the JSON output of `invite --list`.
+// openInvitationView is an invitation in the JSON output of `invite --list` and `evict`.
 type openInvitationView struct {
 	ID        string    `json:"id"`
 	Kind      string    `json:"kind"`
@@ -62,18 +62,38 @@ type openInvitationView struct {
 	UsedCount int       `json:"used"`
 	Inviter   string    `json:"by"`
 	ExpiresAt time.Time `json:"expires"`
+
+	ClosedReason string `json:"closed_reason,omitempty"`
+	Replacement  string `json:"replacement,omitempty"` // command that creates a similar invitation
 }
 
-// listInvitations prints the invitations that can still be used at a keeper.
+func viewOfInvitation(one *secgossipv1.OpenInvitation) openInvitationView {
+	return openInvitationView{
+		ID: one.GetId(), Kind: kindText(one.GetClient()), Name: one.GetName(), Hosts: int(one.GetHosts()),
+		UsedCount: int(one.GetUsed()), Inviter: one.GetBy(), ExpiresAt: one.GetEnds().AsTime(),
+		ClosedReason: one.GetClosedReason(), Replacement: one.GetReplacement(),
+	}
+}
+
+// showClosedInvitations prints why each invitation is closed, and the command for a new invitation.
+func showClosedInvitations(w io.Writer, closed []openInvitationView) {
+	for _, one := range closed {
+		fmt.Fprintf(w, "\n%s for %s is closed, because %s.\n  For a new one, run `%s`\n",
+			safeText(one.ID), safeText(one.Name), safeText(one.ClosedReason), safeText(one.Replacement))
+	}
+}
+
+// listInvitations prints the invitations that can still be used at a keeper, and the invitations that a revocation has
+// closed.
 func (e *env) listInvitations(ctx context.Context, s *session) error {
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
 	if err != nil {
 		return err
 	}
-	views := convertAll(answer.GetInvitations(), func(one *secgossipv1.OpenInvitation) openInvitationView {
-		return openInvitationView{one.GetId(), kindText(one.GetClient()), one.GetName(), int(one.GetHosts()), int(one.GetUsed()), one.GetBy(), one.GetEnds().AsTime()}
-	})
-	return e.printResult(map[string][]openInvitationView{"invitations": views}, func(w io.Writer) {
+	views := convertAll(answer.GetInvitations(), viewOfInvitation)
+	closed := convertAll(answer.GetClosed(), viewOfInvitation)
+	return e.printResult(map[string][]openInvitationView{"invitations": views, "closed": closed}, func(w io.Writer) {
+		defer showClosedInvitations(w, closed)
 		if len(views) == 0 {
 			fmt.Fprintln(w, "No invitation is open at this keeper.")
 			return

@@ -120,6 +120,9 @@ func (view *theftView) showSummary(w io.Writer) {
 	default:
 		fmt.Fprintf(w, "%s: evicted, and the trust list is corrected. %s. Clients that were invited since the first list stay.\n", view.Name, nodes)
 	}
+	if view.ClientsEnded && !view.DryRun {
+		fmt.Fprintln(w, "All open invitations ended. `secgossip invite` creates new ones.")
+	}
 	if i := slices.IndexFunc(view.KeptNodes, func(one recoveryIdentityView) bool { return one.Name == view.Name }); i >= 0 {
 		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n", view.Name, formatDate(view.KeptNodes[i].KnownSince))
 	}

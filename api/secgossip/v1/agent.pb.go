@@ -2021,9 +2021,11 @@ type RevokeResponse struct {
 	Fingerprint string `protobuf:"bytes,5,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	// After the eviction of a keeper, the names of the members that still accept certificates from
 	// its issuing CA. These members run the first release.
-	AcceptedBy    []string `protobuf:"bytes,6,rep,name=accepted_by,json=acceptedBy,proto3" json:"accepted_by,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AcceptedBy []string `protobuf:"bytes,6,rep,name=accepted_by,json=acceptedBy,proto3" json:"accepted_by,omitempty"`
+	// The invitations at this agent that the revocations have closed.
+	ClosedInvitations []*OpenInvitation `protobuf:"bytes,7,rep,name=closed_invitations,json=closedInvitations,proto3" json:"closed_invitations,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *RevokeResponse) Reset() {
@@ -2094,6 +2096,13 @@ func (x *RevokeResponse) GetFingerprint() string {
 func (x *RevokeResponse) GetAcceptedBy() []string {
 	if x != nil {
 		return x.AcceptedBy
+	}
+	return nil
+}
+
+func (x *RevokeResponse) GetClosedInvitations() []*OpenInvitation {
+	if x != nil {
+		return x.ClosedInvitations
 	}
 	return nil
 }
@@ -5633,7 +5642,9 @@ func (*ListInvitationsRequest) Descriptor() ([]byte, []int) {
 type ListInvitationsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The invitations, sorted by expiry, earliest first.
-	Invitations   []*OpenInvitation `protobuf:"bytes,1,rep,name=invitations,proto3" json:"invitations,omitempty"`
+	Invitations []*OpenInvitation `protobuf:"bytes,1,rep,name=invitations,proto3" json:"invitations,omitempty"`
+	// The unexpired invitations that the revocation of a host or client has closed.
+	Closed        []*OpenInvitation `protobuf:"bytes,2,rep,name=closed,proto3" json:"closed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5675,7 +5686,14 @@ func (x *ListInvitationsResponse) GetInvitations() []*OpenInvitation {
 	return nil
 }
 
-// OpenInvitation is an invitation that can still be used.
+func (x *ListInvitationsResponse) GetClosed() []*OpenInvitation {
+	if x != nil {
+		return x.Closed
+	}
+	return nil
+}
+
+// OpenInvitation is an invitation that has not expired.
 type OpenInvitation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The name to pass to RevokeName to close the invitation.
@@ -5691,7 +5709,11 @@ type OpenInvitation struct {
 	// The client that created the invitation.
 	By string `protobuf:"bytes,6,opt,name=by,proto3" json:"by,omitempty"`
 	// When the invitation expires.
-	Ends          *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=ends,proto3" json:"ends,omitempty"`
+	Ends *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=ends,proto3" json:"ends,omitempty"`
+	// Why the keeper refuses the invitation. Empty if the invitation can be used.
+	ClosedReason string `protobuf:"bytes,8,opt,name=closed_reason,json=closedReason,proto3" json:"closed_reason,omitempty"`
+	// The command that creates a similar invitation. Set together with closed_reason.
+	Replacement   string `protobuf:"bytes,9,opt,name=replacement,proto3" json:"replacement,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5773,6 +5795,20 @@ func (x *OpenInvitation) GetEnds() *timestamppb.Timestamp {
 		return x.Ends
 	}
 	return nil
+}
+
+func (x *OpenInvitation) GetClosedReason() string {
+	if x != nil {
+		return x.ClosedReason
+	}
+	return ""
+}
+
+func (x *OpenInvitation) GetReplacement() string {
+	if x != nil {
+		return x.Replacement
+	}
+	return ""
 }
 
 // RenewClientRequest carries one request.
@@ -6617,7 +6653,9 @@ type ListValuesResponse struct {
 	// The name of the agent's node. Set only on the host socket, for a request with a name.
 	Node string `protobuf:"bytes,6,opt,name=node,proto3" json:"node,omitempty"`
 	// The progress of that node with the name. Set together with node.
-	Progress      *ValueProgress `protobuf:"bytes,7,opt,name=progress,proto3" json:"progress,omitempty"`
+	Progress *ValueProgress `protobuf:"bytes,7,opt,name=progress,proto3" json:"progress,omitempty"`
+	// The temporary hosts that have been absent for 10 minutes or longer. No wait includes them.
+	VanishedNodes []string `protobuf:"bytes,8,rep,name=vanished_nodes,json=vanishedNodes,proto3" json:"vanished_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6697,6 +6735,13 @@ func (x *ListValuesResponse) GetNode() string {
 func (x *ListValuesResponse) GetProgress() *ValueProgress {
 	if x != nil {
 		return x.Progress
+	}
+	return nil
+}
+
+func (x *ListValuesResponse) GetVanishedNodes() []string {
+	if x != nil {
+		return x.VanishedNodes
 	}
 	return nil
 }
@@ -7564,7 +7609,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x06client\x18\x02 \x01(\bR\x06client\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x16\n" +
-	"\x06signed\x18\x05 \x03(\fR\x06signed\"\xdd\x01\n" +
+	"\x06signed\x18\x05 \x03(\fR\x06signed\"\xaa\x02\n" +
 	"\x0eRevokeResponse\x12:\n" +
 	"\vrevocations\x18\x01 \x03(\v2\x18.secgossip.v1.RevocationR\vrevocations\x12\x1c\n" +
 	"\tconfirmed\x18\x02 \x03(\tR\tconfirmed\x12\x18\n" +
@@ -7572,7 +7617,8 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12 \n" +
 	"\vfingerprint\x18\x05 \x01(\tR\vfingerprint\x12\x1f\n" +
 	"\vaccepted_by\x18\x06 \x03(\tR\n" +
-	"acceptedBy\"\x8a\x01\n" +
+	"acceptedBy\x12K\n" +
+	"\x12closed_invitations\x18\a \x03(\v2\x1c.secgossip.v1.OpenInvitationR\x11closedInvitations\"\x8a\x01\n" +
 	"\x11RevokeNameRequest\x12\x12\n" +
 	"\x04verb\x18\x01 \x01(\tR\x04verb\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -7829,9 +7875,10 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"invitation\".\n" +
 	"\x0eInviteResponse\x12\x1c\n" +
 	"\tendpoints\x18\x01 \x03(\tR\tendpoints\"\x18\n" +
-	"\x16ListInvitationsRequest\"Y\n" +
+	"\x16ListInvitationsRequest\"\x8f\x01\n" +
 	"\x17ListInvitationsResponse\x12>\n" +
-	"\vinvitations\x18\x01 \x03(\v2\x1c.secgossip.v1.OpenInvitationR\vinvitations\"\xb6\x01\n" +
+	"\vinvitations\x18\x01 \x03(\v2\x1c.secgossip.v1.OpenInvitationR\vinvitations\x124\n" +
+	"\x06closed\x18\x02 \x03(\v2\x1c.secgossip.v1.OpenInvitationR\x06closed\"\xfd\x01\n" +
 	"\x0eOpenInvitation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06client\x18\x02 \x01(\bR\x06client\x12\x12\n" +
@@ -7839,7 +7886,9 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\x05hosts\x18\x04 \x01(\rR\x05hosts\x12\x12\n" +
 	"\x04used\x18\x05 \x01(\rR\x04used\x12\x0e\n" +
 	"\x02by\x18\x06 \x01(\tR\x02by\x12.\n" +
-	"\x04ends\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04ends\".\n" +
+	"\x04ends\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x04ends\x12#\n" +
+	"\rclosed_reason\x18\b \x01(\tR\fclosedReason\x12 \n" +
+	"\vreplacement\x18\t \x01(\tR\vreplacement\".\n" +
 	"\x12RenewClientRequest\x12\x18\n" +
 	"\arenewal\x18\x01 \x01(\fR\arenewal\"-\n" +
 	"\x13RenewClientResponse\x12\x16\n" +
@@ -7893,7 +7942,7 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\volder_nodes\x18\x04 \x03(\tR\n" +
 	"olderNodes\"'\n" +
 	"\x11ListValuesRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\x9f\x02\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xc6\x02\n" +
 	"\x12ListValuesResponse\x12+\n" +
 	"\x06values\x18\x01 \x03(\v2\x13.secgossip.v1.ValueR\x06values\x12\x1f\n" +
 	"\volder_nodes\x18\x02 \x03(\tR\n" +
@@ -7902,7 +7951,8 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\bstranded\x18\x04 \x03(\v2\x13.secgossip.v1.ValueR\bstranded\x12\x1a\n" +
 	"\bstarting\x18\x05 \x01(\bR\bstarting\x12\x12\n" +
 	"\x04node\x18\x06 \x01(\tR\x04node\x127\n" +
-	"\bprogress\x18\a \x01(\v2\x1b.secgossip.v1.ValueProgressR\bprogress\"\xbf\x01\n" +
+	"\bprogress\x18\a \x01(\v2\x1b.secgossip.v1.ValueProgressR\bprogress\x12%\n" +
+	"\x0evanished_nodes\x18\b \x03(\tR\rvanishedNodes\"\xbf\x01\n" +
 	"\x05Value\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\fR\x04text\x12\x16\n" +
@@ -8181,132 +8231,134 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	37,  // 25: secgossip.v1.ListKeysResponse.epochs:type_name -> secgossip.v1.Epoch
 	27,  // 26: secgossip.v1.ListKeysResponse.nodes:type_name -> secgossip.v1.NodeEpoch
 	36,  // 27: secgossip.v1.RevokeResponse.revocations:type_name -> secgossip.v1.Revocation
-	29,  // 28: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
-	32,  // 29: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
-	32,  // 30: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	115, // 31: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
-	36,  // 32: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
-	35,  // 33: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
-	115, // 34: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
-	115, // 35: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	115, // 36: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	115, // 37: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
-	41,  // 38: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
-	40,  // 39: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
-	42,  // 40: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	115, // 41: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
-	45,  // 42: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	115, // 43: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
-	54,  // 44: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
-	54,  // 45: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
-	52,  // 46: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
-	53,  // 47: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	111, // 48: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
-	59,  // 49: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
-	60,  // 50: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
-	61,  // 51: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
-	60,  // 52: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	115, // 53: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
-	67,  // 54: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	112, // 55: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	113, // 56: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
-	76,  // 57: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
-	84,  // 58: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
-	115, // 59: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
-	91,  // 60: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	115, // 61: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	114, // 62: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
-	100, // 63: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
-	100, // 64: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
-	100, // 65: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
-	100, // 66: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
-	100, // 67: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
-	101, // 68: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
-	115, // 69: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	115, // 70: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
-	40,  // 71: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
-	104, // 72: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
-	102, // 73: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
-	103, // 74: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
-	115, // 75: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
-	115, // 76: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
-	115, // 77: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
-	13,  // 78: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 79: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 80: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 81: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 82: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	89,  // 83: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 84: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 85: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 86: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 87: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 88: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 89: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 90: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	38,  // 91: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	43,  // 92: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	46,  // 93: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	48,  // 94: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	50,  // 95: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	55,  // 96: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	57,  // 97: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	63,  // 98: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	65,  // 99: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	68,  // 100: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	70,  // 101: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	72,  // 102: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	74,  // 103: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	78,  // 104: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	80,  // 105: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	82,  // 106: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	85,  // 107: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	87,  // 108: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	92,  // 109: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	94,  // 110: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	96,  // 111: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
-	98,  // 112: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	105, // 113: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
-	2,   // 114: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 115: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 116: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 117: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	90,  // 118: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 119: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 120: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 121: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 122: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 123: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 124: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 125: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	39,  // 126: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	44,  // 127: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	47,  // 128: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	49,  // 129: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	51,  // 130: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	56,  // 131: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	58,  // 132: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	64,  // 133: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	66,  // 134: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	69,  // 135: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	71,  // 136: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	73,  // 137: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	75,  // 138: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	79,  // 139: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	81,  // 140: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	83,  // 141: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	86,  // 142: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	88,  // 143: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	93,  // 144: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	95,  // 145: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	97,  // 146: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	99,  // 147: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	106, // 148: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
-	114, // [114:149] is the sub-list for method output_type
-	79,  // [79:114] is the sub-list for method input_type
-	79,  // [79:79] is the sub-list for extension type_name
-	79,  // [79:79] is the sub-list for extension extendee
-	0,   // [0:79] is the sub-list for field type_name
+	84,  // 28: secgossip.v1.RevokeResponse.closed_invitations:type_name -> secgossip.v1.OpenInvitation
+	29,  // 29: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
+	32,  // 30: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
+	32,  // 31: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
+	115, // 32: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	36,  // 33: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
+	35,  // 34: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
+	115, // 35: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
+	115, // 36: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	115, // 37: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	115, // 38: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	41,  // 39: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
+	40,  // 40: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
+	42,  // 41: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
+	115, // 42: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	45,  // 43: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
+	115, // 44: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	54,  // 45: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
+	54,  // 46: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
+	52,  // 47: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
+	53,  // 48: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
+	111, // 49: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	59,  // 50: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
+	60,  // 51: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
+	61,  // 52: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
+	60,  // 53: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
+	115, // 54: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	67,  // 55: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
+	112, // 56: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	113, // 57: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	76,  // 58: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
+	84,  // 59: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
+	84,  // 60: secgossip.v1.ListInvitationsResponse.closed:type_name -> secgossip.v1.OpenInvitation
+	115, // 61: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	91,  // 62: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
+	115, // 63: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	114, // 64: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	100, // 65: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
+	100, // 66: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
+	100, // 67: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
+	100, // 68: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
+	100, // 69: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
+	101, // 70: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
+	115, // 71: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	115, // 72: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	40,  // 73: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
+	104, // 74: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
+	102, // 75: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
+	103, // 76: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
+	115, // 77: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
+	115, // 78: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
+	115, // 79: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
+	13,  // 80: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 81: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 82: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 83: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 84: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	89,  // 85: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 86: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 87: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 88: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 89: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 90: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 91: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 92: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	38,  // 93: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	43,  // 94: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	46,  // 95: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	48,  // 96: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	50,  // 97: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	55,  // 98: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	57,  // 99: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	63,  // 100: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	65,  // 101: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	68,  // 102: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	70,  // 103: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	72,  // 104: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	74,  // 105: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	78,  // 106: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	80,  // 107: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	82,  // 108: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	85,  // 109: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	87,  // 110: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	92,  // 111: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	94,  // 112: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	96,  // 113: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	98,  // 114: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	105, // 115: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
+	2,   // 116: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 117: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 118: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 119: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	90,  // 120: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 121: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 122: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 123: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 124: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 125: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 126: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 127: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 128: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	44,  // 129: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	47,  // 130: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	49,  // 131: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	51,  // 132: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	56,  // 133: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	58,  // 134: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	64,  // 135: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	66,  // 136: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	69,  // 137: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	71,  // 138: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	73,  // 139: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	75,  // 140: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	79,  // 141: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	81,  // 142: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	83,  // 143: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	86,  // 144: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	88,  // 145: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	93,  // 146: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	95,  // 147: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	97,  // 148: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	99,  // 149: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	106, // 150: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
+	116, // [116:151] is the sub-list for method output_type
+	81,  // [81:116] is the sub-list for method input_type
+	81,  // [81:81] is the sub-list for extension type_name
+	81,  // [81:81] is the sub-list for extension extendee
+	0,   // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }

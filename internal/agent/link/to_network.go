@@ -95,4 +95,7 @@ type Invitation struct {
 	Hosts         int      // number of hosts, if several; Name is then a glob
 	UsedCount     int      // number of hosts that have used the invitation
 	Mark          [4]byte  // pki.ListMark of the trust lists when the invitation was created
+
+	// ClosedBy is the host or client whose revocation has closed the invitation, and ClosedReason describes that.
+	ClosedBy, ClosedReason string
 }

@@ -164,6 +164,7 @@ func (i *issuerService) sendInvitations() {
 		m.All = append(m.All, link.Invitation{
 			PreambleKey: guest.PreambleKey, Keeper: guest.KeeperKey, Host: guest.HostKey, Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
 			MayReplace: guest.MayReplace, Hosts: guest.Hosts, UsedCount: guest.UseCount, Inviter: guest.Inviter, Mark: guest.Mark,
+			ClosedBy: string(guest.Closure.Subject), ClosedReason: guest.Closure.Reason,
 		})
 	}
 	if len(m.All) == 0 {

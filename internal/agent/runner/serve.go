@@ -109,8 +109,9 @@ func (r *Runner) addRevocation(m *link.Revocation) error {
 }
 
 // confirmTrust returns after all earlier messages, because Serve keeps their order. The keeper of a value may be
-// among the revoked identities, so it verifies the values again.
+// among the revoked identities, so it verifies the values again. A revocation may also close invitations.
 func (r *Runner) confirmTrust(context.Context, *link.ConfirmTrust) (struct{}, error) {
 	r.applyValues()
+	r.issuer.sendInvitations()
 	return struct{}{}, nil
 }

@@ -66,6 +66,7 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 			revoked, err := s.Node.RevokeAll(s.Context, more)
 			if again, err := s.auditAndBuildResponse(ctx, revoked, err); err == nil {
 				again.Revocations = append(done.GetRevocations(), again.GetRevocations()...)
+				again.ClosedInvitations = append(done.GetClosedInvitations(), again.GetClosedInvitations()...)
 				answer.Done = again
 			}
 		}

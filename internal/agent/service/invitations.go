@@ -5,12 +5,15 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect/v2"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
@@ -58,25 +61,71 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 	return out, nil
 }
 
-// ListInvitations returns the invitations that can still be used at this agent.
+// ListInvitations returns the invitations that can still be used at this agent, and the invitations that the revocation
+// of a host or client has closed.
 func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsRequest) (*secgossipv1.ListInvitationsResponse, error) {
-	out, now := new(secgossipv1.ListInvitationsResponse), time.Now()
-	for _, one := range s.Runner.Invitations() {
-		id, hosts := rpcauth.InvitationName(one.Host), max(1, one.Hosts)
-		issuance := pki.Issuance{Kind: pki.KindClient, Name: id, Mark: one.Mark}
-		isClosed := s.Trust.CheckIssuance(issuance) != nil || one.Mark != s.Trust.ListMark()
-		if one.Ends <= now.Unix() || one.UsedCount >= hosts || isClosed {
-			continue
+	out := new(secgossipv1.ListInvitationsResponse)
+	for _, one := range PendingInvitations(s.Runner.Invitations(), s.Trust, time.Now()) {
+		if one.ClosedReason == "" {
+			out.Invitations = append(out.Invitations, invitationMessage(one))
+		} else {
+			out.Closed = append(out.Closed, invitationMessage(one))
 		}
-		out.Invitations = append(out.Invitations, &secgossipv1.OpenInvitation{
-			Id: string(id), Client: one.Client, Name: one.Name, Hosts: uint32(hosts), Used: uint32(one.UsedCount), By: one.Inviter,
-			Ends: timestamppb.New(time.Unix(one.Ends, 0)),
-		})
 	}
-	slices.SortStableFunc(out.Invitations, func(a, b *secgossipv1.OpenInvitation) int {
-		return cmp.Compare(a.GetEnds().GetSeconds(), b.GetEnds().GetSeconds())
-	})
 	return out, nil
+}
+
+// invitationsClosedBy returns the invitations at this agent that one of the revocations has closed.
+func (s *service) invitationsClosedBy(revoked []secgossip.Revocation) (closed []*secgossipv1.OpenInvitation) {
+	for _, one := range PendingInvitations(s.Runner.Invitations(), s.Trust, time.Now()) {
+		isCause := func(r secgossip.Revocation) bool {
+			isToken := strings.HasPrefix(r.Name, string(rpcauth.TokenName("")))
+			return r.Name == one.ClosedBy || isToken && one.ClosedBy == one.Inviter
+		}
+		if one.ClosedReason != "" && slices.ContainsFunc(revoked, isCause) {
+			closed = append(closed, invitationMessage(one))
+		}
+	}
+	return closed
+}
+
+// PendingInvitations returns the invitations that the operator expects to work, sorted by expiry. They have neither
+// expired nor served all their hosts, and the operator has not ended them by their id or by a trust list.
+func PendingInvitations(all []link.Invitation, trust *pki.Trust, now time.Time) []link.Invitation {
+	pending := slices.DeleteFunc(slices.Clone(all), func(one link.Invitation) bool {
+		issuance := pki.Issuance{Kind: pki.KindClient, Name: rpcauth.InvitationName(one.Host), Mark: one.Mark}
+		isEnded := trust.CheckIssuance(issuance) != nil || one.Mark != trust.ListMark()
+		return one.Ends <= now.Unix() || one.UsedCount >= max(1, one.Hosts) || isEnded
+	})
+	slices.SortStableFunc(pending, func(a, b link.Invitation) int { return cmp.Compare(a.Ends, b.Ends) })
+	return pending
+}
+
+func invitationMessage(one link.Invitation) *secgossipv1.OpenInvitation {
+	m := &secgossipv1.OpenInvitation{
+		Id: string(rpcauth.InvitationName(one.Host)), Client: one.Client, Name: one.Name, By: one.Inviter,
+		Hosts: uint32(max(1, one.Hosts)), Used: uint32(one.UsedCount), Ends: timestamppb.New(time.Unix(one.Ends, 0)),
+	}
+	if one.ClosedReason != "" {
+		m.ClosedReason, m.Replacement = one.ClosedReason, ReplacementCommand(one, time.Now())
+	}
+	return m
+}
+
+// ReplacementCommand returns the command that creates a similar invitation. It rounds the remaining time up to days.
+func ReplacementCommand(one link.Invitation, now time.Time) string {
+	const day = 24 * time.Hour
+	command, remaining := "secgossip invite", time.Unix(one.Ends, 0).Sub(now)
+	if one.Client {
+		return fmt.Sprintf("%s client %s --grant GRANT", command, one.Name)
+	}
+	if one.Hosts > 0 {
+		command += fmt.Sprintf(" --hosts %d", one.Hosts)
+	}
+	if remaining > time.Hour {
+		command += fmt.Sprintf(" --valid %dd", (remaining-pki.Tolerance)/day+1)
+	}
+	return command + " " + shell.Quote(one.Name)
 }
 
 // NameConflictReason returns the reason why an invited host may not take the name of the node holder, or "" if it

@@ -60,6 +60,7 @@ func (s *service) auditAndBuildResponse(ctx context.Context, r secgossip.Revoked
 	return &secgossipv1.RevokeResponse{
 		Revocations: revocationMessages(r.Revocations), Confirmed: r.Confirmed, Missing: r.Missing,
 		Epoch: r.Epoch, Fingerprint: r.Fingerprint, AcceptedBy: s.membersStillAccepting(r.Revocations),
+		ClosedInvitations: s.invitationsClosedBy(r.Revocations),
 	}, nil
 }
 

@@ -370,7 +370,8 @@ func refusalError(a *Answer, isShared bool) error {
 		next := "invite this host by another name, or stop and evict the host that has it"
 		if isShared {
 			// Evicting the other host would also close the shared invitation, if that host has used it.
-			next = "run `secgossip enroll --node NAME` with another name and the same line"
+			next = "run `secgossip enroll --node NAME` with another name and the same line. " +
+				"A shared invitation gives out each name once, so put the id of the instance into the name"
 		}
 		return &problem.Problem{Err: fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), Next: next}
 	}

@@ -264,6 +264,8 @@ type OpenInvitation struct {
 	Inviter  string // inviting client; empty if an earlier version stored the invitation
 
 	Mark pki.ListMark // trust list mark at the creation of the invitation
+
+	Closure Closure // set if a revocation has closed the invitation; its hosts then receive the reason
 }
 
 // IsClient reports whether the invitation is for a client and not for a node.
@@ -281,6 +283,7 @@ func (i *Issuer) OpenInvitations() (all []OpenInvitation) {
 				MayReplace: one.MayReplace, Hosts: one.Hosts, UseCount: len(one.Uses), Inviter: string(one.Inviter),
 			}
 			copy(open.Mark[:], one.Mark)
+			open.Closure = i.findClosure(one, now)
 			if one.Hosts > 0 {
 				open.Name = one.Names
 			} else if one.UsedAt != 0 {

@@ -34,12 +34,8 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	if err != nil {
 		return nil, err
 	}
-	// Threat N21: an evicted host still has the invitation, and could return under another name.
-	for _, by := range one.Uses {
-		notBefore := time.Unix(by.Time, 0).Add(-pki.Backdate)
-		if i.isRevoked(pki.Issuance{Kind: pki.KindNode, Name: by.Name, Key: by.Key[:], NotBefore: notBefore}) {
-			return &enroll.Answer{Refusal: enroll.Ended, Detail: fmt.Sprintf("%s, which enrolled with it, was evicted", by.Name)}, nil
-		}
+	if closure := i.findEvictedUser(one); closure != (Closure{}) {
+		return &enroll.Answer{Refusal: enroll.Ended, Detail: closure.Reason}, nil
 	}
 	isRetry := slices.ContainsFunc(one.Uses, func(by invitationUse) bool { return by.Key == request.SigningKey && by.Name == request.Name })
 	switch {
@@ -53,6 +49,11 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	}
 	if other := i.findRecentEnrollment(request, now); other != nil {
 		return &enroll.Answer{Refusal: enroll.Taken, Detail: fmt.Sprintf("another host called %s has enrolled at %s", other.Name, other.EnrolledAt().Format("15:04:05 UTC"))}, nil
+	}
+	// Members forget a temporary host after a day. A reader of the invitation could then take over its name.
+	if !isRetry && slices.ContainsFunc(one.Uses, func(by invitationUse) bool { return by.Name == request.Name }) {
+		detail := fmt.Sprintf("another host called %s has used this invitation", request.Name)
+		return &enroll.Answer{Refusal: enroll.Taken, Detail: detail}, nil
 	}
 	one.Name = request.Name
 	answer, err := i.issueForInvitation(one, order.Token, request, now)

@@ -135,6 +135,35 @@ func TestSharedInvitationEndsByEvictionRevocationOrExpiry(t *testing.T) {
 	}
 }
 
+func TestListShowsWhoseRevocationHasClosedAnInvitation(t *testing.T) {
+	for revoked, want := range map[pki.Name][2]pki.Name{
+		"web-1": {"web-1", ""}, "operator": {"operator", "operator"}, "db-1": {"", "db-1"}, "web-7": {},
+	} {
+		l := newLab(t, "enroll:mint")
+		i := l.start()
+		l.enroll(i, l.requestAs(l.invite(i, l.sharedInvitation(9)), "web-1"), "")
+		l.invite(i, rpcauth.Invitation{Kind: pki.KindNode, Name: "db-1"})
+		l.authority.Trust().SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
+			return name == revoked
+		})
+		listed := i.OpenInvitations()
+		if got := [2]pki.Name{listed[0].Closure.Subject, listed[1].Closure.Subject}; got != want {
+			t.Errorf("after the revocation of %s, the invitations are closed by %q, want %q", revoked, got, want)
+		}
+	}
+}
+
+func TestSharedInvitationNeverGivesOutANameTwice(t *testing.T) {
+	l := newLab(t, "enroll:mint")
+	i := l.start()
+	keys := l.invite(i, l.sharedInvitation(9))
+	l.enroll(i, l.requestAs(keys, "web-1"), "")
+	l.now = l.now.Add(2 * 24 * time.Hour)
+	if got := l.enroll(i, l.requestAs(keys, "web-1"), ""); got.Refusal != enroll.Taken {
+		t.Errorf("a second host called web-1 got refusal %d (%s), want %d", got.Refusal, got.Detail, enroll.Taken)
+	}
+}
+
 func TestOnlyNodesShareAnInvitation(t *testing.T) {
 	l := newLab(t, "admin")
 	for what, order := range map[string]rpcauth.Invitation{
