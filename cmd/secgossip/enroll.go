@@ -19,66 +19,103 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
+// enrollFlags holds the flags of enroll.
+type enrollFlags struct {
+	agent  agentSetup
+	first  settings.InitialConfig // the validated settings from agent
+	node   string
+	unlock homedir.Unlock
+}
+
 func newEnrollCmd(e *env) *cobra.Command {
-	var agent agentSetup
-	var node string
+	var flags enrollFlags
 	cmd := &cobra.Command{
 		Use:     "enroll",
 		Short:   "Set up this host or a client from an invitation",
 		Example: "  secgossip enroll",
 		Args: withArgsHint(usageArgs(cobra.NoArgs), "sgi_",
 			"other users can see arguments, so run the command without the invitation, and then paste it"),
-		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) error {
-			first, err := agent.firstSettings()
-			if err != nil {
+		RunE: e.withHome(func(cmd *cobra.Command, _ []string, at homedir.Home) (err error) {
+			if flags.first, err = flags.agent.firstSettings(); err != nil {
 				return err
 			}
-			if err := agent.checkStartable(at); err != nil {
+			if err := flags.agent.checkStartable(at); err != nil {
 				return err
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			who, err := e.enrollHome(ctx, at, first, node)
+			input, err := e.readEnrollInput(ctx, at)
 			if err != nil {
 				return err
 			}
-			e.recordChange("%s %s was enrolled in %s", who.Kind, who.Name, at)
-			if who.Kind == pki.KindNode {
-				if err := agent.prepareAndStartService(cmd.Context()); err != nil {
-					return err
-				}
+			if input.packed != nil {
+				return e.installPacked(ctx, at, input.packed, &flags)
 			}
-			return e.printResult(map[string]string{who.Kind.String(): string(who.Name), "home": string(at)}, func(w io.Writer) {
-				if who.Kind == pki.KindClient {
-					fmt.Fprintf(w, "You are client %s of cluster %s now. Try:\n  secgossip --home %s members\n", who.Name, who.Cluster, shell.Quote(string(at)))
-					return
-				}
-				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", who.Name, at, agent.startText(at))
+			who, err := e.enrollHome(ctx, at, input.invitation, flags.first, flags.node)
+			if err != nil {
+				return err
+			}
+			if who.Kind == pki.KindClient {
+				return e.printEnrolledClient(at, who.Name, who.Cluster)
+			}
+			e.recordChange("node %s was enrolled in %s", who.Name, at)
+			if err := flags.agent.prepareAndStartService(cmd.Context()); err != nil {
+				return err
+			}
+			return e.printResult(map[string]string{"node": string(who.Name), "home": string(at)}, func(w io.Writer) {
+				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", who.Name, at, flags.agent.startText(at))
 			})
 		}),
 	}
-	cmd.Flags().StringVar(&node, "node", "", "use this node `NAME` with an invitation for several hosts (default: the host name)")
-	agent.addFlags(cmd.Flags())
+	cmd.Flags().StringVar(&flags.node, "node", "",
+		"use this node `NAME` with an invitation for several hosts (default: the host name)")
+	flags.agent.addFlags(cmd.Flags())
+	unlockFlags(cmd, &flags.unlock)
 	return cmd
 }
 
-// enrollHome reads an invitation, requests a certificate from the keeper, and creates the home. It returns
-// the new identity.
-func (e *env) enrollHome(ctx context.Context, at homedir.Home, first settings.InitialConfig, node string) (who pki.Identity, err error) {
-	if err := at.CheckEnroll(); err != nil {
-		return who, err // fail before the prompt for the invitation
+func (e *env) printEnrolledClient(at homedir.Home, name, cluster pki.Name) error {
+	e.recordChange("client %s was enrolled in %s", name, at)
+	return e.printResult(map[string]string{"client": string(name), "home": string(at)}, func(w io.Writer) {
+		fmt.Fprintf(w, "You are client %s of cluster %s now. Try:\n  secgossip --home %s members\n",
+			name, cluster, shell.Quote(string(at)))
+	})
+}
+
+// enrollInput holds the input of enroll: an invitation, or a home from `pki issue --out -`.
+type enrollInput struct {
+	invitation enroll.Invitation
+	packed     *homedir.Packed
+}
+
+// readEnrollInput reads stdin. It returns an error if the input is an invitation that the home cannot use.
+func (e *env) readEnrollInput(ctx context.Context, at homedir.Home) (enrollInput, error) {
+	occupied := at.CheckEnroll()
+	// A pipe may bring a new identity for a member. In all other cases, fail before the prompt.
+	if _, isTyped := terminalOf(e.stdin); occupied != nil && (isTyped || at.IsEmpty() || at.HasClientAlone()) {
+		return enrollInput{}, occupied
 	}
+	input, err := readUntilCanceled(ctx, e.readInvitationOrPacked)
+	switch {
+	case input.packed != nil, err != nil && !errors.Is(err, enroll.ErrInvitation):
+		return input, err
+	case occupied != nil:
+		return input, occupied
+	case err != nil:
+		return input, &homedir.Problem{
+			Err:  err,
+			Next: "nothing was changed; paste the whole line that `keeper: secgossip invite NAME` prints on a keeper",
+		}
+	}
+	return input, at.CheckInvitation(input.invitation)
+}
+
+// enrollHome requests a certificate from the keeper of an invitation, and creates the home. It returns the new
+// identity.
+func (e *env) enrollHome(ctx context.Context, at homedir.Home, invitation enroll.Invitation,
+	first settings.InitialConfig, node string,
+) (who pki.Identity, err error) {
 	clientAlone := at.HasNodeAlone()
-	invitation, err := readUntilCanceled(ctx, e.readInvitation)
-	if errors.Is(err, enroll.ErrInvitation) {
-		return who, &homedir.Problem{Err: err, Next: "nothing was changed; paste the whole line that `keeper: secgossip invite NAME` prints on a keeper"}
-	}
-	if err == nil {
-		err = at.CheckInvitation(invitation)
-	}
-	if err != nil {
-		return who, err
-	}
 	name, err := chooseNodeName(invitation, node)
 	if err != nil {
 		return who, err
@@ -132,9 +169,9 @@ func chooseNodeName(invitation enroll.Invitation, node string) (pki.Name, error)
 // maxPasteSize limits the bytes that are searched for an invitation. The user may paste a whole email.
 const maxPasteSize = 64 << 10
 
-// readInvitation reads an invitation from stdin and ignores any text around it. It returns as soon as the
-// invitation is complete, because a pipe may stay open.
-func (e *env) readInvitation() (enroll.Invitation, error) {
+// readInvitationOrPacked reads stdin and ignores any text around the input. It returns as soon as the input is
+// complete, because a pipe may stay open.
+func (e *env) readInvitationOrPacked() (input enrollInput, err error) {
 	_, typed := terminalOf(e.stdin)
 	if typed {
 		e.hasAskedSecret = true
@@ -147,20 +184,24 @@ func (e *env) readInvitation() (enroll.Invitation, error) {
 		n, ended := e.stdin.Read(text[len(text):cap(text)])
 		line := text[len(text) : len(text)+n]
 		text = text[:len(text)+n]
-		invitation, err := enroll.Find(text)
+		if !typed && homedir.HasPacked(text) {
+			input.packed, err = readPacked(text, e.stdin)
+			return input, err
+		}
+		input.invitation, err = enroll.Find(text)
 		isBlank := len(bytes.TrimSpace(line)) == 0
 		switch {
 		case err == nil:
-			return invitation, nil
+			return input, nil
 		case ended == io.EOF:
-			return invitation, err
+			return input, err
 		case ended != nil:
-			return invitation, errors.Join(err, ended)
+			return input, errors.Join(err, ended)
 		case len(text) == cap(text):
-			return invitation, fmt.Errorf("%w; %d bytes were read", err, maxPasteSize)
+			return input, fmt.Errorf("%w; %d bytes were read", err, maxPasteSize)
 		case !typed, isBlank && errors.Is(err, enroll.ErrNone):
 		case isBlank, !errors.Is(err, enroll.ErrIncompleteInvitation):
-			return invitation, err
+			return input, err
 		default: // an email program may have split the invitation into lines
 			fmt.Fprint(e.stderr, "This is only a part. Paste the rest, or press Enter to give up: ")
 		}

@@ -14,6 +14,8 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
+const outUsage = "write the identity to `DIR`, which must be new or empty; - for a pipe into enroll"
+
 func newPKICmd(e *env) *cobra.Command {
 	issue := newGroupCmd("issue", "Issue an identity for a node or a client", "  secgossip pki issue client deployer --grant event:deploy --out deployer",
 		newIssueNodeCmd(e), newIssueClientCmd(e))
@@ -29,7 +31,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 	var unlock homedir.Unlock
 	cmd := &cobra.Command{
 		Use:     "node NAME --out DIR",
-		Short:   "Issue a node identity as a folder to copy",
+		Short:   "Issue a node identity for a folder or a pipe",
 		Example: "  secgossip pki issue node web-2 --advertise 198.51.100.9 --out web-2",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
@@ -47,12 +49,15 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 			default:
 				return fmt.Errorf("%w: --role %q: the only role is keeper", errUsage, role)
 			}
+			if len(grants) == 0 && order.Keeper && out == toPipe {
+				grants = []string{"admin"} // a keeper can issue such a client to itself anyway
+			}
 			if len(grants) > 0 {
 				if order.Grants, err = parseGrants(grants, order.Name); err != nil {
 					return err
 				}
 			}
-			if err := needOut(out); err != nil {
+			if err := e.checkOut(out); err != nil {
 				return err
 			}
 			seeds, err := settings.ReadAdvertise(at)
@@ -62,18 +67,31 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
 				return err
 			}
-			if order.Config, err = (settings.InitialConfig{Advertise: advertisedAddresses(advertise), RetryJoin: seeds}).Marshal(); err != nil {
+			first := settings.InitialConfig{Advertise: advertisedAddresses(advertise), RetryJoin: seeds}
+			if order.Config, err = first.Marshal(); err != nil {
 				return fmt.Errorf("%w: --advertise: %w", errUsage, err)
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask homedir.Passphrase) error {
-				return at.IssueNode(ctx, homedir.Home(out), order, ask, time.Now())
-			}); err != nil {
+			passphrase := e.rootPassphrase(ctx, passphraseFile)
+			issue := func(target homedir.Home) error {
+				return e.withRoot(ctx, at, rootFile, passphrase, func(ask homedir.Passphrase) error {
+					return at.IssueNode(ctx, target, order, ask, time.Now())
+				})
+			}
+			holder := at.Holder(order.StateDir, order.Name, time.Now())
+			if out == toPipe {
+				if holder != "" {
+					e.warn(fmt.Sprintf("node %s exists: %s. If another host gets the new identity, the existing host "+
+						"is locked out", order.Name, safeText(holder)))
+				}
+				return e.pipeNode(ctx, at, args[0], first, issue)
+			}
+			if err := issue(homedir.Home(out)); err != nil {
 				return err
 			}
 			e.recordChange("the home of node %s was made in %s", order.Name, out)
-			if holder := at.Holder(order.StateDir, order.Name, time.Now()); holder != "" {
+			if holder != "" {
 				fmt.Fprintf(e.stderr, "secgossip: warning: node %s exists: %s.\n"+
 					"  If you use the new identity on another host, the existing host is locked out. To renew its certificate, replace node/ in its home with %s/node.\n",
 					order.Name, safeText(holder), safeText(out))
@@ -86,7 +104,7 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 	}
 	unlockFlags(cmd, &unlock)
 	flags := cmd.Flags()
-	flags.StringVar(&out, "out", "", "write the identity to `DIR`, which must be new or empty")
+	flags.StringVar(&out, "out", "", outUsage)
 	flags.StringVar(&role, "role", "", "give the node this `ROLE`. The only role is keeper, which rotates gossip keys and issues identities; it needs the root key (default none)")
 	flags.StringVar(&advertise, "advertise", "", "let the node advertise the public `ADDRESS[:PORT]`")
 	flags.StringArrayVar(&grants, "grant", nil, "also issue a client with this `GRANT`, for commands on that host; repeatable")
@@ -128,7 +146,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			if order.Grants, err = parseGrants(grants, order.Name); err != nil {
 				return err
 			}
-			if err := needOut(out); err != nil {
+			if err := e.checkOut(out); err != nil {
 				return err
 			}
 			if order.Unlock, order.StateDir, err = keySourceOf(at, unlock); err != nil {
@@ -137,16 +155,28 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			former := at.ClientIssueTime(order.StateDir, order.Name, time.Now())
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask homedir.Passphrase) error {
-				return at.IssueClient(ctx, homedir.Home(out), order, ask, time.Now())
-			}); err != nil {
+			passphrase := e.rootPassphrase(ctx, passphraseFile)
+			issue := func(target homedir.Home) error {
+				return e.withRoot(ctx, at, rootFile, passphrase, func(ask homedir.Passphrase) error {
+					return at.IssueClient(ctx, target, order, ask, time.Now())
+				})
+			}
+			if out == toPipe {
+				err = e.pipeClient(issue)
+			} else {
+				err = issue(homedir.Home(out))
+			}
+			if err != nil {
 				return err
 			}
-			e.recordChange("the home of client %s was made in %s", order.Name, out)
 			if !former.IsZero() {
 				e.warn(fmt.Sprintf("another client %s exists since %s. Logs and handlers can distinguish the two only by their tokens: evict the older client, or use another name",
 					order.Name, formatDate(former)))
 			}
+			if out == toPipe {
+				return nil
+			}
+			e.recordChange("the home of client %s was made in %s", order.Name, out)
 			return e.printResult(map[string]string{"client": args[0], "out": out}, func(w io.Writer) {
 				fmt.Fprintf(w, "The home of client %s is in %s. Use it with:\n  secgossip --home %s event NAME\n", args[0], out, shell.Quote(string(out)))
 			})
@@ -154,7 +184,7 @@ func newIssueClientCmd(e *env) *cobra.Command {
 	}
 	unlockFlags(cmd, &unlock)
 	flags := cmd.Flags()
-	flags.StringVar(&out, "out", "", "write the identity to `DIR`, which must be new or empty")
+	flags.StringVar(&out, "out", "", outUsage)
 	flags.StringArrayVar(&grants, "grant", nil, "give the client the permission `GRANT`; repeatable")
 	flags.DurationVar(&life, "life", pki.ClientLife, "let the client expire after this `DURATION`; without this flag, it is renewed")
 	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase, if needed, from `FILE`; - for stdin")

@@ -113,22 +113,51 @@ func hasService(at homedir.Home) bool {
 // prepareAndStartService creates the folders of --handler-writable. If --start is set, it then enables and starts the systemd
 // service, and waits until the agent runs.
 func (a *agentSetup) prepareAndStartService(ctx context.Context) error {
+	if err := a.createAllWritable(); err != nil || !a.isService {
+		return err
+	}
+	return runSystemctl(ctx, "enable", "--now")
+}
+
+func (a *agentSetup) createAllWritable() error {
 	for _, path := range a.writablePaths {
 		if err := createWritable(path); err != nil {
 			return err
 		}
 	}
-	if !a.isService {
+	return nil
+}
+
+// runSystemctl runs a systemctl command that starts the service.
+func runSystemctl(ctx context.Context, args ...string) error {
+	out, err := exec.CommandContext(ctx, "systemctl", append(args, service)...).CombinedOutput()
+	if err == nil {
 		return nil
 	}
-	out, err := exec.CommandContext(ctx, "systemctl", "enable", "--now", service).CombinedOutput()
-	if err != nil {
-		return &homedir.Problem{
-			Err:  errors.Join(fmt.Errorf("this host is set up, but its agent did not start: %w", err), errors.New(strings.TrimSpace(string(out)))),
-			Next: "`journalctl -u secgossip` shows the cause; then run: systemctl enable --now secgossip",
-		}
+	err = fmt.Errorf("this host is set up, but its agent did not start: %w", err)
+	return &homedir.Problem{
+		Err:  errors.Join(err, errors.New(strings.TrimSpace(string(out)))),
+		Next: "`journalctl -u secgossip` shows the cause; then run: systemctl " + strings.Join(args, " ") + " secgossip",
 	}
-	return nil
+}
+
+// startOrRestart is like prepareAndStartService. If the home had an identity before, it also restarts a running
+// service. It returns a text about the agent for the user.
+func (a *agentSetup) startOrRestart(ctx context.Context, at homedir.Home, isReplaced bool) (string, error) {
+	switch {
+	case isReplaced && hasService(at) && isServiceActive():
+		if err := a.prepareAndStartService(ctx); err != nil {
+			return "", err
+		}
+		return "Its agent has restarted.\n", runSystemctl(ctx, "restart")
+	case isReplaced && at.LockedBy() != "":
+		return "Restart its agent, which still uses the old keys.\n", a.createAllWritable()
+	}
+	return a.startText(at), a.prepareAndStartService(ctx)
+}
+
+func isServiceActive() bool {
+	return exec.Command("systemctl", "is-active", "--quiet", service).Run() == nil
 }
 
 // restartText returns the end of a sentence that asks for a restart, or "" if the agent was not started.

@@ -36,7 +36,7 @@ func TestNoPartOfASecretStaysAtTheTerminal(t *testing.T) {
 	e := &env{stdin: terminal, stderr: io.Discard}
 	for what, ask := range map[string]func() error{
 		"invitation": func() error {
-			_, err := e.readInvitation()
+			_, err := e.readInvitationOrPacked()
 			if !errors.Is(err, enroll.ErrInvitation) {
 				t.Errorf("got %v, want %v", err, enroll.ErrInvitation)
 			}

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
@@ -27,4 +28,23 @@ func (c InitialConfig) MarshalFor(at homedir.Home) ([]byte, error) {
 		c.RPCAddr = ""
 	}
 	return c.Marshal()
+}
+
+// ProfileOf returns the timing profile in the settings of a home, or "" if they name no valid profile.
+func ProfileOf(at homedir.Home) string { return string(parseLeniently(at).Profile) }
+
+// RPCListenerOf returns the address on which the agent of a home accepts calls. It is invalid if the setting is wrong.
+func RPCListenerOf(at homedir.Home) netip.AddrPort { return parseLeniently(at).RPC }
+
+// HasJoinTargets reports whether the settings of a home name a member to join.
+func HasJoinTargets(at homedir.Home) bool {
+	s := parseLeniently(at)
+	return len(s.Join)+len(s.RetryJoin) > 0
+}
+
+// parseLeniently returns the valid settings of a home. It ignores mistakes, because the agent reports them.
+func parseLeniently(at homedir.Home) Settings {
+	values, _ := NewFiles(at, nil).Read()
+	s, _ := values.Parse()
+	return s
 }

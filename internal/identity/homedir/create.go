@@ -232,6 +232,11 @@ func (h Home) writeCommonFiles(bundle, config []byte) error {
 	if err := h.writeFile(fileBundle, bundle, 0o644); err != nil {
 		return err
 	}
+	return h.writeNodeSettings(config)
+}
+
+// writeNodeSettings writes the optional config.yaml of a node's home, and creates state/ and runner/.
+func (h Home) writeNodeSettings(config []byte) error {
 	if len(config) > 0 {
 		if err := h.writeFile(fileConfig, config, 0o644); err != nil {
 			return err

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/keyring"
+)
+
+// keeperRPC is the RPC address of a keeper that `enroll` installs. Clients on other hosts must reach that keeper
+// when the first keeper is down.
+const keeperRPC = ":7373"
+
+// readPacked reads the rest of a packed home that begins in text. It returns as soon as the home is complete, because
+// a pipe may stay open.
+func readPacked(text []byte, from io.Reader) (*homedir.Packed, error) {
+	all := append(make([]byte, 0, len(text)+homedir.MaxPacked), text...) // a growing slice would leave copies of keys
+	defer func() { clear(all) }()
+	var ended error
+	for {
+		p, err := homedir.ParsePacked(all)
+		if err == nil {
+			return p, nil
+		}
+		if err != homedir.ErrCutOff || ended != nil {
+			return nil, &homedir.Problem{Err: err, Next: "nothing was changed; issue the identity again"}
+		}
+		var n int
+		n, ended = from.Read(all[len(all):cap(all)])
+		all = all[:len(all)+n]
+	}
+}
+
+// installPacked stores the identity from `pki issue --out -`, starts or restarts the agent, and prints the result.
+func (e *env) installPacked(ctx context.Context, at homedir.Home, p *homedir.Packed, flags *enrollFlags) (err error) {
+	defer p.Wipe()
+	order := homedir.InstallOptions{RPCAddr: e.rpcAddr}
+	if flags.node != "" {
+		if order.Name, err = parseName("--node", flags.node); err != nil {
+			return err
+		}
+	}
+	if order.KeeperOptions, err = settings.KeeperOrderOf(at); err != nil {
+		return fmt.Errorf("%w: %w", errUsage, err)
+	}
+	if flags.unlock.Set() {
+		order.Unlock = flags.unlock
+	}
+	first := e.settingsOfPacked(at, p, flags)
+	if order.Config, err = first.MarshalFor(at); err != nil {
+		return fmt.Errorf("the settings in the input are %w: %w", keyring.ErrDamaged, err)
+	}
+	got, err := at.Install(ctx, p, order, time.Now())
+	if err != nil {
+		return err
+	}
+	if !p.HasNode() {
+		return e.printEnrolledClient(at, got.Name, got.Cluster)
+	}
+	e.recordChange("node %s was enrolled in %s", got.Name, at)
+	agentText, err := flags.agent.startOrRestart(context.WithoutCancel(ctx), at, got.HasReplaced)
+	if err != nil {
+		return err
+	}
+	return e.printResult(map[string]string{"node": string(got.Name), "home": string(at)}, e.withHints(func(w io.Writer) {
+		title := string(got.Name)
+		if p.IsKeeper() {
+			title = "the keeper " + title
+		}
+		if got.HasReplaced {
+			fmt.Fprintf(w, "This host is %s now, with new keys. Its settings and state stay. %s", title, agentText)
+		} else {
+			fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", title, at, agentText)
+		}
+		if !got.HasReplaced && !settings.HasJoinTargets(at) {
+			fmt.Fprint(w, "It has no address to join. Add a member's address to retry-join in config.yaml.\n")
+		}
+		if p.IsKeeper() {
+			describeKeeperAccess(w, at, got)
+		}
+	}))
+}
+
+// settingsOfPacked returns the settings from the flags, and the settings that p suggests. Flags and the home's
+// files take precedence. A member has joined already, so it needs no addresses and keeps its profile.
+func (e *env) settingsOfPacked(at homedir.Home, p *homedir.Packed, flags *enrollFlags) settings.InitialConfig {
+	first := flags.first
+	if own, _ := settings.ReadAdvertise(at); len(own) == 0 && len(first.Advertise) == 0 {
+		first.Advertise = p.Advertise
+	}
+	if at.IsEmpty() {
+		first.RetryJoin, first.Profile = p.Join, p.Profile
+	}
+	switch {
+	case p.HasNode() && e.rpcAddr != "":
+		first.RPCAddr = e.rpcAddr
+	case p.IsKeeper() && settings.RPCAddrOf(at) == "":
+		first.RPCAddr = keeperRPC
+	}
+	return first
+}
+
+// describeKeeperAccess prints how an administrator reaches a new keeper.
+func describeKeeperAccess(w io.Writer, at homedir.Home, got homedir.Installation) {
+	switch listen := settings.RPCListenerOf(at); {
+	case !listen.IsValid():
+	case listen.Addr().IsLoopback():
+		fmt.Fprintf(w, "Clients on other hosts cannot call it, because rpc-addr is %s.\n", listen)
+	default:
+		fmt.Fprintf(w, "Clients on other hosts can call it if the firewall allows port %d, TCP.\n", listen.Port())
+	}
+	if got.HasNewClient {
+		fmt.Fprintf(w, "Commands on this host use the new client %s.\n", got.Name)
+	} else if !at.HasAdminClient(time.Now()) {
+		fmt.Fprintf(w, "This host has no valid client with the grant admin. To invite and evict here, create one, "+
+			"and name it by --home:\n  secgossip --home %s pki issue client %s-admin --grant admin --out %[2]s-admin\n",
+			shell.Quote(string(at)), got.Name)
+	}
+}

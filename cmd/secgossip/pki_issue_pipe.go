@@ -1,0 +1,102 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/enroll"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+)
+
+// toPipe is the value of --out that writes the new home to stdout, for `secgossip enroll`.
+const toPipe = "-"
+
+// checkOut returns a usage error if --out is missing, or if it would show private keys on a terminal.
+func (e *env) checkOut(out string) error {
+	_, isTerminal := terminalOf(e.stdout)
+	switch {
+	case out != toPipe:
+		return needOut(out)
+	case e.json:
+		return fmt.Errorf("%w: --out - writes the identity to stdout, so leave out --json", errUsage)
+	case isTerminal:
+		return &homedir.Problem{
+			Err:  fmt.Errorf("%w: --out - writes private keys, and stdout is a terminal", errUsage),
+			Next: "nothing was issued; add a pipe, such as: | ssh root@HOST secgossip enroll --start",
+		}
+	}
+	return nil
+}
+
+// writePacked writes the text form of a packed home to stdout. If stdout is a file, it first makes that file private.
+func (e *env) writePacked(p *homedir.Packed) error {
+	if file, ok := fileOf(e.stdout); ok {
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
+			if err := file.Chmod(0o600); err != nil {
+				e.warn(fmt.Sprintf("other users may read the private keys in the output file: %v", err))
+			}
+		}
+	}
+	text, err := p.Encode()
+	if err != nil {
+		return err
+	}
+	defer clear(text)
+	_, err = e.stdout.Write(text)
+	return err
+}
+
+// pipeNode calls issue for a temporary home, and writes the result to stdout with the settings that a new host needs.
+// The temporary home is removed first, so that a broken pipe leaves no keys.
+func (e *env) pipeNode(ctx context.Context, at homedir.Home, name string, first settings.InitialConfig,
+	issue func(target homedir.Home) error,
+) error {
+	// Members prefer a new key only if its certificate begins in a later second than the previous certificate.
+	if !retry.Sleep(ctx, time.Until(time.Now().Truncate(time.Second).Add(time.Second))) {
+		return homedir.ErrInterrupted
+	}
+	p, err := homedir.Pack(issue)
+	if err != nil {
+		return err
+	}
+	defer p.Wipe()
+	p.Advertise, p.Join, p.Profile = first.Advertise, first.RetryJoin, settings.ProfileOf(at)
+	if live := e.liveAddresses(ctx, name); len(live) > 0 { // these have ports, and work while this host is down
+		p.Join = live
+	}
+	return e.writePacked(p)
+}
+
+// liveAddresses returns the gossip addresses of some live members, except the named node. It returns nil if the agent
+// of this home does not run.
+func (e *env) liveAddresses(ctx context.Context, except string) (addresses []string) {
+	socket := e.hostSocket()
+	if client.CheckSocket(socket) != nil {
+		return nil
+	}
+	s := e.connectToHost(socket)
+	defer s.Close()
+	ctx, cancel := context.WithTimeout(ctx, e.timeout)
+	defer cancel()
+	for _, m := range s.fetchMembers(ctx) {
+		if isLive(m.GetStatus()) && m.GetName() != except {
+			addresses = append(addresses, net.JoinHostPort(m.GetAddr(), fmt.Sprint(m.GetPort())))
+		}
+	}
+	return addresses[:min(len(addresses), enroll.MaxJoinAddresses)]
+}
+
+// pipeClient calls issue for a temporary home, and writes the result to stdout.
+func (e *env) pipeClient(issue func(target homedir.Home) error) error {
+	p, err := homedir.Pack(issue)
+	if err != nil {
+		return err
+	}
+	defer p.Wipe()
+	return e.writePacked(p)
+}

@@ -1,0 +1,180 @@
+package homedir
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/keyring"
+)
+
+// Packed is a new home on its way through a pipe. It contains private keys in the clear.
+//
+// Its text form is one PEM block, so that it survives tools that pass only text. The block holds the JSON form,
+// followed by the SHA-256 of that JSON. The hash detects damage, but does not authenticate the sender.
+type Packed struct {
+	Format int          `json:"format"`
+	Files  []packedFile `json:"files"`
+
+	// The issuer suggests only these settings, because it must not choose which programs another host runs.
+	Advertise []string `json:"advertise,omitempty"`
+	Join      []string `json:"join,omitempty"`
+	Profile   string   `json:"profile,omitempty"`
+}
+
+type packedFile struct {
+	Name     string `json:"name"`
+	IsPublic bool   `json:"public,omitempty"`
+	Content  []byte `json:"content"`
+}
+
+const (
+	packedFormat = 1
+	packedBlock  = "SECGOSSIP PRIVATE HOME"
+	packedBegin  = "-----BEGIN " + packedBlock + "-----"
+	packedEnd    = "-----END " + packedBlock + "-----"
+
+	// MaxPacked limits the text form in bytes. A usual home has 20 KiB. The limit leaves room for the largest trust
+	// lists, for a node and a client.
+	MaxPacked = 4 << 20
+
+	// maxPackedFiles limits the number of files. A keeper with a client has about 15.
+	maxPackedFiles = 64
+)
+
+// packedNamePattern matches the names of identity files. It matches no settings, handlers, state or root key.
+var packedNamePattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(bundle\.pem|trust-lists\.pem|(node|client|client/state)/[a-z][a-z0-9.-]{0,63})$`)
+})
+
+// ErrCutOff is returned if the text of a packed home has no end.
+var ErrCutOff = fmt.Errorf("the identity in the input is %w: it was cut off", keyring.ErrDamaged)
+
+// Pack calls issue with the path for a temporary home, and returns that home's identity files. It then removes the
+// temporary home. The caller should wipe the result.
+func Pack(issue func(target Home) error) (_ *Packed, err error) {
+	// The keys must not reach a disk, so prefer a file system in memory.
+	folder, err := os.MkdirTemp("/dev/shm", "secgossip-issue-")
+	if err != nil {
+		if folder, err = os.MkdirTemp("", "secgossip-issue-"); err != nil {
+			return nil, &Problem{Err: err, Next: "nothing was issued; set TMPDIR to a folder that you may write to"}
+		}
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(folder)) }()
+	target := Home(filepath.Join(folder, "home"))
+	if err := issue(target); err != nil {
+		return nil, err
+	}
+	files, err := target.readAllFiles()
+	defer wipeFiles(files)
+	if err != nil {
+		return nil, err
+	}
+	p := &Packed{Format: packedFormat}
+	for _, file := range files {
+		if packedNamePattern().MatchString(file.Name) {
+			p.Files = append(p.Files, packedFile{file.Name, file.Mode&0o044 != 0, bytes.Clone(file.Content)})
+		}
+	}
+	return p, nil
+}
+
+// Wipe overwrites the contents of the files.
+func (p *Packed) Wipe() {
+	for _, file := range p.Files {
+		clear(file.Content)
+	}
+}
+
+// Encode returns the text form. The caller should wipe it.
+func (p *Packed) Encode() ([]byte, error) {
+	body, err := json.Marshal(p)
+	if err != nil {
+		return nil, err
+	}
+	sum := sha256.Sum256(body)
+	content := slices.Concat(body, sum[:])
+	defer clear(body)
+	defer clear(content)
+	return pem.EncodeToMemory(&pem.Block{Type: packedBlock, Bytes: content}), nil
+}
+
+// HasPacked reports whether text contains the beginning of a packed home.
+func HasPacked(text []byte) bool { return bytes.Contains(text, []byte(packedBegin)) }
+
+// ParsePacked parses the first packed home in text, and ignores the text around it. It returns ErrCutOff if more text
+// may complete the home. It checks the names of the files, but not their contents.
+func ParsePacked(text []byte) (*Packed, error) {
+	begin := bytes.Index(text, []byte(packedBegin))
+	text = text[max(begin, 0):]
+	end := bytes.Index(text[:min(len(text), MaxPacked)], []byte(packedEnd))
+	switch {
+	case end < 0 && len(text) >= MaxPacked:
+		return nil, fmt.Errorf("the identity in the input: %w: %d bytes are allowed", keyring.ErrTooLarge, MaxPacked)
+	case end < 0 || begin < 0:
+		return nil, ErrCutOff
+	}
+	damaged := func(reason string) error {
+		return fmt.Errorf("the identity in the input is %w: %s", keyring.ErrDamaged, reason)
+	}
+	block, _ := pem.Decode(text[:end+len(packedEnd)])
+	if block == nil || len(block.Bytes) < sha256.Size {
+		return nil, damaged("a part is missing or was changed")
+	}
+	defer clear(block.Bytes)
+	body, sum := block.Bytes[:len(block.Bytes)-sha256.Size], block.Bytes[len(block.Bytes)-sha256.Size:]
+	if sha256.Sum256(body) != [sha256.Size]byte(sum) {
+		return nil, damaged("a part is missing or was changed")
+	}
+	p := new(Packed)
+	err := json.Unmarshal(body, p)
+	switch {
+	case p.Format > packedFormat:
+		return nil, fmt.Errorf("the identity in the input was %w", keyring.ErrNewer)
+	case err != nil || p.Format != packedFormat || len(p.Files) > maxPackedFiles:
+		return nil, damaged("it is not a home")
+	}
+	for i, file := range p.Files {
+		isRepeated := slices.ContainsFunc(p.Files[:i], func(other packedFile) bool { return other.Name == file.Name })
+		isReserved := strings.HasSuffix(file.Name, disk.StagedSuffix) || strings.HasSuffix(file.Name, "/"+disk.ListName)
+		if isRepeated || isReserved || !packedNamePattern().MatchString(file.Name) {
+			return nil, damaged(fmt.Sprintf("%.80q is not a file of an identity", file.Name))
+		}
+	}
+	return p, nil
+}
+
+// HasNode reports whether p contains a node. Otherwise it contains only a client.
+func (p *Packed) HasNode() bool { return p.hasFile(fileNodeCert) }
+
+// IsKeeper reports whether p contains an issuing key.
+func (p *Packed) IsKeeper() bool { return p.hasFile(fileIssuerKey) }
+
+func (p *Packed) hasFile(name string) bool {
+	return slices.ContainsFunc(p.Files, func(file packedFile) bool { return file.Name == name })
+}
+
+// writeTo writes the files to a draft.
+func (p *Packed) writeTo(draft Home) error {
+	for _, file := range p.Files {
+		mode := fs.FileMode(0o600)
+		if file.IsPublic {
+			mode = 0o644
+		}
+		if err := draft.writeFile(file.Name, file.Content, mode); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,152 @@
+package homedir
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// InstallOptions holds the parameters of Install.
+type InstallOptions struct {
+	KeeperOptions // settings of this host
+
+	Name    pki.Name // if not empty, the identity must have this name
+	Config  []byte   // further settings of a node; existing settings stay
+	RPCAddr string   // if not empty, replaces the agent address of a client without a node
+}
+
+// Installation describes the result of Install.
+type Installation struct {
+	Name, Cluster pki.Name
+	HasReplaced   bool // the home had this node already
+	HasNewClient  bool // false if p has no client, or if the home has kept its own client
+}
+
+// Install verifies a packed home and stores its identity in h. If h has a node of that name and cluster already,
+// Install replaces that node's keys and certificates in one transaction. The settings, the state, the unlock secret
+// and an existing client stay. A running agent keeps the old identity until it restarts.
+//
+// If Install fails or ctx is cancelled, h is unchanged.
+func (h Home) Install(ctx context.Context, p *Packed, order InstallOptions, now time.Time) (Installation, error) {
+	var got Installation
+	var err error
+	unpack := func(draft Home) (err error) {
+		got, err = draft.unpackIdentity(p, order, now)
+		return err
+	}
+	notNew := h.CheckNew()
+	switch {
+	case notNew == nil:
+		err = h.buildNew(ctx, unpack)
+	case p.HasNode() && homeFileExists(h.filePath("node")):
+		err = h.replaceNode(ctx, order, now, unpack, &got)
+	case h.HasNodeAlone():
+		err = h.buildPart(ctx, "client", func(draft Home) error {
+			if err := unpack(draft); err != nil {
+				return err
+			}
+			_, err := h.trustOfBoth(draft, order.StateDir)
+			return err
+		})
+	default:
+		err = notNew
+	}
+	return got, err
+}
+
+// unpackIdentity writes p to a draft, and checks that an agent or a client could load the result.
+func (h Home) unpackIdentity(p *Packed, order InstallOptions, now time.Time) (got Installation, err error) {
+	if err := p.writeTo(h); err != nil {
+		return got, err
+	}
+	if !p.HasNode() && order.RPCAddr != "" {
+		_, _ = os.Remove(h.filePath(fileClientRPC)), os.Remove(h.filePath(fileClientAgents)) // both are optional
+		if err := h.writeAgentAddress(order.RPCAddr); err != nil {
+			return got, err
+		}
+	}
+	if got, err = h.loadUnpacked(p, now); err != nil {
+		return got, unusableInputError(err)
+	}
+	if order.Name != "" && order.Name != got.Name {
+		return got, &Problem{
+			Err:  fmt.Errorf("%w: the input is for %q, not for %q", pki.ErrMismatch, got.Name, order.Name),
+			Next: "nothing was changed; leave out --node",
+		}
+	}
+	if !p.HasNode() {
+		return got, nil
+	}
+	if p.IsKeeper() && order.IsKeyringInMemory {
+		return got, refuseMemoryOnlyKeeper(&pki.Credential{Roles: []pki.Role{pki.RoleKeeper}})
+	}
+	return got, h.writeNodeSettings(order.Config)
+}
+
+func unusableInputError(err error) error {
+	return &Problem{
+		Err:  fmt.Errorf("the identity in the input cannot be used: %w", err),
+		Next: "nothing was changed; check the clocks of both hosts, and issue the identity again on a current member",
+	}
+}
+
+// loadUnpacked loads the client, the node and the issuing key of a draft, if p has them.
+func (h Home) loadUnpacked(p *Packed, now time.Time) (got Installation, err error) {
+	if got.HasNewClient = !p.HasNode() || p.hasFile(fileClientCert); got.HasNewClient {
+		c, err := h.LoadClient(now)
+		if err != nil {
+			return got, err
+		}
+		defer c.Key.Destroy()
+		got.Name, got.Cluster = c.Name, c.Trust.ClusterName()
+		if err := c.checkToken(now); err != nil || !p.HasNode() {
+			return got, err
+		}
+	}
+	own := Unlock{IdentityFile: h.filePath(fileUnlock)} // ignores a systemd credential of this host
+	n, err := h.LoadNode(own, now)
+	if err != nil {
+		return got, err
+	}
+	defer n.Destroy()
+	got.Name, got.Cluster = n.Identity.Name, n.Trust.ClusterName()
+	if !p.IsKeeper() {
+		return got, nil
+	}
+	issuer, err := h.LoadIssuer(own, n.Trust)
+	if err == nil {
+		destroyKey(issuer)
+	}
+	return got, err
+}
+
+// trustOfBoth checks that a draft belongs to the cluster of h. It returns the trust of h, extended by the roots of the
+// draft.
+func (h Home) trustOfBoth(draft Home, dir StateDir) (*pki.Trust, error) {
+	_, ours, err := h.readFilesAndTrust(dir)
+	if err != nil {
+		return nil, err
+	}
+	theirs, err := draft.loadTrust()
+	if err != nil {
+		return nil, err
+	}
+	if ours.Cluster() != theirs.Cluster() {
+		return nil, &Problem{
+			Err:  fmt.Errorf("the identity in the input is %w as the node in %s", pki.ErrForeign, h),
+			Next: "nothing was changed; issue it on a host of this cluster, or name another folder by --home",
+		}
+	}
+	return ours, ours.Extend(theirs.Bundle())
+}
+
+// HasAdminClient reports whether the home has an unexpired client with the grant admin.
+func (h Home) HasAdminClient(now time.Time) bool {
+	text, _ := h.readToken() // an empty text does not parse
+	token, err := inspectToken(text)
+	return err == nil && token.NotAfter.After(now) && token.Require(rpcauth.Grant(rpcauth.Admin)) == nil
+}

@@ -1,0 +1,126 @@
+package homedir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/pki"
+)
+
+// replaceNode replaces the node of h with the node that unpack writes to a draft, and completes got.
+func (h Home) replaceNode(ctx context.Context, order InstallOptions, now time.Time, unpack func(Home) error,
+	got *Installation,
+) error {
+	if err := checkOwner(h.filePath("node")); err != nil {
+		return &Problem{Err: err, Next: "nothing was changed; run this as that user"}
+	}
+	release, err := h.LockRoot(ctx) // excludes other users of the draft
+	if err != nil {
+		return err
+	}
+	defer release()
+	dir := cmp.Or(order.StateDir, h.DefaultStateDir())
+	return explainWrite(h.withDraft(func(draft Home) error {
+		if err := unpack(draft); err != nil {
+			return err
+		}
+		trust, err := h.trustOfBoth(draft, dir)
+		if err != nil {
+			return err
+		}
+		if err := h.checkSuccessor(draft, dir, trust, now); err != nil {
+			return err
+		}
+		secrets, err := h.resealDraft(draft, dir, order.Unlock, trust)
+		if err != nil {
+			return err
+		}
+		replaced := []string{fileBundle, fileUnlock, fileSigningKey, fileAgreementKey, fileIssuerKey, fileKeyring,
+			fileKeyringPrevious}
+		if homeFileExists(h.clientFolder()) {
+			got.HasNewClient, replaced = false, append(replaced, "client")
+		}
+		for _, name := range replaced {
+			err = errors.Join(err, os.RemoveAll(draft.rawPath(name)))
+		}
+		if ctx.Err() != nil {
+			return ErrInterrupted
+		}
+		if err != nil {
+			return err
+		}
+		got.HasReplaced = true
+		return h.adoptDraft(draft, append(secrets, disk.File{Name: fileBundle, Content: trust.Bundle()})...)
+	}))
+}
+
+// checkSuccessor returns an error unless members would accept the node of a draft in the place of this home's node.
+func (h Home) checkSuccessor(draft Home, dir StateDir, trust *pki.Trust, now time.Time) error {
+	refuse := func(reason, next string) error {
+		return &Problem{Err: fmt.Errorf("%s is %w %s", h, ErrExists, reason), Next: "nothing was changed; " + next}
+	}
+	files, err := draft.readFiles()
+	if err != nil {
+		return err
+	}
+	certs, err := pki.ParseCertificates(files.Certificate)
+	if err != nil {
+		return err
+	}
+	next, err := trust.VerifyChain(certs, now, pki.KindNode) // fails if the root key of the draft was replaced
+	if err != nil {
+		return unusableInputError(err)
+	}
+	if files, err = h.ReadFiles(dir); err != nil {
+		return err
+	}
+	ours, err := pki.ParseCertificates(files.Certificate)
+	if err != nil {
+		return h.damagedFileError(fileNodeCert, err)
+	}
+	own := ours[0]
+	switch name := own.Subject.CommonName; {
+	case name != string(next.Name):
+		return refuse(fmt.Sprintf("as node %q, and the identity in the input is for %q", name, next.Name),
+			"issue the identity for the name of this node, or send it to another host")
+	case h.HasIssuer() && !draft.HasIssuer():
+		return refuse("as a keeper, and the identity in the input is not a keeper", "issue it with --role keeper")
+	case !own.Equal(certs[0]) && !certs[0].NotBefore.After(own.NotBefore):
+		return refuse("with a later identity, so members would refuse the identity in the input",
+			"check the clock of the issuing host, and issue the identity again")
+	}
+	return nil
+}
+
+// resealDraft returns the secret files of a draft, encrypted with the unlock secret of this home. It omits the keyring
+// if this home has a usable keyring, because a running agent may write that file at any time.
+func (h Home) resealDraft(draft Home, dir StateDir, unlock Unlock, trust *pki.Trust) ([]disk.File, error) {
+	open := h.unlockAndVerify // a wrong secret would make the new keys unreadable for the agent
+	if !unlock.Set() && credentialPath() == "" {
+		open = h.unlockKeys // the new keys may replace damaged keys
+	}
+	ours, err := open(unlock)
+	if err != nil {
+		return nil, err
+	}
+	defer ours.Destroy()
+	theirs, err := draft.openMachineKey()
+	if err != nil {
+		return nil, err
+	}
+	defer theirs.Destroy()
+	files, err := draft.reencryptFiles(draft.DefaultStateDir(), theirs, ours.Locker)
+	if ring, _, unusable := h.currentKeyring(dir, ours, trust); unusable == nil {
+		ring.Keyring().Destroy()
+		files = slices.DeleteFunc(files, func(f disk.File) bool {
+			return f.Name == fileKeyring || f.Name == fileKeyringPrevious
+		})
+	}
+	return files, err
+}
