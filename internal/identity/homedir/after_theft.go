@@ -146,7 +146,7 @@ func (h Home) withDraft(fill func(draft Home) error) error {
 	if err := os.RemoveAll(draft); err != nil { // left by a crash
 		return err
 	}
-	if err := os.Mkdir(draft, 0o700); err != nil {
+	if err := disk.MakePrivateFolder(draft); err != nil {
 		return err
 	}
 	return errors.Join(fill(Home(draft)), os.RemoveAll(draft))

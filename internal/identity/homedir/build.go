@@ -69,7 +69,7 @@ func (h Home) buildPart(ctx context.Context, part string, fill func(draft Home) 
 		return err
 	}
 	draft := draftOf(target)
-	if err := os.Mkdir(draft, 0o700); err != nil {
+	if err := disk.MakePrivateFolder(draft); err != nil {
 		return err
 	}
 	defer func() {

@@ -34,9 +34,8 @@ type Packed struct {
 }
 
 type packedFile struct {
-	Name     string `json:"name"`
-	IsPublic bool   `json:"public,omitempty"`
-	Content  []byte `json:"content"`
+	Name    string `json:"name"`
+	Content []byte `json:"content"`
 }
 
 const (
@@ -84,7 +83,7 @@ func Pack(issue func(target Home) error) (_ *Packed, err error) {
 	p := &Packed{Format: packedFormat}
 	for _, file := range files {
 		if packedNamePattern().MatchString(file.Name) {
-			p.Files = append(p.Files, packedFile{file.Name, file.Mode&0o044 != 0, bytes.Clone(file.Content)})
+			p.Files = append(p.Files, packedFile{file.Name, bytes.Clone(file.Content)})
 		}
 	}
 	return p, nil
@@ -169,7 +168,7 @@ func (p *Packed) hasFile(name string) bool {
 func (p *Packed) writeTo(draft Home) error {
 	for _, file := range p.Files {
 		mode := fs.FileMode(0o600)
-		if file.IsPublic {
+		if slices.Contains([]string{".pem", ".crt", ".cred"}, filepath.Ext(file.Name)) {
 			mode = 0o644
 		}
 		if err := draft.writeFile(file.Name, file.Content, mode); err != nil {

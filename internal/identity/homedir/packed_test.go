@@ -56,7 +56,7 @@ func TestPackLeavesNoFiles(t *testing.T) {
 }
 
 func TestPackedTextSurvivesOtherPrograms(t *testing.T) {
-	want := packedFile{Name: fileNodeCert, IsPublic: true, Content: bytes.Repeat([]byte{0, 255, '\n'}, 50)}
+	want := packedFile{Name: fileNodeCert, Content: bytes.Repeat([]byte{0, 255, '\n'}, 50)}
 	text := string(encodePacked(t, want))
 	for _, input := range []string{
 		text, strings.TrimSpace(text), "Welcome\n\n" + text + "Bye\n", "\uFEFF" + strings.ReplaceAll(text, "\n", "\r\n"),
@@ -178,6 +178,8 @@ func TestRefusedIdentityChangesNothing(t *testing.T) {
 		}
 	}
 	foreign := packNode(t, f.foreignHome, node, false, soon)
+	renewed := copyOf(t, f.node)
+	mustSucceed(t, install(t, renewed, packNode(t, f.keeper, node, false, time.Minute), InstallOptions{}))
 	inMemory := InstallOptions{KeeperOptions: KeeperOptions{IsKeyringInMemory: true}}
 	for name, c := range map[string]struct {
 		home  Home
@@ -187,7 +189,7 @@ func TestRefusedIdentityChangesNothing(t *testing.T) {
 	}{
 		"another name":      {f.node, packNode(t, f.keeper, "web-9", false, soon), InstallOptions{}, ErrExists},
 		"another cluster":   {f.node, foreign, InstallOptions{}, pki.ErrForeign},
-		"an earlier key":    {f.node, packNode(t, f.keeper, node, false, -time.Hour), InstallOptions{}, ErrExists},
+		"an earlier key":    {renewed, good, InstallOptions{}, ErrExists},
 		"no longer keeper":  {f.keeper, packNode(t, f.keeper, "web-1", false, soon), InstallOptions{}, ErrExists},
 		"a damaged key":     {f.node, keyless, InstallOptions{}, keyring.ErrDamaged},
 		"keyring in memory": {f.node, good, inMemory, ErrNotForKeeper},
