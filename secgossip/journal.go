@@ -12,9 +12,9 @@ import (
 // Journal is safe for concurrent use.
 type Journal struct{ journal *persist.Journal }
 
-// OpenJournal opens the journal at path and rewrites it without the expired entries. If path is empty, the
-// journal is in memory. If the file belongs to another cluster, OpenJournal returns pki.ErrForeign and leaves
-// the file unchanged.
+// OpenJournal opens the journal at path. It keeps expired entries for an hour, because the clock may be ahead. If
+// path is empty, the journal is in memory. If the file belongs to another cluster, OpenJournal returns pki.ErrForeign
+// and leaves the file unchanged.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
 	j, err := persist.OpenJournal(path, cluster, now)
 	if err != nil {

@@ -29,9 +29,10 @@ import (
 // journal lacks earlier events.
 //
 // OpenJournal drops a partial last entry, because the event of that entry has not run. After other damage it keeps
-// the file as NAME.bad and uses the readable entries. The file is rewritten when it has grown, and at startup if it
-// is damaged or mostly obsolete. The rewrite at startup omits events that expired more than a day ago, because
-// expired events are rejected anyway.
+// the file as NAME.bad, and rewrites it with the readable entries.
+//
+// The host's clock may be ahead by any amount at startup, so OpenJournal also keeps the events that seem expired.
+// Expire drops them after maxEventLife of monotonic time. The file is rewritten then, and whenever it has grown.
 type Journal struct {
 	path    string // if empty, the journal is in memory only
 	cluster pki.ClusterID
@@ -72,10 +73,6 @@ var sinceKey Key
 // the journal do not matter.
 const maxEventLife = time.Hour + pki.Tolerance
 
-// maxStartupClockLead is how far the host's clock may be ahead at startup without allowing a replay after the clock is
-// corrected. It covers a clock that was set to another time zone.
-const maxStartupClockLead = 24 * time.Hour
-
 // JournalFile is the name of the journal of events in the state folder.
 const JournalFile = "events.journal"
 
@@ -98,9 +95,9 @@ const scanInterval = time.Second
 // errJournalFull is returned if events arrive faster than they expire. It wraps ErrBusy.
 var errJournalFull = fmt.Errorf("%w: event journal is full", ErrBusy)
 
-// OpenJournal reads the journal at path, and rewrites the file if it is damaged or mostly obsolete. If path is
-// empty, the journal is in memory only. If the file belongs to another cluster, OpenJournal returns
-// pki.ErrForeign and leaves the file unchanged.
+// OpenJournal reads the journal at path, and rewrites the file if it is damaged. If path is empty, the journal is in
+// memory only. If the file belongs to another cluster, OpenJournal returns pki.ErrForeign and leaves the file
+// unchanged.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
 	j := &Journal{path: path, cluster: cluster, acceptedEvents: make(map[Key]int64), clock: newSteadyClock(now), onWrite: func(error) {}}
 	if path == "" {
@@ -154,6 +151,9 @@ func (j *Journal) StartTime(now time.Time) time.Time {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.updateCompleteSinceLocked(now)
+	if !j.isNew && now.Sub(j.completeSince) >= maxEventLife {
+		return time.Time{} // the journal keeps the time, because the clock may be ahead
+	}
 	return j.completeSince
 }
 
@@ -314,13 +314,22 @@ func (j *Journal) Expire(now time.Time) {
 	defer j.mu.Unlock()
 	j.updateCompleteSinceLocked(now)
 	if j.clock.elapsedTime() >= maxEventLife {
-		j.expiredEvents, j.unindexedEvents = nil, nil
+		j.dropEarlierRunsLocked()
 	}
 	if since := now.Sub(j.lastScan); len(j.acceptedEvents) == 0 || since >= 0 && since < expireEvery {
 		return
 	}
 	j.dropExpiredLocked(now)
 	j.acceptedEvents = maps.Collect(maps.All(j.acceptedEvents))
+}
+
+// dropEarlierRunsLocked drops the events that seemed expired at startup. It rewrites the file if they are the majority.
+func (j *Journal) dropEarlierRunsLocked() {
+	isMostlyObsolete := len(j.expiredEvents)+len(j.unindexedEvents) > len(j.acceptedEvents)
+	j.expiredEvents, j.unindexedEvents = nil, nil
+	if isMostlyObsolete && j.file != nil {
+		_ = j.rewriteLocked() // after an error, the next Accept rewrites the file or reports the error
+	}
 }
 
 // Close closes the file. Events that are accepted afterwards are stored in memory only.

@@ -54,30 +54,41 @@ func TestEventIsAcceptedOnceAcrossRestarts(t *testing.T) {
 func TestJournalForgetsExpiredEvents(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.journal")
 	accept(t, openTestJournal(t, path, journalNow), 1, true)
-	later := openTestJournal(t, path, journalNow.Add(maxStartupClockLead+2*time.Hour))
-	if later.Has(Key{1}) {
-		t.Error("an event is remembered a day after it expired")
-	}
-	if info, err := os.Stat(path); err != nil || info.Size() != EntrySize {
-		t.Errorf("the file has %v bytes (%v), want whose it is and no more", info.Size(), err)
+	synctest.Test(t, func(t *testing.T) {
+		later := openTestJournal(t, path, journalNow.Add(2*time.Hour))
+		time.Sleep(maxEventLife)
+		if later.Expire(journalNow.Add(2*time.Hour + maxEventLife)); later.Has(Key{1}) {
+			t.Error("an event is remembered when no clock can make it valid again")
+		}
+	})
+	if info, err := os.Stat(path); err != nil || info.Size() != 2*EntrySize {
+		t.Errorf("the file has %v bytes (%v), want only its owner and its start time", info.Size(), err)
 	}
 }
 
-// The journal keeps an event that only seems expired because the host's clock was ahead at startup.
+// The journal keeps an event that only seems expired because the host's clock was ahead at startup. It also keeps the
+// time before which it lacks events.
 func TestEventIsNotAcceptedAgainAfterAStartWithTheClockAhead(t *testing.T) {
-	path := filepath.Join(t.TempDir(), JournalFile)
-	accept(t, openTestJournal(t, path, journalNow), 1, true)
-	synctest.Test(t, func(t *testing.T) {
-		for range 2 { // also after a second startup with the wrong clock
-			j := openTestJournal(t, path, journalNow.Add(14*time.Hour))
-			j.Expire(journalNow.Add(14 * time.Hour))
-			accept(t, j, 1, false)
-			time.Sleep(maxEventLife)
-			if j.Expire(journalNow.Add(maxEventLife)); j.Has(Key{1}) {
-				t.Error("an event is remembered when no clock can make it valid again")
+	for _, lead := range []time.Duration{14 * time.Hour, 49 * time.Hour, 20 * 365 * 24 * time.Hour} {
+		path, ahead := filepath.Join(t.TempDir(), JournalFile), journalNow.Add(lead)
+		accept(t, openTestJournal(t, path, journalNow), 1, true)
+		for start := range byte(2) {
+			j := openTestJournal(t, path, ahead)
+			j.Expire(ahead)
+			if _, err := j.Accept(Key{2, start}, ahead.Add(time.Hour), ahead); err != nil {
+				t.Fatal(err)
 			}
+			if err := j.rewriteLocked(); err != nil {
+				t.Fatal(err)
+			}
+			accept(t, j, 1, false)
 		}
-	})
+		j := openTestJournal(t, path, journalNow.Add(time.Minute))
+		accept(t, j, 1, false)
+		if got := j.StartTime(journalNow.Add(time.Minute)); !got.Equal(journalNow) {
+			t.Errorf("after a lead of %v: complete since %v, want %v", lead, got, journalNow)
+		}
+	}
 }
 
 // Without the tested rule, the node would reject all events until the wrong startup time is reached.
@@ -161,9 +172,11 @@ func TestJournalKnowsForAnHourSinceWhenItIsComplete(t *testing.T) {
 	path := filepath.Join(dir, "events.journal")
 	since := func(now time.Time, want time.Time, claim string) {
 		t.Helper()
-		if got := openTestJournal(t, path, now).completeSince; !got.Equal(want) {
-			t.Errorf("%s: complete since %v, want %v", claim, got, want)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			if got := openTestJournal(t, path, now).StartTime(now); !got.Equal(want) {
+				t.Errorf("%s: complete since %v, want %v", claim, got, want)
+			}
+		})
 	}
 	later := journalNow.Add(time.Minute)
 	since(journalNow, journalNow, "new")
@@ -190,7 +203,7 @@ func TestEmptiedJournalCountsAsLost(t *testing.T) {
 		since   time.Time // expected value at the next startup
 		damaged bool
 	}{
-		"untouched": {func(string) error { return nil }, time.Time{}, false},
+		"untouched": {func(string) error { return nil }, journalNow, false},
 		"emptied":   {func(path string) error { return os.Truncate(path, 0) }, later, true},
 		"cut short": {func(path string) error { return os.Truncate(path, EntrySize-1) }, later, true},
 		"without its beginning": {func(path string) error {
@@ -639,14 +652,14 @@ func TestJournalKnowsItsBeginningAfterASuspension(t *testing.T) {
 	}
 }
 
-func TestStartRewritesOnlyAJournalThatIsMostlyObsolete(t *testing.T) {
+func TestOnlyAJournalThatIsMostlyObsoleteIsRewrittenAfterAnHour(t *testing.T) {
 	for obsolete, wantRewritten := range map[int]bool{0: false, 5: false, 20: true} {
 		path := filepath.Join(t.TempDir(), JournalFile)
 		content := appendEntry(nil, Key(journalCluster[:16]), neverExpires)
 		for i := range byte(10 + obsolete) {
 			expires := journalNow.Add(time.Minute)
 			if i >= 10 {
-				expires = journalNow.Add(-2 * maxStartupClockLead)
+				expires = journalNow.Add(-48 * time.Hour)
 			}
 			content = appendEntry(content, Key{1, i}, expires)
 		}
@@ -654,7 +667,12 @@ func TestStartRewritesOnlyAJournalThatIsMostlyObsolete(t *testing.T) {
 			t.Fatal(err)
 		}
 		before, _ := os.Stat(path)
-		accept(t, openTestJournal(t, path, journalNow), 2, true)
+		synctest.Test(t, func(t *testing.T) {
+			j := openTestJournal(t, path, journalNow)
+			accept(t, j, 2, true)
+			time.Sleep(maxEventLife)
+			j.Expire(journalNow)
+		})
 		after, _ := os.Stat(path)
 		if isRewritten := !os.SameFile(before, after); isRewritten != wantRewritten {
 			t.Errorf("with %d obsolete entries: rewritten %t, want %t", obsolete, isRewritten, wantRewritten)

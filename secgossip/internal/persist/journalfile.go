@@ -21,7 +21,7 @@ import (
 // This file reads, rewrites and appends to the journal file.
 
 // loadEntries reads the file into memory, and returns the number of damaged entries. The file is reusable if it is
-// intact, its entry with sinceKey needs no correction, and at least half of its entries are still needed.
+// intact, its entry with sinceKey needs no correction, and at least half of its entries are events.
 func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err error) {
 	file, err := os.Open(j.path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -35,7 +35,7 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 	in := bufio.NewReaderSize(io.NewSectionReader(file, 0, math.MaxInt64), 64<<10)
 	j.reserveMemory(in, now)
 	in.Reset(file)
-	owned, isSinceCurrent, oldest := false, true, now.Add(-maxStartupClockLead)
+	owned, isSinceCurrent := false, true
 	for total := 0; ; total++ {
 		entry, err := readEntry(in)
 		if err == io.EOF {
@@ -67,16 +67,15 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 			}
 			owned = true
 		case key == sinceKey:
-			isSinceCurrent = isSinceCurrent && !expires.After(now) && expires.Add(maxEventLife).After(now)
 			if expires.After(now) { // the clock was ahead in an earlier run
-				expires = now
+				expires, isSinceCurrent = now, false
 			}
-			if expires.After(j.completeSince) && expires.Add(maxEventLife).After(now) {
+			if expires.After(j.completeSince) {
 				j.completeSince = expires
 			}
 		case expires.After(now):
 			j.acceptedEvents[key] = expires.UnixMilli()
-		case expires.After(oldest):
+		case key != j.ownerKey(): // not the dummy entry of Probe
 			j.unindexedEvents = append(j.unindexedEvents, storedEntry{key, expires.UnixMilli()})
 		}
 		if total > 0 && total%maxJournalEvents == 0 { // limits memory
@@ -89,7 +88,7 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 // reserveMemory makes room for the entries of a file. Growing the map would take longer than reading the file twice.
 func (j *Journal) reserveMemory(in *bufio.Reader, now time.Time) {
 	var valid, expired int
-	nowMilli, oldest := now.UnixMilli(), now.Add(-maxStartupClockLead).UnixMilli()
+	nowMilli := now.UnixMilli()
 	for range maxJournalEvents {
 		entry, err := readEntry(in)
 		if err != nil {
@@ -97,7 +96,7 @@ func (j *Journal) reserveMemory(in *bufio.Reader, now time.Time) {
 		}
 		if expires := int64(binary.BigEndian.Uint64(entry[len(Key{}):])); expires > nowMilli {
 			valid++
-		} else if expires > oldest {
+		} else {
 			expired++
 		}
 	}
