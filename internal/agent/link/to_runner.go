@@ -52,6 +52,8 @@ type SignedEvent struct {
 	Origin  string // node that accepted the event from the client; the runner cannot verify it
 	Payload []byte // set if Raw contains only the payload's digest
 	Number  uint64 // identifies the event in Progress.BegunEvents
+
+	IsReplaced bool // coalescing has replaced the event, so the runner only records that
 }
 
 func (m *SignedEvent) isValid() bool {

@@ -36,7 +36,7 @@ func (o *observer) startCoalescing() {
 	o.members = newMemberCoalescer(o.deliverMemberEvent)
 	o.events = newEventCoalescer(o.deliverUserEvent, func(e secgossip.Event) {
 		o.coalescedEvents.Add(1)
-		o.runner.acknowledgeEvents(e.Key())
+		o.logDeliveryError(o.runner.sendEvent(e, true))
 		o.logger.Debug("event replaced by a later one of the same name", "event", e.Name, "event_id", hex.EncodeToString(e.ID[:]))
 	})
 }
@@ -98,7 +98,7 @@ func (o *observer) UserEvent(e secgossip.Event) {
 
 // deliverUserEvent sends a user event to the runner and to streams.
 func (o *observer) deliverUserEvent(e secgossip.Event) {
-	o.logDeliveryError(o.runner.sendEvent(e))
+	o.logDeliveryError(o.runner.sendEvent(e, false))
 	for _, one := range e.Each() {
 		o.hub.PublishUserEvent(o.nowFunc(), one)
 	}

@@ -45,8 +45,8 @@ func (r *runnerClient) wantsEvent(name string) bool {
 }
 
 // sendEvent sends a client's event, preceded by the trust data that the runner needs to verify it. If no handler
-// matches, it acknowledges the event and does not wake the runner.
-func (r *runnerClient) sendEvent(e secgossip.Event) error {
+// matches, it acknowledges the event and does not wake the runner. isReplaced is true if coalescing has replaced e.
+func (r *runnerClient) sendEvent(e secgossip.Event, isReplaced bool) error {
 	if !r.wantsEvent(e.Name) {
 		for _, one := range e.Each() {
 			r.acknowledgeEvents(one.Key())
@@ -56,7 +56,7 @@ func (r *runnerClient) sendEvent(e secgossip.Event) error {
 	if err := r.trust.sendChanges(r.link, time.Now(), revocationCheckInterval); err != nil {
 		return err
 	}
-	signed := &link.SignedEvent{Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.addEvent(e)}
+	signed := &link.SignedEvent{Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.addEvent(e), IsReplaced: isReplaced}
 	if e.Size > 0 {
 		signed.Payload = e.Payload
 	}

@@ -32,9 +32,7 @@ func TestRunnerReceivesOnlyEventsThatMatchItsFilter(t *testing.T) {
 				r.filter.Store(test.wanted)
 			}
 			for i, name := range []string{"deploy", "backup", "deploy"} {
-				if err := r.sendEvent(secgossip.Event{ID: [16]byte{byte(i)}, Name: name, Raw: []byte(name)}); err != nil {
-					t.Fatal(err)
-				}
+				check(t, r.sendEvent(secgossip.Event{ID: [16]byte{byte(i)}, Name: name, Raw: []byte(name)}, false))
 			}
 			go network.Close()
 			var sent []string

@@ -35,7 +35,7 @@ func (r *Runner) runEvent(m *link.SignedEvent) error {
 		event := r.toHandlerEvent(one)
 		event.Origin, event.Number = m.Origin, m.Number
 		r.folder.awaitUpdate()
-		if r.handlers.Matching(event) > 0 && r.progress.mustSkip(one, time.Now()) {
+		if r.handlers.Matching(event) > 0 && r.progress.mustSkip(one, m.IsReplaced, time.Now()) {
 			r.skipLateEvent(event)
 		} else {
 			r.handlers.Dispatch(event)

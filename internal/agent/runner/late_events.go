@@ -39,7 +39,7 @@ const (
 )
 
 // errLate is the reason for skipping a late event.
-var errLate = errors.New("a later event of this name has already started")
+var errLate = errors.New("a later event of this name has replaced it")
 
 // eventOrder finds late events. The file of outcomes restores it after a restart. The zero value is ready to use.
 type eventOrder struct {
@@ -96,6 +96,12 @@ func (o *eventOrder) storeLatestLocked(name string, e latestEvent) {
 	}
 }
 
+func (o *eventOrder) markLate(id outcome.ID) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.markLateLocked(id)
+}
+
 func (o *eventOrder) markLateLocked(id outcome.ID) {
 	o.lateIDs = append(o.lateIDs[max(0, len(o.lateIDs)+1-maxOrderEntries):], id)
 }
@@ -150,10 +156,15 @@ func (o *eventOrder) listLateRuns(now time.Time) []storedOutcome {
 }
 
 // mustSkip records the arrival of an event that has a handler. It reports whether the event is late and allows
-// coalescing. An event that is delivered again after a restart gets the same result as before.
-func (p *progress) mustSkip(e *rpcauth.Event, now time.Time) bool {
+// coalescing. An event that coalescing has replaced counts as late. An event that is delivered again after a restart
+// gets the same result as before.
+func (p *progress) mustSkip(e *rpcauth.Event, isReplaced bool, now time.Time) bool {
 	if p.outcomes.Lookup(e.ID) != (outcome.Outcome{}) {
 		return e.Coalesce && p.order.isLate(e.ID)
+	}
+	if isReplaced && e.Coalesce {
+		p.order.markLate(e.ID)
+		return true
 	}
 	return p.order.addEvent(e, now) && e.Coalesce
 }

@@ -25,7 +25,7 @@ func deployAt(number int, issued time.Time, canCoalesce bool) *rpcauth.Event {
 // runDeploy records the arrival and a successful run of an event.
 func runDeploy(t *testing.T, p *progress, e *rpcauth.Event) {
 	t.Helper()
-	if p.mustSkip(e, time.Now()) {
+	if p.mustSkip(e, false, time.Now()) {
 		t.Fatalf("event %s is skipped, want a run", e.IDText())
 	}
 	run := handler.Event{Kind: handler.KindUser, Name: e.Name, LTime: e.LTime, EventID: e.IDText(), Expires: e.Expires}
@@ -123,6 +123,23 @@ func TestLateCoalescingEventIsSkippedAlsoIfItIsDeliveredAgain(t *testing.T) {
 	}
 }
 
+func TestReplacedEventIsSkippedAlsoIfItIsDeliveredAgainAlone(t *testing.T) {
+	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
+	p, replaced := storedProgress(path), deployAt(1, now, true)
+	if p.mustSkip(deployAt(2, now, false), true, now) {
+		t.Error("an event that forbids coalescing is skipped, want a run")
+	}
+	if !p.mustSkip(replaced, true, now) {
+		t.Fatal("the replaced event runs, want a skip")
+	}
+	skipped := eventNumber(1)
+	skipped.Name = replaced.Name
+	p.changeOutcome(skipped, func(_ outcome.ID, o *outcome.Outcome) { o.DroppedCount = 1 })
+	if p, _ = restartProgress(t, path); !p.mustSkip(replaced, false, now) {
+		t.Error("after a restart the replaced event runs, want a skip")
+	}
+}
+
 func TestWaitingEventThatIsDeliveredAgainIsNotLate(t *testing.T) {
 	path, now := filepath.Join(t.TempDir(), "outcomes"), time.Now()
 	first := deployAt(1, now.Add(-time.Minute), true)
@@ -130,7 +147,7 @@ func TestWaitingEventThatIsDeliveredAgainIsNotLate(t *testing.T) {
 	p.noteDispatched(eventNumber(1), 1)
 	runDeploy(t, p, deployAt(2, now, true))
 
-	if p, _ = restartProgress(t, path); p.mustSkip(first, now) {
+	if p, _ = restartProgress(t, path); p.mustSkip(first, false, now) {
 		t.Error("the event is skipped, want a run")
 	}
 }
