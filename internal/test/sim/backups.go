@@ -20,38 +20,38 @@ func (s *step) backUpRandomHost() { s.backUp(s.pickHost()) }
 
 func (s *step) backUp(h *host) {
 	switch begun := time.Now(); {
-	case h.isOff || h.has(paused) || h.faults[restoreGroup] || s.had(wrongClock, begun):
+	case h.isOff || h.hasTrouble(paused) || h.faults[restoreGroup] || s.hadTrouble(wrongClock, begun):
 	case s.oneIn(2):
 		s.sayf("a snapshot of %s is made", h.name)
 		h.backup = &backup{snapshot: h.Disk.Snapshot(), madeAt: begun}
 	default:
 		s.sayf("a backup of %s is made", h.name)
-		if r := h.run(passphrase, "backup", "-", "--passphrase-file", "-"); r.code == 0 {
+		if r := h.runCommand(passphrase, "backup", "-", "--passphrase-file", "-"); r.code == 0 {
 			h.backup = &backup{archive: r.stdout, madeAt: begun}
-		} else if !h.had(anyTrouble, begun) {
+		} else if !h.hadTrouble(anyTrouble, begun) {
 			s.failf("commands work without faults", "backup on %s ended with %v", h.name, r)
 		}
 	}
 }
 
-// restore replaces the disk of a host by its latest backup.
-func (s *step) restore() {
+// restoreHost replaces the disk of a host by its latest backup.
+func (s *step) restoreHost() {
 	h := s.pickHost()
 	if h.backup == nil {
 		s.backUp(h)
 	}
-	if h.backup == nil || h.isPinned || h.faults[diskGroup] || s.had(wrongClock, time.Now()) {
+	if h.backup == nil || h.isPinned || h.faults[diskGroup] || s.hadTrouble(wrongClock, time.Now()) {
 		return
 	}
-	s.inject(h, runGroup, func() {
-		s.inject(h, diskGroup, func() { s.inject(h, restoreGroup, func() { s.restoreBackup(h, h.backup) }) })
+	s.injectFault(h, runGroup, func() {
+		s.injectFault(h, diskGroup, func() { s.injectFault(h, restoreGroup, func() { s.restoreBackup(h, h.backup) }) })
 	})
 }
 
 func (s *step) restoreBackup(h *host, b *backup) {
 	s.sayf("FAULT on %s: its disk is replaced by the copy from %s", h.name, formatOffset(b.madeAt.Sub(s.begunAt)))
 	h.cutPower()
-	h.note(wiped)
+	h.noteTrouble(wiped)
 	for _, v := range h.tags {
 		v.endedAt = time.Time{} // any former tags may return
 	}
@@ -63,5 +63,5 @@ func (s *step) restoreBackup(h *host, b *backup) {
 		h.mustRun(passphrase, "restore", "/backup", "--passphrase-file", "-")
 	}
 	h.writeSettings()
-	h.start()
+	h.startAgent()
 }

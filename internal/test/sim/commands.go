@@ -33,11 +33,12 @@ func (r result) String() string {
 	if r.code == kernel.Killed {
 		return "interrupted"
 	}
-	return strings.TrimSpace(fmt.Sprintf("exit code %d %.900s %.500s", r.code, compact(r.stdout), compact(r.stderr)))
+	text := fmt.Sprintf("exit code %d %.900s %.500s", r.code, compactText(r.stdout), compactText(r.stderr))
+	return strings.TrimSpace(text)
 }
 
-// decode parses the output of a command with --json, and reports whether there was such output.
-func (r result) decode(report any) bool {
+// decodeJSON parses the output of a command with --json, and reports whether there was such output.
+func (r result) decodeJSON(report any) bool {
 	return r.code != kernel.Killed && json.Unmarshal([]byte(r.stdout), report) == nil
 }
 
@@ -54,7 +55,7 @@ func (m machine) runFor(limit time.Duration, stdin string, args ...string) resul
 	timer.Stop()
 	r := result{p.Code, stdout.String(), stderr.String(), begun}
 	m.world.detailf("     %s$ %.200s -> %d %s %s",
-		m.name, strings.Join(args, " "), r.code, compact(r.stdout), compact(r.stderr))
+		m.name, strings.Join(args, " "), r.code, compactText(r.stdout), compactText(r.stderr))
 	if r.code == 0 && slices.Contains(args, "--json") && !json.Valid(stdout.Bytes()) {
 		m.world.failf("output is JSON", "%q printed %q", args, r.stdout)
 	}
@@ -64,10 +65,10 @@ func (m machine) runFor(limit time.Duration, stdin string, args ...string) resul
 // hangTime is longer than all timeouts of commands.
 const hangTime = 10 * time.Minute
 
-// run runs a command line on the machine.
-func (m machine) run(stdin string, args ...string) result {
+// runCommand runs a command line on the machine.
+func (m machine) runCommand(stdin string, args ...string) result {
 	r := m.runFor(hangTime, stdin, args...)
-	if time.Since(r.begunAt) >= hangTime && !m.world.had(weeksPass, r.begunAt) {
+	if time.Since(r.begunAt) >= hangTime && !m.world.hadTrouble(weeksPass, r.begunAt) {
 		m.world.failf("commands end", "%q still runs on %s after %v", args, m.name, hangTime)
 	}
 	return r
@@ -75,7 +76,7 @@ func (m machine) run(stdin string, args ...string) result {
 
 // mustRun runs a command that must succeed, and returns its output.
 func (m machine) mustRun(stdin string, args ...string) string {
-	r := m.run(stdin, args...)
+	r := m.runCommand(stdin, args...)
 	if r.code != 0 {
 		m.world.abortf("commands work without faults", "%q on %s ended with %v", args, m.name, r)
 	}
@@ -92,16 +93,19 @@ func addressTo(at *host, args []string) []string {
 	return append([]string{"--json", "--rpc-addr", fmt.Sprintf("%s@%s:%d", at.name, at.Addr, kernel.RPCPort)}, args...)
 }
 
-// ask runs a command of the administrator against an agent. Only the details of the timeline show the command.
-func (w *world) ask(at *host, args ...string) result { return w.admin.run("", addressTo(at, args)...) }
+// askAgent runs a command of the administrator against an agent. Only the details of the timeline show the command.
+func (w *world) askAgent(at *host, args ...string) result {
+	return w.admin.runCommand("", addressTo(at, args)...)
+}
 
-// call runs a command of a client against an agent, and adds it to the timeline. The user may interrupt the command.
-func (s *step) call(c *client, at *host, args ...string) (r result) {
+// callAgent runs a command of a client against an agent, and adds it to the timeline. The user may interrupt the
+// command.
+func (s *step) callAgent(c *client, at *host, args ...string) (r result) {
 	s.sayf("%s at %s: %.110s", c.name, at.name, strings.Join(args, " "))
 	if s.traits.hasInterrupts && s.number > 0 && s.oneIn(6) {
 		r = c.runFor(s.upTo(pick(s, 50*time.Millisecond, 3*time.Second)), "", addressTo(at, args)...)
 	} else {
-		r = c.run("", addressTo(at, args)...)
+		r = c.runCommand("", addressTo(at, args)...)
 	}
 	s.sayf("  -> %.170v", r)
 	mustWork := !slices.Contains([]string{"get", "keys", "ban"}, args[0]) && c.eviction == nil && s.isCalm()
@@ -121,7 +125,7 @@ func (s *step) pickClient() *client {
 
 // isCalm reports whether nothing has disturbed the cluster between its latest recovery and now.
 func (w *world) isCalm() bool {
-	return !w.had(anyTrouble, w.recoveredAt) && !w.hasOpenEviction()
+	return !w.hadTrouble(anyTrouble, w.recoveredAt) && !w.hasOpenEviction()
 }
 
 // checkExitCode checks that the exit code of a command fits its output.

@@ -16,8 +16,8 @@ const (
 	maxMembers = 8
 )
 
-// found creates a cluster and two clients with the commands of the manual.
-func (s *step) found(t traits) {
+// foundCluster creates a cluster and two clients with the commands of the manual.
+func (s *step) foundCluster(t traits) {
 	s.traits = t
 	s.logf("traits: %+v", t)
 	s.network.Internet.SetDelay(t.roundTrip*2/5, t.roundTrip/2)
@@ -37,10 +37,10 @@ func (s *step) found(t traits) {
 		s.mustGrow(s.enrollHost(first))
 	}
 	if t.isAged {
-		s.await("members are alive", recoveryTime, s.verifyAllMembers)
+		s.awaitPromise("members are alive", recoveryTime, s.verifyAllMembers)
 		s.passWeeks(1)
 	}
-	s.await("members are alive", recoveryTime, s.verifyAllMembers)
+	s.awaitPromise("members are alive", recoveryTime, s.verifyAllMembers)
 	s.markRecovered()
 }
 
@@ -63,9 +63,9 @@ func (s *step) enrollHost(keeper *host) *host {
 	h := s.newHost()
 	h.IsBehindNAT, keeper.isPinned = s.traits.hasNAT && s.oneIn(2), true
 	s.sayf("%s invites %s (behind NAT: %t)", keeper.name, h.name, h.IsBehindNAT)
-	r := s.admin.run("", addressTo(keeper, []string{"invite", h.name})[1:]...)
+	r := s.admin.runCommand("", addressTo(keeper, []string{"invite", h.name})[1:]...)
 	if r.code == 0 {
-		r = h.run(r.stdout, "enroll", "--advertise", h.Addr.String())
+		r = h.runCommand(r.stdout, "enroll", "--advertise", h.Addr.String())
 	}
 	if r.code != 0 {
 		s.sayf("  -> %.170v", r)
@@ -82,7 +82,7 @@ func (s *step) issueKeeper() *host {
 	h.isKeeper, first.isPinned = true, true
 	s.sayf("%s issues the keeper %s", first.name, h.name)
 	out := "/" + h.name
-	r := first.run(passphrase, "pki", "issue", "node", h.name, "--role", "keeper", "--out", out,
+	r := first.runCommand(passphrase, "pki", "issue", "node", h.name, "--role", "keeper", "--out", out,
 		"--advertise", h.Addr.String(), "--passphrase-file", "-")
 	if r.code != 0 {
 		s.sayf("  -> %.170v", r)
@@ -114,7 +114,7 @@ func (m machine) writeFile(path, content string, mode fs.FileMode) {
 
 // canGrow reports whether a step may add a host. A certificate from a wrong clock is useless, as the manual states.
 func (w *world) canGrow() bool {
-	return len(w.members) < min(maxMembers, w.traits.hosts+2) && !w.had(wrongClock, time.Now())
+	return len(w.members) < min(maxMembers, w.traits.hosts+2) && !w.hadTrouble(wrongClock, time.Now())
 }
 
 func (s *step) inviteHost() {
@@ -124,7 +124,7 @@ func (s *step) inviteHost() {
 }
 
 func (s *step) addKeeper() {
-	if s.canGrow() && !s.members[0].has(down|paused) {
+	if s.canGrow() && !s.members[0].hasTrouble(down|paused) {
 		s.tryNewHost(s.issueKeeper())
 	}
 }
@@ -137,7 +137,7 @@ func (s *step) tryNewHost(h *host) {
 		isMet := func(m *host) bool { return !m.knownAt.IsZero() && listed[m.name].Status == "alive" }
 		if slices.ContainsFunc(s.members, isMet) {
 			time.Sleep(2*time.Second + 10*s.traits.roundTrip)
-			if !h.had(anyTrouble, h.createdAt.Add(time.Millisecond)) && !s.had(lostState, s.recoveredAt) {
+			if !h.hadTrouble(anyTrouble, h.createdAt.Add(time.Millisecond)) && !s.hadTrouble(lostState, s.recoveredAt) {
 				h.joinedAt = time.Now()
 			}
 			s.fireEvent(s.admin, h, s.newEvent("work", s.pickFilter()), waitDone)

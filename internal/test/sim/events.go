@@ -65,19 +65,16 @@ func (s *step) fireEvent(c *client, at *host, e *event, wait string) result {
 	e.client, e.origin, e.firedAt = c, at, time.Now()
 	s.events = append(s.events, e)
 	args := append([]string{"event", "--ttl=1h", fmt.Sprint("--coalesce=", e.name == "ship")}, e.filter.flags()...)
-	if e.name == "ship" && wait == waitDone {
-		wait = waitReceived
-	}
 	if wait != waitNone {
 		args = append(args, wait)
 	}
-	r := s.call(c, at, append(args, e.name, e.payload)...)
+	r := s.callAgent(c, at, append(args, e.name, e.payload)...)
 	var report struct {
 		ID                 string `json:"event_id"`
 		Confirmed, Missing []string
 		Hosts              []hostState
 	}
-	if !r.decode(&report) {
+	if !r.decodeJSON(&report) {
 		e.isRefused = r.code == exitFailed && !strings.Contains(r.stderr, "may have been")
 		return r
 	}
@@ -123,9 +120,9 @@ func (w *world) checkDone(e *event, states []hostState, r result) {
 
 // isFor reports whether the filter of the event has selected a host all the time since the event was fired.
 func (e *event) isFor(h *host) bool {
-	always, _ := e.filter.selects(h, e.firedAt)
+	always, _ := e.filter.matchHost(h, e.firedAt)
 	margin := 2 * time.Second // an agent ignores events from before its first start, by its own clock
-	if h.world.had(skewedClock, h.createdAt) {
+	if h.world.hadTrouble(skewedClock, h.createdAt) {
 		margin += 2 * maxSkew
 	}
 	return always && h.createdAt.Add(margin).Before(e.firedAt)
@@ -138,15 +135,13 @@ func (h *host) checkTaskRun(t *task, r *run, input string) {
 		w.failf("payloads arrive unchanged", "%s runs %s with %.40q, want %.40q", h.name, r.program, input, t.payload)
 	}
 	earlier := h.runsSinceWipe(r.runKey)
-	// A clock that is far ahead makes the agent delete the records of its runs as expired.
-	hasRecord := len(earlier) > 0 && !w.had(wrongClock, earlier[len(earlier)-1].startedAt)
-	if hasRecord && (r.program != "again" || !h.had(down, earlier[len(earlier)-1].startedAt)) {
+	if len(earlier) > 0 && (r.program != "again" || !h.hadTrouble(down, earlier[len(earlier)-1].startedAt)) {
 		w.failf("events run at most once", "%s runs %s for %d again", h.name, r.program, t.number)
 	}
 	if e == nil {
 		return
 	}
-	if _, ever := e.filter.selects(h, e.firedAt); !ever {
+	if _, ever := e.filter.matchHost(h, e.firedAt); !ever {
 		w.failf("events run only on selected hosts", "%s runs %d, whose filter is %q",
 			h.name, t.number, e.filter.flags())
 	}
@@ -163,19 +158,19 @@ func (h *host) checkTaskRun(t *task, r *run, input string) {
 func (h *host) checkOrder(e *event, r *run) {
 	w := h.world
 	i := slices.IndexFunc(h.started, func(other *run) bool {
-		if other.program != r.program || h.had(wiped, other.startedAt) {
+		if other.program != r.program || h.hadTrouble(wiped, other.startedAt) {
 			return false
 		}
 		later := w.tasks[other.input].event
 		return later.origin == e.origin && !e.acceptedAt.IsZero() && e.acceptedAt.Before(later.firedAt)
 	})
-	if i < 0 || e.origin.had(wiped, e.firedAt) || w.had(wrongClock, e.firedAt) {
+	if i < 0 || e.origin.hadTrouble(wiped, e.firedAt) || w.hadTrouble(wrongClock, e.firedAt) {
 		return
 	}
 	description := fmt.Sprintf("%s runs %s for %d after %d, both through %s",
 		h.name, r.program, e.number, h.started[i].input, e.origin.name)
-	wasHeldUp := w.traits.isRough() || w.had(paused|isolated|impaired|fullDisk|slowDisk, e.firedAt) ||
-		len(e.payload) > maxInlinePayload && w.had(down, e.firedAt)
+	wasHeldUp := w.traits.isRough() || w.hadTrouble(paused|isolated|impaired|fullDisk|slowDisk, e.firedAt) ||
+		len(e.payload) > maxInlinePayload && w.hadTrouble(down, e.firedAt)
 	if !wasHeldUp || e.name == "ship" {
 		w.failf("events run in order", "%s", description)
 	} else if h.started[i].ltime-r.ltime > 1000 { // events of the same second may get no mark
@@ -189,8 +184,8 @@ const maxInlinePayload = 512
 // checkLateNote checks that `handlers runs` marks a late run after its end.
 func (h *host) checkLateNote(e *event, r *run, description string) {
 	time.Sleep(slowRun + time.Second)
-	shown := h.run("", "handlers", "runs", "--event", e.id)
-	isListed := r.state != stateRunning && !h.had(down|paused|slowDisk, e.firedAt)
+	shown := h.runCommand("", "handlers", "runs", "--event", e.id)
+	isListed := r.state != stateRunning && !h.hadTrouble(down|paused|slowDisk, e.firedAt)
 	if isListed && !strings.Contains(shown.stdout, "out of order") {
 		h.world.failf("late runs are marked", "%s: %v", description, shown)
 	}

@@ -33,7 +33,7 @@ func (e *eviction) isConfirmedBy(h *host, at time.Time) bool {
 		return false
 	}
 	confirmedAt, hasConfirmed := e.confirmedAt[h]
-	return hasConfirmed && confirmedAt.Before(at) && !h.had(lostState, e.begunAt)
+	return hasConfirmed && confirmedAt.Before(at) && !h.hadTrouble(lostState, e.begunAt)
 }
 
 func (e *eviction) isConfirmedByAll(at time.Time) bool {
@@ -47,7 +47,7 @@ func (e *eviction) isConfirmedByAll(at time.Time) bool {
 // clocks of two keepers differ by more than its age. So no clock goes wrong while an eviction is open, either.
 func (w *world) canEvict(m machine) bool {
 	isOld := time.Since(m.addedAt) > 3*maxSkew
-	return !w.had(wrongClock, m.addedAt) && (isOld || !w.had(skewedClock, m.addedAt))
+	return !w.hadTrouble(wrongClock, m.addedAt) && (isOld || !w.hadTrouble(skewedClock, m.addedAt))
 }
 
 func (w *world) hasOpenEviction() bool { return slices.ContainsFunc(w.evictions, (*eviction).isOpen) }
@@ -70,7 +70,7 @@ func (s *step) evictHost() {
 	keeper.isPinned = true
 	h.eviction = s.beginEviction("node", h.name)
 	s.members = s.membersWhere((*host).isMember)
-	s.evict(h.eviction, keeper)
+	s.evictIdentity(h.eviction, keeper)
 }
 
 // evictClient evicts the client of the deploy jobs, while its runs wait and its values are open.
@@ -94,7 +94,7 @@ func (s *step) evictClient() {
 	keeper := pick(s, s.keepers()...)
 	keeper.isPinned, s.ci = true, nil
 	c.eviction = s.beginEviction("client", c.name)
-	s.evict(c.eviction, keeper)
+	s.evictIdentity(c.eviction, keeper)
 	at = s.pickAgent()
 	r := s.fireEvent(c, at, s.newEvent("work", filter{}), waitNone)
 	if r.code == 0 && c.eviction.isConfirmedBy(at, r.begunAt) {
@@ -102,12 +102,12 @@ func (s *step) evictClient() {
 	}
 }
 
-// evict runs `evict`, checks its report, and reports whether all members have confirmed.
-func (s *step) evict(e *eviction, keeper *host) bool {
+// evictIdentity runs `evict`, checks its report, and reports whether all members have confirmed.
+func (s *step) evictIdentity(e *eviction, keeper *host) bool {
 	var report struct{ Confirmed, Missing []string }
-	r := s.call(s.admin, keeper, "evict", e.kind, e.name, "--timeout=40s")
+	r := s.callAgent(s.admin, keeper, "evict", e.kind, e.name, "--timeout=40s")
 	e.output += r.stdout + r.stderr
-	if !r.decode(&report) || r.code != 0 && r.code != exitSilent {
+	if !r.decodeJSON(&report) || r.code != 0 && r.code != exitSilent {
 		return false
 	}
 	for _, name := range report.Confirmed {
@@ -117,7 +117,7 @@ func (s *step) evict(e *eviction, keeper *host) bool {
 	}
 	var stopped []string // evict waits for no host that has left
 	for _, h := range s.members {
-		if h.had(down, h.knownAt) {
+		if h.hadTrouble(down, h.knownAt) {
 			stopped = append(stopped, h.name)
 		}
 	}
@@ -132,7 +132,7 @@ func (s *step) banNames() {
 	keeper := pick(s, s.keepers()...)
 	keeper.isPinned = true
 	for i := range 1 + s.IntN(3) {
-		s.call(s.admin, keeper, "ban", "node", fmt.Sprintf("stolen-%d-%d", s.number, i), "--timeout=5s")
+		s.callAgent(s.admin, keeper, "ban", "node", fmt.Sprintf("stolen-%d-%d", s.number, i), "--timeout=5s")
 	}
 }
 
@@ -150,7 +150,7 @@ func (h *host) checkPrincipal(r *run, principal string) {
 func (s *step) completeEvictions() error {
 	for _, e := range s.evictions {
 		isUnconfirmed := func(h *host) bool { return !e.isConfirmedBy(h, time.Now()) }
-		if e.isOpen() && (len(e.confirmedAt) == 0 || isUnconfirmed(s.members[0])) && !s.evict(e, s.members[0]) {
+		if e.isOpen() && (len(e.confirmedAt) == 0 || isUnconfirmed(s.members[0])) && !s.evictIdentity(e, s.members[0]) {
 			return fmt.Errorf("evict %s does not succeed", e.name)
 		}
 	}
@@ -162,7 +162,7 @@ func (w *world) verifyRevocations() error {
 	var first []string
 	for _, h := range w.members {
 		var report struct{ Revocations []struct{ Kind, Name string } }
-		if r := w.ask(h, "evict", "--list"); !r.decode(&report) {
+		if r := w.askAgent(h, "evict", "--list"); !r.decodeJSON(&report) {
 			return fmt.Errorf("evict --list at %s ended with %v", h.name, r)
 		}
 		var names []string
@@ -194,7 +194,7 @@ func (w *world) noteEvictionWarnings() {
 	for _, e := range w.evictions {
 		h := w.findHost(e.name)
 		if e.isOpen() && h != nil && h.isKeeper && !strings.Contains(e.output, "secgossip set") {
-			e.output += w.ask(w.members[0], "status").stdout
+			e.output += w.askAgent(w.members[0], "status").stdout
 		}
 	}
 }

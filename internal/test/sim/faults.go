@@ -19,8 +19,8 @@ const (
 	tagsGroup    = "tags"
 )
 
-// inject calls f unless the host has a fault of the group. f returns when the fault is over.
-func (s *step) inject(h *host, group string, f func()) {
+// injectFault calls f unless the host has a fault of the group. f returns when the fault is over.
+func (s *step) injectFault(h *host, group string, f func()) {
 	if !h.faults[group] {
 		h.faults[group] = true
 		f()
@@ -32,34 +32,34 @@ func (s *step) pickDuration() time.Duration {
 	return s.upTo(pick[time.Duration](s, 2, 10, 30, 90) * time.Second)
 }
 
-// suffer announces a trouble of a host, or of all hosts if h is nil. It returns when the trouble is over.
-func (s *step) suffer(t trouble, h *host, description string) {
+// holdTrouble announces a trouble of a host, or of all hosts if h is nil. It returns when the trouble is over.
+func (s *step) holdTrouble(t trouble, h *host, description string) {
 	d, name := s.pickDuration(), "all hosts"
 	if h != nil {
 		name = h.name
 	}
 	s.sayf("FAULT on %s for %v: %s", name, d, description)
 	p := s.beginPeriod(t, h)
-	s.last(d, t&(isolated|fullDisk) != 0 && !h.isKeeper)
-	p.end()
+	s.holdFault(d, t&(isolated|fullDisk) != 0 && !h.isKeeper)
+	p.endPeriod()
 	s.sayf("over on %s: %s", name, description)
 }
 
 // keepDownFor starts the agent after d.
 func (s *step) keepDownFor(h *host, d time.Duration) {
-	s.last(d, !h.isKeeper)
-	h.start()
+	s.holdFault(d, !h.isKeeper)
+	h.startAgent()
 }
 
-func (s *step) stop() {
+func (s *step) stopRandomAgent() {
 	h := s.pickHost()
-	s.inject(h, runGroup, func() { s.stopFor(h, s.pickDuration()) })
+	s.injectFault(h, runGroup, func() { s.stopFor(h, s.pickDuration()) })
 }
 
 func (s *step) stopFor(h *host, d time.Duration) {
 	signal := pick(s, syscall.SIGTERM, syscall.SIGTERM, syscall.SIGINT)
 	s.sayf("FAULT on %s for %v: the signal %q", h.name, d, signal)
-	h.stop(signal)
+	h.stopAgent(signal)
 	s.keepDownFor(h, d)
 }
 
@@ -72,10 +72,10 @@ const (
 	powerCut       ending = "a power cut"
 )
 
-func (h *host) end(how ending) {
+func (h *host) endAgent(how ending) {
 	switch how {
 	case killing:
-		h.kill()
+		h.killAgent()
 	case networkKilling:
 		h.keepDown()
 		if h.agent.Child == nil {
@@ -87,18 +87,20 @@ func (h *host) end(how ending) {
 	}
 }
 
-func (s *step) kill()        { s.crash(s.pickHost(), pick(s, killing, killing, networkKilling)) }
-func (s *step) cutPower()    { s.crash(s.pickHost(), powerCut) }
+func (s *step) killRandomAgent() {
+	s.crashAgent(s.pickHost(), pick(s, killing, killing, networkKilling))
+}
+func (s *step) cutPower()    { s.crashAgent(s.pickHost(), powerCut) }
 func (s *step) cutAllPower() { s.endAgents(s.members, powerCut) }
 
-// crash ends an agent at once, or before one of its next changes of the disk.
-func (s *step) crash(h *host, how ending) {
-	s.inject(h, runGroup, func() {
+// crashAgent ends an agent at once, or before one of its next changes of the disk.
+func (s *step) crashAgent(h *host, how ending) {
+	s.injectFault(h, runGroup, func() {
 		d, changes, crashed := s.pickDuration(), s.IntN(30), make(chan struct{})
 		end := func(when string) {
 			h.Disk.BeforeChange = nil
 			s.sayf("FAULT on %s for %v: %s%s", h.name, d, how, when)
-			h.end(how)
+			h.endAgent(how)
 			close(crashed)
 		}
 		h.Disk.BeforeChange = func(operation, name string) {
@@ -124,51 +126,51 @@ func (s *step) endAgents(hosts []*host, how ending) {
 	for _, h := range hosts {
 		d := s.upTo(10 * time.Second)
 		ended.Go(func() {
-			s.inject(h, runGroup, func() {
+			s.injectFault(h, runGroup, func() {
 				s.sayf("FAULT on %s for %v: %s", h.name, d, how)
-				h.end(how)
-				s.last(d, false)
-				h.start()
+				h.endAgent(how)
+				s.holdFault(d, false)
+				h.startAgent()
 			})
 		})
 	}
 	ended.Wait()
 }
 
-func (s *step) pause() {
+func (s *step) pauseHost() {
 	h := s.pickHost()
-	s.inject(h, runGroup, func() {
+	s.injectFault(h, runGroup, func() {
 		d := s.upTo(pick[time.Duration](s, 2, 20) * time.Second)
 		s.sayf("FAULT on %s for %v: the machine is frozen", h.name, d)
-		defer s.beginPeriod(paused, h).end()
+		defer s.beginPeriod(paused, h).endPeriod()
 		h.Pause(d)
 	})
 }
 
 func (s *step) fillDisk() {
 	h := s.pickHost()
-	s.inject(h, diskGroup, func() {
+	s.injectFault(h, diskGroup, func() {
 		h.Disk.IsFull, h.Disk.FreePages = true, pick(s, 0, 0, s.IntN(6))
-		s.suffer(fullDisk, h, "a full disk")
+		s.holdTrouble(fullDisk, h, "a full disk")
 		h.Disk.IsFull = false
 	})
 }
 
 func (s *step) slowDownDisk() {
 	h := s.pickHost()
-	s.inject(h, diskGroup, func() {
+	s.injectFault(h, diskGroup, func() {
 		usual := h.Disk.SyncTime
 		h.Disk.SyncTime = pick(s, 100*time.Millisecond, 2*time.Second)
-		s.suffer(slowDisk, h, "a sync takes up to "+h.Disk.SyncTime.String())
+		s.holdTrouble(slowDisk, h, "a sync takes up to "+h.Disk.SyncTime.String())
 		h.Disk.SyncTime = usual
 	})
 }
 
 func (s *step) breakHandler() {
 	h := s.pickHost()
-	s.inject(h, handlerGroup, func() {
+	s.injectFault(h, handlerGroup, func() {
 		h.isDeployBroken = true
-		s.suffer(brokenHandler, h, "each deploy fails")
+		s.holdTrouble(brokenHandler, h, "each deploy fails")
 		h.isDeployBroken = false
 	})
 }

@@ -26,17 +26,17 @@ func (w *world) applyNetworkRules() {
 
 // changeNetwork sets a field of a host for the duration of a trouble.
 func changeNetwork[T any](s *step, h *host, field *T, value T, t trouble, description string) {
-	s.inject(h, networkGroup, func() {
+	s.injectFault(h, networkGroup, func() {
 		usual := *field
 		*field = value
 		s.applyNetworkRules()
-		s.suffer(t, h, description)
+		s.holdTrouble(t, h, description)
 		*field = usual
 		s.applyNetworkRules()
 	})
 }
 
-func (s *step) isolate() {
+func (s *step) isolateHost() {
 	h := s.pickHost()
 	changeNetwork(s, h, &h.isCutOff, true, isolated, "no network")
 }
@@ -54,25 +54,25 @@ func (s *step) blockUDP() {
 
 // The faults of the whole network count as faults of the first host.
 
-func (s *step) split() {
-	s.inject(s.hosts[0], "split", func() {
+func (s *step) splitNetwork() {
+	s.injectFault(s.hosts[0], "split", func() {
 		var group []netip.Addr
 		var names []string
 		for _, i := range s.Perm(len(s.members))[:(len(s.members)+1)/2] {
 			group, names = append(group, s.members[i].Addr), append(names, s.members[i].name)
 		}
 		s.network.Internet.Partition(group)
-		s.suffer(impaired, nil, fmt.Sprint(names, " are split from the other hosts"))
+		s.holdTrouble(impaired, nil, fmt.Sprint(names, " are split from the other hosts"))
 		s.network.Internet.Heal()
 	})
 }
 
 func (s *step) losePackets() {
-	s.inject(s.hosts[0], "loss", func() {
+	s.injectFault(s.hosts[0], "loss", func() {
 		rate := pick(s, 0.1, 0.3, 0.6)
 		s.network.Internet.SetLossRate(rate)
 		s.network.Internet.SetDuplicateRate(0.1)
-		s.suffer(impaired, nil, fmt.Sprintf("%.0f %% of the datagrams are lost", 100*rate))
+		s.holdTrouble(impaired, nil, fmt.Sprintf("%.0f %% of the datagrams are lost", 100*rate))
 		s.network.Internet.SetLossRate(s.traits.lossRate)
 		s.network.Internet.SetDuplicateRate(0)
 	})

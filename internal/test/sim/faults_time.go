@@ -18,10 +18,10 @@ func (s *step) skewClock() {
 		return
 	}
 	h, offset := s.pickHost(), s.upTo(2*maxSkew)-maxSkew
-	s.inject(s.hosts[0], clockGroup, func() {
+	s.injectFault(s.hosts[0], clockGroup, func() {
 		m := pick(s, h.machine, h.machine, s.admin.machine)
 		m.ClockOffset = offset
-		s.suffer(skewedClock, nil, fmt.Sprintf("the clock of %s is wrong by %v", m.name, offset))
+		s.holdTrouble(skewedClock, nil, fmt.Sprintf("the clock of %s is wrong by %v", m.name, offset))
 		m.ClockOffset = 0
 	})
 }
@@ -36,14 +36,14 @@ func (s *step) breakClocks() {
 		machines = s.allMachines()
 	}
 	offset := pick(s, -49*time.Hour, -time.Hour, 2*time.Hour, 49*time.Hour, 20*day)
-	s.inject(s.hosts[0], clockGroup, func() {
+	s.injectFault(s.hosts[0], clockGroup, func() {
 		defer setClocks(machines, 0)
 		setClocks(machines, offset)
 		name := "all clocks are"
 		if len(machines) == 1 {
 			name = "the clock of " + machines[0].name + " is"
 		}
-		s.suffer(wrongClock, nil, fmt.Sprintf("%s wrong by %v", name, offset))
+		s.holdTrouble(wrongClock, nil, fmt.Sprintf("%s wrong by %v", name, offset))
 	})
 }
 
@@ -74,16 +74,16 @@ const (
 // passRandomWeeks lets weeks pass. Hosts that are off, isolated or out of disk space stay so, except for keepers.
 // Without such hosts, months may pass.
 func (s *step) passRandomWeeks() {
+	if s.hadTrouble(weeksPass, s.recoveredAt) {
+		return // members forget a host that is away for 30 days
+	}
 	s.isRepairing = true
-	s.release(func(h *hold) bool { return !h.canLast })
+	s.releaseHolds(func(h *hold) bool { return !h.canLast })
 	time.Sleep(awakeTime)
 	s.isRepairing = false
 	s.users.Wait()
 	visits := pick(s, 1, 3, 3)
-	if s.had(weeksPass, s.recoveredAt) {
-		return // members forget a host that is away for 30 days
-	}
-	if !s.had(anyTrouble, time.Now()) && s.oneIn(8) {
+	if !s.hadTrouble(anyTrouble, time.Now()) && s.oneIn(8) {
 		visits = 12
 	}
 	s.passWeeks(visits)
@@ -93,7 +93,7 @@ func (s *step) passRandomWeeks() {
 // passWeeks freezes all hosts for frozenTime and lets them run for awakeTime, several times.
 func (s *step) passWeeks(visits int) {
 	s.sayf("%d days pass", time.Duration(visits)*frozenTime/day)
-	defer s.beginPeriod(weeksPass, nil).end()
+	defer s.beginPeriod(weeksPass, nil).endPeriod()
 	for _, h := range s.hosts {
 		h.backup = nil // its certificates expire
 	}
@@ -104,13 +104,13 @@ func (s *step) passWeeks(visits int) {
 			frozen.Go(func() { h.Pause(frozenTime) })
 		}
 		frozen.Wait()
-		p.end()
+		p.endPeriod()
 		time.Sleep(awakeTime)
 		// A client is renewed when it is used.
-		s.ask(s.members[0], "members")
-		s.members[0].run("", "members")
+		s.askAgent(s.members[0], "members")
+		s.members[0].runCommand("", "members")
 		if s.ci != nil {
-			s.ci.run("", addressTo(s.members[0], []string{"get"})...)
+			s.ci.runCommand("", addressTo(s.members[0], []string{"get"})...)
 		}
 	}
 }

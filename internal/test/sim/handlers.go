@@ -70,7 +70,7 @@ func (s *step) newTask(padding int) *task {
 // runsSinceWipe returns the runs that the host's disk can have a record of.
 func (h *host) runsSinceWipe(key runKey) []*run {
 	runs := h.runs[key]
-	for len(runs) > 0 && h.had(wiped, runs[0].startedAt) {
+	for len(runs) > 0 && h.hadTrouble(wiped, runs[0].startedAt) {
 		runs = runs[1:]
 	}
 	return runs
@@ -86,7 +86,7 @@ func (h *host) stateOf(key runKey) (state string) {
 	return state
 }
 
-func variable(p kernel.Program, name string) string {
+func findVariable(p kernel.Program, name string) string {
 	for _, v := range p.Env {
 		if value, ok := strings.CutPrefix(v, name+"="); ok {
 			return value
@@ -102,16 +102,16 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 	}
 	input := strings.TrimSpace(string(p.Stdin))
 	word, _, _ := strings.Cut(input, " ")
-	number, _ := strconv.Atoi(word)                          // the comparison with the payload finds a damaged input
-	ltime, _ := strconv.Atoi(variable(p, "SERF_USER_LTIME")) // 0 for a query
+	number, _ := strconv.Atoi(word)                              // the payload's comparison finds a damaged input
+	ltime, _ := strconv.Atoi(findVariable(p, "SERF_USER_LTIME")) // 0 for a query
 	r := &run{runKey: runKey{path.Base(p.Path), number}, state: stateRunning, startedAt: time.Now(), ltime: ltime}
 	h.world.logf("       %s runs %s for %d", h.name, r.program, number)
-	h.checkPrincipal(r, variable(p, "SECGOSSIP_PRINCIPAL"))
+	h.checkPrincipal(r, findVariable(p, "SECGOSSIP_PRINCIPAL"))
 	if r.program == releaseName {
 		return h.runRelease(ctx, r, p), nil, nil
 	}
 	duration, fails := h.rng.upTo(pick(h.rng, 50*time.Millisecond, time.Second)), false
-	if v := h.world.findValue(variable(p, "SERF_USER_EVENT")); v != nil {
+	if v := h.world.findValue(findVariable(p, "SERF_USER_EVENT")); v != nil {
 		h.checkValueRun(v, r)
 		fails = h.isDeployBroken && strings.HasPrefix(r.program, "deploy")
 	} else {

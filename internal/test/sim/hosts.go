@@ -40,8 +40,8 @@ type host struct {
 func (s *step) newHost() *host {
 	h := &host{machine: s.addMachine(fmt.Sprint("web-", len(s.hosts)+1)), faults: make(map[string]bool)}
 	h.runs, h.rng = make(map[runKey][]*run), s.newStep(-1-s.machineCount)
-	h.tags.propose(tags{"role": pick(s, roles...), "v": "0"})
-	h.settings.propose(settings{workFilter: "user:work", hasAnnounce: s.oneIn(2)})
+	h.tags.proposeVersion(tags{"role": pick(s, roles...), "v": "0"})
+	h.settings.proposeVersion(settings{workFilter: "user:work", hasAnnounce: s.oneIn(2)})
 	h.Log, h.RunProgram = h, h.runProgram
 	s.hosts = append(s.hosts, h)
 	s.applyNetworkRules()
@@ -55,17 +55,18 @@ func (s *step) addMember(h *host) {
 	h.createdAt, h.downtime = time.Now(), s.beginPeriod(down, h)
 	h.writeSettings()
 	s.members = append(s.members, h)
-	h.start()
+	h.startAgent()
 }
 
 // Write receives the log of the agent.
 func (h *host) Write(text []byte) (int, error) {
 	for line := range strings.Lines(string(text)) {
 		h.world.detailf("     %s| %s", h.name, strings.TrimSpace(line))
-		if strings.Contains(line, "keyring") && !h.had(fullDisk, time.Now()) && !h.had(forgetful, h.world.recoveredAt) {
+		if strings.Contains(line, "keyring") && !h.hadTrouble(fullDisk, time.Now()) &&
+			!h.hadTrouble(forgetful, h.world.recoveredAt) {
 			h.world.failf("the keyring survives crashes", "%s logs %s", h.name, line)
 		}
-		if strings.Contains(line, "damaged") && !h.had(fullDisk, h.createdAt) {
+		if strings.Contains(line, "damaged") && !h.hadTrouble(fullDisk, h.createdAt) {
 			h.world.failf("files survive crashes", "%s logs %s", h.name, line)
 		}
 	}
@@ -75,8 +76,8 @@ func (h *host) Write(text []byte) (int, error) {
 // restartPause is RestartSec of the systemd unit.
 const restartPause = 5 * time.Second
 
-// start starts the agent unless it runs. Like systemd, it starts the agent again after its end.
-func (h *host) start() {
+// startAgent starts the agent unless it runs. Like systemd, it starts the agent again after its end.
+func (h *host) startAgent() {
 	w := h.world
 	if h.isOff {
 		h.isOff = false
@@ -89,26 +90,26 @@ func (h *host) start() {
 	args := []string{"--home", home, "--rpc-addr", fmt.Sprint("0.0.0.0:", kernel.RPCPort), "agent"}
 	p := h.Start(func() int { return w.command(args, strings.NewReader(""), h, h) })
 	h.agent = p
-	h.downtime.end()
-	h.settings.confirm(h.settings.latest())
-	go h.supervise(p, time.Now())
+	h.downtime.endPeriod()
+	h.settings.confirmVersion(h.settings.latest())
+	go h.superviseAgent(p, time.Now())
 }
 
-func (h *host) supervise(p *kernel.Process, startedAt time.Time) {
+func (h *host) superviseAgent(p *kernel.Process, startedAt time.Time) {
 	<-p.Done
 	if h.agent != p {
 		return
 	}
-	isExpected := h.downtime.isOpen() || h.eviction != nil || h.had(fullDisk|wrongClock, startedAt)
+	isExpected := h.downtime.isOpen() || h.eviction != nil || h.hadTrouble(fullDisk|wrongClock, startedAt)
 	if h.noteEnd(); !isExpected {
 		h.world.failf("agents keep running", "the agent of %s has ended with exit code %d", h.name, p.Code)
 	}
 	time.Sleep(restartPause)
-	for h.has(paused) {
+	for h.hasTrouble(paused) {
 		time.Sleep(h.world.timeUntilThaw())
 	}
 	if h.shouldRun && h.agent == p {
-		h.start()
+		h.startAgent()
 	}
 }
 
@@ -117,8 +118,8 @@ func (h *host) noteEnd() {
 	if !h.downtime.isOpen() {
 		h.downtime = h.world.beginPeriod(down, h)
 	}
-	if h.had(fullDisk, time.Now()) {
-		h.note(forgetful)
+	if h.hadTrouble(fullDisk, time.Now()) {
+		h.noteTrouble(forgetful)
 	}
 }
 
@@ -128,7 +129,7 @@ func (h *host) keepDown() {
 	h.noteEnd()
 }
 
-func (h *host) kill() {
+func (h *host) killAgent() {
 	h.keepDown()
 	h.agent.Kill()
 }
@@ -143,13 +144,13 @@ func (h *host) cutPower() {
 // stopTime is TimeoutStopSec of the systemd unit.
 const stopTime = 90 * time.Second
 
-// stop sends a signal, and waits for the end of the agent.
-func (h *host) stop(signal os.Signal) {
+// stopAgent sends a signal, and waits for the end of the agent.
+func (h *host) stopAgent(signal os.Signal) {
 	h.keepDown()
 	h.agent.Signal(signal)
 	begun := time.Now()
 	timer := time.AfterFunc(stopTime, h.agent.Kill)
-	if <-h.agent.Done; !timer.Stop() && !h.had(slowDisk|weeksPass, begun) {
+	if <-h.agent.Done; !timer.Stop() && !h.hadTrouble(slowDisk|weeksPass, begun) {
 		h.world.failf("agents stop", "the agent of %s still runs %v after %v", h.name, stopTime, signal)
 	}
 	h.noteEnd()

@@ -9,13 +9,13 @@ import (
 )
 
 func (s *step) rotateKeys() {
-	s.call(s.admin, pick(s, s.keepers()...), "keys", "rotate", "--timeout=30s")
+	s.callAgent(s.admin, pick(s, s.keepers()...), "keys", "rotate", "--timeout=30s")
 }
 
 // killInRotation kills the rotating keeper, another member or all members at a random point of a rotation.
 func (s *step) killInRotation() {
 	keeper := pick(s, s.keepers()...)
-	s.users.Go(func() { s.call(s.admin, keeper, "keys", "rotate", "--timeout=30s") })
+	s.users.Go(func() { s.callAgent(s.admin, keeper, "keys", "rotate", "--timeout=30s") })
 	time.Sleep(s.upTo(10*s.traits.roundTrip + 100*time.Millisecond))
 	s.endAgents(pick(s, []*host{keeper}, []*host{keeper}, []*host{s.pickHost()}, s.members), pick(s, killing, powerCut))
 }
@@ -30,15 +30,26 @@ type epoch struct {
 // listEpochs returns the epochs that an agent holds, and its primary epoch. It also works on an evicted host.
 func (h *host) listEpochs() (held []epoch, primary epoch) {
 	var report struct{ Epochs []epoch }
-	h.run("", "--json", "keys", "list").decode(&report)
+	h.runCommand("", "--json", "keys", "list").decodeJSON(&report)
 	if i := slices.IndexFunc(report.Epochs, func(e epoch) bool { return e.IsPrimary }); i >= 0 {
 		primary = report.Epochs[i]
 	}
 	return report.Epochs, primary
 }
 
-// verifyEpoch returns an error unless the hosts use one epoch, which no evicted host has. If isAlone is true, they must
-// hold no other epoch.
+// verifySamePrimary returns an error unless all members use one epoch.
+func (w *world) verifySamePrimary() error {
+	_, want := w.members[0].listEpochs()
+	for _, h := range w.members[1:] {
+		if held, primary := h.listEpochs(); primary != want {
+			return fmt.Errorf("%s holds %v, and %s uses %v", h.name, held, w.members[0].name, want)
+		}
+	}
+	return nil
+}
+
+// verifyEpoch returns an error unless the hosts use one epoch, which covers their revocations and which no evicted host
+// has. If isAlone is true, they must hold no other epoch.
 func (w *world) verifyEpoch(hosts []*host, isAlone bool) error {
 	var want epoch
 	for _, h := range hosts {
@@ -49,6 +60,9 @@ func (w *world) verifyEpoch(hosts []*host, isAlone bool) error {
 		if primary != want || primary.Number < max(1, w.lastEpoch) || isAlone && len(held) > 1 {
 			return fmt.Errorf("%s holds %v, %s uses %v, and the cluster has used epoch %d",
 				h.name, held, hosts[0].name, want, w.lastEpoch)
+		}
+		if !h.HasCurrentEpoch() {
+			return fmt.Errorf("%s uses the epoch %v, which is from before its latest revocation", h.name, primary)
 		}
 	}
 	for _, h := range w.hosts {
@@ -66,7 +80,7 @@ func (w *world) verifyEpoch(hosts []*host, isAlone bool) error {
 
 // verifyRotation returns an error unless all members follow a rotation.
 func (s *step) verifyRotation() error {
-	if r := s.call(s.admin, pick(s, s.keepers()...), "keys", "rotate"); r.code != 0 {
+	if r := s.callAgent(s.admin, pick(s, s.keepers()...), "keys", "rotate"); r.code != 0 {
 		return fmt.Errorf("keys rotate ended with %v", r)
 	}
 	return nil

@@ -8,7 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"runtime"
 	"runtime/pprof"
@@ -69,16 +68,16 @@ func Main(command Command) int {
 	flag.IntVar(&s.parallel, "parallel", runtime.NumCPU(), "run this `number` of seeds at a time")
 	flag.Parse()
 	if *fresh > 0 {
-		first := 1e6 + rand.IntN(1e9)
+		first := 1e6 + int(time.Now().UnixNano()%1e9) // random numbers are the same in each run
 		*seeds = fmt.Sprintf("%d-%d", first, first+*fresh-1)
 	}
 	numbers, err := parseNumbers(*seeds)
-	switch err = errors.Join(err, one.check()); {
+	switch err = errors.Join(err, one.checkFlags()); {
 	case err != nil:
 	case one.seed == 0:
-		err = s.run(listScenarios(one, numbers))
+		err = s.runScenarios(listScenarios(one, numbers))
 	case *isShrinking:
-		err = shrink(one)
+		err = shrinkScenario(one)
 	default:
 		err = runHere(command, one, *hasDetails, *isJSON, *profile)
 	}
@@ -89,7 +88,7 @@ func Main(command Command) int {
 	return 0
 }
 
-func (s scenario) check() error {
+func (s scenario) checkFlags() error {
 	if s.story != "" && stories[s.story] == nil {
 		return fmt.Errorf("there is no story %q", s.story)
 	}
@@ -126,13 +125,13 @@ func runHere(command Command, s scenario, hasDetails, isJSON bool, profile strin
 	var w *world
 	kernel.Run(s.seed, func(network *kernel.Network) {
 		w = newWorld(command, network, s.seed)
-		w.live(s)
+		w.playScenario(s)
 	})
 	if isJSON {
-		return json.NewEncoder(os.Stdout).Encode(w.report())
+		return json.NewEncoder(os.Stdout).Encode(w.makeReport())
 	}
-	w.print(os.Stdout, hasDetails)
-	fmt.Printf("\n%d steps, %d commands, hash %s\n", w.stepCount, w.commandCount, w.report().Hash)
+	w.printLines(os.Stdout, hasDetails)
+	fmt.Printf("\n%d steps, %d commands, hash %s\n", w.stepCount, w.commandCount, w.makeReport().Hash)
 	if len(w.violations) > 0 {
 		return fmt.Errorf("%s\nrepeat it with: %s", w.violations[0], s.commandLine())
 	}

@@ -24,15 +24,15 @@ func (h *host) mustKnow(other *host, since time.Time) bool {
 	hasEndedEarly := slices.ContainsFunc(h.world.periods, func(p *period) bool {
 		return p.host == h && p.trouble == down && !p.from.Before(learnedAt) && p.from.Sub(learnedAt) < saveTime
 	})
-	return !hasEndedEarly && !h.had(lostState, learnedAt) && !h.world.had(wrongClock, learnedAt)
+	return !hasEndedEarly && !h.hadTrouble(lostState, learnedAt) && !h.world.hadTrouble(wrongClock, learnedAt)
 }
 
 // checkTargets checks that a command names each host that its filter selects, and no other host.
 func (w *world) checkTargets(command string, at *host, f filter, r result, names ...[]string) {
 	named := slices.Concat(names...)
 	for _, h := range w.members {
-		always, _ := f.selects(h, h.knownAt)
-		_, ever := f.selects(h, time.Time{})
+		always, _ := f.matchHost(h, h.knownAt)
+		_, ever := f.matchHost(h, time.Time{})
 		switch isNamed := slices.Contains(named, h.name); {
 		case !isNamed && always && at.isMember() && at.mustKnow(h, r.begunAt):
 			w.failf(command+" names each selected host", "%q at %s omits %s: %v", f.flags(), at.name, h.name, r)
@@ -75,8 +75,8 @@ func (s *step) listRandomMembers() {
 // listMembers runs `members`, checks the list and returns it by name.
 func (w *world) listMembers(at *host, f filter) (map[string]member, result) {
 	var report struct{ Members []member }
-	r := w.ask(at, append([]string{"members"}, f.flags()...)...)
-	if !r.decode(&report) {
+	r := w.askAgent(at, append([]string{"members"}, f.flags()...)...)
+	if !r.decodeJSON(&report) {
 		return nil, r
 	}
 	listed := make(map[string]member)
@@ -101,20 +101,24 @@ func (w *world) listMembers(at *host, f filter) (map[string]member, result) {
 // checkMember checks the entry of a host that is not evicted. The entry may be old, but not older than the latest
 // recovery.
 func (w *world) checkMember(at, h *host, m member, r result) {
-	mayHaveLeft := h.had(down, h.knownAt) || w.had(lostState, h.knownAt)
+	mayHaveLeft := h.hadTrouble(down, h.knownAt) || w.hadTrouble(lostState, h.knownAt)
 	if m.Status == "evicted" || (m.Status == "left" || m.Status == "leaving") && !mayHaveLeft {
 		w.failf("honest hosts stay members", "%s lists %s as %s", at.name, h.name, m.Status)
 	}
 	// If a host has many tags, the shortest arrive first, so only two tags are certain.
 	isListed := func(t tags) bool { return t["v"] == m.Tags["v"] && t["role"] == m.Tags["role"] }
-	if since := h.knownAt; !at.mayLackTags(h, r.begunAt) && !slices.ContainsFunc(h.tags.since(since), isListed) {
-		w.failf("tags", "%s lists %s with the tags %v, want one of %v", at.name, h.name, m.Tags, h.tags.since(since))
+	if since := h.knownAt; !at.mayLackTags(h, r.begunAt) && !slices.ContainsFunc(h.tags.valuesSince(since), isListed) {
+		w.failf("tags", "%s lists %s with the tags %v, want one of %v",
+			at.name, h.name, m.Tags, h.tags.valuesSince(since))
 	}
 }
 
 // canReach reports whether the agents of both hosts run and can exchange packets.
 func (h *host) canReach(other *host) bool {
-	return !h.has(down|paused) && !other.has(down|paused) && (h == other || !h.has(isolated) && !other.has(isolated))
+	if h == other {
+		return !h.hasTrouble(down | paused)
+	}
+	return !h.hasTrouble(unreachable) && !other.hasTrouble(unreachable)
 }
 
 // verifyMembers returns an error unless the agent lists exactly the reachable members as alive, with their tags.
@@ -129,7 +133,7 @@ func (w *world) verifyMembers(at *host) (map[string]member, error) {
 			return nil, fmt.Errorf("%s lists %s as %q; reachable: %t", at.name, h.name, m.Status, at.canReach(h))
 		}
 		isListed := func(t tags) bool { return maps.Equal(t, m.Tags) }
-		if want := h.tags.since(time.Now()); at.canReach(h) && !slices.ContainsFunc(want, isListed) {
+		if want := h.tags.valuesSince(time.Now()); at.canReach(h) && !slices.ContainsFunc(want, isListed) {
 			return nil, fmt.Errorf("%s lists %s with the tags %v, want one of %v", at.name, h.name, m.Tags, want)
 		}
 	}

@@ -56,8 +56,8 @@ func (e *event) hasBegunOn(h *host) bool { return slices.Max(e.statesOn(h)) != "
 // checkResult checks the reported state of an event on a host. If hasHandler is true, "no handler" is a false report.
 func (w *world) checkResult(command string, e *event, h *host, state string, hasHandler bool, r result) {
 	facts := e.statesOn(h)
-	canForget := h.had(lostState|wrongClock|weeksPass, e.firedAt) || w.had(wrongClock, e.firedAt)
-	isExcused := canForget || h.had(down|fullDisk, e.firedAt) || e.client.eviction != nil
+	canForget := h.hadTrouble(lostState|wrongClock|weeksPass, e.firedAt) || w.hadTrouble(wrongClock, e.firedAt)
+	isExcused := canForget || h.hadTrouble(down|fullDisk, e.firedAt) || e.client.eviction != nil
 	isTrue := true // the other states claim no result
 	switch state {
 	case stateDone:
@@ -98,13 +98,15 @@ func (w *world) askOutcome(at *host, e *event) map[*host]string {
 	if e.id == "" {
 		return nil
 	}
-	begun := w.membersWhere(e.hasBegunOn)
+	handling := w.membersWhere(func(h *host) bool {
+		return e.hasBegunOn(h) || slices.Contains(e.confirmed, h.name) && e.isFor(h) && !h.hadTrouble(down, e.firedAt)
+	})
 	var report struct {
 		Hosts   []hostOutcome
 		Missing []string
 	}
-	r := w.ask(at, "handlers", "outcome", e.id)
-	if !r.decode(&report) {
+	r := w.askAgent(at, "handlers", "outcome", e.id)
+	if !r.decodeJSON(&report) {
 		return nil
 	}
 	states := make(map[*host]string)
@@ -115,9 +117,9 @@ func (w *world) askOutcome(at *host, e *event) map[*host]string {
 		waiting, failures = waiting+o.Waiting, failures+o.Failures+o.Dropped+o.Removed+o.Missed
 		if h := w.findHost(o.Node); h != nil && h.isMember() {
 			states[h] = o.state()
-			w.checkResult("handlers outcome", e, h, o.state(), slices.Contains(begun, h), r)
+			w.checkResult("handlers outcome", e, h, o.state(), slices.Contains(handling, h), r)
 		}
-		if o.Runs > len(e.statesOn(at)) && e.name != "again" && !w.had(wrongClock, e.firedAt) {
+		if o.Runs > len(e.statesOn(at)) && e.name != "again" && !w.hadTrouble(wrongClock, e.firedAt) {
 			w.failf("outcomes count each run once", "handlers outcome for %d: %v", e.number, r)
 		}
 	}
@@ -134,12 +136,12 @@ func (w *world) askOutcome(at *host, e *event) map[*host]string {
 // isDueOn reports whether a host must run the event.
 func (e *event) isDueOn(h *host) bool {
 	w := h.world
-	isOriginLost := e.origin.eviction != nil || e.origin.had(wiped, e.firedAt)
+	isOriginLost := e.origin.eviction != nil || e.origin.hadTrouble(wiped, e.firedAt)
 	isCoalesced := e.name == "ship" && slices.ContainsFunc(h.started, func(r *run) bool {
 		return r.program == "ship" && r.startedAt.After(e.firedAt.Add(-2*maxSkew))
 	})
-	return e.id != "" && e.isFor(h) && e.client.eviction == nil && !isCoalesced && !h.had(wiped, e.firedAt) &&
-		(!isOriginLost || slices.Contains(e.confirmed, h.name)) && !w.had(wrongClock|weeksPass, e.firedAt)
+	return e.id != "" && e.isFor(h) && e.client.eviction == nil && !isCoalesced && !h.hadTrouble(wiped, e.firedAt) &&
+		(!isOriginLost || slices.Contains(e.confirmed, h.name)) && !w.hadTrouble(wrongClock|weeksPass, e.firedAt)
 }
 
 // verifyEvents returns an error until each reachable host has run each accepted event. A crash may prevent or interrupt
@@ -149,15 +151,15 @@ func (w *world) verifyEvents() error {
 		for _, h := range w.members {
 			facts := e.statesOn(h)
 			isOpen := slices.Contains(facts, "") || slices.Contains(facts, stateRunning)
-			if !isOpen || !e.isDueOn(h) || !h.canReach(e.origin) && e.origin.isMember() || h.has(down|fullDisk) {
+			if !isOpen || !e.isDueOn(h) || !h.canReach(e.origin) && e.origin.isMember() || h.hasTrouble(down|fullDisk) {
 				continue
 			}
 			state := "nothing"
-			if e.name != "again" && h.had(down, e.firedAt) {
+			if e.name != "again" && h.hadTrouble(down, e.firedAt) {
 				state = w.askOutcome(h, e)[h]
 			}
 			isReported := state == stateFailed || state == stateRestarted || state == stateNotRun
-			if !isReported && !(h.had(forgetful, e.firedAt) && !slices.Contains(facts, "")) {
+			if !isReported && !(h.hadTrouble(forgetful, e.firedAt) && !slices.Contains(facts, "")) {
 				return fmt.Errorf("the runs for %s %d on %s are %q, and commands report %q",
 					e.name, e.number, h.name, facts, state)
 			}
@@ -173,7 +175,8 @@ func (s *step) checkPastEvents() {
 			s.failf("refused events do not run", "%d was reported as not sent, and has run on %s",
 				e.number, ran[0].name)
 		}
-		if s.had(down, e.firedAt) && (e.failingHost != nil || s.oneIn(4)) && time.Since(e.firedAt) < time.Hour/2 {
+		if s.hadTrouble(down, e.firedAt) && (e.failingHost != nil || s.oneIn(4)) &&
+			time.Since(e.firedAt) < time.Hour/2 {
 			s.askOutcome(pick(s, s.members...), e)
 		}
 	}

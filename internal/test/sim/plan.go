@@ -47,25 +47,25 @@ func listKinds() []kind {
 		{"ban", byUser, 1, (*step).banNames},
 		{"backup", byUser, 2, (*step).backUpRandomHost},
 
-		{"restore", fault, 2, (*step).restore},
-		{"stop", fault, 5, (*step).stop},
-		{"kill", fault, 5, (*step).kill},
+		{"restore", fault, 2, (*step).restoreHost},
+		{"stop", fault, 5, (*step).stopRandomAgent},
+		{"kill", fault, 5, (*step).killRandomAgent},
 		{"power-cut", fault, 6, (*step).cutPower},
 		{"blackout", fault, 1, (*step).cutAllPower},
 		{"kill-in-rotation", fault, 2, (*step).killInRotation},
-		{"pause", fault, 2, (*step).pause},
+		{"pause", fault, 2, (*step).pauseHost},
 		{"full-disk", fault, 4, (*step).fillDisk},
 		{"slow-disk", fault, 2, (*step).slowDownDisk},
 		{"broken-handler", fault, 4, (*step).breakHandler},
-		{"isolate", fault, 4, (*step).isolate},
-		{"split", fault, 2, (*step).split},
+		{"isolate", fault, 4, (*step).isolateHost},
+		{"split", fault, 2, (*step).splitNetwork},
 		{"one-way", fault, 2, (*step).blockOneWay},
 		{"no-udp", fault, 2, (*step).blockUDP},
 		{"loss", fault, 2, (*step).losePackets},
 		{"skewed-clock", fault, 2, (*step).skewClock},
 		{"wrong-clock", fault, 1, (*step).breakClocks},
 
-		{"inspect", exclusive, 1, (*step).inspect},
+		{"inspect", exclusive, 1, (*step).inspectCluster},
 		{"weeks", exclusive, 1, (*step).passRandomWeeks},
 	}
 }
@@ -79,48 +79,6 @@ func findKind(name string) *kind {
 	return nil
 }
 
-// traits holds the choices of a seed that last for the whole run.
-type traits struct {
-	hosts, keepers int
-	profile        string
-	roundTrip      time.Duration // longest round trip between hosts
-	lossRate       float64
-	hasNAT         bool // some hosts are behind NAT
-	hasNames       bool // handlers have the setting name
-	hasInterrupts  bool // users end some commands early
-	isAged         bool // days pass before the first step, so that certificates are older
-	focus          int  // see pickHost
-}
-
-// plainTraits returns the traits of a cluster in a good network.
-func plainTraits(hosts, keepers int) traits {
-	return traits{hosts: hosts, keepers: keepers, profile: "internet", roundTrip: 20 * time.Millisecond}
-}
-
-func (s *step) pickTraits() traits {
-	t := plainTraits(pick(s, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6+s.IntN(3)), pick(s, 1, 1, 2, 2, 3))
-	t.hasNAT, t.hasNames, t.hasInterrupts, t.focus = s.oneIn(5), s.oneIn(2), s.oneIn(3), s.IntN(t.hosts)
-	t.isAged = s.oneIn(4)
-	if s.oneIn(6) {
-		t.roundTrip, t.lossRate = pick(s, 200*time.Millisecond, 600*time.Millisecond, time.Second), pick(s, 0, 0.02)
-	} else if s.oneIn(3) {
-		t.profile = "lan"
-	}
-	return t
-}
-
-// pickKinds returns a random subset of the kinds, each as often as its random weight.
-func (s *step) pickKinds() (lots []kind) {
-	for _, k := range listKinds() {
-		factor := pick(s, 0, 0, 1, 1, 3)
-		if k.class == byUser && k.weight > 10 {
-			factor = max(factor, 1)
-		}
-		lots = append(lots, slices.Repeat([]kind{k}, k.weight*factor)...)
-	}
-	return lots
-}
-
 const (
 	maxRounds        = 3
 	maxStepsPerRound = 50
@@ -131,22 +89,22 @@ func (w *world) takeRandomSteps(only scenario) {
 	planner, operator := w.newStep(-1), w.newStep(0)
 	traits, lots, pace := planner.pickTraits(), planner.pickKinds(), pick[time.Duration](planner, 1, 2, 4)*time.Second
 	wanted, _ := parseNumbers(only.steps) // Main has checked the list
-	operator.found(traits)
+	operator.foundCluster(traits)
 	for range pick(planner, 1, 1, 1, 1, 1, 2, 2, maxRounds) {
 		for range maxStepsPerRound - planner.IntN(maxStepsPerRound/2) {
 			w.lastStep++
 			k := pick(planner, lots...)
 			isOmitted := only.steps != "" && !slices.Contains(wanted, w.lastStep)
 			if !isOmitted && !slices.Contains(strings.Split(only.without, ","), k.name) {
-				w.newStep(w.lastStep).begin(k)
+				w.newStep(w.lastStep).beginStep(k)
 			}
-			w.advance(planner.upTo(pace))
+			w.advancePlan(planner.upTo(pace))
 		}
-		operator.recover()
+		operator.recoverCluster()
 	}
 }
 
-func (s *step) begin(k kind) {
+func (s *step) beginStep(k kind) {
 	s.stepCount++
 	switch k.class {
 	case byUser:
@@ -166,8 +124,8 @@ type hold struct {
 	released chan struct{}
 }
 
-// last waits for d in the time of the plan, or until repair ends the fault.
-func (w *world) last(d time.Duration, canLast bool) {
+// holdFault waits for d in the time of the plan, or until repair ends the fault.
+func (w *world) holdFault(d time.Duration, canLast bool) {
 	if !w.isRepairing {
 		h := &hold{w.planTime + d, canLast, make(chan struct{})}
 		w.holds = append(w.holds, h)
@@ -175,7 +133,7 @@ func (w *world) last(d time.Duration, canLast bool) {
 	}
 }
 
-func (w *world) release(isOver func(*hold) bool) {
+func (w *world) releaseHolds(isOver func(*hold) bool) {
 	w.holds = slices.DeleteFunc(w.holds, func(h *hold) bool {
 		if isOver(h) {
 			close(h.released)
@@ -185,23 +143,23 @@ func (w *world) release(isOver func(*hold) bool) {
 	})
 }
 
-// advance lets time pass, and ends the faults whose time is over.
-func (w *world) advance(d time.Duration) {
+// advancePlan lets time pass, and ends the faults whose time is over.
+func (w *world) advancePlan(d time.Duration) {
 	for ; d > 0; d -= 250 * time.Millisecond {
 		tick := min(d, 250*time.Millisecond)
 		time.Sleep(tick)
 		w.planTime += tick
-		w.release(func(h *hold) bool { return h.until <= w.planTime })
+		w.releaseHolds(func(h *hold) bool { return h.until <= w.planTime })
 	}
 }
 
-// repair ends all faults, and waits for all steps.
-func (w *world) repair() {
+// endFaults ends all faults, and waits for all steps.
+func (w *world) endFaults() {
 	w.isRepairing = true
 	for _, t := range w.tasks {
 		t.slowHost = nil
 	}
-	w.release(func(*hold) bool { return true })
+	w.releaseHolds(func(*hold) bool { return true })
 	w.fault.Wait()
 	w.users.Wait()
 	w.isRepairing = false

@@ -19,15 +19,16 @@ type queryReport struct {
 func (s *step) askRandomQuery() {
 	at, t, f := s.pickAgent(), s.newTask(0), s.pickFilter()
 	var report queryReport
-	r := s.call(s.admin, at, slices.Concat([]string{"query", "--timeout=3s"}, f.flags(), []string{"ask", t.payload})...)
-	if !r.decode(&report) {
+	args := slices.Concat([]string{"query", "--timeout=3s"}, f.flags(), []string{"ask", t.payload})
+	r := s.callAgent(s.admin, at, args...)
+	if !r.decodeJSON(&report) {
 		return
 	}
 	answered := slices.Sorted(maps.Keys(report.Responses))
 	s.checkReachable("query", at, r, slices.Concat(answered, report.Acks))
 	for _, name := range answered {
 		h := s.findHost(name)
-		_, isSelected := f.selects(h, r.begunAt)
+		_, isSelected := f.matchHost(h, r.begunAt)
 		fact := h.stateOf(runKey{"ask", t.number})
 		if report.Responses[name] != fmt.Sprintln(t.number, name) || fact != stateDone || !isSelected {
 			s.failf("answers are true", "the run on %s is %q, and the filter is %q: %v", name, fact, f.flags(), r)
@@ -49,15 +50,15 @@ func (s *step) askRandomQuery() {
 
 // verifyQuery returns an error unless each reachable host with disk space answers a query.
 func (w *world) verifyQuery(at *host) error {
-	if at.has(fullDisk) {
+	if at.hasTrouble(fullDisk) {
 		return nil
 	}
 	t := w.newStep(0).newTask(0)
 	var report queryReport
-	r := w.ask(at, "query", "--timeout=8s", "ask", t.payload)
-	r.decode(&report)
+	r := w.askAgent(at, "query", "--timeout=8s", "ask", t.payload)
+	r.decodeJSON(&report)
 	for _, h := range w.membersWhere(at.canReach) {
-		if !h.has(fullDisk) && report.Responses[h.name] != fmt.Sprintln(t.number, h.name) {
+		if !h.hasTrouble(fullDisk) && report.Responses[h.name] != fmt.Sprintln(t.number, h.name) {
 			return fmt.Errorf("a query at %s has no answer from %s: %v", at.name, h.name, r)
 		}
 	}

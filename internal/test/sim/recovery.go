@@ -8,6 +8,9 @@ import (
 )
 
 const (
+	// reunionTime is the time after the last fault within which members list each other as alive and use one epoch.
+	// It applies in a good network, unless a clock was wrong or weeks have passed.
+	reunionTime = 10 * time.Second
 	// valueTime is the time after the last fault within which each host completes each value, or `status` names it.
 	valueTime = 30 * time.Second
 	// recoveryTime is the time after the last fault within which all promises hold.
@@ -16,8 +19,8 @@ const (
 	patience = 3 * time.Minute
 )
 
-// await waits until verify returns nil. If that takes longer than limit, await records a violation.
-func (w *world) await(check string, limit time.Duration, verify func() error) {
+// awaitPromise waits until verify returns nil. If that takes longer than limit, await records a violation.
+func (w *world) awaitPromise(check string, limit time.Duration, verify func() error) {
 	begun := time.Now()
 	for pause := time.Second; ; pause = min(2*pause, 8*time.Second) {
 		isLate := time.Since(begun) >= limit
@@ -39,36 +42,53 @@ func (w *world) await(check string, limit time.Duration, verify func() error) {
 	}
 }
 
-// recover ends all faults, and checks that the cluster keeps its promises again by itself.
-func (s *step) recover() {
+// recoverCluster ends all faults, and checks that the cluster keeps its promises again by itself.
+func (s *step) recoverCluster() {
 	s.logf("all faults end")
-	s.repair()
+	s.endFaults()
 	s.logf("all steps have ended")
 	begun := time.Now()
 	rest := func() time.Duration { return max(time.Until(begun.Add(recoveryTime)), 15*time.Second) }
 	if s.hasOpenEviction() {
-		s.await("evictions succeed", recoveryTime, s.completeEvictions)
+		s.awaitPromise("evictions succeed", recoveryTime, s.completeEvictions)
 		begun = time.Now()
 	}
+	isQuick := !s.traits.isRough() && !s.hadTrouble(wrongClock|weeksPass, s.recoveredAt)
+	if isQuick {
+		s.awaitReunion()
+	}
 	for _, h := range s.membersWhere((*host).hasOpenSettings) {
-		s.await("reloads succeed", rest(), func() error { return s.reload(h) })
+		s.awaitPromise("reloads succeed", rest(), func() error { return s.reloadAgent(h) })
 	}
 	s.awaitValues(begun)
 	s.settleReleases()
-	s.await("members are alive", rest(), s.verifyAllMembers)
-	s.await("accepted events run", rest(), s.verifyEvents)
-	s.await("revocations spread", rest(), s.verifyRevocations)
-	s.await("one epoch is in use", recoveryTime, func() error { return s.verifyEpoch(s.members, false) })
-	s.await("status is true", recoveryTime, func() error { return s.verifyStatus(pick(s, s.members...)) })
+	if !isQuick {
+		s.awaitPromise("members are alive", rest(), s.verifyAllMembers)
+		s.awaitPromise("revocations spread", rest(), s.verifyRevocations)
+	}
+	s.awaitPromise("accepted events run", rest(), s.verifyEvents)
+	s.awaitPromise("one epoch is in use", recoveryTime, func() error { return s.verifyEpoch(s.members, false) })
+	s.awaitPromise("status is true", recoveryTime, func() error { return s.verifyStatus(pick(s, s.members...)) })
 	s.checkPastEvents()
-	s.probe()
+	s.probeCommands()
 	s.markRecovered()
+}
+
+// awaitReunion checks that the members find each other within reunionTime, and share their revocations as quickly.
+func (s *step) awaitReunion() {
+	s.awaitPromise("members reunite quickly", reunionTime, func() error {
+		if err := s.verifyAllMembers(); err != nil {
+			return err
+		}
+		return s.verifySamePrimary()
+	})
+	s.awaitPromise("revocations spread", reunionTime, s.verifyRevocations)
 }
 
 // awaitValues waits until each member has completed each value. It reloads a host whose handler has failed, because the
 // pauses between the agent's own attempts grow to an hour.
 func (s *step) awaitValues(begun time.Time) {
-	s.await("values reach each host", recoveryTime, func() error {
+	s.awaitPromise("values reach each host", recoveryTime, func() error {
 		s.noteEvictionWarnings()
 		err := s.verifyValues()
 		open, isIncomplete := errors.AsType[incompleteError](err)
@@ -82,17 +102,17 @@ func (s *step) awaitValues(begun time.Time) {
 		for _, h := range s.members {
 			last := h.lastRun(h.settings.latest().value.programsFor("deploy")[0])
 			if last != nil && last.state != stateDone {
-				_ = s.reload(h) // the next attempt repeats it
+				_ = s.reloadAgent(h) // the next attempt repeats it
 			}
 		}
 		return err
 	})
 }
 
-// probe checks that the main commands succeed in a cluster without faults.
-func (s *step) probe() {
+// probeCommands checks that the main commands succeed in a cluster without faults.
+func (s *step) probeCommands() {
 	const check = "commands work without faults"
-	s.await(check, recoveryTime, s.verifyRotation)
+	s.awaitPromise(check, recoveryTime, s.verifyRotation)
 	for _, v := range s.values {
 		if v == s.values[0] || s.isValueEnded(v) {
 			if r := s.changeValue(s.admin, pick(s, s.members...), v, "wait"); r.code != 0 {
@@ -104,8 +124,8 @@ func (s *step) probe() {
 	if r := s.fireEvent(s.admin, pick(s, s.members...), s.newEvent("work", filter{}), waitDone); r.code != 0 {
 		s.failf("event works without faults", "got %v", r)
 	}
-	s.await("queries are answered", valueTime, func() error { return s.verifyQuery(pick(s, s.members...)) })
-	s.await("old epochs are removed", recoveryTime, func() error { return s.verifyEpoch(s.members, true) })
+	s.awaitPromise("queries are answered", valueTime, func() error { return s.verifyQuery(pick(s, s.members...)) })
+	s.awaitPromise("old epochs are removed", recoveryTime, func() error { return s.verifyEpoch(s.members, true) })
 }
 
 // markRecovered records that all members know each other, and removes the evicted hosts.
@@ -113,7 +133,7 @@ func (s *step) markRecovered() {
 	for _, e := range s.evictions {
 		if h := s.findHost(e.name); e.isOpen() && h != nil {
 			h.cutPower()
-			h.downtime.end() // the host is gone, so its state is no trouble
+			h.downtime.endPeriod() // the host is gone, so its state is no trouble
 		}
 		e.isComplete = true
 	}
@@ -128,21 +148,23 @@ func (s *step) markRecovered() {
 	s.logf("the cluster has recovered")
 }
 
-// inspect leaves all faults as they are, and checks that the reports of the running agents become true. It does nothing
-// during a fault whose effects the simulator cannot predict.
-func (s *step) inspect() {
+// inspectCluster leaves all faults as they are, and checks that the reports of the running agents become true. It does
+// nothing during a fault whose effects the simulator cannot predict.
+func (s *step) inspectCluster() {
 	s.sayf("the operator waits, and inspects the cluster")
 	time.Sleep(detectionTime)
-	isKnown := func(h *host) bool { return !h.knownAt.IsZero() && !h.had(lostState, h.knownAt) }
-	isUnclear := s.had(impaired|slowDisk|wrongClock|weeksPass|paused, s.recoveredAt) || s.traits.isRough()
+	isKnown := func(h *host) bool { return !h.knownAt.IsZero() && !h.hadTrouble(lostState, h.knownAt) }
+	isUnclear := s.hadTrouble(impaired|slowDisk|wrongClock|weeksPass|paused, s.recoveredAt) || s.traits.isRough()
 	if isUnclear || s.hasOpenEviction() || len(s.membersWhere(isKnown)) < len(s.members) {
 		return
 	}
-	for _, at := range s.membersWhere(func(h *host) bool { return !h.had(down, time.Now().Add(-detectionTime)) }) {
-		s.await("members is true", recoveryTime, func() error { _, err := s.verifyMembers(at); return err })
-		s.await("status is true", recoveryTime, func() error { return s.verifyStatus(at) })
-		s.await("queries are answered", recoveryTime, func() error { return s.verifyQuery(at) })
+	for _, at := range s.membersWhere(func(h *host) bool {
+		return !h.hadTrouble(down, time.Now().Add(-detectionTime))
+	}) {
+		s.awaitPromise("members is true", recoveryTime, func() error { _, err := s.verifyMembers(at); return err })
+		s.awaitPromise("status is true", recoveryTime, func() error { return s.verifyStatus(at) })
+		s.awaitPromise("queries are answered", recoveryTime, func() error { return s.verifyQuery(at) })
 		s.awaitConverged(at)
 	}
-	s.await("accepted events run", recoveryTime, s.verifyEvents)
+	s.awaitPromise("accepted events run", recoveryTime, s.verifyEvents)
 }

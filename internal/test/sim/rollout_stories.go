@@ -13,8 +13,8 @@ const releaseTime = 2 * time.Minute
 
 // foundWithRelease creates four hosts that run a good release.
 func (s *step) foundWithRelease() {
-	s.found(plainTraits(4, 1))
-	s.wantExit(s.deploy(s.ci, s.members[0], s.newRelease(byRollingSet, 2)), 0)
+	s.foundCluster(plainTraits(4, 1))
+	s.wantExit(s.deployRelease(s.ci, s.members[0], s.newRelease(byRollingSet, 2)), 0)
 }
 
 func (s *step) wantExit(r *release, code int) {
@@ -46,7 +46,7 @@ func (s *step) wantRuns(r *release, want ...int) {
 func (s *step) beginRollout() *release {
 	r := s.newRelease(byRollingSet, 1)
 	r.duration = 10 * time.Second
-	s.users.Go(func() { s.deploy(s.ci, s.members[0], r) })
+	s.users.Go(func() { s.deployRelease(s.ci, s.members[0], r) })
 	time.Sleep(r.duration * 3 / 2)
 	return r
 }
@@ -56,14 +56,14 @@ func (s *step) rollBackDuringRollout() {
 	s.foundWithRelease()
 	for _, way := range []deployWay{byRollingSet, byEvent, bySet} {
 		first := s.beginRollout()
-		second := s.deploy(s.admin, s.members[3], s.newRelease(way, 1))
+		second := s.deployRelease(s.admin, s.members[3], s.newRelease(way, 1))
 		s.users.Wait()
 		s.wantExit(first, exitFailed)
 		s.wantExit(second, 0)
 		s.wantRuns(first, 1, 1, 0, 0)
 		s.wantEverywhere(second)
 	}
-	s.recover()
+	s.recoverCluster()
 }
 
 // rollBackFailingValue checks which events end the retries of a value that fails on one host.
@@ -72,27 +72,27 @@ func (s *step) rollBackFailingValue() {
 	for _, way := range []deployWay{byEvent, byRollingSet} {
 		bad := s.newRelease(bySet, 0)
 		bad.failingHost = s.members[1]
-		s.wantExit(s.deploy(s.ci, s.members[0], bad), exitFailed)
-		s.call(s.ci, s.members[0], "event", "--wait=done", releaseName) // without a payload
+		s.wantExit(s.deployRelease(s.ci, s.members[0], bad), exitFailed)
+		s.callAgent(s.ci, s.members[0], "event", "--wait=done", releaseName) // without a payload
 		before := bad.countRuns(bad.failingHost)
 		if time.Sleep(time.Minute); bad.countRuns(bad.failingHost) == before {
 			s.failf("values are retried", "an event without a payload has ended the retries")
 		}
 		good := s.newRelease(way, 1)
 		good.duration = 15 * time.Second
-		s.call(s.admin, bad.failingHost, "reload") // the pauses would be too long for a retry during the run
+		s.callAgent(s.admin, bad.failingHost, "reload") // the pauses would be too long for a retry during the run
 		s.users.Go(func() {
 			for range 20 {
 				time.Sleep(3 * time.Second)
-				s.ask(bad.failingHost, "reload") // queues a retry
+				s.askAgent(bad.failingHost, "reload") // queues a retry
 			}
 		})
-		s.wantExit(s.deploy(s.admin, s.members[0], good), 0)
+		s.wantExit(s.deployRelease(s.admin, s.members[0], good), 0)
 		s.users.Wait()
 		s.wantRuns(good, 1, 1, 1, 1)
 		s.wantEverywhere(good)
 	}
-	s.recover()
+	s.recoverCluster()
 }
 
 // rollBackWithSkewedClocks deploys with a clock that is 90 s fast, and rolls back with a clock that is 60 s slow.
@@ -103,15 +103,15 @@ func (s *step) rollBackWithSkewedClocks() {
 		for _, slow := range []deployWay{bySet, byRollingSet, byEvent} {
 			bad := s.newRelease(fast, 1)
 			bad.failingHost = s.members[2]
-			s.wantExit(s.deploy(s.ci, s.members[0], bad), exitFailed)
-			good := s.deploy(s.admin, s.members[1], s.newRelease(slow, 1))
+			s.wantExit(s.deployRelease(s.ci, s.members[0], bad), exitFailed)
+			good := s.deployRelease(s.admin, s.members[1], s.newRelease(slow, 1))
 			s.wantExit(good, 0)
 			s.wantRuns(good, 1, 1, 1, 1)
 			s.wantEverywhere(good)
 		}
 	}
 	s.ci.ClockOffset, s.admin.ClockOffset = 0, 0
-	s.recover()
+	s.recoverCluster()
 }
 
 // changeHostsDuringRollout lets one host return and one host join during a rollout. A third host returns after it.
@@ -120,11 +120,11 @@ func (s *step) changeHostsDuringRollout() {
 	s.mustGrow(s.enrollHost(s.members[0]))
 	time.Sleep(detectionTime)
 	early, late := s.members[1], s.members[4]
-	early.kill()
-	late.kill()
+	early.killAgent()
+	late.killAgent()
 	time.Sleep(detectionTime)
 	r := s.beginRollout()
-	early.start()
+	early.startAgent()
 	s.mustGrow(s.enrollHost(s.members[0]))
 	s.users.Wait()
 	s.wantExit(r, exitSilent)
@@ -132,9 +132,9 @@ func (s *step) changeHostsDuringRollout() {
 	if slices.ContainsFunc(r.runs, func(run *releaseRun) bool { return !r.isStep(run) }) {
 		s.failf("at most N hosts run a step", "a live host has run the value without a step: %v", r.result)
 	}
-	late.start()
+	late.startAgent()
 	s.wantEverywhere(r)
-	s.recover()
+	s.recoverCluster()
 }
 
 // killClientOfRollout kills the command after half of the steps. The hosts must stay as they are.
@@ -147,23 +147,23 @@ func (s *step) killClientOfRollout() {
 	time.Sleep(releaseTime)
 	s.wantRuns(r, 1, 1, 0, 0)
 	var report valueReport
-	got := s.ask(s.members[0], "get", "--wait", releaseName)
-	if !got.decode(&report) || report.Value != "0" || got.code != 1 {
+	got := s.askAgent(s.members[0], "get", "--wait", releaseName)
+	if !got.decodeJSON(&report) || report.Value != "0" || got.code != 1 {
 		s.failf("stopped rollouts store nothing", "got %v, want release 0 and exit code 1", got)
 	}
-	again := s.deploy(s.ci, s.members[0], s.newRelease(byRollingSet, 1))
+	again := s.deployRelease(s.ci, s.members[0], s.newRelease(byRollingSet, 1))
 	s.wantExit(again, 0)
 	s.wantEverywhere(again)
-	s.recover()
+	s.recoverCluster()
 }
 
 // restartAgentDuringRollout kills the client's agent, first during a step of other hosts and then during set --wait.
 func (s *step) restartAgentDuringRollout() {
 	s.foundWithRelease()
 	restart := func() {
-		s.members[0].kill()
+		s.members[0].killAgent()
 		time.Sleep(time.Second)
-		s.members[0].start()
+		s.members[0].startAgent()
 		s.users.Wait()
 	}
 	r := s.beginRollout()
@@ -173,13 +173,13 @@ func (s *step) restartAgentDuringRollout() {
 
 	plain := s.newRelease(bySet, 0)
 	plain.duration = 5 * time.Second
-	s.users.Go(func() { s.deploy(s.ci, s.members[0], plain) })
+	s.users.Go(func() { s.deployRelease(s.ci, s.members[0], plain) })
 	time.Sleep(2 * time.Second)
 	restart()
 	if s.wantExit(plain, 0); len(plain.report.Hosts) != len(s.members) {
 		s.failf("waits survive a lost connection", "got %v, want all hosts", plain.result)
 	}
-	s.recover()
+	s.recoverCluster()
 }
 
 // setSameTextTwice lets two jobs deploy the same text at once. Both must succeed.
@@ -190,11 +190,11 @@ func (s *step) setSameTextTwice() {
 		args := r.arguments()
 		r.way, r.duration = bySet, 3*time.Second // the steps of two rollouts may overlap
 		for i, c := range []*client{s.ci, s.admin} {
-			s.users.Go(func() { s.checkExitCode("set", s.call(c, s.members[i], args...), 0) })
+			s.users.Go(func() { s.checkExitCode("set", s.callAgent(c, s.members[i], args...), 0) })
 			time.Sleep(time.Second)
 		}
 		s.users.Wait()
 		s.wantEverywhere(r)
 	}
-	s.recover()
+	s.recoverCluster()
 }

@@ -85,22 +85,23 @@ func (r *release) isStep(run *releaseRun) bool {
 func (s *step) rollOutRandomly() {
 	r := s.newRelease(pick(s, byRollingSet, byRollingSet, byRollingEvent), pick(s, 1, 1, 2))
 	r.failingHost, r.duration = pick(s, nil, s.pickHost()), s.upTo(3*time.Second)
-	s.deploy(s.pickClient(), s.pickAgent(), r)
+	s.deployRelease(s.pickClient(), s.pickAgent(), r)
 }
 
 func (s *step) rollBackRandomly() {
-	s.deploy(s.pickClient(), s.pickAgent(), s.newRelease(pick(s, bySet, byEvent, byRollingSet), 1))
+	s.deployRelease(s.pickClient(), s.pickAgent(), s.newRelease(pick(s, bySet, byEvent, byRollingSet), 1))
 }
 
-// deploy runs the command for a release. It checks the result of a rollout that nothing has disturbed.
-func (s *step) deploy(c *client, at *host, r *release) *release {
+// deployRelease runs the command for a release. It checks the result of a rollout that nothing has disturbed.
+func (s *step) deployRelease(c *client, at *host, r *release) *release {
 	r.begunAt = time.Now()
-	r.result = s.call(c, at, r.arguments()...)
+	r.result = s.callAgent(c, at, r.arguments()...)
 	r.endedAt = time.Now()
 	isOverlapping := func(other *release) bool {
 		return other != r && (other.endedAt.IsZero() || other.endedAt.After(r.begunAt.Add(-time.Minute)))
 	}
-	if !r.result.decode(&r.report) || !r.isRollout() || !s.isCalm() || slices.ContainsFunc(s.releases, isOverlapping) {
+	if !r.result.decodeJSON(&r.report) || !r.isRollout() || !s.isCalm() ||
+		slices.ContainsFunc(s.releases, isOverlapping) {
 		return r
 	}
 	hasFailed := slices.ContainsFunc(r.runs, func(run *releaseRun) bool { return run.state == stateFailed })
@@ -129,9 +130,9 @@ func (h *host) runRelease(ctx context.Context, begun *run, p kernel.Program) int
 	if len(p.Stdin) == 0 {
 		return 0
 	}
-	eventID := variable(p, "SECGOSSIP_EVENT_ID")
+	eventID := findVariable(p, "SECGOSSIP_EVENT_ID")
 	r, run := h.world.releases[begun.input], &releaseRun{run: begun, host: h, eventID: eventID, isActive: true}
-	if r.isStep(run) && !h.had(lostState, r.begunAt) { // a restored host may repeat any event
+	if r.isStep(run) && !h.hadTrouble(lostState, r.begunAt) { // a restored host may repeat any event
 		h.world.checkStep(r, run)
 	}
 	h.world.checkRollbackStays(r, run)
@@ -153,7 +154,7 @@ func (h *host) runRelease(ctx context.Context, begun *run, p kernel.Program) int
 func (w *world) checkStep(r *release, run *releaseRun) {
 	active, isNewStep := 1, true
 	for _, other := range r.runs {
-		if !r.isStep(other) || other.host.had(lostState, r.begunAt) {
+		if !r.isStep(other) || other.host.hadTrouble(lostState, r.begunAt) {
 			continue
 		}
 		if other.isActive {
@@ -172,7 +173,8 @@ func (w *world) checkStep(r *release, run *releaseRun) {
 	// The event of the last step may reach its hosts after the command has ended.
 	if !r.endedAt.IsZero() && isNewStep {
 		if r.lateStep != "" {
-			w.failf("stopped rollouts start nothing", "%s starts release %d after %v", run.host.name, r.number, r.result)
+			w.failf("stopped rollouts start nothing", "%s starts release %d after %v",
+				run.host.name, r.number, r.result)
 		}
 		r.lateStep = run.eventID
 	}
@@ -186,7 +188,7 @@ func (w *world) checkStep(r *release, run *releaseRun) {
 // checkRollbackStays checks that a host which has completed a release starts no release that had begun before it. Hosts
 // run events in the order of their arrival, so one of the two runs must be for a value.
 func (w *world) checkRollbackStays(r *release, run *releaseRun) {
-	if len(r.runs) == 0 || w.had(anyTrouble, r.begunAt) || w.traits.isRough() {
+	if len(r.runs) == 0 || w.hadTrouble(anyTrouble, r.begunAt) || w.traits.isRough() {
 		return
 	}
 	isValueRun := r.way == bySet || r.way == byRollingSet && !r.isStep(run)
@@ -202,8 +204,8 @@ func (w *world) checkRollbackStays(r *release, run *releaseRun) {
 // settleReleases sets a good release, so that no host retries an earlier release or warns of it.
 func (s *step) settleReleases() {
 	if len(s.releases) > 0 {
-		s.await("a rollback wins", recoveryTime, func() error {
-			r := s.deploy(s.admin, s.members[0], s.newRelease(bySet, 0))
+		s.awaitPromise("a rollback wins", recoveryTime, func() error {
+			r := s.deployRelease(s.admin, s.members[0], s.newRelease(bySet, 0))
 			if r.result.code != 0 {
 				return fmt.Errorf("got %v", r.result)
 			}

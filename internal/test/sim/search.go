@@ -43,14 +43,14 @@ func listScenarios(base scenario, seeds []int) (all []scenario) {
 	return all
 }
 
-// run prints each failure, the timeline of the first failure, and a summary.
-func (s *search) run(all []scenario) error {
+// runScenarios prints each failure, the timeline of the first failure, and a summary.
+func (s *search) runScenarios(all []scenario) error {
 	s.failures = make(map[string][]scenario)
 	slots := make(chan struct{}, max(1, s.parallel))
 	var running sync.WaitGroup
 	for _, one := range all {
 		slots <- struct{}{}
-		running.Go(func() { s.add(one, s.try(one)); <-slots })
+		running.Go(func() { s.addReport(one, s.tryScenario(one)); <-slots })
 	}
 	running.Wait()
 	if len(s.failed) > 0 {
@@ -71,7 +71,7 @@ func (s *search) run(all []scenario) error {
 	return nil
 }
 
-func (s *search) try(one scenario) report {
+func (s *search) tryScenario(one scenario) report {
 	r := runChild(one)
 	if s.isReplaying {
 		if again := runChild(one); again.Hash != r.Hash {
@@ -81,7 +81,7 @@ func (s *search) try(one scenario) report {
 	return r
 }
 
-func (s *search) add(one scenario, r report) {
+func (s *search) addReport(one scenario, r report) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.total.Steps += r.Steps

@@ -73,31 +73,31 @@ func (s *step) changeHandlers() {
 		return
 	}
 	s.sayf("%s gets the handlers %+v", h.name, next)
-	h.configure(next)
+	h.changeSettings(next)
 	if s.oneIn(2) {
-		_ = s.reload(h) // after a failure, the next recovery reloads
+		_ = s.reloadAgent(h) // after a failure, the next recovery reloads
 	} else if h.isMember() && h.agent.IsRunning() {
-		s.fault.Go(func() { s.inject(h, runGroup, func() { s.stopFor(h, 0) }) })
+		s.fault.Go(func() { s.injectFault(h, runGroup, func() { s.stopFor(h, 0) }) })
 	}
 }
 
-// configure writes new settings, which the agent has yet to read.
-func (h *host) configure(next settings) {
-	h.settings.propose(next)
-	h.note(reconfigured)
+// changeSettings writes new settings, which the agent has yet to read.
+func (h *host) changeSettings(next settings) {
+	h.settings.proposeVersion(next)
+	h.noteTrouble(reconfigured)
 	h.writeSettings()
 }
 
-// reload makes the agent read its settings.
-func (s *step) reload(h *host) error {
+// reloadAgent makes the agent read its settings.
+func (s *step) reloadAgent(h *host) error {
 	latest := h.settings.latest()
-	r := s.call(s.admin, h, "reload")
-	if h.note(reconfigured); r.code != 0 {
+	r := s.callAgent(s.admin, h, "reload")
+	if h.noteTrouble(reconfigured); r.code != 0 {
 		return fmt.Errorf("reload at %s ended with %v", h.name, r)
 	}
-	h.settings.confirm(latest)
+	h.settings.confirmVersion(latest)
 	return nil
 }
 
 // hasOpenSettings reports whether the agent may not have read its latest settings.
-func (h *host) hasOpenSettings() bool { return len(h.settings.since(time.Now().Add(1))) > 1 }
+func (h *host) hasOpenSettings() bool { return len(h.settings.valuesSince(time.Now().Add(1))) > 1 }

@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// shrink removes steps from a failing scenario while the same check fails, and prints the timeline of the result.
-// It tries to remove half of the steps at once, then a quarter, and so on.
-func shrink(s scenario) error {
+// shrinkScenario removes steps from a failing scenario while the same check fails, and prints the timeline of the
+// result. It tries to remove half of the steps at once, then a quarter, and so on.
+func shrinkScenario(s scenario) error {
 	first := runChild(s)
 	if len(first.Violations) == 0 {
 		return errors.New("this run passes, so there is nothing to shrink")

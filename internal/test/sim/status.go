@@ -35,7 +35,7 @@ func (r statusReport) hasWarning(at, h *host, text string) bool {
 
 // askStatus runs `status`, and checks its exit code.
 func (w *world) askStatus(at *host) (report statusReport, r result) {
-	if r = w.ask(at, "status"); r.decode(&report) && (r.code == 0) != (len(report.Warnings) == 0) {
+	if r = w.askAgent(at, "status"); r.decodeJSON(&report) && (r.code == 0) != (len(report.Warnings) == 0) {
 		w.failf("exit code of status", "got %v, want exit code 0 exactly without warnings", r)
 	}
 	return report, r
@@ -50,7 +50,7 @@ func (s *step) askRandomStatus() {
 	} else {
 		s.sayf("admin at %s: status", at.name)
 		last := at.lastRun("work")
-		hasFailed := last != nil && last.state == stateFailed && !at.had(down|fullDisk|slowDisk, last.startedAt)
+		hasFailed := last != nil && last.state == stateFailed && !at.hadTrouble(down|fullDisk|slowDisk, last.startedAt)
 		if report, _ := s.askStatus(at); hasFailed && report.hasWarning(at, at, failureText) {
 			last.isInStatus = true
 		}
@@ -59,9 +59,9 @@ func (s *step) askRandomStatus() {
 
 // awaitConverged checks that `status --wait converged` fails on a host that has long been isolated.
 func (s *step) awaitConverged(at *host) {
-	r := s.call(s.admin, at, "status", "--wait", "converged", "--timeout=1s")
+	r := s.callAgent(s.admin, at, "status", "--wait", "converged", "--timeout=1s")
 	knowsOthers := slices.ContainsFunc(s.members, func(h *host) bool {
-		return h != at && at.mustKnow(h, r.begunAt) && !h.had(down, h.knownAt)
+		return h != at && at.mustKnow(h, r.begunAt) && !h.hadTrouble(down, h.knownAt)
 	})
 	if r.code == 0 && knowsOthers && at.hasAlwaysHad(isolated, r.begunAt.Add(-detectionTime)) {
 		s.failf("isolated hosts have not converged", "status --wait converged at %s: %v", at.name, r)
@@ -79,13 +79,13 @@ type cause struct {
 
 func listCauses() []cause {
 	ever := func(t trouble) func(_, h *host) bool {
-		return func(_, h *host) bool { return h.world.had(t, h.world.begunAt) }
+		return func(_, h *host) bool { return h.world.hadTrouble(t, h.world.begunAt) }
 	}
-	hasTrouble := func(_, h *host) bool { return h.world.had(anyTrouble, time.Now()) }
+	hasTrouble := func(_, h *host) bool { return h.world.hadTrouble(anyTrouble, time.Now()) }
 	return []cause{
 		{"no answer from", func(at, h *host) bool { return !at.canReach(h) }},
 		{"no live keeper", func(at, _ *host) bool { return !slices.ContainsFunc(at.world.keepers(), at.canReach) }},
-		{"cannot be written", func(_, h *host) bool { return h.has(fullDisk) }},
+		{"cannot be written", func(_, h *host) bool { return h.hasTrouble(fullDisk) }},
 		{"failed for", func(_, h *host) bool { return h.mayWarnOfFailure() }},
 		{"came out of order", func(_, h *host) bool { return h.hasLateRun() }},
 		{"more problems", func(_, h *host) bool { return h.mayWarnOfFailure() || h.hasLateRun() }},
@@ -132,7 +132,7 @@ func (h *host) mayWarnOfFailure() bool {
 			if r.state != stateDone {
 				return true
 			}
-			if !h.had(down|fullDisk, r.startedAt) {
+			if !h.hadTrouble(down|fullDisk, r.startedAt) {
 				break
 			}
 		}
@@ -143,8 +143,8 @@ func (h *host) mayWarnOfFailure() bool {
 // mustWarnOf reports whether the agent must have the failure of a run. A stop may hide the result of a run from the
 // agent, but not a failure that `status` has already reported.
 func (h *host) mustWarnOf(r *run) bool {
-	return r != nil && r.state == stateFailed && (r.isInStatus || !h.had(down, r.startedAt)) &&
-		!h.had(fullDisk|wiped|reconfigured|weeksPass|wrongClock, r.startedAt)
+	return r != nil && r.state == stateFailed && (r.isInStatus || !h.hadTrouble(down, r.startedAt)) &&
+		!h.hadTrouble(fullDisk|wiped|reconfigured|weeksPass|wrongClock, r.startedAt)
 }
 
 // verifyStatus returns an error unless `status` warns of each silent host and each failed event, and only of problems
@@ -155,7 +155,7 @@ func (w *world) verifyStatus(at *host) error {
 		return fmt.Errorf("status at %s ended with %v", at.name, r)
 	}
 	for _, warning := range report.Warnings {
-		if !slices.ContainsFunc(listCauses(), func(c cause) bool { return w.justifies(c, at, warning) }) {
+		if !slices.ContainsFunc(listCauses(), func(c cause) bool { return w.isWarningJustified(c, at, warning) }) {
 			return fmt.Errorf("status at %s warns without a cause: %+v", at.name, warning)
 		}
 	}
@@ -173,8 +173,8 @@ func (w *world) verifyStatus(at *host) error {
 	return nil
 }
 
-// justifies reports whether a cause explains a warning for each member that the warning is about.
-func (w *world) justifies(c cause, at *host, warning warning) bool {
+// isWarningJustified reports whether a cause explains a warning for each member that the warning is about.
+func (w *world) isWarningJustified(c cause, at *host, warning warning) bool {
 	about := w.membersWhere(func(h *host) bool { return warning.isAbout(at, h) })
 	if len(about) > 1 && len(warning.Nodes) == 0 {
 		about = slices.DeleteFunc(about, func(h *host) bool { return h == at })

@@ -12,10 +12,10 @@ import (
 // killRotatingKeeper kills a keeper as soon as another host has its new epoch. The other keeper must finish the
 // rotation (threat N17).
 func (s *step) killRotatingKeeper() {
-	s.found(plainTraits(3, 2))
+	s.foundCluster(plainTraits(3, 2))
 	keeper, others := s.members[0], s.members[1:]
 	_, before := keeper.listEpochs()
-	s.users.Go(func() { s.call(s.admin, keeper, "keys", "rotate") })
+	s.users.Go(func() { s.callAgent(s.admin, keeper, "keys", "rotate") })
 	for tries := 0; ; tries++ {
 		if held, _ := others[1].listEpochs(); len(held) > 1 {
 			break
@@ -24,38 +24,41 @@ func (s *step) killRotatingKeeper() {
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
-	keeper.kill()
+	keeper.killAgent()
 	s.lastEpoch = before.Number + 1
-	s.await("another keeper finishes a rotation", time.Minute, func() error { return s.verifyEpoch(others, true) })
-	keeper.start()
-	s.recover()
+	s.awaitPromise("another keeper finishes a rotation", time.Minute, func() error {
+		return s.verifyEpoch(others, true)
+	})
+	keeper.startAgent()
+	s.recoverCluster()
 }
 
 // cutPowerAfterRotation checks that no host returns to the old epoch after `keys rotate` has succeeded.
 func (s *step) cutPowerAfterRotation() {
-	s.found(plainTraits(3, 1))
+	s.foundCluster(plainTraits(3, 1))
 	_, before := s.members[0].listEpochs()
 	if err := s.verifyRotation(); err != nil {
 		s.abortf("commands work without faults", "%v", err)
 	}
 	for _, h := range s.members {
-		h.end(powerCut)
+		h.endAgent(powerCut)
 	}
 	for _, h := range slices.Backward(s.members) {
 		<-h.agent.Done
-		h.start()
+		h.startAgent()
 		time.Sleep(time.Second)
 		if held, _ := h.listEpochs(); len(held) != 1 || held[0].Number <= before.Number {
-			s.failf("a rotation survives a power cut", "%s holds %v, want one epoch after %d", h.name, held, before.Number)
+			s.failf("a rotation survives a power cut", "%s holds %v, want one epoch after %d",
+				h.name, held, before.Number)
 		}
 	}
-	s.recover()
+	s.recoverCluster()
 }
 
 // fillDiskOfKeeper evicts a host while the disk of the acting keeper is full, and interrupts the command. The other
 // members must get a new epoch anyway.
 func (s *step) fillDiskOfKeeper() {
-	s.found(plainTraits(5, 3))
+	s.foundCluster(plainTraits(5, 3))
 	full, victim := s.members[0], s.members[4]
 	p := s.beginPeriod(fullDisk, full)
 	full.Disk.IsFull = true
@@ -64,19 +67,19 @@ func (s *step) fillDiskOfKeeper() {
 	_, before := victim.listEpochs()
 	s.admin.runFor(20*time.Millisecond, "", addressTo(s.members[1], []string{"evict", "node", victim.name})...)
 	s.lastEpoch = before.Number + 1
-	s.await("revocations spread", 10*time.Second, s.verifyRevocations)
-	s.await("one epoch is in use", recoveryTime, func() error { return s.verifyEpoch(s.members[1:], false) })
+	s.awaitPromise("revocations spread", 10*time.Second, s.verifyRevocations)
+	s.awaitPromise("one epoch is in use", recoveryTime, func() error { return s.verifyEpoch(s.members[1:], false) })
 	s.fireBurst()
 	full.Disk.IsFull = false
-	p.end()
-	s.await("one epoch is in use", 10*time.Second, func() error { return s.verifyEpoch(s.members, false) })
-	s.recover()
+	p.endPeriod()
+	s.awaitPromise("one epoch is in use", 10*time.Second, func() error { return s.verifyEpoch(s.members, false) })
+	s.recoverCluster()
 }
 
 // stopOnlyKeeper checks that set changes nothing while the only keeper is off for 10 minutes.
 func (s *step) stopOnlyKeeper() {
-	s.found(plainTraits(3, 1))
-	s.members[0].kill()
+	s.foundCluster(plainTraits(3, 1))
+	s.members[0].killAgent()
 	for range 10 {
 		time.Sleep(time.Minute)
 		v := s.values[0]
@@ -84,13 +87,13 @@ func (s *step) stopOnlyKeeper() {
 			s.failf("values need a keeper", "got %v, want that nothing was changed", r)
 		}
 	}
-	s.members[0].start()
-	s.recover()
+	s.members[0].startAgent()
+	s.recoverCluster()
 }
 
 // isolateForFiveWeeks cuts a running host off until its certificate has expired and it has forgotten all members.
 func (s *step) isolateForFiveWeeks() {
-	s.found(plainTraits(3, 1))
+	s.foundCluster(plainTraits(3, 1))
 	h := s.members[2]
 	p := s.beginPeriod(isolated, h)
 	h.isCutOff = true
@@ -99,21 +102,21 @@ func (s *step) isolateForFiveWeeks() {
 	s.passWeeks(4)
 	h.isCutOff = false
 	s.applyNetworkRules()
-	p.end()
-	s.recover()
+	p.endPeriod()
+	s.recoverCluster()
 }
 
 // passTwoYears checks that hosts and clients stay accepted through many renewals, also of the issuing keys. A new host
 // must then get a value from the first day.
 func (s *step) passTwoYears() {
-	s.found(plainTraits(3, 2))
+	s.foundCluster(plainTraits(3, 2))
 	s.changeValue(s.ci, s.members[0], s.values[1], "wait")
 	for range 3 {
 		s.passWeeks(27)
-		s.recover()
+		s.recoverCluster()
 	}
 	s.mustGrow(s.enrollHost(s.members[1]))
-	s.recover()
+	s.recoverCluster()
 	if r := s.fireEvent(s.ci, s.members[3], s.newEvent("work", filter{}), waitDone); r.code != 0 {
 		s.failf("honest clients stay accepted", "got %v", r)
 	}

@@ -17,6 +17,8 @@ var stories = map[string]func(*step){
 	"many-names":             (*step).unsetManyNames,
 	"set-with-a-wrong-clock": (*step).setWithWrongClock,
 	"crash-in-a-run":         (*step).crashInRuns,
+	"start-with-clock-ahead": (*step).startWithClockAhead,
+	"replaced-event":         (*step).replaceEvent,
 
 	"five-weeks-isolated":     (*step).isolateForFiveWeeks,
 	"keeper-dies-in-rotation": (*step).killRotatingKeeper,

@@ -36,7 +36,7 @@ func (s *step) changeTags() {
 		args = append(args, "--set", name+"="+want[name])
 	}
 	former := make(tags)
-	for _, t := range h.tags.since(time.Time{}) {
+	for _, t := range h.tags.valuesSince(time.Time{}) {
 		maps.Copy(former, t)
 	}
 	for _, name := range slices.Sorted(maps.Keys(former)) {
@@ -44,10 +44,10 @@ func (s *step) changeTags() {
 			args = append(args, "--delete", name)
 		}
 	}
-	proposed := h.tags.propose(want)
+	proposed := h.tags.proposeVersion(want)
 	var report struct{ Tags tags }
-	if r := s.call(s.admin, h, args...); r.code == 0 && r.decode(&report) && !h.had(wiped, r.begunAt) {
-		if h.tags.confirm(proposed); !maps.Equal(report.Tags, want) {
+	if r := s.callAgent(s.admin, h, args...); r.code == 0 && r.decodeJSON(&report) && !h.hadTrouble(wiped, r.begunAt) {
+		if h.tags.confirmVersion(proposed); !maps.Equal(report.Tags, want) {
 			s.failf("tags", "tags on %s printed %v, want %v", h.name, report.Tags, want)
 		}
 	}
@@ -73,10 +73,10 @@ func (f filter) flags() []string {
 	return nil
 }
 
-// selects reports whether the filter has selected a host all the time since a time, and at any time since then.
-func (f filter) selects(h *host, since time.Time) (always, ever bool) {
+// matchHost reports whether the filter has selected a host all the time since a time, and at any time since then.
+func (f filter) matchHost(h *host, since time.Time) (always, ever bool) {
 	always = true
-	for _, t := range h.tags.since(since) {
+	for _, t := range h.tags.valuesSince(since) {
 		isMatch := (f.node == "" || f.node == h.name) && (f.role == "" || f.role == t["role"])
 		always, ever = always && isMatch, ever || isMatch
 	}

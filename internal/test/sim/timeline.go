@@ -47,7 +47,7 @@ func (t *timeline) failf(check, format string, args ...any) {
 	}
 }
 
-func (t *timeline) print(to io.Writer, hasDetails bool) {
+func (t *timeline) printLines(to io.Writer, hasDetails bool) {
 	out := bufio.NewWriter(to)
 	defer out.Flush()
 	for _, l := range t.lines {
@@ -62,8 +62,8 @@ func formatOffset(d time.Duration) string {
 	return fmt.Sprintf("day %d %s", d/day, time.Time{}.Add(d).Format("15:04:05.000"))
 }
 
-// compact returns JSON or an error on one line, without quotes.
-func compact(text string) string {
+// compactText returns JSON or an error on one line, without quotes.
+func compactText(text string) string {
 	if !utf8.ValidString(text) {
 		return fmt.Sprintf("(%d bytes)", len(text))
 	}

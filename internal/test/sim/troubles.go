@@ -46,34 +46,34 @@ func (w *world) beginPeriod(t trouble, h *host) *period {
 	return w.periods[len(w.periods)-1]
 }
 
-func (p *period) end() { p.to = time.Now() }
+func (p *period) endPeriod() { p.to = time.Now() }
 
 func (p *period) isOpen() bool { return p != nil && p.to.IsZero() }
 
-// note records a trouble without a duration.
-func (h *host) note(t trouble) { h.world.beginPeriod(t, h).end() }
+// noteTrouble records a trouble without a duration.
+func (h *host) noteTrouble(t trouble) { h.world.beginPeriod(t, h).endPeriod() }
 
-func (p *period) matches(t trouble, since time.Time) bool {
+func (p *period) isTroubleSince(t trouble, since time.Time) bool {
 	if p.trouble == fullDisk {
 		since = since.Add(-saveTime)
 	}
 	return p.trouble&t != 0 && (p.isOpen() || !p.to.Before(since))
 }
 
-// had reports whether any host has had any of the troubles since a time.
-func (w *world) had(t trouble, since time.Time) bool {
-	return slices.ContainsFunc(w.periods, func(p *period) bool { return p.matches(t, since) })
+// hadTrouble reports whether any host has had any of the troubles since a time.
+func (w *world) hadTrouble(t trouble, since time.Time) bool {
+	return slices.ContainsFunc(w.periods, func(p *period) bool { return p.isTroubleSince(t, since) })
 }
 
-// had reports whether the host has had any of the troubles since a time.
-func (h *host) had(t trouble, since time.Time) bool {
+// hadTrouble reports whether the host has had any of the troubles since a time.
+func (h *host) hadTrouble(t trouble, since time.Time) bool {
 	return slices.ContainsFunc(h.world.periods, func(p *period) bool {
-		return (p.host == nil || p.host == h) && p.matches(t, since)
+		return (p.host == nil || p.host == h) && p.isTroubleSince(t, since)
 	})
 }
 
-// has reports whether the host has any of the troubles now.
-func (h *host) has(t trouble) bool { return h.hasAlwaysHad(t, time.Now()) }
+// hasTrouble reports whether the host has any of the troubles now.
+func (h *host) hasTrouble(t trouble) bool { return h.hasAlwaysHad(t, time.Now()) }
 
 // hasAlwaysHad reports whether the host has had one of the troubles without a break since a time.
 func (h *host) hasAlwaysHad(t trouble, since time.Time) bool {
@@ -91,16 +91,16 @@ type version[T any] struct {
 	endedAt time.Time // zero while the version may be in force
 }
 
-// propose adds a version that may be in force from now on.
-func (vs *versions[T]) propose(value T) *version[T] {
+// proposeVersion adds a version that may be in force from now on.
+func (vs *versions[T]) proposeVersion(value T) *version[T] {
 	*vs = append(*vs, &version[T]{value: value})
 	return vs.latest()
 }
 
 func (vs versions[T]) latest() *version[T] { return vs[len(vs)-1] }
 
-// confirm ends all versions before v.
-func (vs versions[T]) confirm(v *version[T]) {
+// confirmVersion ends all versions before v.
+func (vs versions[T]) confirmVersion(v *version[T]) {
 	for _, earlier := range vs[:slices.Index(vs, v)] {
 		if earlier.endedAt.IsZero() {
 			earlier.endedAt = time.Now()
@@ -108,8 +108,8 @@ func (vs versions[T]) confirm(v *version[T]) {
 	}
 }
 
-// since returns the values that may have been in force since a time.
-func (vs versions[T]) since(t time.Time) (values []T) {
+// valuesSince returns the values that may have been in force since a time.
+func (vs versions[T]) valuesSince(t time.Time) (values []T) {
 	for _, v := range vs {
 		if v.endedAt.IsZero() || !v.endedAt.Before(t) {
 			values = append(values, v.value)

@@ -65,8 +65,8 @@ func (s *step) changeValue(c *client, at *host, v *value, mode string) (r result
 		args = append(args, "--wait", "--timeout=20s")
 	}
 	var report valueReport
-	r = s.call(c, at, args...)
-	next.isAccepted = r.decode(&report) && report.ID != ""
+	r = s.callAgent(c, at, args...)
+	next.isAccepted = r.decodeJSON(&report) && report.ID != ""
 	next.isRefused = !next.isAccepted && strings.Contains(r.stderr, "nothing was changed")
 	hasKeeper := slices.ContainsFunc(s.hosts, func(h *host) bool {
 		return h.isKeeper && !h.hasAlwaysHad(down, r.begunAt.Add(-stopTime))
@@ -87,7 +87,7 @@ func (s *step) getRandomValue() { s.getValue(s.pickAgent(), s.pickValue()) }
 
 func (s *step) getValue(at *host, v *value) {
 	var report valueReport
-	if r := s.call(s.admin, at, "get", v.name); r.decode(&report) {
+	if r := s.callAgent(s.admin, at, "get", v.name); r.decodeJSON(&report) {
 		s.checkProgress("get", at, v, report, r)
 	}
 }
@@ -103,11 +103,11 @@ func (w *world) checkProgress(command string, at *host, v *value, report valueRe
 			continue
 		}
 		isComplete := func(s settings) bool { return h.hasCompleted(s, v, release) }
-		if s.State == stateDone && !slices.ContainsFunc(h.settings.since(r.begunAt), isComplete) {
+		if s.State == stateDone && !slices.ContainsFunc(h.settings.valuesSince(r.begunAt), isComplete) {
 			w.failf("done values have succeeded", "%s reports %s %d as done on %s, whose handlers are %+v",
 				command, v.name, release, h.name, h.settings.latest().value)
 		}
-		if s.State == stateNoHandler && !h.had(down|wiped, r.begunAt.Add(-saveTime)) {
+		if s.State == stateNoHandler && !h.hadTrouble(down|wiped, r.begunAt.Add(-saveTime)) {
 			w.failf("values find their handlers", "%s reports no handler on %s: %v", command, h.name, r)
 		}
 	}
@@ -125,7 +125,7 @@ func (h *host) hasCompleted(s settings, v *value, release int) bool {
 // lacks the earlier value.
 func (w *world) canReorderValues() bool {
 	hasSecondKeeper := slices.ContainsFunc(w.hosts[1:], func(h *host) bool { return h.isKeeper })
-	return (hasSecondKeeper || w.had(lostState, w.begunAt)) && w.had(skewedClock|wrongClock, w.begunAt)
+	return (hasSecondKeeper || w.hadTrouble(lostState, w.begunAt)) && w.hadTrouble(skewedClock|wrongClock, w.begunAt)
 }
 
 // checkValueRun checks the start of a run for a value.
@@ -137,17 +137,18 @@ func (h *host) checkValueRun(v *value, r *run) {
 	}
 	for _, earlier := range h.started {
 		switch {
-		case earlier.program != r.program || h.had(wiped, earlier.startedAt) || w.canReorderValues():
-		case earlier.input > r.input && !h.had(forgetful, earlier.startedAt):
+		case earlier.program != r.program || h.hadTrouble(wiped, earlier.startedAt) || w.canReorderValues():
+		case earlier.input > r.input && !h.hadTrouble(forgetful, earlier.startedAt):
 			w.failf("values run in order", "%s runs %s for %d after %d", h.name, r.program, r.input, earlier.input)
-		case earlier.input == r.input && earlier.state == stateDone && !h.had(down|reconfigured, earlier.startedAt):
+		case earlier.input == r.input && earlier.state == stateDone &&
+			!h.hadTrouble(down|reconfigured, earlier.startedAt):
 			w.failf("completed values do not run again", "%s runs %s for %d again", h.name, r.program, r.input)
 		}
 	}
 }
 
-// candidates returns the releases that the cluster may end with. -1 stands for no value.
-func (w *world) candidates(v *value) (releases []int) {
+// listCandidates returns the releases that the cluster may end with. -1 stands for no value.
+func (w *world) listCandidates(v *value) (releases []int) {
 	for release, c := range slices.Backward(v.changes) {
 		if c.isRefused {
 			continue
@@ -168,7 +169,7 @@ func (w *world) candidates(v *value) (releases []int) {
 func (w *world) canLose(v *value, release int) bool {
 	since := v.changes[release].begunAt
 	isLost := func(h *host) bool {
-		return h.had(lostState, since) || h.eviction != nil && h.eviction.begunAt.After(since)
+		return h.hadTrouble(lostState, since) || h.eviction != nil && h.eviction.begunAt.After(since)
 	}
 	if !slices.ContainsFunc(w.hosts, isLost) {
 		return false
@@ -198,7 +199,7 @@ func (w *world) verifyValues() error {
 	agreed := make(map[*value]int)
 	for _, h := range w.members {
 		var report struct{ Values []valueReport }
-		if r := w.ask(h, "get"); !r.decode(&report) {
+		if r := w.askAgent(h, "get"); !r.decodeJSON(&report) {
 			return fmt.Errorf("get at %s ended with %v", h.name, r)
 		}
 		for _, v := range w.values {
@@ -209,7 +210,7 @@ func (w *world) verifyValues() error {
 			if h == w.members[0] {
 				agreed[v] = release
 			}
-			want := w.candidates(v)
+			want := w.listCandidates(v)
 			switch {
 			case w.isValueEnded(v):
 			case !slices.Contains(want, release):

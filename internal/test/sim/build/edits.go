@@ -22,10 +22,16 @@ var replacements = []replacement{
 
 	// The seed determines the order of goroutines, timers, select cases and map entries.
 	{"go/runtime/rand.go", "\tglobalRand.state.Init(*seed)\n", "\tclear(seed[:])\n@"},
+	{"go/runtime/rand.go", "mp.cheaprand = rand()", "mp.cheaprand = bootstrapRand()"},
 	{"go/runtime/select.go", "cheaprandn(uint32(norder + 1))", "simCheaprand() % uint32(norder+1)"},
 	{"go/runtime/time.go", "t.rand = cheaprand()", "t.rand = simCheaprand()"},
 	{"go/runtime/proc.go", "if pp.schedtick%61 == 0 && ", "@!simIsOn && "},
 	{"go/internal/runtime/maps/*.go", "typ.Hasher(", "simHash(typ, "},
+
+	// Page faults and growing stacks would take much of the time.
+	{"go/runtime/mem.go", "\tsysMapOS(v, n, vmaName)\n", "@\tsysHugePageOS(v, n)\n"},
+	{"go/runtime/proc.go", "newg = malg(stackMin)", "newg = malg(simStackSize)"},
+	{"go/runtime/stack.go", "startingStackSize uint32 = fixedStack", "startingStackSize uint32 = simStackSize"},
 
 	{"go/crypto/internal/fips140/drbg/rand.go", "\t\"io\"\n", "@\t\"runtime\"\n"},
 	{"go/os/signal/signal.go", "\t\"os\"\n", "@\t\"runtime\"\n"},
@@ -37,8 +43,8 @@ var replacements = []replacement{
 // prologue is code for the start of a function. $1, $2 and so on stand for the parameters of the function.
 type prologue struct{ pkg, function, code string }
 
-// simulated returns a prologue that returns other results in a simulated process, which is s.
-func simulated(pkg, function, results string) prologue {
+// divertCall returns a prologue that returns other results in a simulated process, which is s.
+func divertCall(pkg, function, results string) prologue {
 	get := "syscall.Sim()"
 	if pkg == "go/syscall" {
 		get = "Sim()"
@@ -49,11 +55,18 @@ func simulated(pkg, function, results string) prologue {
 var prologues = []prologue{
 	{"go/runtime", "time_runtimeNow", "if getg().bubble != nil { return simNow() }"},
 	{"go/runtime", "internal_sync_nanotime", "if getg().bubble != nil { return getg().bubble.now }"},
-	{"go/runtime", "rand", "if getg().bubble != nil { return SimRand() }"},
+	{"go/runtime", "rand", "if getg().bubble != nil || getg().goid == 1 { return SimRand() }"},
 	{"go/runtime", "maps_rand", "if getg().bubble == nil { return 0 }"},
 	{"go/runtime", "retake", "if simIsOn { return 0 }"},
-	{"go/runtime", "runqput", "if simIsOn && $3 { $3 = $2.bubble != nil && SimRand()%4 != 0 }"},
+	{"go/runtime", "runqput", "if simIsOn && $2.bubble != nil { simEnqueue($2, $3); return }"},
+	{"go/runtime", "runqget", "if $1.runnext == 0 && $1.runqhead == $1.runqtail { return simDequeue(), false }"},
+	{"go/runtime", "runqempty", "if simNext != 0 || !simQueue.empty() { return false }"},
 	{"go/crypto/internal/fips140/drbg", "Read", "runtime.SimFill($1); return"},
+
+	// These edits only save time.
+	{"go/runtime", "gcComputeStartingStackSize", "return"},
+	{"go/runtime", "shrinkstack", "return"},
+	divertCall("go/internal/poll", "pollDesc.init", "syscall.EPERM"),
 
 	// The simulator has no attacker, so public-key cryptography would only cost time.
 	{"go/crypto/ed25519", "newKeyFromSeed", "copy($1, $2); copy($1[SeedSize:], simPublicKey($2)); return"},
@@ -67,49 +80,49 @@ var prologues = []prologue{
 	{"go/syscall", "RawSyscall6", "if $1 == SYS_MLOCK || $1 == SYS_MUNLOCK || $1 == SYS_MPROTECT { return 0, 0, 0 }"},
 
 	// Files belong to the simulated machine.
-	simulated("go/syscall", "openat", "s.Openat($1, $2, $3, $4)"),
-	simulated("go/syscall", "Close", "s.Close($1)"),
-	simulated("go/syscall", "read", "s.Pread($1, $2, -1)"),
-	simulated("go/syscall", "pread", "s.Pread($1, $2, $3)"),
-	simulated("go/syscall", "write", "s.Pwrite($1, $2, -1)"),
-	simulated("go/syscall", "pwrite", "s.Pwrite($1, $2, $3)"),
-	simulated("go/syscall", "Seek", "s.Lseek($1, $2, $3)"),
-	simulated("go/syscall", "Fsync", "s.Fsync($1)"),
-	simulated("go/syscall", "Fdatasync", "s.Fsync($1)"),
-	simulated("go/syscall", "Ftruncate", "s.Ftruncate($1, $2)"),
-	simulated("go/syscall", "Getdents", "s.Getdents($1, $2)"),
-	simulated("go/syscall", "Flock", "s.Flock($1, $2)"),
-	simulated("go/syscall", "Fstat", `s.Fstatat($1, "", $2)`),
-	simulated("go/syscall", "fstatat", "s.Fstatat($1, $2, $3)"),
-	simulated("go/syscall", "Faccessat", "s.Fstatat($1, $2, new(Stat_t))"),
-	simulated("go/syscall", "Fchmod", `s.Fchmodat($1, "", $2)`),
-	simulated("go/syscall", "Fchmodat", "s.Fchmodat($1, $2, $3)"),
-	simulated("go/syscall", "Mkdirat", "s.Mkdirat($1, $2, $3)"),
-	simulated("go/syscall", "unlinkat", "s.Unlinkat($1, $2, $3)"),
-	simulated("go/syscall", "Renameat", "s.Renameat($1, $2, $3, $4)"),
-	simulated("go/syscall", "linkat", "s.Linkat($1, $2, $3, $4)"),
-	simulated("go/syscall", "Fchown", "nil"),
-	simulated("go/syscall", "Fchownat", "nil"),
-	simulated("go/syscall", "readlinkat", "0, EINVAL"),
-	simulated("go/syscall", "fcntl", "0, EINVAL"),
-	simulated("go/syscall", "Statfs", "ENOSYS"),
-	simulated("go/syscall", "Truncate", "ENOSYS"),
-	simulated("go/syscall", "utimensat", "ENOSYS"),
-	simulated("go/syscall", "Symlink", "ENOSYS"),
-	simulated("go/syscall", "Getuid", "1000"),
-	simulated("go/syscall", "Geteuid", "1000"),
-	simulated("go/syscall", "Getgid", "1000"),
-	simulated("go/syscall", "Getegid", "1000"),
-	simulated("go/syscall", "Getpid", "100"),
+	divertCall("go/syscall", "openat", "s.Openat($1, $2, $3, $4)"),
+	divertCall("go/syscall", "Close", "s.Close($1)"),
+	divertCall("go/syscall", "read", "s.Pread($1, $2, -1)"),
+	divertCall("go/syscall", "pread", "s.Pread($1, $2, $3)"),
+	divertCall("go/syscall", "write", "s.Pwrite($1, $2, -1)"),
+	divertCall("go/syscall", "pwrite", "s.Pwrite($1, $2, $3)"),
+	divertCall("go/syscall", "Seek", "s.Lseek($1, $2, $3)"),
+	divertCall("go/syscall", "Fsync", "s.Fsync($1)"),
+	divertCall("go/syscall", "Fdatasync", "s.Fsync($1)"),
+	divertCall("go/syscall", "Ftruncate", "s.Ftruncate($1, $2)"),
+	divertCall("go/syscall", "Getdents", "s.Getdents($1, $2)"),
+	divertCall("go/syscall", "Flock", "s.Flock($1, $2)"),
+	divertCall("go/syscall", "Fstat", `s.Fstatat($1, "", $2)`),
+	divertCall("go/syscall", "fstatat", "s.Fstatat($1, $2, $3)"),
+	divertCall("go/syscall", "Faccessat", "s.Fstatat($1, $2, new(Stat_t))"),
+	divertCall("go/syscall", "Fchmod", `s.Fchmodat($1, "", $2)`),
+	divertCall("go/syscall", "Fchmodat", "s.Fchmodat($1, $2, $3)"),
+	divertCall("go/syscall", "Mkdirat", "s.Mkdirat($1, $2, $3)"),
+	divertCall("go/syscall", "unlinkat", "s.Unlinkat($1, $2, $3)"),
+	divertCall("go/syscall", "Renameat", "s.Renameat($1, $2, $3, $4)"),
+	divertCall("go/syscall", "linkat", "s.Linkat($1, $2, $3, $4)"),
+	divertCall("go/syscall", "Fchown", "nil"),
+	divertCall("go/syscall", "Fchownat", "nil"),
+	divertCall("go/syscall", "readlinkat", "0, EINVAL"),
+	divertCall("go/syscall", "fcntl", "0, EINVAL"),
+	divertCall("go/syscall", "Statfs", "ENOSYS"),
+	divertCall("go/syscall", "Truncate", "ENOSYS"),
+	divertCall("go/syscall", "utimensat", "ENOSYS"),
+	divertCall("go/syscall", "Symlink", "ENOSYS"),
+	divertCall("go/syscall", "Getuid", "1000"),
+	divertCall("go/syscall", "Geteuid", "1000"),
+	divertCall("go/syscall", "Getgid", "1000"),
+	divertCall("go/syscall", "Getegid", "1000"),
+	divertCall("go/syscall", "Getpid", "100"),
 	{"go/syscall", "Getrlimit", "if Sim() != nil { *$2 = Rlimit{1 << 20, 1 << 20}; return nil }"},
-	simulated("go/internal/syscall/unix", "Openat", "s.Openat($1, $2, $3, $4)"),
-	simulated("go/internal/syscall/unix", "Fstatat", "s.Fstatat($1, $2, $3)"),
-	simulated("go/internal/syscall/unix", "Mkdirat", "s.Mkdirat($1, $2, $3)"),
-	simulated("go/internal/syscall/unix", "Unlinkat", "s.Unlinkat($1, $2, $3)"),
-	simulated("go/internal/syscall/unix", "Renameat", "s.Renameat($1, $2, $3, $4)"),
-	simulated("go/os", "File.readFrom", "0, false, nil"),
-	simulated("go/os", "hostname", `"machine", nil`),
-	simulated("go/os", "startProcess", "nil, syscall.ENOSYS"),
+	divertCall("go/internal/syscall/unix", "Openat", "s.Openat($1, $2, $3, $4)"),
+	divertCall("go/internal/syscall/unix", "Fstatat", "s.Fstatat($1, $2, $3)"),
+	divertCall("go/internal/syscall/unix", "Mkdirat", "s.Mkdirat($1, $2, $3)"),
+	divertCall("go/internal/syscall/unix", "Unlinkat", "s.Unlinkat($1, $2, $3)"),
+	divertCall("go/internal/syscall/unix", "Renameat", "s.Renameat($1, $2, $3, $4)"),
+	divertCall("go/os", "File.readFrom", "0, false, nil"),
+	divertCall("go/os", "hostname", `"machine", nil`),
+	divertCall("go/os", "startProcess", "nil, syscall.ENOSYS"),
 
 	// Signals and sockets belong to the simulated process.
 	{"go/os/signal", "Notify", "type process interface{ Notify(chan<- os.Signal, []os.Signal) }; " +
@@ -120,6 +133,9 @@ var prologues = []prologue{
 	{"go/net", "ListenConfig.ListenPacket", "return nil, syscall.ENOSYS"},
 	{"go/net", "InterfaceAddrs", "return sim().InterfaceAddrs(), nil"},
 	{"secgossip/internal/transport", "Host.ListenPacket", "return kernel.Current().ListenPacket($1)"},
+
+	// No command prints the digest of revocations in an epoch.
+	{"secgossip", "Node.runParts", "n.simExposeEpoch()"},
 
 	// A packet arrives even if its sender is killed.
 	{"internal/test/memnet", "Network.startTimerLocked", "defer runtime.SimSwitch(runtime.SimSwitch(nil))"},
@@ -132,6 +148,7 @@ var added = map[string]string{
 	"go/syscall/sim.go":                 "syscall",
 	"go/net/sim.go":                     "net",
 	"go/crypto/ed25519/sim.go":          "ed25519",
+	"secgossip/sim.go":                  "node",
 	"cmd/secgossip/main.go":             "main",
 	"internal/agent/spawn_linux.go":     "spawn",
 	"handler/internal/sandbox/other.go": "sandbox",
@@ -139,8 +156,9 @@ var added = map[string]string{
 
 // portable lists the files for which the simulator uses the product's variant for other systems than Linux.
 var portable = []string{
-	"internal/agent/trim", "internal/host/disk/rename", "internal/agent/netprocess/confine", "internal/host/ports/ports",
-	"internal/agent/runner/account", "internal/agent/runner/folder", "internal/host/suspend/boot", "internal/host/systemd/clock",
+	"internal/agent/trim", "internal/host/disk/rename", "internal/agent/netprocess/confine",
+	"internal/host/ports/ports", "internal/agent/runner/account", "internal/agent/runner/folder",
+	"internal/host/suspend/boot", "internal/host/systemd/clock",
 	"keyring/harden", "keyring/volume", "secgossip/internal/members/endpoints",
 }
 

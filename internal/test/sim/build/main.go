@@ -25,12 +25,12 @@ func main() {
 	if len(os.Args) != 2 {
 		log.Fatal("usage: build FOLDER")
 	}
-	if err := compile(os.Args[1]); err != nil {
+	if err := compileSimulator(os.Args[1]); err != nil {
 		log.Fatal("cannot build the simulator: ", err)
 	}
 }
 
-func compile(folder string) error {
+func compileSimulator(folder string) error {
 	folder, err := filepath.Abs(folder)
 	if err != nil {
 		return err
@@ -43,7 +43,7 @@ func compile(folder string) error {
 	if err := o.applyEdits(); err != nil {
 		return err
 	}
-	list, err := o.write(folder)
+	list, err := o.writeFiles(folder)
 	if err != nil {
 		return err
 	}
@@ -69,8 +69,8 @@ func linkGoRoot(folder string) (string, error) {
 	return link, errors.Join(os.MkdirAll(folder, 0o755), os.Symlink(strings.TrimSpace(string(out)), link))
 }
 
-// write stores the changed files in a folder, and returns the path of their list.
-func (o *overlay) write(folder string) (string, error) {
+// writeFiles stores the changed files in a folder, and returns the path of their list.
+func (o *overlay) writeFiles(folder string) (string, error) {
 	replace := make(map[string]string)
 	for path, text := range o.texts {
 		if replace[path] = ""; text == "" {

@@ -23,10 +23,10 @@ type overlay struct {
 func (o *overlay) applyEdits() error {
 	var problems []error
 	for _, r := range replacements {
-		problems = append(problems, o.replace(r))
+		problems = append(problems, o.replaceText(r))
 	}
 	for _, p := range prologues {
-		problems = append(problems, o.insert(p))
+		problems = append(problems, o.insertPrologue(p))
 	}
 	for _, pattern := range omitted {
 		paths, err := filepath.Glob(pattern)
@@ -36,26 +36,26 @@ func (o *overlay) applyEdits() error {
 		problems = append(problems, err)
 	}
 	for _, file := range portable {
-		text, err := o.read(file + "_other.go")
+		text, err := o.readFile(file + "_other.go")
 		_, o.texts[file+"_linux.go"], _ = strings.Cut(text, "\n") // without the build constraint
 		problems = append(problems, err)
 	}
 	for file, source := range added {
-		text, err := o.read("internal/test/sim/build/added/" + source + ".go.txt")
-		o.texts[o.locate(file)] = text
+		text, err := o.readFile("internal/test/sim/build/added/" + source + ".go.txt")
+		o.texts[o.locateFile(file)] = text
 		problems = append(problems, err)
 	}
 	return errors.Join(problems...)
 }
 
-func (o *overlay) locate(file string) string {
+func (o *overlay) locateFile(file string) string {
 	if rest, isStandard := strings.CutPrefix(file, "go/"); isStandard {
 		return filepath.Join(o.goRoot, "src", rest)
 	}
 	return file
 }
 
-func (o *overlay) read(path string) (string, error) {
+func (o *overlay) readFile(path string) (string, error) {
 	if text, isChanged := o.texts[path]; isChanged {
 		return text, nil
 	}
@@ -63,14 +63,14 @@ func (o *overlay) read(path string) (string, error) {
 	return string(text), err
 }
 
-func (o *overlay) replace(r replacement) error {
-	paths, err := filepath.Glob(o.locate(r.pattern))
+func (o *overlay) replaceText(r replacement) error {
+	paths, err := filepath.Glob(o.locateFile(r.pattern))
 	if err != nil {
 		return err
 	}
 	isFound := false
 	for _, path := range paths {
-		text, err := o.read(path)
+		text, err := o.readFile(path)
 		if err != nil {
 			return err
 		}
@@ -84,16 +84,17 @@ func (o *overlay) replace(r replacement) error {
 	return nil
 }
 
-// insert adds a prologue to the line on which its function begins, so that stack traces keep their line numbers.
-func (o *overlay) insert(p prologue) error {
-	folder := o.locate(p.pkg)
+// insertPrologue adds a prologue to the line on which its function begins, so that stack traces keep their line
+// numbers.
+func (o *overlay) insertPrologue(p prologue) error {
+	folder := o.locateFile(p.pkg)
 	paths, err := filepath.Glob(filepath.Join(folder, "*.go"))
 	if err != nil {
 		return err
 	}
 	name := p.function[strings.Index(p.function, ".")+1:]
 	for _, path := range paths {
-		text, err := o.read(path)
+		text, err := o.readFile(path)
 		if err != nil {
 			return err
 		}

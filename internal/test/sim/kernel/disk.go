@@ -74,7 +74,7 @@ func (d *Disk) withoutFaults(f func()) {
 	d.isPerfect = false
 }
 
-func (d *Disk) announce(operation, name string) {
+func (d *Disk) announceChange(operation, name string) {
 	if d.BeforeChange == nil || d.isPerfect {
 		return
 	}
@@ -84,8 +84,8 @@ func (d *Disk) announce(operation, name string) {
 	}
 }
 
-// record adds a change that has just been made.
-func (d *Disk) record(undo func(), inodes ...*inode) {
+// recordChange adds a change that has just been made.
+func (d *Disk) recordChange(undo func(), inodes ...*inode) {
 	now := time.Now()
 	for _, n := range inodes {
 		n.modifiedAt = now
@@ -95,12 +95,12 @@ func (d *Disk) record(undo func(), inodes ...*inode) {
 		d.unsynced = d.unsynced[1:]
 	}
 	if last := d.unsynced[len(d.unsynced)-1]; d.isPerfect {
-		d.persist(func(c *change) bool { return c == last })
+		d.persistChanges(func(c *change) bool { return c == last })
 	}
 }
 
-// persist makes the selected changes durable, and with them all earlier changes of the same inodes.
-func (d *Disk) persist(isSelected func(*change) bool) {
+// persistChanges makes the selected changes durable, and with them all earlier changes of the same inodes.
+func (d *Disk) persistChanges(isSelected func(*change) bool) {
 	var durable []*inode
 	var rest []*change
 	for _, c := range slices.Backward(d.unsynced) {
@@ -114,28 +114,31 @@ func (d *Disk) persist(isSelected func(*change) bool) {
 	d.unsynced = rest
 }
 
-// sync makes the changes of an inode durable, except for changes that are made while it waits.
-func (d *Disk) sync(n *inode) {
+// syncInode makes the changes of an inode durable, except for changes that are made while it waits.
+func (d *Disk) syncInode(n *inode) {
 	isOfOtherInode := func(c *change) bool { return !slices.Contains(c.inodes, n) }
 	earlier := slices.DeleteFunc(slices.Clone(d.unsynced), isOfOtherInode)
 	if !d.isPerfect {
 		time.Sleep(time.Duration(d.rng.Int64N(int64(d.SyncTime))))
 	}
-	d.persist(func(c *change) bool { return slices.Contains(earlier, c) })
+	d.persistChanges(func(c *change) bool { return slices.Contains(earlier, c) })
 }
 
 // cutPower undoes all changes that are not durable, or a random part of them.
 func (d *Disk) cutPower() {
 	keptShare := []float64{0, 0, 0.1, 0.5}[d.rng.IntN(4)]
-	d.persist(func(c *change) bool { return time.Since(c.madeAt) > writebackTime || d.rng.Float64() < keptShare })
+	d.persistChanges(func(c *change) bool {
+		return time.Since(c.madeAt) > writebackTime || d.rng.Float64() < keptShare
+	})
 	for _, c := range slices.Backward(d.unsynced) {
 		c.undo()
 	}
 	d.unsynced = nil
 }
 
-// write stores data page by page, so that a power cut or a full disk can tear it. It returns the stored length.
-func (d *Disk) write(n *inode, data []byte, offset int) (stored int) {
+// writePages stores data page by page, so that a power cut or a full disk can tear it. It returns the stored length.
+func (d *Disk) writePages(n *inode, data []byte, offset int) (stored int) {
+	n.data = slices.Grow(n.data, max(0, offset+len(data)-len(n.data)))
 	for stored < len(data) {
 		at := offset + stored
 		part := data[stored:min(len(data), stored+pageSize-at%pageSize)]
@@ -145,28 +148,28 @@ func (d *Disk) write(n *inode, data []byte, offset int) (stored int) {
 			}
 			d.FreePages--
 		}
-		d.replace(n, at, part, max(len(n.data), at+len(part)))
+		d.replaceData(n, at, part, max(len(n.data), at+len(part)))
 		stored += len(part)
 	}
 	return stored
 }
 
-func (d *Disk) truncate(n *inode, size int) { d.replace(n, size, nil, size) }
+func (d *Disk) truncateFile(n *inode, size int) { d.replaceData(n, size, nil, size) }
 
-// replace gives a file a new size, and stores data at an offset.
-func (d *Disk) replace(n *inode, offset int, data []byte, size int) {
+// replaceData gives a file a new size, and stores data at an offset.
+func (d *Disk) replaceData(n *inode, offset int, data []byte, size int) {
 	formerSize := len(n.data)
 	from, to := min(offset, formerSize), min(offset+len(data), formerSize)
 	if size < formerSize {
 		to = formerSize
 	}
 	former := slices.Clone(n.data[from:to])
-	n.resize(size)
+	n.resizeData(size)
 	copy(n.data[offset:], data)
-	d.record(func() { n.resize(formerSize); copy(n.data[from:], former) }, n)
+	d.recordChange(func() { n.resizeData(formerSize); copy(n.data[from:], former) }, n)
 }
 
-func (n *inode) resize(size int) {
+func (n *inode) resizeData(size int) {
 	n.data = append(n.data[:min(size, len(n.data))], make([]byte, max(0, size-len(n.data)))...)
 }
 
@@ -187,12 +190,12 @@ func (e entry) set(n *inode) (undo func()) {
 	return func() { e.set(former) }
 }
 
-func (d *Disk) link(e entry, n *inode) { d.record(e.set(n), e.folder) }
+func (d *Disk) linkInode(e entry, n *inode) { d.recordChange(e.set(n), e.folder) }
 
-func (d *Disk) rename(from, to entry) {
+func (d *Disk) renameEntry(from, to entry) {
 	n := from.get()
 	undoRemoval, undoLink := from.set(nil), to.set(n)
-	d.record(func() { undoLink(); undoRemoval() }, from.folder, to.folder)
+	d.recordChange(func() { undoLink(); undoRemoval() }, from.folder, to.folder)
 }
 
 // Snapshot returns a new disk with the present content of d.

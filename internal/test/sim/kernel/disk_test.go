@@ -20,11 +20,11 @@ func contentsAfterPowerCuts(steps func(d *Disk, draft, file entry)) []string {
 		d.SyncTime = 1
 		draft, file := entry{d.root, "draft"}, entry{d.root, "file"}
 		d.withoutFaults(func() {
-			d.link(file, d.newInode(syscall.S_IFREG))
-			d.write(file.get(), []byte("old"), 0)
+			d.linkInode(file, d.newInode(syscall.S_IFREG))
+			d.writePages(file.get(), []byte("old"), 0)
 		})
-		d.link(draft, d.newInode(syscall.S_IFREG))
-		d.write(draft.get(), []byte("new"), 0)
+		d.linkInode(draft, d.newInode(syscall.S_IFREG))
+		d.writePages(draft.get(), []byte("new"), 0)
 		steps(d, draft, file)
 		d.cutPower()
 		seen[string(file.get().data)] = true
@@ -37,19 +37,27 @@ func TestPowerCutUndoesOnlyChangesWithoutASync(t *testing.T) {
 		steps func(d *Disk, draft, file entry)
 		want  []string
 	}{
-		"rename": {func(d *Disk, draft, file entry) { d.rename(draft, file) }, []string{"", "new", "old"}},
+		"rename": {func(d *Disk, draft, file entry) { d.renameEntry(draft, file) }, []string{"", "new", "old"}},
 		"sync and rename": {
-			func(d *Disk, draft, file entry) { d.sync(draft.get()); d.rename(draft, file) }, []string{"new", "old"},
+			func(d *Disk, draft, file entry) { d.syncInode(draft.get()); d.renameEntry(draft, file) }, []string{"new",
+				"old"},
 		},
 		"rename and sync of the folder": {
-			func(d *Disk, draft, file entry) { d.rename(draft, file); d.sync(d.root) }, []string{"", "new"},
+			func(d *Disk, draft, file entry) { d.renameEntry(draft, file); d.syncInode(d.root) }, []string{"", "new"},
 		},
 		"both syncs": {
-			func(d *Disk, draft, file entry) { d.sync(draft.get()); d.rename(draft, file); d.sync(d.root) },
+			func(d *Disk, draft, file entry) {
+				d.syncInode(draft.get())
+				d.renameEntry(draft, file)
+				d.syncInode(d.root)
+			},
 			[]string{"new"},
 		},
 		"truncation and write": {
-			func(d *Disk, _, file entry) { d.truncate(file.get(), 1); d.write(file.get(), []byte("ther"), 1) },
+			func(d *Disk, _, file entry) {
+				d.truncateFile(file.get(), 1)
+				d.writePages(file.get(), []byte("ther"), 1)
+			},
 			[]string{"o", "old", "other"},
 		},
 	} {
@@ -62,9 +70,9 @@ func TestPowerCutUndoesOnlyChangesWithoutASync(t *testing.T) {
 func TestFullDiskStoresOnlyInAllocatedAndFreePages(t *testing.T) {
 	d := newDisk(rand.New(rand.NewPCG(1, 0)))
 	n := d.newInode(syscall.S_IFREG)
-	d.write(n, []byte("x"), 0)
+	d.writePages(n, []byte("x"), 0)
 	d.IsFull, d.FreePages = true, 1
-	if got, want := d.write(n, bytes.Repeat([]byte("y"), 3*pageSize), 1), 2*pageSize-1; got != want {
+	if got, want := d.writePages(n, bytes.Repeat([]byte("y"), 3*pageSize), 1), 2*pageSize-1; got != want {
 		t.Errorf("stored %d bytes, want %d", got, want)
 	}
 }

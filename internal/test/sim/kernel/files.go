@@ -23,9 +23,9 @@ type file struct {
 
 // Openat opens a file.
 func (p *Process) Openat(folderFD int, name string, flags int, mode uint32) (int, error) {
-	n, err := p.find(folderFD, name)
+	n, err := p.findInode(folderFD, name)
 	if flags&syscall.O_CREAT != 0 && (err == syscall.ENOENT || flags&syscall.O_EXCL != 0) {
-		n, err = p.create(folderFD, name, syscall.S_IFREG|mode)
+		n, err = p.createInode(folderFD, name, syscall.S_IFREG|mode)
 	}
 	switch {
 	case err != nil:
@@ -33,8 +33,8 @@ func (p *Process) Openat(folderFD int, name string, flags int, mode uint32) (int
 	case flags&syscall.O_DIRECTORY != 0 && !n.isFolder():
 		return -1, syscall.ENOTDIR
 	case flags&syscall.O_TRUNC != 0 && len(n.data) > 0:
-		p.Machine.Disk.announce("truncate", name)
-		p.Machine.Disk.truncate(n, 0)
+		p.Machine.Disk.announceChange("truncate", name)
+		p.Machine.Disk.truncateFile(n, 0)
 	}
 	fd := p.Machine.network.nextID()
 	p.files[fd] = &file{inode: n, name: name, flags: flags}
@@ -78,8 +78,8 @@ func (p *Process) Pwrite(fd int, data []byte, offset int64) (count int, err erro
 		}
 		defer func() { f.offset = offset + int64(count) }()
 	}
-	p.Machine.Disk.announce("write", f.name)
-	if count = p.Machine.Disk.write(f.inode, data, int(offset)); count == 0 && len(data) > 0 {
+	p.Machine.Disk.announceChange("write", f.name)
+	if count = p.Machine.Disk.writePages(f.inode, data, int(offset)); count == 0 && len(data) > 0 {
 		return 0, syscall.ENOSPC
 	}
 	if f.flags&syscall.O_DSYNC != 0 {
@@ -109,8 +109,8 @@ func (p *Process) Fsync(fd int) error {
 	if f == nil {
 		return syscall.EBADF
 	}
-	p.Machine.Disk.announce("sync", f.name)
-	p.Machine.Disk.sync(f.inode)
+	p.Machine.Disk.announceChange("sync", f.name)
+	p.Machine.Disk.syncInode(f.inode)
 	return nil
 }
 
@@ -120,8 +120,8 @@ func (p *Process) Ftruncate(fd int, size int64) error {
 	if f == nil {
 		return syscall.EBADF
 	}
-	p.Machine.Disk.announce("truncate", f.name)
-	p.Machine.Disk.truncate(f.inode, int(size))
+	p.Machine.Disk.announceChange("truncate", f.name)
+	p.Machine.Disk.truncateFile(f.inode, int(size))
 	return nil
 }
 

@@ -18,8 +18,8 @@ const (
 	atRemoveFolder  = 0x200
 )
 
-// locate returns the folder and the last name of a path. The name need not exist.
-func (p *Process) locate(folderFD int, name string) (entry, error) {
+// locateEntry returns the folder and the last name of a path. The name need not exist.
+func (p *Process) locateEntry(folderFD int, name string) (entry, error) {
 	folder := p.Machine.Disk.root
 	if folderFD != atCurrentFolder && !path.IsAbs(name) {
 		if p.files[folderFD] == nil {
@@ -40,9 +40,9 @@ func (p *Process) locate(folderFD int, name string) (entry, error) {
 	}
 }
 
-// find returns the inode of a path. An empty path stands for the open file folderFD.
-func (p *Process) find(folderFD int, name string) (*inode, error) {
-	switch e, err := p.locate(folderFD, name); {
+// findInode returns the inode of a path. An empty path stands for the open file folderFD.
+func (p *Process) findInode(folderFD int, name string) (*inode, error) {
+	switch e, err := p.locateEntry(folderFD, name); {
 	case err != nil:
 		return nil, err
 	case e.name == "" || e.name == ".":
@@ -54,32 +54,32 @@ func (p *Process) find(folderFD int, name string) (*inode, error) {
 	}
 }
 
-func (p *Process) create(folderFD int, name string, mode uint32) (*inode, error) {
+func (p *Process) createInode(folderFD int, name string, mode uint32) (*inode, error) {
 	n := p.Machine.Disk.newInode(mode &^ 0o022)
 	return n, p.addName(folderFD, name, n)
 }
 
 func (p *Process) addName(folderFD int, name string, n *inode) error {
-	if _, err := p.find(folderFD, name); err == nil {
+	if _, err := p.findInode(folderFD, name); err == nil {
 		return syscall.EEXIST
 	}
-	e, err := p.locate(folderFD, name)
+	e, err := p.locateEntry(folderFD, name)
 	if err == nil {
-		p.Machine.Disk.announce("create", name)
-		p.Machine.Disk.link(e, n)
+		p.Machine.Disk.announceChange("create", name)
+		p.Machine.Disk.linkInode(e, n)
 	}
 	return err
 }
 
 // Mkdirat creates a folder.
 func (p *Process) Mkdirat(folderFD int, name string, mode uint32) error {
-	_, err := p.create(folderFD, name, syscall.S_IFDIR|mode)
+	_, err := p.createInode(folderFD, name, syscall.S_IFDIR|mode)
 	return err
 }
 
 // Linkat gives a file a further name.
 func (p *Process) Linkat(fromFD int, from string, toFD int, to string) error {
-	n, err := p.find(fromFD, from)
+	n, err := p.findInode(fromFD, from)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (p *Process) Linkat(fromFD int, from string, toFD int, to string) error {
 
 // Unlinkat removes a name.
 func (p *Process) Unlinkat(folderFD int, name string, flags int) error {
-	e, err := p.locate(folderFD, name)
+	e, err := p.locateEntry(folderFD, name)
 	switch {
 	case err != nil:
 		return err
@@ -98,8 +98,8 @@ func (p *Process) Unlinkat(folderFD int, name string, flags int) error {
 	if err := checkRemoval(e.get(), flags&atRemoveFolder != 0); err != nil {
 		return err
 	}
-	p.Machine.Disk.announce("remove", name)
-	p.Machine.Disk.link(e, nil)
+	p.Machine.Disk.announceChange("remove", name)
+	p.Machine.Disk.linkInode(e, nil)
 	return nil
 }
 
@@ -117,8 +117,8 @@ func checkRemoval(n *inode, wantsFolder bool) error {
 
 // Renameat moves a name.
 func (p *Process) Renameat(fromFD int, fromName string, toFD int, toName string) error {
-	from, fromErr := p.locate(fromFD, fromName)
-	to, toErr := p.locate(toFD, toName)
+	from, fromErr := p.locateEntry(fromFD, fromName)
+	to, toErr := p.locateEntry(toFD, toName)
 	switch {
 	case fromErr != nil || toErr != nil:
 		return cmp.Or(fromErr, toErr)
@@ -129,14 +129,14 @@ func (p *Process) Renameat(fromFD int, fromName string, toFD int, toName string)
 			return err
 		}
 	}
-	p.Machine.Disk.announce("rename to", toName)
-	p.Machine.Disk.rename(from, to)
+	p.Machine.Disk.announceChange("rename to", toName)
+	p.Machine.Disk.renameEntry(from, to)
 	return nil
 }
 
 // Fchmodat changes the mode of a file.
 func (p *Process) Fchmodat(folderFD int, name string, mode uint32) error {
-	n, err := p.find(folderFD, name)
+	n, err := p.findInode(folderFD, name)
 	if err == nil {
 		n.mode = n.mode&syscall.S_IFMT | mode
 	}
@@ -145,7 +145,7 @@ func (p *Process) Fchmodat(folderFD int, name string, mode uint32) error {
 
 // Fstatat describes a file.
 func (p *Process) Fstatat(folderFD int, name string, stat *syscall.Stat_t) error {
-	n, err := p.find(folderFD, name)
+	n, err := p.findInode(folderFD, name)
 	if err == nil {
 		at := syscall.NsecToTimespec(n.modifiedAt.UnixNano())
 		*stat = syscall.Stat_t{

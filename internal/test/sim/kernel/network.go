@@ -62,8 +62,8 @@ func (n *Network) nextID() int {
 	return n.lastID
 }
 
-// route returns the machine's interface for an address, and the address in the form of memnet.
-func (m *Machine) route(network, address string) (*memnet.Host, netip.AddrPort, error) {
+// routeAddress returns the machine's interface for an address, and the address in the form of memnet.
+func (m *Machine) routeAddress(network, address string) (*memnet.Host, netip.AddrPort, error) {
 	if network == "unix" {
 		return m.network.local.Host(m.Addr), netip.AddrPortFrom(m.Addr, unixPort), nil
 	}
@@ -79,9 +79,9 @@ func (m *Machine) route(network, address string) (*memnet.Host, netip.AddrPort, 
 
 // Listen replaces net.Listen.
 func (p *Process) Listen(network, address string) (net.Listener, error) {
-	host, at, err := p.Machine.route(network, address)
+	host, at, err := p.Machine.routeAddress(network, address)
 	if err == nil && network == "unix" {
-		_, err = p.create(atCurrentFolder, address, syscall.S_IFSOCK|0o600)
+		_, err = p.createInode(atCurrentFolder, address, syscall.S_IFSOCK|0o600)
 	}
 	if err != nil {
 		return nil, err
@@ -90,15 +90,15 @@ func (p *Process) Listen(network, address string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.own(l)
+	p.ownSocket(l)
 	return listener{l, p}, nil
 }
 
 // Dial replaces net.Dial.
 func (p *Process) Dial(ctx context.Context, timeout time.Duration, network, address string) (net.Conn, error) {
-	host, at, err := p.Machine.route(network, address)
+	host, at, err := p.Machine.routeAddress(network, address)
 	if err == nil && network == "unix" {
-		_, err = p.find(atCurrentFolder, address)
+		_, err = p.findInode(atCurrentFolder, address)
 	}
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: os.NewSyscallError("connect", err)}
@@ -117,7 +117,7 @@ func (p *Process) Dial(ctx context.Context, timeout time.Duration, network, addr
 	if err != nil {
 		return nil, err
 	}
-	return p.wrap(c), nil
+	return p.wrapConn(c), nil
 }
 
 // ListenPacket opens a UDP socket.
@@ -126,7 +126,7 @@ func (p *Process) ListenPacket(at netip.AddrPort) (memnet.PacketConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.own(c)
+	p.ownSocket(c)
 	return packetConn{c, p.Machine}, nil
 }
 
@@ -152,12 +152,12 @@ func (p *Process) StartChild(main func(pipe net.Conn) (code int)) (net.Conn, err
 		return nil, err
 	}
 	p.Child = p.Machine.Start(func() int { return main(theirs) })
-	p.Child.own(theirs)
-	return p.wrap(ours), nil
+	p.Child.ownSocket(theirs)
+	return p.wrapConn(ours), nil
 }
 
-// own registers a socket, so that the end of the process closes it.
-func (p *Process) own(socket io.Closer) (id int) {
+// ownSocket registers a socket, so that the end of the process closes it.
+func (p *Process) ownSocket(socket io.Closer) (id int) {
 	id = p.Machine.network.nextID()
 	p.sockets[id] = socket
 	return id
@@ -169,7 +169,7 @@ type conn struct {
 	id      int
 }
 
-func (p *Process) wrap(c net.Conn) net.Conn { return &conn{c, p, p.own(c)} }
+func (p *Process) wrapConn(c net.Conn) net.Conn { return &conn{c, p, p.ownSocket(c)} }
 
 func (c *conn) Close() error {
 	delete(c.process.sockets, c.id)
@@ -186,7 +186,7 @@ func (l listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.process.wrap(c), nil
+	return l.process.wrapConn(c), nil
 }
 
 // packetConn is a UDP socket that applies the NAT of its machine.

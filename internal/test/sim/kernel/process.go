@@ -28,6 +28,9 @@ type Machine struct {
 	// RunProgram simulates a handler. It calls begin first, and returns the code -1 if ctx has ended the program.
 	RunProgram func(ctx context.Context, p Program, begin func() error) (code int, stdout []byte, err error)
 
+	// HasCurrentEpoch reports whether the primary epoch of the running agent covers all its revocations.
+	HasCurrentEpoch func() bool
+
 	network    *Network
 	processes  []*Process
 	lastSentAt map[netip.AddrPort]time.Time // the mappings of the NAT
@@ -67,7 +70,7 @@ func (m *Machine) Start(main func() (code int)) *Process {
 	m.processes = append(m.processes, p)
 	m.network.collectGarbage()
 	defer simSwitch(simSwitch(p.handle))
-	go func() { p.end(main()) }()
+	go func() { p.endProcess(main()) }()
 	return p
 }
 
@@ -75,10 +78,10 @@ func (m *Machine) Start(main func() (code int)) *Process {
 func (p *Process) IsRunning() bool { return p != nil && !p.hasEnded }
 
 // Kill ends the process at once. The process may be nil.
-func (p *Process) Kill() { p.end(Killed) }
+func (p *Process) Kill() { p.endProcess(Killed) }
 
-// end stops all goroutines of the process where they are, and closes its files and sockets.
-func (p *Process) end(code int) {
+// endProcess stops all goroutines of the process where they are, and closes its files and sockets.
+func (p *Process) endProcess(code int) {
 	if !p.IsRunning() {
 		return
 	}

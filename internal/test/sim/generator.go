@@ -1,0 +1,74 @@
+//go:build linux
+
+package sim
+
+import (
+	"slices"
+	"time"
+)
+
+// This file makes the choices of a seed that last for the whole run.
+
+// traits describes a cluster and its users.
+type traits struct {
+	hosts, keepers int
+	profile        string
+	roundTrip      time.Duration // longest round trip between hosts
+	lossRate       float64
+	hasNAT         bool // some hosts are behind NAT
+	hasNames       bool // handlers have the setting name
+	hasInterrupts  bool // users end some commands early
+	isAged         bool // days pass before the first step, so that certificates are older
+	hasUsualAgent  bool // users send most commands to one agent
+	focus          int  // see pickHost
+}
+
+// plainTraits returns the traits of a cluster in a good network.
+func plainTraits(hosts, keepers int) traits {
+	return traits{hosts: hosts, keepers: keepers, profile: "internet", roundTrip: 20 * time.Millisecond}
+}
+
+func (s *step) pickTraits() traits {
+	t := plainTraits(pick(s, 3, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6+s.IntN(3)), pick(s, 1, 1, 2, 2, 3))
+	t.hasNAT, t.hasNames, t.hasInterrupts, t.focus = s.oneIn(5), s.oneIn(2), s.oneIn(3), s.IntN(t.hosts)
+	t.isAged, t.hasUsualAgent = s.oneIn(3), s.oneIn(2)
+	if s.oneIn(6) {
+		t.roundTrip, t.lossRate = pick(s, 200*time.Millisecond, 600*time.Millisecond, time.Second), pick(s, 0, 0.02)
+	} else if s.oneIn(3) {
+		t.profile = "lan"
+	}
+	return t
+}
+
+// pickKinds returns a random subset of the kinds, each as often as its random weight. A run with many kinds finds
+// faults between any two kinds. A run with few kinds repeats them until rare sequences occur (swarm testing).
+func (s *step) pickKinds() (lots []kind) {
+	if s.oneIn(2) {
+		return s.pickFewKinds()
+	}
+	for _, k := range listKinds() {
+		factor := pick(s, 0, 0, 1, 1, 3)
+		if k.class == byUser && k.weight > 10 {
+			factor = max(factor, 1)
+		}
+		lots = append(lots, slices.Repeat([]kind{k}, k.weight*factor)...)
+	}
+	return lots
+}
+
+// pickFewKinds returns events, values, one kind of outage and a few further kinds. Rare kinds are as likely as others.
+func (s *step) pickFewKinds() (lots []kind) {
+	add := func(k kind, weight int) { lots = append(lots, slices.Repeat([]kind{k}, weight)...) }
+	add(*findKind("event"), pick(s, 2, 12))
+	add(*findKind("set"), pick(s, 2, 8))
+	add(*findKind(pick(s, "stop", "kill", "power-cut")), pick(s, 3, 6))
+	all := listKinds()
+	for _, i := range s.Perm(len(all))[:2+s.IntN(6)] {
+		if all[i].class == exclusive {
+			add(all[i], 1)
+		} else {
+			add(all[i], 3)
+		}
+	}
+	return lots
+}
