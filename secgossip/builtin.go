@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"log/slog"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -38,28 +37,6 @@ func (n *Node) builtinQueryHandler(name string) func(question []byte) ([]byte, e
 		return n.answerValueQuery
 	}
 	return nil
-}
-
-// dispatchQuery queues a query for the observer or for answerBuiltinQueries. It never waits. Built-in queries have
-// their own queue, so that a slow observer does not delay commands on other hosts.
-func (n *Node) dispatchQuery(q Query) {
-	if n.builtinQueryHandler(q.Name) != nil && !slices.Contains(n.config.ObservedBuiltins, q.Name) {
-		select {
-		case n.builtinQueries <- q:
-		default:
-		}
-		return
-	}
-	id := q.ID
-	q.Respond = func(payload []byte) error { return n.Answer(id, payload) }
-	q.Decline = func() error { return n.NoAnswer(id) }
-	n.notices.addQuery(func() {
-		if n.isQueryRevoked(q) {
-			_ = q.Decline() // fails only if the query has ended
-			return
-		}
-		n.config.Observer.Query(q)
-	})
 }
 
 // answerBuiltinQueries answers the queued built-in queries until ctx ends.

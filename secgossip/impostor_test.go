@@ -20,7 +20,7 @@ func TestSilentCopyOfAHomeIsReportedEverywhere(t *testing.T) {
 
 		copied := d.node.config
 		raw := must(c.net.Host(netip.MustParseAddr("198.51.100.66")).Dial(t.Context(), b.addr))(t)
-		knock := wire.NewPreamble(copied.preambleMAC, copied.Trust.Cluster(), wire.NodeTarget("b"), time.Now(), [8]byte{1})
+		knock := wire.NewPreamble(nodeKeys{&copied}.PreambleMAC, copied.Trust.Cluster(), wire.NodeTarget("b"), time.Now(), [8]byte{1})
 		must(raw.Write(knock.Append(nil)))(t)
 		conn := tls.Client(raw, copied.Trust.ClientTLS(copied.Identity.Certificate, "b", time.Now))
 		hello := must(wire.Hello{Purpose: wire.PurposeEpoch, Record: d.node.localRecord.SignedRecord(), Time: time.Now()}.Append(nil))(t)

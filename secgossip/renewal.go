@@ -91,7 +91,10 @@ func AskToReturn(ctx context.Context, config Config, addresses []string, request
 		config.Network = transport.Host{}
 	}
 	returning := transport.RenewalClient{
-		Trust: config.Trust, Certificate: config.Identity.Certificate, PreambleMAC: config.preambleMAC, Network: config.Network,
+		Trust:       config.Trust,
+		Certificate: config.Identity.Certificate,
+		PreambleMAC: nodeKeys{&config}.PreambleMAC,
+		Network:     config.Network,
 	}
 	problems := []error{errors.New("no member has answered")}
 	for _, address := range addresses {

@@ -22,7 +22,7 @@ type RevocationList struct {
 
 // NewRevocationList returns an empty list, and makes trust use it for revocation checks.
 func NewRevocationList(trust *pki.Trust, logger *slog.Logger) *RevocationList {
-	l := &RevocationList{revocations: epochs.NewRevocations(epochs.RevocationsConfig{Trust: trust, Logger: logger, Now: time.Now}), trust: trust}
+	l := &RevocationList{revocations: epochs.NewRevocations(epochs.RevocationsConfig{Trust: trust, Logger: logger}), trust: trust}
 	trust.SetRevoked(l.revocations.Revoked)
 	return l
 }

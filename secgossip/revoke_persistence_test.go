@@ -145,7 +145,7 @@ func TestUnbanByARevokedKeeperDoesNotEndABan(t *testing.T) {
 		ban.Verb, ban.IssuedBefore = wire.VerbBan, wire.Forever
 		unban := evictionOf(x, 50)
 		unban.Verb = wire.VerbUnban
-		r := epochs.NewRevocations(epochs.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler), Now: time.Now})
+		r := epochs.NewRevocations(epochs.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler)})
 		r.Load(persist.Folder{Path: t.TempDir(), Cluster: c.root.Trust().Cluster()}, time.Now())
 		for _, items := range [][][]byte{
 			c.signRevocation(a, ban), c.signRevocation(k, unban), c.signRevocation(a, evictionOf(k, 20)),
@@ -167,7 +167,7 @@ func TestKeeperCannotWeakenItsOwnEviction(t *testing.T) {
 		mild.IssuedBefore = time.Now().Add(-time.Hour)
 		eviction, itself := c.signRevocation(a, evictionOf(k, 20)), c.signRevocation(k, mild)
 		for _, order := range [][][][]byte{{eviction, itself}, {itself, eviction}} {
-			r := epochs.NewRevocations(epochs.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler), Now: time.Now})
+			r := epochs.NewRevocations(epochs.RevocationsConfig{Trust: c.trust(), Logger: slog.New(slog.DiscardHandler)})
 			for _, items := range order {
 				r.Learn(items)
 			}

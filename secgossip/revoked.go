@@ -9,17 +9,17 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 )
 
-// isEventRevoked reports whether the client of an event was revoked while the event waited for the observer. The
+// IsClientRevoked reports whether the client of an event was revoked while the event waited for the observer. The
 // time of the event replaces a TokenBegin that a custom Verifier has omitted.
-func (n *Node) isEventRevoked(e Event) bool {
+func (v partVerifier) IsClientRevoked(e Event) bool {
 	begin := cmp.Or(e.TokenBegin, e.Issued.Add(-pki.Backdate))
 	client := rpcauth.TokenIssuance(pki.Name(e.Principal), e.ClientKey[:], e.TokenID, e.Issuer, begin)
-	return n.config.Trust.CheckIssuance(client) != nil
+	return v.trust.CheckIssuance(client) != nil
 }
 
-// isQueryRevoked is isEventRevoked for a query.
-func (n *Node) isQueryRevoked(q Query) bool {
-	return n.isEventRevoked(Event{
+// isQueryRevoked is IsClientRevoked for a query.
+func (v partVerifier) isQueryRevoked(q Query) bool {
+	return v.IsClientRevoked(Event{
 		Principal: q.Principal, ClientKey: q.ClientKey, TokenID: q.TokenID, Issuer: q.Issuer, TokenBegin: q.TokenBegin,
 		Issued: q.Issued,
 	})

@@ -33,14 +33,3 @@ func (n *Node) SetTags(all map[string]string) error {
 	}
 	return n.tags.SetSettings(maps.Clone(all))
 }
-
-// lookupByDigest returns the tags, long reply or large payload that a member requests by digest, or nil.
-func (n *Node) lookupByDigest(digest [32]byte) []byte {
-	if tags := n.members.Tags(digest); tags != nil {
-		return tags
-	}
-	if reply := n.queries.OfferedReply(digest); reply != nil {
-		return reply
-	}
-	return n.events.Payload(digest)
-}

@@ -70,13 +70,24 @@ func (v clientVerifier) VerifyEvent(raw []byte, now time.Time) (Event, error) {
 	return event, nil
 }
 
-// verifyAtSigningTime verifies an event as of the time at which it was signed.
-func (c *Config) verifyAtSigningTime(raw []byte) (Event, error) {
+// partVerifier extends a Verifier with the other checks that the parts of a node need.
+type partVerifier struct {
+	Verifier
+	trust *pki.Trust
+}
+
+func (c *Config) verifier() partVerifier { return partVerifier{c.Verifier, c.Trust} }
+
+func (partVerifier) SplitEvent(raw []byte) (event, payload []byte) { return rpcauth.SplitEvent(raw) }
+func (partVerifier) RemovalTime(raw []byte) (time.Time, error)     { return rpcauth.RemovalTime(raw) }
+
+// VerifyExpired verifies an event as of the time at which it was signed.
+func (v partVerifier) VerifyExpired(raw []byte) (Event, error) {
 	issued, err := rpcauth.EventIssued(raw)
 	if err != nil {
 		return Event{}, err
 	}
-	return c.Verifier.VerifyEvent(raw, issued)
+	return v.VerifyEvent(raw, issued)
 }
 
 func eventOf(e *rpcauth.Event, raw []byte) Event {

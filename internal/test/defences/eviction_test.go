@@ -51,8 +51,8 @@ var evictionRemovals = []removal{
 		id: "K23", effect: "a sync does not wait for the runner",
 		file: "secgossip/internal/transport/catchup.go", test: "TestNodeConfirmsAnEvictionOnlyAfterItIsApplied",
 		testDir: "secgossip",
-		old:     "t.config.ApplyRevocations != nil",
-		new:     "false",
+		old:     "t.parts.Owner.ApplyRevocations()",
+		new:     "error(nil)",
 	},
 	{
 		id: "K24", effect: "a trust list ends no unlisted identity",

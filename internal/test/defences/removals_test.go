@@ -318,7 +318,7 @@ var generalRemovals = []removal{
 	{
 		id: "C15", effect: "two runs of one node at the same time are not reported",
 		file: "secgossip/internal/guard/roster.go", test: "TestRecordOfAnOverlappingRunIsReported",
-		old: "r.onDuplicate(stored, other)",
+		old: "r.observer.NoteConcurrentRun(stored, other)",
 		new: "_ = other",
 	},
 	{

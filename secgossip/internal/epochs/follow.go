@@ -46,6 +46,12 @@ func (r *Rotator) applyKeyring(news [][]byte) {
 // UsedSince returns when this node switched to its primary epoch, or the zero time if it has no epoch.
 func (r *Rotator) UsedSince() time.Time { return r.inUse.Load().startedAt }
 
+// PrimaryEpoch returns the number of the epoch that this node encrypts with, or 0 if it has no epoch.
+func (r *Rotator) PrimaryEpoch() uint64 { return r.ledger.PrimaryEpoch() }
+
+// CreatedAt returns when a keeper created the primary epoch, or the zero time if this node has no epoch.
+func (r *Rotator) CreatedAt() time.Time { return r.ledger.file.Keyring().Primary().Created }
+
 // Action is a step in the life cycle of an epoch on one node.
 type Action string
 
@@ -65,11 +71,11 @@ type Event struct {
 	Fingerprint string
 }
 
-// notifyEpochChanges calls Config.OnEvent for each difference between lastEpochs and held.
+// notifyEpochChanges notifies the observer of each difference between lastEpochs and held.
 func (r *Rotator) notifyEpochChanges(held map[uint64]Event, before, primary uint64) {
 	notify := func(e Event, action Action) {
 		e.Action = action
-		r.config.OnEvent(e)
+		r.config.Observer.QueueEpochEvent(e)
 	}
 	// Compare fingerprints, because another keeper's epoch may have replaced an epoch of the same number.
 	for _, number := range slices.Sorted(maps.Keys(held)) {

@@ -97,7 +97,7 @@ func (c *cluster) revocations() *Revocations { return c.revocationsWith(slog.New
 func (c *cluster) revocationsWith(logger *slog.Logger) *Revocations {
 	c.t.Helper()
 	trust := c.trust()
-	r := NewRevocations(RevocationsConfig{Trust: trust, Logger: logger, Now: func() time.Time { return now }})
+	r := NewRevocations(RevocationsConfig{Trust: trust, Logger: logger, Clock: fixedClock(now)})
 	trust.SetRevoked(r.Revoked)
 	return r
 }
@@ -129,3 +129,8 @@ func shuffleMessages(random *rand.Rand, pairs [][][]byte) (messages [][][]byte) 
 	}
 	return messages
 }
+
+// fixedClock is a cluster clock that stands still.
+type fixedClock time.Time
+
+func (c fixedClock) Cluster() time.Time { return time.Time(c) }

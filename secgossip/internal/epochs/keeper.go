@@ -36,13 +36,13 @@ func (r *Rotator) RunKeeperTasks() {
 		case <-r.ctx.Done():
 			return
 		case <-r.epochsToKeep:
-			if _, acts := r.countPrecedingKeepers(); acts && !r.config.IsLeaving() {
+			if _, acts := r.countPrecedingKeepers(); acts && !r.config.LocalNode.IsLeaving() {
 				r.announcePrimary(turns)
 			}
 			continue
 		case <-ticker.C:
 		}
-		if r.config.IsLeaving() {
+		if r.config.LocalNode.IsLeaving() {
 			return
 		}
 		before, acts := r.countPrecedingKeepers()
@@ -115,7 +115,7 @@ func (r *Rotator) isUnderFormerRoot(number uint64) bool {
 		return false
 	}
 	keeper, keeperErr := trust.ReadVerified(r.ledger.InstallStatement(number).Credential)
-	own, err := trust.ReadVerified(r.config.Credential())
+	own, err := trust.ReadVerified(r.config.LocalNode.Credential())
 	return keeperErr == nil && err == nil && trust.IssuerRevoked(keeper) && !trust.IssuerRevoked(own)
 }
 

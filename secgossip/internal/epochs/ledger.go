@@ -100,7 +100,7 @@ func (l *Ledger) State() (s transport.State) {
 // Learn verifies and applies pairs of statement and credential, and forwards new statements. It ignores
 // invalid pairs. It returns a request for each announced epoch whose secret is missing.
 func (l *Ledger) Learn(items [][]byte) []wire.SecretRequest {
-	wanted, news := l.learnStatements(items, sync.OnceValue(l.config.Now))
+	wanted, news := l.learnStatements(items, sync.OnceValue(l.config.Clock.Cluster))
 	if len(news) > 0 {
 		l.onChange(news)
 	}

@@ -170,12 +170,12 @@ func TestEpochFromTheFutureCanBeReplaced(t *testing.T) {
 	ahead := c.epoch(a, 2, func(s *wire.Statement) { s.IssuedAt = now.Add(2 * MaxPartitionDuration) })
 	file, _ := c.keyring(t.TempDir())
 	l := c.epochs(file)
-	l.config.Now = func() time.Time { return now.Add(2 * MaxPartitionDuration) }
+	l.config.Clock = fixedClock(now.Add(2 * MaxPartitionDuration))
 	l.Learn(slices.Concat(ahead.install, ahead.use))
 	if err := l.installSecret(ahead); err != nil || l.State().PrimaryEpoch != 2 {
 		t.Fatalf("got %v and %q, want epoch 2 in use", err, l.describeKeyring())
 	}
-	l.config.Now = func() time.Time { return now }
+	l.config.Clock = fixedClock(now)
 	old := c.epoch(a, 3, func(s *wire.Statement) { s.IssuedAt = now.Add(-MaxPartitionDuration - time.Second) })
 	if wanted := l.Learn(old.install); len(wanted) > 0 {
 		t.Error("an epoch is asked for that is more than a day old")

@@ -68,7 +68,7 @@ func (r *Revocations) Load(folder persist.Folder, now time.Time) error {
 // ReadRevocations returns the trust lists and revocations in a folder, for a process that runs no node. It never
 // modifies folder, and ignores files that are damaged or unreadable.
 func ReadRevocations(folder persist.Folder, trust *pki.Trust, now time.Time) *Revocations {
-	r := NewRevocations(RevocationsConfig{Trust: trust, Logger: slog.New(slog.DiscardHandler), Now: time.Now})
+	r := NewRevocations(RevocationsConfig{Trust: trust, Logger: slog.New(slog.DiscardHandler)})
 	if body, err := folder.Read(TrustListsFile, wire.MaxTrustLists); err == nil {
 		_ = r.readTrustLists(body)
 	}

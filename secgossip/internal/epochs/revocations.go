@@ -17,6 +17,7 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
+	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -110,26 +111,37 @@ var ErrRevocations = fmt.Errorf("the limit of %d revocations is reached: an evic
 // errSelfRevocation is returned if a keeper revokes its own name or key.
 var errSelfRevocation = errors.New("a keeper revokes itself")
 
-// RevocationsConfig holds the dependencies of Revocations. Only Trust, Logger and Now are required.
+// RevocationsConfig holds the dependencies of Revocations. Only Trust and Logger are required.
 type RevocationsConfig struct {
-	Trust  *pki.Trust
-	Logger *slog.Logger
-	Now    func() time.Time // returns the cluster time
+	Trust     *pki.Trust
+	Logger    *slog.Logger
+	Clock     transport.ClusterClock // default: the clock of this host
+	FirstSeen FirstSeen
 
 	WriteFailures *persist.WriteFailures // receives the result of each write
-
-	// HasRenewableIdentity reports whether this host knows an identity with this name that would be usable again if its
-	// eviction were dropped.
-	HasRenewableIdentity func(kind pki.Kind, name pki.Name) bool
 
 	// OnChange is called without a lock after an identity was revoked or became valid again. news holds the new
 	// revocations with their credentials. It is nil if the cause is a new trust list.
 	OnChange func(news [][]byte)
 }
 
+// FirstSeen holds the identities that this host has verified.
+type FirstSeen interface {
+	// HasRenewableIdentity reports whether an identity with this name would be usable again without its eviction.
+	HasRenewableIdentity(kind pki.Kind, name pki.Name) bool
+}
+
+// hostClock is the cluster clock of a process that has no members.
+type hostClock struct{}
+
+func (hostClock) Cluster() time.Time { return time.Now() }
+
 // NewRevocations returns an empty Revocations. Call Load to restore the revocations of an earlier run.
 func NewRevocations(config RevocationsConfig) *Revocations {
 	config.WriteFailures = cmp.Or(config.WriteFailures, persist.NewWriteFailures(config.Logger))
+	if config.Clock == nil {
+		config.Clock = hostClock{}
+	}
 	if config.OnChange == nil {
 		config.OnChange = func([][]byte) {}
 	}
@@ -280,7 +292,7 @@ func (r *Revocations) isDroppable(one *VerifiedRevocation, now time.Time) bool {
 	if one.Verb == wire.VerbBan || isOfRootKey || !isUnused && now.Sub(one.IssuedBefore) < evictionDroppableAfter {
 		return false
 	}
-	return r.config.HasRenewableIdentity == nil || !r.config.HasRenewableIdentity(pki.Kind(one.Kind), pki.Name(one.Name))
+	return r.config.FirstSeen == nil || !r.config.FirstSeen.HasRenewableIdentity(pki.Kind(one.Kind), pki.Name(one.Name))
 }
 
 // hasRevoked reports whether a keeper is revoked.
@@ -424,7 +436,7 @@ func (r *Revocations) HasAll(named []wire.NamedRevocation) bool {
 // Learn verifies pairs of revocation and credential and ignores invalid pairs. New revocations are forwarded,
 // and are in effect when Learn returns.
 func (r *Revocations) Learn(items [][]byte) {
-	if news := r.learnRevocations(items, sync.OnceValue(r.config.Now)); len(news) > 0 {
+	if news := r.learnRevocations(items, sync.OnceValue(r.config.Clock.Cluster)); len(news) > 0 {
 		r.announceNews(news)
 	}
 }
@@ -615,7 +627,7 @@ func (r *Revocations) LearnTrustLists(lists [][]byte) {
 	if isNews {
 		r.config.Logger.Info("trust list learned")
 		r.mu.Lock()
-		r.enactLocked(r.config.Now())
+		r.enactLocked(r.config.Clock.Cluster())
 		r.mu.Unlock()
 		r.config.OnChange(nil)
 	}

@@ -418,7 +418,7 @@ func TestRevocationsAfterARestart(t *testing.T) {
 	folder := persist.Folder{Path: t.TempDir(), Cluster: c.root.Trust().Cluster(), Logger: logger}
 	load := func() *Revocations {
 		t.Helper()
-		r := NewRevocations(RevocationsConfig{Trust: c.root.Trust(), Logger: logger, Now: func() time.Time { return now }})
+		r := NewRevocations(RevocationsConfig{Trust: c.root.Trust(), Logger: logger, Clock: fixedClock(now)})
 		if err := r.Load(folder, now); err != nil {
 			t.Fatal(err)
 		}

@@ -173,7 +173,7 @@ func (r *Rotator) signStatement(s wire.Statement, action wire.Action) (*Statemen
 	if action != wire.ActionInstall {
 		s.RevocationsDigest, s.NamedRevocations = [wire.RevocationsDigestSize]byte{}, nil
 	}
-	return signAndVerify(r.config.Trust, r.config.SigningKey, r.config.Credential(), s)
+	return signAndVerify(r.config.Trust, r.config.SigningKey, r.config.LocalNode.Credential(), s)
 }
 
 // signAndApply signs a statement and applies it to the local ledger.

@@ -16,8 +16,6 @@ package epochs
 import (
 	"cmp"
 	"context"
-	"crypto"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +23,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 )
@@ -63,11 +62,8 @@ type epochInUse struct {
 
 // Config holds the settings and dependencies of a Rotator.
 type Config struct {
-	Name       pki.Name
-	SigningKey crypto.Signer
-	Credential func() []byte // returns this node's current credential
-	Trust      *pki.Trust
-	Logger     *slog.Logger
+	local.Self
+	Trust *pki.Trust
 
 	RotateEvery time.Duration // age at which an epoch is replaced
 	VolumeMark  uint64        // cluster-wide packet count at which an epoch is replaced; default: rotationPacketThreshold
@@ -77,18 +73,25 @@ type Config struct {
 	Members         *members.List
 	EpochQueue      *gossip.Queue // gossip queue for epoch statements
 	RevocationQueue *gossip.Queue // gossip queue for revocations
-
-	OnEvent   func(Event) // called when this node installs, uses or removes an epoch
-	IsLeaving func() bool // reports whether this node is leaving the cluster
+	Transport       *transport.Transport
+	LocalNode       *members.LocalRecord
+	Observer        Observer
 }
 
-// New returns an idle Rotator. Call SetTransport, and then run SendReports and RunKeeperTasks. ctx must be canceled when the node
-// closes.
+// Observer receives the changes of this node's epochs.
+type Observer interface {
+	// QueueEpochEvent is called when this node installs, uses or removes an epoch. It must not block.
+	QueueEpochEvent(Event)
+}
+
+// New returns an idle Rotator. Call Load, and then run SendReports and RunKeeperTasks. ctx must be canceled when the
+// node closes.
 func New(ctx context.Context, ledger *Ledger, config Config) *Rotator {
 	config.VolumeMark = cmp.Or(config.VolumeMark, rotationPacketThreshold)
 	r := &Rotator{
 		config:         config,
 		ctx:            ctx,
+		transport:      config.Transport,
 		ledger:         ledger,
 		revocations:    ledger.revocations,
 		epochsToReport: make(chan struct{}, 1),
@@ -102,11 +105,8 @@ func New(ctx context.Context, ledger *Ledger, config Config) *Rotator {
 	return r
 }
 
-// SetTransport sets the transport and passes the stored epochs to it.
-func (r *Rotator) SetTransport(transport *transport.Transport) {
-	r.transport = transport
-	r.applyKeyring(nil)
-}
+// Load passes the stored epochs to the transport.
+func (r *Rotator) Load() { r.applyKeyring(nil) }
 
 // Rotations returns how often the primary epoch has changed.
 func (r *Rotator) Rotations() uint64 { return r.rotations.Load() }

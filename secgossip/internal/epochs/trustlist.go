@@ -2,11 +2,13 @@ package epochs
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -66,3 +68,12 @@ const trustListSources = 8
 
 // FetchTrustLists syncs with some members, so that this node receives their trust lists.
 func (r *Rotator) FetchTrustLists(ctx context.Context) { r.syncRandomMembers(ctx, 0, trustListSources) }
+
+// AwaitTrustList returns nil if this node holds the trust list under which a client was issued. Otherwise it first
+// asks some members for their lists. The errors are those of rpcauth.Token.CheckTrustListMark.
+func (r *Rotator) AwaitTrustList(ctx context.Context, client *rpcauth.Token) error {
+	if errors.Is(client.CheckTrustListMark(r.config.Trust), rpcauth.ErrUnknownList) {
+		r.FetchTrustLists(ctx)
+	}
+	return client.CheckTrustListMark(r.config.Trust)
+}

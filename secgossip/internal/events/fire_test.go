@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -57,8 +58,8 @@ func TestEventRefusedAsBusyIsNeverAccepted(t *testing.T) {
 func TestTooLargeAnEventIsRefused(t *testing.T) {
 	key := make(ed25519.PublicKey, ed25519.PublicKeySize)
 	b := &Bus{config: Config{
-		Now:    time.Now,
-		Verify: func([]byte, time.Time) (Event, error) { return Event{}, nil },
+		Self:     local.Self{Now: time.Now},
+		Verifier: verifierFunc(func([]byte, time.Time) (Event, error) { return Event{}, nil }),
 	}}
 	if _, err := b.prepareArrival(make([]byte, wire.MaxEventRaw+1), nil, key); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("got %v, want ErrTooLarge", err)
@@ -74,9 +75,9 @@ func TestEventsAfterARefusedEventAreRefused(t *testing.T) {
 		b.config.Clocks = persist.NewClocks(persist.Folder{}, time.Now)
 		b.config.Notices = make(chan func(), 10)
 		b.config.Replay, b.config.SigningKey = true, ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-		b.config.Verify = func(raw []byte, now time.Time) (Event, error) {
+		b.config.Verifier = verifierFunc(func(raw []byte, now time.Time) (Event, error) {
 			return Event{ID: [16]byte{raw[0]}, ClientKey: [32]byte{1}, Expires: now.Add(time.Minute)}, nil
-		}
+		})
 		if err := b.Open(must(persist.OpenJournal("", b.config.State.Cluster, time.Now()))(t)); err != nil {
 			t.Fatal(err)
 		}

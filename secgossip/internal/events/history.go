@@ -161,7 +161,7 @@ func (b *Bus) handleExpired(raw []byte) {
 	if !lacking || !isKnown && !b.origins.hasRunBefore || b.verifiedEvents.Has(raw) {
 		return
 	}
-	event, err := b.config.VerifyExpired(marked.Event)
+	event, err := b.config.Verifier.VerifyExpired(marked.Event)
 	if err != nil {
 		b.counts.refusedEvents.Add(1)
 		return

@@ -97,11 +97,11 @@ func (b *Bus) MissedEvents() []persist.MissedEvent {
 	return slices.Clone(b.missedEvents.list)
 }
 
-// recordMissed adds an undelivered event to the list of missed events, unless Config.OnMissed reports that no
+// recordMissed adds an undelivered event to the list of missed events, unless the observer reports that no
 // handler matches it.
 func (b *Bus) recordMissed(event Event) {
 	for _, one := range event.Each() {
-		if b.config.OnMissed != nil && !b.config.OnMissed(one) {
+		if !b.config.Observer.NoteMissed(one) {
 			continue
 		}
 		b.missedEvents.addMissed(persist.MissedEvent{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, IssuedAt: one.Issued, NotedAt: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: hashPayload(one)})

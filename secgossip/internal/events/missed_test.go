@@ -7,12 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 )
 
 func TestMissedEventsAreListedByNameForThreeDays(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
-	b := &Bus{config: Config{Now: func() time.Time { return now }}}
+	b := &Bus{config: Config{Self: local.Self{Now: func() time.Time { return now }}}}
 	note := func(name, origin string, count uint64) {
 		b.missedEvents.addMissed(persist.MissedEvent{Name: name, Origin: origin, Principal: origin, Count: count, IssuedAt: now, NotedAt: now})
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -51,16 +52,32 @@ func (c fakeMembers) Targets([]string, func(string, map[string]string) bool) (li
 // newTestBus returns an unstarted Bus with the given members. Its verifier accepts every event, and uses the
 // raw bytes as the client's key.
 func newTestBus(ctx context.Context, members ...pki.Name) *Bus {
-	b := New(ctx, new(sync.WaitGroup), Config{
-		Name: "self", Roster: guard.NewRoster(nil, nil), Members: fakeMembers(members), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
-		WriteFailures: persist.NewWriteFailures(slog.New(slog.DiscardHandler)), Relay: gossip.NewRelay("self", fakeMembers(members)),
-		Verify: func(raw []byte, now time.Time) (Event, error) {
+	logger := slog.New(slog.DiscardHandler)
+	return New(ctx, new(sync.WaitGroup), Config{
+		Self:   local.Self{Name: "self", Logger: logger, Now: time.Now},
+		Roster: guard.NewRoster(nil, "self", nil), Members: fakeMembers(members), Transport: dialTransport{},
+		WriteFailures: persist.NewWriteFailures(logger), Relay: gossip.NewRelay("self", fakeMembers(members)),
+		Observer: silentObserver{},
+		Verifier: verifierFunc(func(raw []byte, now time.Time) (Event, error) {
 			return Event{ClientKey: [32]byte(raw), Expires: now.Add(time.Minute)}, nil
-		},
+		}),
 	})
-	b.transport = dialTransport{}
-	return b
 }
+
+// verifierFunc is a Verifier for events without an appended payload, whose clients are not revoked.
+type verifierFunc func(raw []byte, now time.Time) (Event, error)
+
+func (f verifierFunc) VerifyEvent(raw []byte, now time.Time) (Event, error) { return f(raw, now) }
+func (f verifierFunc) VerifyExpired(raw []byte) (Event, error)              { return f(raw, time.Now()) }
+func (verifierFunc) SplitEvent(raw []byte) (event, payload []byte)          { return raw, nil }
+func (verifierFunc) IsClientRevoked(Event) bool                             { return false }
+
+// silentObserver ignores all events, and has a handler for each missed event.
+type silentObserver struct{}
+
+func (silentObserver) NoteAccepted(Event)    {}
+func (silentObserver) UserEvent(Event)       {}
+func (silentObserver) NoteMissed(Event) bool { return true }
 
 // dialTransport is a Transport that can dial all members except one.
 type dialTransport struct {

@@ -57,7 +57,7 @@ func (b *Bus) witnessLoggedEvents() {
 		if err != nil || slices.ContainsFunc(b.undeliveredEvents, isSame) {
 			continue // verifyLogged witnesses an undelivered event
 		}
-		if event, err := b.config.VerifyExpired(marked.Event); err == nil {
+		if event, err := b.config.Verifier.VerifyExpired(marked.Event); err == nil {
 			b.witnessEvent(event)
 		}
 	}
@@ -125,7 +125,7 @@ func (b *Bus) recordMissedFromLog(e loggedEvent) {
 	if err != nil {
 		return
 	}
-	if event, err := b.config.VerifyExpired(marked.Event); err == nil { // ignore events that are no longer valid
+	if event, err := b.config.Verifier.VerifyExpired(marked.Event); err == nil { // ignore events that are no longer valid
 		event.Origin = b.origins.originName(marked.Origin)
 		b.recordMissed(event)
 	}
@@ -137,7 +137,7 @@ func (b *Bus) verifyLogged(e loggedEvent) (Event, error) {
 	if err != nil {
 		return Event{}, err
 	}
-	event, err := b.config.Verify(marked.Event, b.config.Now())
+	event, err := b.config.Verifier.VerifyEvent(marked.Event, b.config.Now())
 	if err != nil {
 		return Event{}, err
 	}

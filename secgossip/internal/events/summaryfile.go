@@ -53,9 +53,7 @@ func (b *Bus) loadSummary() error {
 		for _, one := range k.MissedEvents {
 			b.missedEvents.addMissed(one)
 			for _, id := range one.IDs {
-				if b.config.OnMissed != nil {
-					b.config.OnMissed(Event{ID: id, Name: one.Name})
-				}
+				b.config.Observer.NoteMissed(Event{ID: id, Name: one.Name})
 			}
 		}
 		b.missedEvents.count.Store(0)

@@ -39,7 +39,7 @@ const (
 // errFalseSuspicions is reported if a member repeatedly suspects members that are alive.
 var errFalseSuspicions = errors.New("it reports live members as failed")
 
-// IsFalseSuspicion reports whether FilterConfig.MarkUnreliable received err because of false suspicions, not because of
+// IsFalseSuspicion reports whether Members.QuarantineMember received err because of false suspicions, not because of
 // conflicting claims. The cause may be a fault of the member's host or network.
 func IsFalseSuspicion(err error) bool { return errors.Is(err, errFalseSuspicions) }
 

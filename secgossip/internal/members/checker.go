@@ -29,7 +29,7 @@ type Checker struct {
 	wake          chan struct{} // wakes Run when there is a new suspicion
 }
 
-// NewChecker returns the Checker for a member list. The list must be connected before the Checker is used.
+// NewChecker returns the Checker for a member list.
 func NewChecker(members *List, filter *guard.Filter, probeInterval time.Duration) *Checker {
 	return &Checker{
 		config: &members.config, members: members, filter: filter, probeInterval: probeInterval,

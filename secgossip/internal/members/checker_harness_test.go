@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/ed25519"
 	"crypto/x509"
-	"log/slog"
 	"net/netip"
 	"os"
 	"slices"
@@ -99,15 +98,17 @@ func (c *cluster) startNode(t *testing.T, name pki.Name, number byte) (record []
 	}))(t)
 	n := &node{c: c, ctx: t.Context()}
 	n.refusesFunc.Store(func() bool { return false })
-	roster := guard.NewRoster(c.root.Trust(), nil)
+	roster, self := guard.NewRoster(c.root.Trust(), "", silentObserver{}), newTestSelf(name)
+	self.SigningKey, self.Cluster = signing, c.root.Trust().Cluster()
 	list := New(Config{
-		Name: name, Roster: roster, LocalNode: n, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
+		Self: self, Roster: roster, LocalNode: n, Transport: n,
 		Removals: gossip.New(gossip.Config{}).AddQueue(wire.PacketRemovals, gossip.NoFallback),
 	})
-	list.Connect(n)
-	n.Checker = NewChecker(list, guard.NewFilter(guard.FilterConfig{
-		LocalName: name, SigningKey: signing, Cluster: c.root.Trust().Cluster(), Roster: roster, Version: version, MarkUnreliable: func(*guard.Peer, error) {},
-	}), time.Second)
+	filter := guard.NewFilter(guard.FilterConfig{
+		LocalName: name, SigningKey: signing, Cluster: self.Cluster,
+		Roster: roster, Version: version, Members: silentObserver{},
+	})
+	n.Checker = NewChecker(list, filter, time.Second)
 	go n.Run(t.Context())
 	c.nodes[name] = n
 	return record
@@ -215,3 +216,10 @@ func newSuspicion(about, by string, incarnation uint32) []byte {
 	return encode(3, failureReport{incarnation, about, by})
 }
 func newDeath(about, by string) []byte { return encode(5, failureReport{1, about, by}) }
+
+// silentObserver ignores the calls of a roster and a filter.
+type silentObserver struct{ guard.RosterObserver }
+
+func (silentObserver) NoteRecord(_, _ *guard.Peer)         {}
+func (silentObserver) QuarantineMember(*guard.Peer, error) {}
+func (silentObserver) IsStarved(time.Time) bool            { return false }

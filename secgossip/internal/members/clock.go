@@ -20,7 +20,7 @@ import (
 // make an expired event valid.
 type Clock struct{ members *List }
 
-// NewClock returns the Clock for a member list. The list must be connected before the Clock is used.
+// NewClock returns the Clock for a member list.
 func NewClock(members *List) *Clock { return &Clock{members} }
 
 // ErrWrongClock is returned if this host's clock is too far from the cluster time to begin an epoch. Members would

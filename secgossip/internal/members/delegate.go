@@ -53,10 +53,10 @@ func (l *List) recordStatus(kind string, status Status, m *memberlist.Node) {
 
 // queueMemberEvent queues a member event for the observer.
 func (l *List) queueMemberEvent(kind string, status Status, name string) {
-	l.config.Notify(func() {
+	l.config.Observer.QueueChange(func() {
 		if m, ok := l.Get(name); ok {
 			m.Status = status
-			l.config.Observe(kind, m)
+			l.config.Observer.MemberEvent(kind, m)
 		}
 	})
 }
@@ -130,7 +130,7 @@ func (l *List) QuarantineMember(from *guard.Peer, err error) {
 	l.config.Logger.Error(why,
 		slog.String("node", string(from.Name)), slog.Any("error", err))
 	if m, ok := l.Get(string(from.Name)); ok {
-		l.config.Notify(func() { l.config.Observe("member-quarantine", m) })
+		l.config.Observer.QueueChange(func() { l.config.Observer.MemberEvent("member-quarantine", m) })
 	}
 }
 

@@ -31,6 +31,27 @@ type Roster interface {
 	Forget(name pki.Name, now time.Time)
 }
 
+// Verifier verifies the removals that clients sign.
+type Verifier interface {
+	VerifyRemoval(raw []byte, now time.Time) (Removal, error)
+	// RemovalTime reads the time of a removal's signature without verifying it.
+	RemovalTime(raw []byte) (time.Time, error)
+}
+
+// Observer receives the member events of a List.
+type Observer interface {
+	// QueueChange queues a function that calls MemberEvent. It must not block.
+	QueueChange(call func())
+	// MemberEvent reports the change of a member. Only queued functions call it.
+	MemberEvent(kind string, m Member)
+}
+
+// Announcer broadcasts the state of this node. A Detector is an Announcer.
+type Announcer interface {
+	// Announce broadcasts that this node is alive, with its record and tags. It waits at most wait for the broadcast.
+	Announce(wait time.Duration) error
+}
+
 // LocalNode manages the record of the local node.
 type LocalNode interface {
 	Endpoints() []netip.AddrPort
@@ -58,6 +79,8 @@ type Transport interface {
 	SendUntracked(to *guard.Peer, packet []byte, evidence [][]byte)
 	// Deliver queues messages of a member for memberlist. It returns false if the queue is full.
 	Deliver(from *guard.Peer, messages []guard.Message) bool
+	// SetBoot derives new traffic keys from a new boot nonce of this node.
+	SetBoot(boot [wire.BootSize]byte)
 	// CountForged counts err if it means that evidence was forged.
 	CountForged(err error)
 	// RunInBackground runs f in a goroutine with a context that ends when the transport shuts down.

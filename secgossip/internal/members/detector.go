@@ -29,12 +29,15 @@ const delegateProtocol = 1
 // NewDetector returns a Detector that uses the timings in settings. Call Start to run it.
 func NewDetector(settings *memberlist.Config) *Detector { return &Detector{settings: settings} }
 
-// MaxSuspicionTimeout returns the longest time for which memberlist suspects a member, in a cluster of the
-// given size.
-func (d *Detector) MaxSuspicionTimeout(members int) time.Duration {
-	scale := max(1, math.Log10(max(1, float64(members))))
-	shortest := time.Duration(float64(d.settings.SuspicionMult) * scale * float64(d.settings.ProbeInterval))
-	return time.Duration(d.settings.SuspicionMaxTimeoutMult) * shortest
+// MaxSuspicionTimeout returns the longest time for which memberlist suspects a member, in a cluster of up to 10
+// members.
+func (d *Detector) MaxSuspicionTimeout() time.Duration {
+	return time.Duration(d.settings.SuspicionMaxTimeoutMult*d.settings.SuspicionMult) * d.settings.ProbeInterval
+}
+
+// scaleSuspicion extends a suspicion timeout for a cluster of the given size, as memberlist does.
+func scaleSuspicion(timeout time.Duration, members int) time.Duration {
+	return time.Duration(float64(timeout) * math.Log10(float64(max(10, members))))
 }
 
 // Start starts memberlist. ctx must be canceled when the node closes.

@@ -18,7 +18,7 @@ var _ interface {
 } = (*Detector)(nil)
 
 // NodeMeta implements memberlist.Delegate. It returns the encoded tags of this node.
-func (d *Detector) NodeMeta(int) []byte { return encodeMetadata(d.config.Tags()) }
+func (d *Detector) NodeMeta(int) []byte { return encodeMetadata(d.config.Tags.CurrentTags()) }
 
 // NotifyMsg implements memberlist.Delegate. It does nothing, because events use their own packets and package
 // guard drops user messages.

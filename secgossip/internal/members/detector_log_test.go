@@ -38,10 +38,8 @@ func newTestLogWriter(t *testing.T, shutOut bool) (*logWriter, *bytes.Buffer) {
 	out := new(bytes.Buffer)
 	d := NewDetector(nil)
 	d.ctx, d.isShutOut = t.Context(), func() bool { return shutOut }
-	d.config = &Config{
-		Name: "a", Roster: roster{},
-		Logger: slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn})),
-	}
+	d.config = &Config{Self: newTestSelf("a"), Roster: roster{}}
+	d.config.Logger = slog.New(slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	return newLogWriter(d), out
 }
 

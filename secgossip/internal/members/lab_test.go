@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
@@ -50,7 +51,19 @@ type fakeNode struct {
 	list           *List
 	refutations    []uint64
 	overtakeCount  int
+
+	beforeNextChange func() // runs while the next member event waits in the queue
 }
+
+// newTestSelf returns a node without keys, whose log is discarded.
+func newTestSelf(name pki.Name) local.Self {
+	return local.Self{Name: name, Logger: slog.New(slog.DiscardHandler), Now: time.Now}
+}
+
+// announcerFunc is an Announcer.
+type announcerFunc func(wait time.Duration) error
+
+func (f announcerFunc) Announce(wait time.Duration) error { return f(wait) }
 
 // inLab runs a test in virtual time on node a, whose members b and d are alive.
 func inLab(t *testing.T, story func(t *testing.T, l lab)) {
@@ -61,15 +74,13 @@ func inLab(t *testing.T, story func(t *testing.T, l lab)) {
 			records: make(map[pki.Name]*guard.Peer), revokedNames: make(map[pki.Name]bool), validRemovals: make(map[string]Removal),
 		}
 		l := lab{world: w, List: New(Config{
-			Name: "a", Logger: slog.New(slog.DiscardHandler), Now: time.Now, Roster: w, LocalNode: w, Files: persist.NewFiles(persist.Folder{}),
-			Tags:      func() map[string]string { return map[string]string{"role": "own"} },
+			Self: newTestSelf("a"), Roster: w, LocalNode: w, Transport: w, Verifier: w, Observer: w, Removals: w.gossip,
+			Files:     persist.NewFiles(persist.Folder{}),
+			Tags:      NewTagStore(TagStoreConfig{Settings: map[string]string{"role": "own"}}),
 			Epoch:     func() uint64 { return 7 },
-			Suspicion: func(int) time.Duration { return 24 * time.Second },
-			Verify:    w.verify, SigningTime: w.whenSigned, Removals: w.gossip, ReconnectTimeout: 10 * time.Minute, TombstoneTimeout: 5 * time.Minute,
-			Notify: func(f func()) { f() }, Observe: w.observe,
+			Suspicion: 24 * time.Second, ReconnectTimeout: 10 * time.Minute, TombstoneTimeout: 5 * time.Minute,
 		})}
 		w.list = l.List
-		l.Connect(w)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go l.Run(ctx)
@@ -140,13 +151,21 @@ func (l lab) takeObserved() string {
 	return all
 }
 
-func (w *fakeNode) observe(kind string, m Member) {
+func (w *fakeNode) QueueChange(call func()) {
+	if before := w.beforeNextChange; before != nil {
+		w.beforeNextChange = nil
+		before()
+	}
+	call()
+}
+
+func (w *fakeNode) MemberEvent(kind string, m Member) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.observedEvents = append(w.observedEvents, kind+" "+m.Name)
 }
 
-func (w *fakeNode) verify(raw []byte, _ time.Time) (Removal, error) {
+func (w *fakeNode) VerifyRemoval(raw []byte, _ time.Time) (Removal, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if r, ok := w.validRemovals[string(raw)]; ok {
@@ -155,8 +174,8 @@ func (w *fakeNode) verify(raw []byte, _ time.Time) (Removal, error) {
 	return Removal{}, errors.New("no client signed that")
 }
 
-func (w *fakeNode) whenSigned(raw []byte) (time.Time, error) {
-	r, err := w.verify(raw, time.Now())
+func (w *fakeNode) RemovalTime(raw []byte) (time.Time, error) {
+	r, err := w.VerifyRemoval(raw, time.Now())
 	return r.Issued, err
 }
 

@@ -29,7 +29,7 @@ func (l *List) verifyRemoval(raw []byte, late bool) (Removal, error) {
 		return l.verifyLeaveMessage(farewell, now)
 	}
 	if late {
-		signed, err := l.config.SigningTime(raw)
+		signed, err := l.config.Verifier.RemovalTime(raw)
 		if err != nil {
 			return Removal{}, err
 		}
@@ -40,7 +40,7 @@ func (l *List) verifyRemoval(raw []byte, late bool) (Removal, error) {
 			now = signed
 		}
 	}
-	return l.config.Verify(raw, now)
+	return l.config.Verifier.VerifyRemoval(raw, now)
 }
 
 func (l *List) verifyLeaveMessage(farewell wire.SignedLeaveMessage, now time.Time) (Removal, error) {

@@ -3,8 +3,6 @@ package members
 import (
 	"bytes"
 	"context"
-	"crypto"
-	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
@@ -21,6 +19,7 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -50,43 +49,39 @@ type LocalRecord struct {
 	problems      retry.Reminder      // limits the log messages about failed records
 }
 
-// LocalRecordConfig holds the identity and the callbacks that a LocalRecord uses.
+// LocalRecordConfig holds the content of the first record and the dependencies of a LocalRecord.
 type LocalRecordConfig struct {
-	Name       pki.Name
-	SigningKey crypto.Signer
+	local.Self
 	Credential []byte
-	Cluster    pki.ClusterID
-	Version    wire.Version // protocol version and release of this agent
-	Logger     *slog.Logger
-	Now        func() time.Time
+	Boot       [wire.BootSize]byte // see NewBootNonce
 
 	Bind      netip.AddrPort                // listening address
 	IPv4First bool                          // prefer IPv4 among detected addresses; otherwise prefer public addresses
 	Advertise []netip.AddrPort              // configured addresses; if empty, they are detected from Bind
 	Addresses func(only4 bool) []netip.Addr // returns the addresses of this host
 
-	// Admit adds a record to the roster.
-	Admit func(record []byte, now time.Time) (*guard.Peer, error)
-
-	// BootChanged is called when a record with a new boot nonce has come into force. It may be nil if RequestNewBootNonce
-	// is never called.
-	BootChanged func(boot [wire.BootSize]byte)
-
-	// Announce makes memberlist broadcast that this node is alive, with the record as evidence. It waits at
-	// most wait for the broadcast.
-	Announce func(wait time.Duration) error
+	Roster    Roster
+	Announcer Announcer
+	Transport Transport // receives each new boot nonce that has come into force
 }
 
-// NewLocalRecord returns a LocalRecord with a new boot nonce. Open signs the first record.
-func NewLocalRecord(config LocalRecordConfig) *LocalRecord {
-	r := &LocalRecord{
-		config: config, credential: config.Credential,
-		resumeSignal: make(chan struct{}, 1), overtakeSignal: make(chan struct{}, 1), announceSignal: make(chan struct{}, 1),
-	}
+// NewBootNonce returns the boot nonce for a new run of a node.
+func NewBootNonce(version wire.Version) [wire.BootSize]byte {
 	var random [8]byte
 	rand.Read(random[:])
-	r.boot = wire.NewBootNonce(random, config.Version)
-	return r
+	return wire.NewBootNonce(random, version)
+}
+
+// NewLocalRecord returns a LocalRecord. Open signs the first record.
+func NewLocalRecord(config LocalRecordConfig) *LocalRecord {
+	return &LocalRecord{
+		config:         config,
+		credential:     config.Credential,
+		boot:           config.Boot,
+		resumeSignal:   make(chan struct{}, 1),
+		overtakeSignal: make(chan struct{}, 1),
+		announceSignal: make(chan struct{}, 1),
+	}
 }
 
 // Open detects the endpoints for the given listening port and signs the first record.
@@ -120,7 +115,7 @@ func (r *LocalRecord) Run(ctx context.Context) {
 		case <-r.overtakeSignal:
 			r.logError(r.publishAbove(0)) // after a failure, the next tick tries again
 		case <-r.announceSignal:
-			_ = r.config.Announce(recordAnnounceTimeout) // after a failure, the next sync spreads the record
+			_ = r.config.Announcer.Announce(recordAnnounceTimeout) // after a failure, the next sync spreads the record
 		case <-look.C:
 			r.checkAddresses()
 			if r.isOutdated() {
@@ -158,12 +153,12 @@ const recordAnnounceTimeout = time.Second
 // ObserveRecord is called when the roster has stored a record of this node. If this run did not sign that
 // record, ObserveRecord requests a record with a higher sequence. The cause is an earlier run with a fast
 // clock, or a copy of this host.
-func (r *LocalRecord) ObserveRecord(now *guard.Peer) {
+func (r *LocalRecord) ObserveRecord(stored *guard.Peer) {
 	r.mu.Lock()
-	own := now.Digest == sha256.Sum256(r.raw) || now.Digest == sha256.Sum256(r.candidate)
+	own := stored.Digest == sha256.Sum256(r.raw) || stored.Digest == sha256.Sum256(r.candidate)
 	r.mu.Unlock()
 	if !own {
-		r.Overtake(now.Record.Sequence)
+		r.Overtake(stored.Record.Sequence)
 	}
 }
 
@@ -234,7 +229,7 @@ func (r *LocalRecord) publishAndAnnounce() error {
 	if err := r.publishAbove(0); err != nil {
 		return err
 	}
-	_ = r.config.Announce(recordAnnounceTimeout)
+	_ = r.config.Announcer.Announce(recordAnnounceTimeout)
 	return nil
 }
 
@@ -249,7 +244,7 @@ func (r *LocalRecord) publishAbove(above uint64) error {
 	if err != nil {
 		return err
 	}
-	if _, err := r.config.Admit(r.candidate, now); err != nil {
+	if _, err := r.config.Roster.Admit(r.candidate, now); err != nil {
 		return err
 	}
 	r.mu.Lock()
@@ -257,7 +252,7 @@ func (r *LocalRecord) publishAbove(above uint64) error {
 	r.record, r.raw = record, r.candidate
 	r.mu.Unlock()
 	if hasNewBoot {
-		r.config.BootChanged(record.Boot)
+		r.config.Transport.SetBoot(record.Boot)
 	}
 	return nil
 }
@@ -317,9 +312,7 @@ func (r *LocalRecord) Endpoint() netip.AddrPort {
 }
 
 // Key returns the Ed25519 public key of this node.
-func (r *LocalRecord) Key() [32]byte {
-	return [32]byte(r.config.SigningKey.Public().(ed25519.PublicKey))
-}
+func (r *LocalRecord) Key() [32]byte { return r.config.Key() }
 
 // Boot returns the boot nonce of the current record. Before Open, it returns the nonce that the first record will
 // have.

@@ -17,14 +17,21 @@ import (
 // injectRefusals makes the roster refuse all records while the returned flag is true, as it does when the
 // host's clock is wrong.
 func injectRefusals(r *LocalRecord) *atomic.Bool {
-	refused, admit := new(atomic.Bool), r.config.Admit
-	r.config.Admit = func(raw []byte, now time.Time) (*guard.Peer, error) {
-		if refused.Load() {
-			return nil, pki.ErrExpired
-		}
-		return admit(raw, now)
+	roster := &refusingRoster{Roster: r.config.Roster}
+	r.config.Roster = roster
+	return &roster.isRefusing
+}
+
+type refusingRoster struct {
+	Roster
+	isRefusing atomic.Bool
+}
+
+func (r *refusingRoster) Admit(raw []byte, now time.Time) (*guard.Peer, error) {
+	if r.isRefusing.Load() {
+		return nil, pki.ErrExpired
 	}
-	return refused
+	return r.Roster.Admit(raw, now)
 }
 
 // storedRecord returns the record that the cluster has accepted.

@@ -7,7 +7,6 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"errors"
-	"log/slog"
 	"math"
 	"net/netip"
 	"slices"
@@ -23,6 +22,7 @@ import (
 
 // recordingRoster is a fake roster that accepts only records with a higher sequence.
 type recordingRoster struct {
+	Roster
 	mu            sync.Mutex
 	record        wire.Record
 	announcements int
@@ -30,7 +30,7 @@ type recordingRoster struct {
 
 var errStale = errors.New("another record is later")
 
-func (c *recordingRoster) admit(raw []byte, _ time.Time) (*guard.Peer, error) {
+func (c *recordingRoster) Admit(raw []byte, _ time.Time) (*guard.Peer, error) {
 	signed, err := wire.ParseRecord(raw)
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (c *recordingRoster) admit(raw []byte, _ time.Time) (*guard.Peer, error) {
 	return nil, nil
 }
 
-func (c *recordingRoster) announce(time.Duration) error {
+func (c *recordingRoster) Announce(time.Duration) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.announcements++
@@ -90,9 +90,11 @@ func newTestRecord(t *testing.T, bind string, addresses ...string) (*LocalRecord
 	}
 	c, h := new(recordingRoster), new(host)
 	h.setAddresses(addresses...)
+	self := newTestSelf("a")
+	self.SigningKey, self.Cluster = key, pki.ClusterID{1}
 	return NewLocalRecord(LocalRecordConfig{
-		Name: "a", SigningKey: key, Credential: []byte{1}, Cluster: pki.ClusterID{1}, Logger: slog.New(slog.DiscardHandler), Now: time.Now,
-		Bind: netip.MustParseAddrPort(cmp.Or(bind, "[::]:0")), IPv4First: bind == "", Addresses: h.list, Admit: c.admit, Announce: c.announce,
+		Self: self, Credential: []byte{1}, Boot: NewBootNonce(wire.Version{}), Roster: c, Announcer: c,
+		Bind: netip.MustParseAddrPort(cmp.Or(bind, "[::]:0")), IPv4First: bind == "", Addresses: h.list,
 	}), c, h
 }
 

@@ -55,11 +55,7 @@ func TestMemberThatFailsWhileItIsEvictedFailsOnce(t *testing.T) {
 			l.world.revoke("d", true)
 			switch first {
 			case "eviction":
-				l.config.Notify = func(f func()) {
-					l.config.Notify = func(f func()) { f() }
-					l.notifyLeave("d")
-					f()
-				}
+				l.world.beforeNextChange = func() { l.notifyLeave("d") }
 				l.ReportEvictions()
 			case "failure":
 				l.notifyLeave("d")

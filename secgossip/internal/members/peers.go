@@ -79,7 +79,7 @@ func (l *List) ExpectedNames() (names []string) {
 }
 
 // OwnTags returns the tags of this node.
-func (l *List) OwnTags() map[string]string { return l.config.Tags() }
+func (l *List) OwnTags() map[string]string { return l.config.Tags.CurrentTags() }
 
 // targetsTimeout limits the run time of Targets. In a large cluster, slow tag filters could otherwise occupy
 // a CPU for many seconds.

@@ -53,10 +53,9 @@ func newTestFinder(folder string, others ...pki.Name) (*Finder, *finderNode) {
 	}
 	files := persist.NewFiles(persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)})
 	c.list = New(Config{
-		Name: "a", Logger: files.Folder.Logger, Now: time.Now, Files: files, Roster: c, LocalNode: c,
+		Self: newTestSelf("a"), Files: files, Roster: c, LocalNode: c, Transport: c,
 		Removals: gossip.New(gossip.Config{}).AddQueue(wire.PacketRemovals, gossip.NoFallback),
 	})
-	c.list.Connect(c)
 	c.list.ExpectKnownNodes()
 	c.setStatus("a", StatusAlive)
 	return NewFinder(c.list, c, c.reach), c

@@ -13,7 +13,7 @@ import (
 // timeout.
 func TestNoSuspicionOutlastsItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newStates(func(int) time.Duration { return 24 * time.Second })
+		m := newStates(24 * time.Second)
 		m.storeStatus("d", StatusAlive)
 		m.recordClaims([]guard.Message{{Kind: guard.Alive, Node: "d", Incarnation: 1}, {Kind: guard.Suspect, Node: "d", Incarnation: 1}})
 		time.Sleep(23 * time.Second)
@@ -32,7 +32,7 @@ func TestNoSuspicionOutlastsItsLimit(t *testing.T) {
 // number, because packets wait for the same lock.
 func TestListingASuspectTakesTheSameTimeInALargeCluster(t *testing.T) {
 	listing := func(members int) time.Duration {
-		s := newStates(func(int) time.Duration { return time.Hour })
+		s := newStates(time.Hour)
 		names, claims := make([]string, members), make([]guard.Message, members)
 		for i := range names {
 			names[i] = fmt.Sprintf("node-%d", i)

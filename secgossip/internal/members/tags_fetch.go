@@ -35,7 +35,7 @@ const (
 // incomplete.
 func (l *List) recordTags(m *memberlist.Node) {
 	if m.Name == string(l.config.Name) {
-		l.states.setTags(m.Name, l.config.Tags(), tagsReference{})
+		l.states.setTags(m.Name, l.config.Tags.CurrentTags(), tagsReference{})
 		return
 	}
 	theirs, whole, err := decodeMetadata(m.Meta)
@@ -180,7 +180,7 @@ func (l *List) pullTagsFrom(ctx context.Context, from *guard.Peer, whole tagsRef
 // Tags returns the encoded tags with this digest, for a member that downloads them. It returns nil if no
 // known member has these tags.
 func (l *List) Tags(digest [sha256.Size]byte) []byte {
-	if own := EncodeTags(l.config.Tags()); newTagsReference(own).Digest == digest {
+	if own := EncodeTags(l.config.Tags.CurrentTags()); newTagsReference(own).Digest == digest {
 		return own
 	}
 	l.states.mu.Lock()

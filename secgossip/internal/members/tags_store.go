@@ -27,11 +27,10 @@ type TagStore struct {
 
 // TagStoreConfig holds the initial tags and the dependencies of a TagStore.
 type TagStoreConfig struct {
-	Settings map[string]string
-	State    persist.Folder
-	Logger   *slog.Logger
-	// Announce broadcasts the current tags, and waits at most wait for the broadcast to be sent.
-	Announce func(wait time.Duration) error
+	Settings  map[string]string
+	State     persist.Folder
+	Logger    *slog.Logger
+	Announcer Announcer
 }
 
 // NewTagStore returns a TagStore with the tags of config.Settings. Call Load to restore the changes of clients.
@@ -198,7 +197,7 @@ const tagsAnnounceTimeout = 5 * time.Second
 // announceTags broadcasts the current tags. It may block, so it runs without the lock and several clients can
 // wait at once.
 func (o *TagStore) announceTags() {
-	if err := o.config.Announce(tagsAnnounceTimeout); err != nil {
+	if err := o.config.Announcer.Announce(tagsAnnounceTimeout); err != nil {
 		o.config.Logger.Warn("no member received the new tags yet", slog.Any("error", err))
 	}
 }

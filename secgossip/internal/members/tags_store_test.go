@@ -19,7 +19,7 @@ import (
 func newTestTags(folder string, settings map[string]string, announcements *int) *TagStore {
 	return NewTagStore(TagStoreConfig{
 		Settings: settings, State: persist.Folder{Path: folder, Logger: slog.New(slog.DiscardHandler)}, Logger: slog.New(slog.DiscardHandler),
-		Announce: func(time.Duration) error { *announcements++; return nil },
+		Announcer: announcerFunc(func(time.Duration) error { *announcements++; return nil }),
 	})
 }
 
@@ -146,7 +146,7 @@ func TestChangesDoNotWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		announcements := 0
 		o := newTestTags("", nil, &announcements)
-		o.config.Announce = func(wait time.Duration) error { time.Sleep(wait); return nil }
+		o.config.Announcer = announcerFunc(func(wait time.Duration) error { time.Sleep(wait); return nil })
 		begun := time.Now()
 		first := make(chan struct{})
 		go func() {

@@ -9,7 +9,6 @@ package queries
 
 import (
 	"context"
-	"crypto"
 	"log/slog"
 	"math"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -51,19 +51,26 @@ type Exchange struct {
 
 // Config holds the settings and dependencies of an Exchange.
 type Config struct {
-	Name       pki.Name
-	SigningKey crypto.Signer
-	Cluster    pki.ClusterID
-	Logger     *slog.Logger
-	Now        func() time.Time
-	Verify     func(raw []byte, now time.Time) (Query, error)
-	Observe    func(Query) // queues a query for the observer; must not block
-
+	local.Self
+	Verifier       Verifier
+	Observer       Observer
 	Clocks         *persist.Clocks
 	Gossip         *gossip.Queue
 	GossipInterval time.Duration // time between two rounds of gossip
 	Roster         Roster
 	Members        Members
+	Transport      Transport
+}
+
+// Verifier verifies the queries that clients sign.
+type Verifier interface {
+	VerifyQuery(raw []byte, now time.Time) (Query, error)
+}
+
+// Observer receives the queries that are addressed to this node.
+type Observer interface {
+	// QueueQuery must not block.
+	QueueQuery(Query)
 }
 
 // Roster holds the signed records of all nodes.
@@ -126,6 +133,7 @@ func New(ctx context.Context, running *sync.WaitGroup, config Config) *Exchange 
 	return &Exchange{
 		config:          config,
 		logger:          config.Logger,
+		transport:       config.Transport,
 		inbox:           slots.NewFairQueue[pki.Name, packet](incomingQueueSize),
 		wake:            make(chan struct{}, 1),
 		acceptedQueries: make(map[ID]*acceptedQuery),
@@ -137,8 +145,8 @@ func New(ctx context.Context, running *sync.WaitGroup, config Config) *Exchange 
 }
 
 // Start starts to process received queries and returns. The processing stops when the context of New ends.
-func (x *Exchange) Start(journal *persist.Journal, transport Transport) {
-	x.journal, x.transport = journal, transport
+func (x *Exchange) Start(journal *persist.Journal) {
+	x.journal = journal
 	x.tasks.Go(x.receiveLoop)
 }
 

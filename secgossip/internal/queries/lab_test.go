@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
@@ -84,18 +85,20 @@ func (l *lab) start(ctx context.Context, t *testing.T, name pki.Name) *node {
 	}, streams: make(map[string]int)}
 	spreader := gossip.New(gossip.Config{Interval: 200 * time.Millisecond, Fanout: 3, Retransmit: 4})
 	n.Exchange = New(ctx, &l.goroutines, Config{
-		Name: name, SigningKey: key, Logger: slog.New(slog.DiscardHandler), Now: time.Now, Verify: l.verify,
-		Observe: func(q Query) { l.goroutines.Go(func() { n.observe(q) }) },
-		Clocks:  persist.NewClocks(persist.Folder{}, time.Now), Gossip: spreader.AddQueue(wire.PacketQueries, gossip.NoFallback),
+		Self:     local.Self{Name: name, SigningKey: key, Logger: slog.New(slog.DiscardHandler), Now: time.Now},
+		Verifier: l, Observer: n, Transport: n,
+		Clocks: persist.NewClocks(persist.Folder{}, time.Now), Gossip: spreader.AddQueue(wire.PacketQueries, gossip.NoFallback),
 		Roster: l, Members: n,
 	})
 	l.mu.Lock()
 	l.nodes = append(l.nodes, n)
 	l.mu.Unlock()
-	n.Start(journal, n)
+	n.Start(journal)
 	l.goroutines.Go(func() { spreader.Run(ctx, n, n) })
 	return n
 }
+
+func (n *node) QueueQuery(q Query) { n.lab.goroutines.Go(func() { n.observe(q) }) }
 
 // sign returns a client's valid query whose origin is at. change may modify the query, or be nil.
 func (l *lab) sign(client byte, at *node, change func(*Query)) []byte {
@@ -153,7 +156,7 @@ func replies(asked *Asked) []string {
 	}
 }
 
-func (l *lab) verify(raw []byte, _ time.Time) (Query, error) {
+func (l *lab) VerifyQuery(raw []byte, _ time.Time) (Query, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if q, ok := l.validQueries[string(raw)]; ok {

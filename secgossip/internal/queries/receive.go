@@ -130,7 +130,7 @@ func (x *Exchange) expireAndResend(now time.Time) bool {
 
 // verifyQuery verifies a query, checks that it fits in a packet, and sets its deadline.
 func (x *Exchange) verifyQuery(raw []byte) (Query, error) {
-	query, err := x.config.Verify(raw, x.config.Now())
+	query, err := x.config.Verifier.VerifyQuery(raw, x.config.Now())
 	if err != nil {
 		return Query{}, err
 	}

@@ -49,7 +49,7 @@ func (x *Exchange) acknowledgeAndDeliver(h *acceptedQuery) {
 		x.sendOwnReply(h, reply.Ack, nil)
 	}
 	if !h.query.Ping {
-		x.config.Observe(h.query)
+		x.config.Observer.QueueQuery(h.query)
 	}
 }
 

@@ -33,7 +33,7 @@ func (d *Service) serveEnrollments(conn net.Conn, member *guard.Peer) error {
 	if err != nil {
 		return err
 	}
-	if d.config.Enrollments == nil || len(digest) != wire.EnrollmentsRequestSize || !d.config.IsKeeper(member) {
+	if d.config.Enrollments == nil || len(digest) != wire.EnrollmentsRequestSize || !d.config.Roster.IsKeeper(member) {
 		return wire.WriteRefusal(conn, wire.RefusedUnknown)
 	}
 	list, err := d.config.Enrollments([wire.EnrollmentsRequestSize]byte(digest))

@@ -104,7 +104,7 @@ func (d *Service) serveHistory(conn net.Conn, member *guard.Peer) error {
 		}
 		return wire.WriteFrame(conn, kind, body)
 	}
-	if err := d.config.Events.History(request, send); err != nil {
+	if err := d.config.Source.History(request, send); err != nil {
 		return err
 	}
 	return send(nil, false)

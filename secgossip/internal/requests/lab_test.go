@@ -50,7 +50,7 @@ func withPair(t *testing.T, story func(t *testing.T, a, b *node)) {
 				peers:   all,
 				streams: make(map[wire.Purpose]transport.StreamHandler), packets: make(map[wire.PacketType]transport.PacketHandler),
 			}
-			n.Service = New(Config{Transport: n, Payload: n.givePayload, Reply: n.takeReply, Events: n})
+			n.Service = New(Config{Transport: n, Source: n})
 			all[name] = n
 		}
 		story(t, all["a"], all["b"])
@@ -121,7 +121,7 @@ func (n *node) RunInBackground(f func(context.Context)) bool {
 	return true
 }
 
-func (n *node) givePayload([32]byte) []byte {
+func (n *node) Payload([32]byte) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.requestCount++
@@ -136,7 +136,7 @@ func (n *node) givePayload([32]byte) []byte {
 	return next
 }
 
-func (n *node) takeReply(_ *guard.Peer, raw []byte) error {
+func (n *node) ReceiveReply(_ *guard.Peer, raw []byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.isFull {

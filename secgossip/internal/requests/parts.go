@@ -206,7 +206,7 @@ func (d *Service) answerParts(from *guard.Peer, _ wire.PacketType, payload []byt
 
 func (d *Service) sendParts(to *guard.Peer, ask wire.PartsRequest) {
 	part := wire.Part{DigestPrefix: [8]byte(ask.Digest[:]), Number: ask.FirstPart}
-	content := d.config.Payload(ask.Digest)
+	content := d.config.Source.Payload(ask.Digest)
 	if content == nil {
 		_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
 		return
@@ -236,7 +236,7 @@ func (d *Service) handleOffer(from *guard.Peer, _ wire.PacketType, payload []byt
 		ctx, cancel := context.WithTimeout(ctx, payloadTimeout)
 		defer cancel()
 		if raw, err := d.pullParts(ctx, from, offer.Digest, offer.Size); err == nil {
-			_ = d.config.Reply(from, raw) // Reply also acknowledges the reply
+			_ = d.config.Source.ReceiveReply(from, raw) // ReceiveReply also acknowledges the reply
 		}
 	}) {
 		d.replies.GiveBack(from.Name)

@@ -109,7 +109,7 @@ func (d *Service) servePayload(conn net.Conn, member *guard.Peer) error {
 	if err := conn.SetDeadline(time.Now().Add(payloadTimeout)); err != nil {
 		return err
 	}
-	payload := d.config.Payload([32]byte(request))
+	payload := d.config.Source.Payload([32]byte(request))
 	if payload == nil {
 		return wire.WriteRefusal(conn, wire.RefusedUnknown)
 	}

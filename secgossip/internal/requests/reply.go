@@ -52,7 +52,7 @@ func (d *Service) serveReply(conn net.Conn, member *guard.Peer) error {
 	if err != nil {
 		return fmt.Errorf("reading a reply: %w", err)
 	}
-	if err := d.config.Reply(member, raw); err != nil {
+	if err := d.config.Source.ReceiveReply(member, raw); err != nil {
 		return errors.Join(err, wire.WriteRefusal(conn, wire.RefusedBusy))
 	}
 	return wire.WriteFrame(conn, wire.FrameReplyAck, nil)

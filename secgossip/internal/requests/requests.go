@@ -33,23 +33,21 @@ type Service struct {
 // Config holds the dependencies of a Service.
 type Config struct {
 	Transport Transport
-	// Payload returns the payload with the given digest, or nil if this node does not have it.
-	Payload func(digest [32]byte) []byte
-	// Reply accepts a signed query reply. If it returns an error, the sender gets a refusal without the error
-	// text.
-	Reply  func(from *guard.Peer, raw []byte) error
-	Events Events
+	Roster    *guard.Roster
+	Source    Source
 	// Enrollments returns this keeper's enrollment list, or an empty result if the list has the given digest.
 	// The field is nil if this node is not a keeper.
 	Enrollments func(digest [32]byte) (list []byte, err error)
-	// IsKeeper reports whether a member is a keeper. It is required if Enrollments is set.
-	IsKeeper func(member *guard.Peer) bool
 	// Release is the full version of this program.
 	Release string
 }
 
-// Events provides the event log.
-type Events interface {
+// Source answers the requests of members.
+type Source interface {
+	// Payload returns the payload with the given digest, or nil if this node does not have it.
+	Payload(digest [32]byte) []byte
+	// ReceiveReply accepts a signed query reply. After an error, the sender gets a refusal without the error text.
+	ReceiveReply(from *guard.Peer, raw []byte) error
 	// History calls send with batches of the requested events. Expired events are in separate batches. It
 	// stops at the first error of send and returns that error.
 	History(request wire.HistoryRequest, send func(items [][]byte, expired bool) error) error

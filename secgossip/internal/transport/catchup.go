@@ -17,7 +17,7 @@ import (
 // sides exchange statements and then fetch the epoch secrets that they lack. Protocol: catch-up.
 
 func (t *Transport) sendStatements(conn net.Conn) error {
-	body, err := wire.BatchStatements.Append(nil, t.config.Ledger.Statements())
+	body, err := wire.BatchStatements.Append(nil, t.parts.Ledger.Statements())
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (t *Transport) readStatements(conn net.Conn) (wanted []wire.SecretRequest, 
 	if err != nil {
 		return nil, fmt.Errorf("reading epoch statements: %w", err)
 	}
-	return t.config.Ledger.Learn(items), nil
+	return t.parts.Ledger.Learn(items), nil
 }
 
 // fetchSecrets requests each wanted secret, and then sends the epoch state of this node.
@@ -43,10 +43,8 @@ func (t *Transport) readStatements(conn net.Conn) (wanted []wire.SecretRequest, 
 // epochs that it has.
 func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) error {
 	// A new epoch confirms an eviction, and the end of a sync confirms a trust list.
-	if t.config.ApplyRevocations != nil {
-		if err := t.config.ApplyRevocations(); err != nil {
-			return fmt.Errorf("applying revocations: %w", err)
-		}
+	if err := t.parts.Owner.ApplyRevocations(); err != nil {
+		return fmt.Errorf("applying revocations: %w", err)
 	}
 	for _, request := range wanted {
 		if err := wire.WriteFrame(conn, wire.FrameSecretRequest, request.Append(nil)); err != nil {
@@ -62,7 +60,7 @@ func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) er
 		if err := maskSecret(conn, request, body); err != nil {
 			return fmt.Errorf("reading the secret of epoch %d: %w", request.Number, err)
 		}
-		if err := t.config.Ledger.Install(request, body); err != nil && !errors.Is(err, ErrNotStored) {
+		if err := t.parts.Ledger.Install(request, body); err != nil && !errors.Is(err, ErrNotStored) {
 			t.logger.Error("cannot install epoch", slog.Uint64("epoch", request.Number), slog.Any("error", err))
 		}
 	}
@@ -71,7 +69,7 @@ func (t *Transport) fetchSecrets(conn tlsStream, wanted []wire.SecretRequest) er
 
 // stateMessage returns the encoded epoch state of this node.
 func (t *Transport) stateMessage() []byte {
-	state := t.config.Ledger.State()
+	state := t.parts.Ledger.State()
 	state.SealedCount = t.sessions.sealedCount(state.PrimaryEpoch)
 	return wire.Ack(state).Append(nil)
 }
@@ -94,7 +92,7 @@ func (t *Transport) handleState(from *guard.Peer, payload []byte) error {
 
 func (t *Transport) recordState(peer *guard.Peer, state State) {
 	t.sessions.recordState(peer, state)
-	t.config.OnStateReport()
+	t.parts.Owner.NoteStateReport()
 }
 
 // serveEpochs answers the peer's requests for secrets until the peer sends its epoch state, and returns that
@@ -128,7 +126,7 @@ func (t *Transport) serveEpochs(conn tlsStream, member *guard.Peer) (State, erro
 }
 
 func (t *Transport) serveSecret(conn tlsStream, request wire.SecretRequest) error {
-	secret, err := t.config.Ledger.Secret(request)
+	secret, err := t.parts.Ledger.Secret(request)
 	if err != nil {
 		refusal, err := wire.Refusal{Code: wire.RefusedUnknown}.Append(nil)
 		if err != nil {

@@ -30,12 +30,12 @@ func (t *Transport) newClaimsSync(conn net.Conn, theirs wire.Hello) *claimsSync 
 		return helloVersion(theirs).HasFeature(f) && versionOf(t.config.Party.Boot).HasFeature(f)
 	}
 	if s.isEnabled = theirs.Purpose == wire.PurposeGossip && understand(wire.SignedClaims); s.isEnabled {
-		claims := t.checker.Claims()
+		claims := t.parts.Checker.Claims()
 		s.localDigest, s.claims = claims.Digest, claims.Items
 	}
 	if s.isEnabled && understand(wire.LeaveMessages) {
 		var digest [32]byte
-		digest, s.removals = t.config.Removals.Removals()
+		digest, s.removals = t.parts.Removals.Removals()
 		s.split /= 2
 		copy(s.localDigest[s.split:], digest[:])
 	}
@@ -84,9 +84,9 @@ func (s *claimsSync) readClaims() error {
 	s.peerDigest = claims.Digest
 	for _, raw := range claims.Items {
 		if wire.IsClaim(raw) {
-			s.checker.AddEvidence([][]byte{raw})
+			s.parts.Checker.AddEvidence([][]byte{raw})
 		} else {
-			s.CountForged(s.config.Removals.LearnRemoval(raw))
+			s.CountForged(s.parts.Removals.LearnRemoval(raw))
 		}
 	}
 	return nil

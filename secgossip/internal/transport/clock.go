@@ -16,7 +16,7 @@ type clockReading struct {
 // uptime returns the monotonic time since the transport was created, plus the time that the host was
 // suspended.
 func (t *Transport) uptime() time.Duration {
-	return t.now().Sub(t.startTime) + t.config.SuspendedTime()
+	return t.now().Sub(t.startTime) + t.suspendedTime()
 }
 
 // storeClockReading stores the time that the peer has reported in a round trip of duration took. It assumes that the

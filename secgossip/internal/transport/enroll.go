@@ -23,7 +23,7 @@ func (t *Transport) serveEnrollee(raw *slots.Conn, serve EnrollHandler) {
 	raw.MarkHello()
 	ctx, cancel := context.WithTimeout(t.ctx, handshakeTimeout)
 	defer cancel()
-	conn, err := raw.Handshake(ctx, pki.GuestTLS(t.config.Trust.Presented(t.config.Certificate)))
+	conn, err := raw.Handshake(ctx, pki.GuestTLS(t.config.Trust.Presented(t.config.Keys.Certificate)))
 	if err == nil {
 		err = conn.SetDeadline(t.now().Add(enrollTimeout))
 	}

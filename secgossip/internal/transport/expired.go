@@ -70,7 +70,7 @@ func (r RenewalClient) RequestCertificate(ctx context.Context, at netip.AddrPort
 func (t *Transport) serveExpiredNode(conn *tls.Conn, peer pki.Identity) {
 	err := conn.SetDeadline(t.now().Add(enrollTimeout))
 	if err == nil {
-		err = serveRenewal(conn, t.config.RenewExpired)
+		err = serveRenewal(conn, t.certificates.renewExpired)
 	}
 	if err != nil {
 		t.logger.Debug("cannot renew the expired certificate of a node", slog.String("node", string(peer.Name)), slog.Any("error", err))
@@ -93,7 +93,7 @@ func (t *Transport) serveRevokedIssuer(conn *tls.Conn, peer pki.Identity, refusa
 	switch {
 	case err != nil:
 	case kind == wire.FrameRenewal:
-		err = answerRenewal(conn, body, t.config.RenewExpired)
+		err = answerRenewal(conn, body, t.certificates.renewExpired)
 	default:
 		if hello, err = wire.ParseHello(body); err == nil {
 			t.sendRefusalProof(conn, peer, hello, refusal)

@@ -194,6 +194,6 @@ func (t *Transport) confirmForwarded(p *session) {
 	if before := p.lastForwardAck.Load(); before != 0 && time.Duration(now-before) < keepaliveInterval || !p.lastForwardAck.CompareAndSwap(before, now) {
 		return
 	}
-	alive := wire.Response{Time: t.config.Clock()} // the zero token matches no challenge
+	alive := wire.Response{Time: t.config.Now()} // the zero token matches no challenge
 	t.forward(p, wire.FallbackPacket{Type: wire.PacketPathResponse, Payload: alive.Append(nil)})
 }

@@ -43,10 +43,28 @@ func (t *Transport) HandleStreams(serve StreamHandler, purpose wire.Purpose) {
 	t.streams[purpose] = serve
 }
 
+// certificateHandlers holds the functions that serve hosts which need a certificate. A nil function refuses.
+type certificateHandlers struct {
+	matchInvitation     func(preamble [wire.PreambleSize]byte) EnrollHandler
+	renew, renewExpired func(request []byte) (answer []byte, err error)
+}
+
+// HandleEnrollments registers match, which returns the handler for a preamble that proves an invitation, or nil. Any
+// unauthenticated peer can trigger a call of match. HandleEnrollments must be called before Start.
+func (t *Transport) HandleEnrollments(match func(preamble [wire.PreambleSize]byte) EnrollHandler) {
+	t.certificates.matchInvitation = match
+}
+
+// HandleRenewals registers the handlers for certificate requests. renew serves members. renewExpired serves nodes
+// whose certificate has expired or whose issuer was revoked. HandleRenewals must be called before Start.
+func (t *Transport) HandleRenewals(renew, renewExpired func(request []byte) (answer []byte, err error)) {
+	t.certificates.renew, t.certificates.renewExpired = renew, renewExpired
+}
+
 // serveRequest passes a stream to the handler for its purpose, after the sync.
 func (t *Transport) serveRequest(conn *tls.Conn, member *guard.Peer, purpose wire.Purpose) error {
 	if purpose == wire.PurposeRenewal {
-		return serveRenewal(conn, t.config.Renew)
+		return serveRenewal(conn, t.certificates.renew)
 	}
 	if serve := t.streams[purpose]; serve != nil {
 		return serve(conn, member)

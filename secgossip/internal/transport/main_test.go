@@ -10,6 +10,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/gossip"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/requests"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
@@ -31,10 +32,10 @@ type memberClient struct {
 // newChecker returns a Checker with an empty member list.
 func newChecker(t *transport.Transport, config transport.Config, filter *guard.Filter, quarantinedNames []pki.Name) transport.Checker {
 	list := members.New(members.Config{
-		Name: config.Name, Roster: config.Roster, Logger: slog.New(slog.DiscardHandler), Now: config.Clock,
+		Self:   local.Self{Name: config.Name, Logger: slog.New(slog.DiscardHandler), Now: config.Now},
+		Roster: config.Roster, Transport: memberClient{Transport: t},
 		Removals: gossip.New(gossip.Config{}).AddQueue(wire.PacketRemovals, gossip.NoFallback),
 	})
-	list.Connect(memberClient{Transport: t})
 	for _, name := range quarantinedNames {
 		list.QuarantineMember(&guard.Peer{Name: name}, errors.New("quarantined by the test"))
 	}

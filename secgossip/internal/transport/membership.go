@@ -27,7 +27,7 @@ func (t *Transport) membershipDigest() [32]byte {
 	h := sha256.New()
 	roster := t.config.Roster.Digest()
 	h.Write(roster[:])
-	revoked := t.config.Revocations.Digest()
+	revoked := t.parts.Revocations.Digest()
 	h.Write(revoked[:])
 	for _, sum := range issuers {
 		h.Write(sum[:])
@@ -40,7 +40,7 @@ func (t *Transport) sendMembership(conn net.Conn) error {
 	for _, p := range t.config.Roster.ValidPeers() {
 		records = append(records, p.Raw)
 	}
-	return writeMembership(conn, t.config.Trust.Issuers(), t.config.Revocations.Revocations(), records)
+	return writeMembership(conn, t.config.Trust.Issuers(), t.parts.Revocations.Revocations(), records)
 }
 
 // writeMembership writes the three frames that readMembership reads.
@@ -78,12 +78,12 @@ func (t *Transport) readMembership(conn net.Conn) error {
 	}
 	news := false
 	for _, der := range issuers {
-		added, err := t.config.Trust.AddIssuer(der, t.config.Clock())
+		added, err := t.config.Trust.AddIssuer(der, t.config.Now())
 		t.CountForged(err)
 		news = news || added
 	}
-	if news && t.config.OnRootChange != nil && (t.config.Trust.IsRootChanging() || t.config.Trust.IsRootReplaced()) {
-		t.config.OnRootChange()
+	if news && (t.config.Trust.IsRootChanging() || t.config.Trust.IsRootReplaced()) {
+		t.parts.Owner.NoteRootChange()
 	}
 	_, body, err = wire.ReadFrame(conn, wire.FrameRevocations)
 	if err != nil {
@@ -93,7 +93,7 @@ func (t *Transport) readMembership(conn net.Conn) error {
 	if err != nil {
 		return fmt.Errorf("reading revocations: %w", err)
 	}
-	t.config.Revocations.Learn(revoked)
+	t.parts.Revocations.Learn(revoked)
 	_, body, err = wire.ReadFrame(conn, wire.FrameRoster)
 	if err != nil {
 		return fmt.Errorf("reading roster: %w", err)
@@ -102,7 +102,7 @@ func (t *Transport) readMembership(conn net.Conn) error {
 	if err != nil {
 		return fmt.Errorf("reading roster: %w", err)
 	}
-	t.checker.AddEvidence(records)
+	t.parts.Checker.AddEvidence(records)
 	return nil
 }
 

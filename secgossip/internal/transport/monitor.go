@@ -44,7 +44,7 @@ func (t *Transport) monitorPeers() {
 			if clock := t.wallClockDrift(); (clock - ahead).Abs() >= minClockJump {
 				t.recheckAllPaths()
 				if clock > ahead {
-					t.config.OnResume()
+					t.parts.LocalNode.RequestNewBootNonce()
 				}
 				ahead = clock
 			}
@@ -75,7 +75,7 @@ const minClockJump = 5 * time.Second
 // wallClockDrift returns how far the wall clock has moved ahead of the monotonic clock since the transport
 // was created. The monotonic clock stops while the host is suspended.
 func (t *Transport) wallClockDrift() time.Duration {
-	return suspend.WallClockShift(t.startTime, t.config.Clock())
+	return suspend.WallClockShift(t.startTime, t.config.Now())
 }
 
 // recheckAllPaths requests a check of every path, because a suspended host may resume in another network.
@@ -162,7 +162,7 @@ func (t *Transport) answerChallenge(from *guard.Peer, payload []byte) error {
 	}
 	// t.Send would mark the path as used. Two idle nodes would then check each other forever.
 	blocked := p.path.isBlocked()
-	response := wire.Response{Token: c.Token, Time: t.config.Clock()}.Append(nil)
+	response := wire.Response{Token: c.Token, Time: t.config.Now()}.Append(nil)
 	if !blocked {
 		// If the response is lost, the peer sends another challenge.
 		_ = t.sendDatagram(p, wire.PacketPathResponse, response)

@@ -80,7 +80,7 @@ func (t *Transport) checkPort(p *session, at netip.AddrPort) {
 	p.port.recordAccepted()
 	defer interruptOnDone(ctx, conn)()
 	target := wire.PortCheckTarget(string(p.peer.Load().Name))
-	_, _ = conn.Write(wire.NewPreamble(t.config.PreambleMAC, t.config.Trust.Cluster(), target, t.config.Clock(), [8]byte{}).Append(nil))
+	_, _ = conn.Write(wire.NewPreamble(t.config.Keys.PreambleMAC, t.config.Trust.Cluster(), target, t.config.Now(), [8]byte{}).Append(nil))
 }
 
 // HasCrashed reports whether the host of a member has refused connections, and the member has been silent since then.

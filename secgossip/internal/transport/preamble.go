@@ -20,7 +20,7 @@ func (t *Transport) newPreamble(want pki.Name, endpoint netip.AddrPort, clock *c
 	if clock != nil {
 		now = clock.clockNow(t.uptime())
 	} else {
-		now = t.config.ClusterTime()
+		now = t.parts.Clock.Cluster()
 	}
 	target := wire.EndpointTarget(endpoint)
 	if want != "" {
@@ -28,7 +28,7 @@ func (t *Transport) newPreamble(want pki.Name, endpoint netip.AddrPort, clock *c
 	}
 	var random [8]byte
 	rand.Read(random[:])
-	return wire.NewPreamble(t.config.PreambleMAC, t.config.Trust.Cluster(), target, now, t.tagPreamble(uint64(now.UnixMilli()), random))
+	return wire.NewPreamble(t.config.Keys.PreambleMAC, t.config.Trust.Cluster(), target, now, t.tagPreamble(uint64(now.UnixMilli()), random))
 }
 
 // preambleTargets returns the targets for which this node accepts a preamble: its name, the local address of

@@ -32,14 +32,14 @@ func (t *Transport) sendRefusalProof(conn *tls.Conn, peer pki.Identity, hello wi
 	switch {
 	case errors.Is(err, pki.ErrRevoked):
 		text = fmt.Sprintf("node %q was revoked", peer.Name)
-		issuers, revocations = t.config.Revocations.RevocationsOf(peer.Name, peer.Key)
+		issuers, revocations = t.parts.Revocations.RevocationsOf(peer.Name, peer.Key)
 	case errors.Is(err, pki.ErrSignerRevoked):
 		chain := conn.ConnectionState().PeerCertificates
 		text = fmt.Sprintf("node %q was ended by a trust list", peer.Name)
 		if len(chain) > 1 && !errors.Is(err, pki.ErrNotListed) {
 			keeper := pki.Name(chain[1].Subject.CommonName)
 			text = fmt.Sprintf("keeper %q, which issued node %q, was revoked", keeper, peer.Name)
-			issuers, revocations = t.config.Revocations.RevocationsOf(keeper, nil)
+			issuers, revocations = t.parts.Revocations.RevocationsOf(keeper, nil)
 		}
 	case errors.Is(err, errReplaced):
 		text = fmt.Sprintf("node %q was issued anew", peer.Name)

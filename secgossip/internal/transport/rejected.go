@@ -77,8 +77,6 @@ func (t *Transport) unauthenticatedCounts() map[string]uint64 {
 		all[dropCounterName(drop)] = t.counters.drops[drop].Load()
 	}
 	all[counterNames[unauthenticatedDropped]] = t.unknownSourceDrops.Load()
-	if t.config.UnauthenticatedCounts != nil {
-		maps.Copy(all, t.config.UnauthenticatedCounts())
-	}
+	maps.Copy(all, t.parts.Owner.UnauthenticatedCounts())
 	return all
 }

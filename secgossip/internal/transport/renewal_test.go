@@ -10,7 +10,7 @@ import (
 func TestKeeperAnswersARenewalByStream(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
-		b.config.Renew = func(request []byte) ([]byte, error) {
+		b.certificates.renew = func(request []byte) ([]byte, error) {
 			if string(request) == "busy" {
 				return nil, errors.New("busy")
 			}

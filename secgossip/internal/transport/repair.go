@@ -28,7 +28,7 @@ func (t *Transport) sendSummary(conn net.Conn, purpose wire.Purpose) (wire.Summa
 	if !purpose.IncludesRepair() {
 		return wire.Summary{}, nil
 	}
-	summary := t.config.Events.Summary()
+	summary := t.parts.Events.Summary()
 	body, err := summary.AppendFull(nil)
 	if err != nil {
 		return wire.Summary{}, err
@@ -49,7 +49,7 @@ func (t *Transport) sendRepair(conn net.Conn, purpose wire.Purpose, theirs wire.
 	if purpose == wire.PurposeRepair {
 		most = wire.MaxRepair
 	}
-	items := t.config.Events.EventsMissingFrom(theirs, most)
+	items := t.parts.Events.EventsMissingFrom(theirs, most)
 	body, err := wire.BatchRepair.Append(nil, items)
 	if err != nil {
 		return err

@@ -27,7 +27,7 @@ func (t *Transport) WriteToAddress(b []byte, addr memberlist.Address) (time.Time
 	if err != nil {
 		return time.Time{}, wrapWriteError(err)
 	}
-	evidence, requests := t.checker.TrackSentPacket(peer, b)
+	evidence, requests := t.parts.Checker.TrackSentPacket(peer, b)
 	payload, ahead, err := packGossip(b, evidence)
 	if err != nil {
 		return time.Time{}, err // not a wrapWriteError, so memberlist does not suspect the member

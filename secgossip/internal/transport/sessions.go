@@ -86,7 +86,7 @@ func (s *sessions) setPeerLocked(peer *guard.Peer) {
 		s.cutOffOrReadmitLocked(old) // the credential may have been renewed
 		return
 	}
-	shared, err := s.config.Agree(peer.Credential.AgreementKey)
+	shared, err := s.config.Keys.Agree(peer.Credential.AgreementKey)
 	if err == nil {
 		err = s.runs.addRun(peer.Name, party)
 	}
@@ -237,7 +237,7 @@ func (s *sessions) cutOffRevoked() {
 // valid certificate.
 func (s *sessions) cutOffOrReadmitLocked(p *session) {
 	peer := p.peer.Load()
-	err := s.config.Trust.Recheck(peer.Credential, s.config.Clock())
+	err := s.config.Trust.Recheck(peer.Credential, s.config.Now())
 	switch {
 	case err != nil && !p.isCutOff.Swap(true):
 		s.config.Logger.Warn("peer rejected", slog.String("node", string(peer.Name)), slog.Any("error", err))

@@ -385,17 +385,24 @@ func TestKeysCanChangeDuringTraffic(t *testing.T) {
 	})
 }
 
+// recordingKeys records each shared secret that it returns.
+type recordingKeys struct {
+	Keys
+	secrets *[][]byte
+}
+
+func (k recordingKeys) Agree(peer [32]byte) ([]byte, error) {
+	shared, err := k.Keys.Agree(peer)
+	*k.secrets = append(*k.secrets, shared)
+	return shared, err
+}
+
 // A shared secret is wiped when a new run replaces its session, and when no session is created for it.
 func TestUnusedSharedSecretsAreWiped(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		a, b := c.pair()
 		var agreed [][]byte
-		agree := a.sessions.config.Agree
-		a.sessions.config.Agree = func(peer [32]byte) ([]byte, error) {
-			shared, err := agree(peer)
-			agreed = append(agreed, shared)
-			return shared, err
-		}
+		a.sessions.config.Keys = recordingKeys{a.config.Keys, &agreed}
 		old, boot := a.sessions.get(b.name), b.boot
 		agreed = append(agreed, old.sharedSecret)
 		b.restart()

@@ -31,7 +31,7 @@ func (t *Transport) newMemberlistStream(conn *tls.Conn, member *guard.Peer) (*st
 		Conn:       conn,
 		localAddr:  net.TCPAddrFromAddrPort(guard.VirtualAddr(t.config.Trust.Cluster(), t.config.Name)),
 		remoteAddr: net.TCPAddrFromAddrPort(member.VirtualAddr),
-		reader:     t.checker.NewStateReader(io.LimitReader(conn, wire.MaxStreamBytes), member),
+		reader:     t.parts.Checker.NewStateReader(io.LimitReader(conn, wire.MaxStreamBytes), member),
 		unregister: func() { t.openConns.remove(conn.NetConn()) },
 		doneCh:     make(chan struct{}),
 	}, nil

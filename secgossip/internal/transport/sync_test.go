@@ -287,7 +287,7 @@ func TestPeerWithAStaleRecordOfItsOwnIsAccepted(t *testing.T) {
 		b.addPeers(a)
 		newest := b.peerOf(a)
 		a.setRecord(old)
-		a.roster = guard.NewRoster(a.config.Trust, nil)
+		a.roster = guard.NewRoster(a.config.Trust, "", silentObserver{fakeOwner{a}})
 		a.config.Roster = a.roster
 		a.connectChecker()
 		must(a.roster.Admit(old, time.Now()))(t)
@@ -332,3 +332,8 @@ func TestNodeRevokedDuringItsHandshakeIsRefused(t *testing.T) {
 		}
 	})
 }
+
+// silentObserver passes no change of the roster to the transport.
+type silentObserver struct{ fakeOwner }
+
+func (silentObserver) NoteRecord(_, _ *guard.Peer) {}

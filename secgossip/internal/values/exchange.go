@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
+	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
@@ -43,16 +44,14 @@ const (
 type Config struct {
 	Name       pki.Name
 	SigningKey crypto.Signer
-	Credential func() []byte // the current credential of this node
-	Trust      *pki.Trust
 	Logger     *slog.Logger
-	Now        func() time.Time // the cluster's time
+	LocalNode  *members.LocalRecord
+	Trust      *pki.Trust
+	Clock      *members.Clock
 	Store      *Store
 	Members    *members.List
 	Transport  *transport.Transport
-
-	// AwaitTrustList returns an error if this node lacks the trust list under which a client was issued.
-	AwaitTrustList func(ctx context.Context, client *rpcauth.Token) error
+	Rotator    *epochs.Rotator // fetches trust lists
 
 	// OnChange receives each new value. It is also called without values when handlers may start or must stop. It
 	// must not block.

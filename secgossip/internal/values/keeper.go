@@ -22,7 +22,7 @@ const (
 
 // IsKeeper reports whether this node may sign values.
 func (x *Exchange) IsKeeper() bool {
-	own, err := x.config.Trust.ReadVerified(x.config.Credential())
+	own, err := x.config.Trust.ReadVerified(x.config.LocalNode.Credential())
 	return err == nil && x.config.Trust.IsKeeper(own)
 }
 
@@ -30,7 +30,7 @@ func (x *Exchange) IsKeeper() bool {
 // compares its values with other hosts, because another keeper may have accepted a value, or this keeper may have
 // been restored. It syncs again before it returns, so that the value survives the loss of this host.
 func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result, error) {
-	if err := x.config.AwaitTrustList(ctx, req.Token); err != nil {
+	if err := x.config.Rotator.AwaitTrustList(ctx, req.Token); err != nil {
 		return Result{}, fmt.Errorf("%w: %w", err, ErrNotSet)
 	}
 	wait := acceptWait
@@ -43,7 +43,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	if err := req.Token.CheckRevoked(x.config.Trust); err != nil {
 		return Result{}, fmt.Errorf("client %q was %w: %w", req.Token.Subject, err, ErrNotSet)
 	}
-	now, stored := x.config.Now(), x.config.Store.getLatest(req.Name)
+	now, stored := x.config.Clock.Cluster(), x.config.Store.getLatest(req.Name)
 	if stored != nil && stored.ID == req.ID {
 		return Result{CurrentValue: stored, IsAccepted: true}, nil
 	}
@@ -83,7 +83,7 @@ func (x *Exchange) signValue(v wire.Value, issued time.Time) (*Value, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Verify(x.config.Trust, raw, x.config.Credential(), x.config.Now())
+	return Verify(x.config.Trust, raw, x.config.LocalNode.Credential(), x.config.Clock.Cluster())
 }
 
 // renewSignatures signs stored values again if this node is a keeper and a new host would refuse them now or soon.
@@ -94,8 +94,8 @@ func (x *Exchange) renewSignatures() {
 	if len(stored) == 0 {
 		return
 	}
-	trust, now := x.config.Trust, x.config.Now()
-	own, err := trust.ReadVerified(x.config.Credential())
+	trust, now := x.config.Trust, x.config.Clock.Cluster()
+	own, err := trust.ReadVerified(x.config.LocalNode.Credential())
 	if err != nil || !trust.IsKeeper(own) || trust.IssuerRevoked(own) {
 		return
 	}

@@ -51,7 +51,7 @@ func (x *Exchange) storePushedValues(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case items := <-x.pushed:
-			if changes := x.config.Store.merge(items, x.config.Now()).changes; len(changes) > 0 {
+			if changes := x.config.Store.merge(items, x.config.Clock.Cluster()).changes; len(changes) > 0 {
 				x.reportChanges(changes)
 				x.announceAfterPush()
 			}

@@ -46,7 +46,7 @@ type Result struct {
 // Set passes the signed request of a client to this node if it is a keeper, and otherwise to the live keepers in turn.
 // The same request can be sent again: it never creates a second value.
 func (x *Exchange) Set(ctx context.Context, request []byte, client ed25519.PublicKey) (Result, error) {
-	req, err := x.verifier().VerifyValue(request, x.config.Now())
+	req, err := x.verifier().VerifyValue(request, x.config.Clock.Cluster())
 	if err != nil {
 		return Result{}, err
 	}
@@ -120,11 +120,12 @@ func (x *Exchange) askKeeper(
 		return Result{}, true, errors.New("malformed answer")
 	}
 	present := items[len(items)-2:]
-	if result.CurrentValue, err = Verify(x.config.Trust, present[0], present[1], x.config.Now()); err != nil {
+	now := x.config.Clock.Cluster()
+	if result.CurrentValue, err = Verify(x.config.Trust, present[0], present[1], now); err != nil {
 		return Result{}, true, err
 	}
 	if len(items) == 4 {
-		result.FormerValue, _ = Verify(x.config.Trust, items[0], items[1], x.config.Now()) // only for display
+		result.FormerValue, _ = Verify(x.config.Trust, items[0], items[1], now) // only for display
 	}
 	result.IsAccepted = result.CurrentValue.ID == req.ID
 	x.mergeValues(present)
@@ -134,7 +135,7 @@ func (x *Exchange) askKeeper(
 // serveRequest is the keeper's side of askKeeper.
 func (x *Exchange) serveRequest(conn net.Conn, request []byte) error {
 	var result Result
-	req, err := x.verifier().VerifyValue(request, x.config.Now())
+	req, err := x.verifier().VerifyValue(request, x.config.Clock.Cluster())
 	if err == nil {
 		result, err = x.Accept(x.ctx, req)
 	}

@@ -138,7 +138,7 @@ func (x *Exchange) receiveValues(conn net.Conn) (mergeResult, error) {
 }
 
 func (x *Exchange) mergeValues(items [][]byte) mergeResult {
-	merged := x.config.Store.merge(items, x.config.Now())
+	merged := x.config.Store.merge(items, x.config.Clock.Cluster())
 	x.publishChanges(merged.changes...)
 	return merged
 }

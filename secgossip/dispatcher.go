@@ -1,0 +1,132 @@
+package secgossip
+
+import (
+	"slices"
+
+	"github.com/secgossip/secgossip/pki"
+	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/wire"
+)
+
+// dispatcher passes the calls of a part to the parts that were created after it, and to the program. No part calls it
+// before makeParts has returned. It is a separate type, so that its methods are not in the API of Node.
+type dispatcher struct{ *Node }
+
+// Calls of the roster; see guard.RosterObserver.
+
+func (d dispatcher) NoteRecord(before, after *guard.Peer) {
+	if after == nil {
+		d.members.ForgetMember(before)
+		d.transport.PeerForgotten(before)
+		d.failureReports.Forget(before.Name)
+		return
+	}
+	d.firstSeen.AddNode(after.Credential, after.Record)
+	d.clocks.WitnessMember(after.Record.Sequence)
+	d.health.NoteRecord(before, after)
+	d.events.UpdateOrigin(before, after)
+	if after.Name == d.config.Identity.Name {
+		d.localRecord.ObserveRecord(after)
+	} else {
+		d.transport.PeerChanged(after)
+		d.members.UpdateRecord(after)
+	}
+	d.members.ReportMove(before, after)
+}
+
+func (d dispatcher) NoteReplacement(by *guard.Peer)     { d.health.NoteReplacement(by) }
+func (d dispatcher) NoteConcurrentRun(a, b *guard.Peer) { d.health.NoteConcurrentRun(a, b) }
+func (d dispatcher) PickReplaceable() pki.Name          { return d.members.PickReplaceable() }
+
+// Calls of the transport; see transport.Owner.
+
+func (d dispatcher) ApplyRevocations() error { return d.applyRevocations() }
+func (d dispatcher) NoteStateReport()        { d.rotator.NoteReport() }
+func (d dispatcher) NoteRootChange()         { d.signalRootChange() }
+
+func (d dispatcher) UnauthenticatedCounts() map[string]uint64 {
+	if d.config.UnauthenticatedCounts == nil {
+		return nil
+	}
+	return d.config.UnauthenticatedCounts()
+}
+
+// Requests of members; see requests.Source.
+
+// Payload returns the tags, long reply or large payload with this digest, or nil.
+func (d dispatcher) Payload(digest [32]byte) []byte {
+	if tags := d.members.Tags(digest); tags != nil {
+		return tags
+	}
+	if reply := d.queries.OfferedReply(digest); reply != nil {
+		return reply
+	}
+	return d.events.Payload(digest)
+}
+
+func (d dispatcher) ReceiveReply(from *guard.Peer, raw []byte) error {
+	return d.queries.ReceiveReply(from, raw)
+}
+
+func (d dispatcher) History(request wire.HistoryRequest, send func(items [][]byte, expired bool) error) error {
+	return d.events.History(request, send)
+}
+
+// Calls for the program; see the Observer of the packages members, epochs, events and queries.
+
+func (d dispatcher) QueueChange(call func()) { d.notices.addChange(call) }
+
+func (d dispatcher) MemberEvent(kind string, m Member) {
+	d.values.NoteMemberChange()
+	d.config.Observer.MemberEvent(kind, cloneMember(m))
+}
+
+func (d dispatcher) QueueEpochEvent(e EpochEvent) {
+	d.notices.addChange(func() { d.config.Observer.EpochEvent(e) })
+}
+
+func (d dispatcher) NoteAccepted(e Event) {
+	if d.config.Accepted != nil {
+		d.config.Accepted(e)
+	}
+}
+
+func (d dispatcher) UserEvent(e Event)       { d.config.Observer.UserEvent(e) }
+func (d dispatcher) NoteMissed(e Event) bool { return d.config.Missed == nil || d.config.Missed(e) }
+
+// QueueQuery queues a query for the observer or for answerBuiltinQueries. It never waits. Built-in queries have
+// their own queue, so that a slow observer does not delay commands on other hosts.
+func (d dispatcher) QueueQuery(q Query) {
+	if d.builtinQueryHandler(q.Name) != nil && !slices.Contains(d.config.ObservedBuiltins, q.Name) {
+		select {
+		case d.builtinQueries <- q:
+		default:
+		}
+		return
+	}
+	id := q.ID
+	q.Respond = func(payload []byte) error { return d.Answer(id, payload) }
+	q.Decline = func() error { return d.NoAnswer(id) }
+	d.notices.addQuery(func() {
+		if d.config.verifier().isQueryRevoked(q) {
+			_ = q.Decline() // fails only if the query has ended
+			return
+		}
+		d.config.Observer.Query(q)
+	})
+}
+
+// noteRevocations disconnects each revoked member at once, and reports it to the observer. It then gossips
+// the new revocations. news is nil after a new trust list.
+func (d dispatcher) noteRevocations(news [][]byte) {
+	d.roster.ResetValidPeers()
+	d.transport.CutOffRevoked()
+	d.members.ReportEvictions()
+	d.values.Recheck()
+	d.firstSeen.AddRevocations(news)
+	d.revocationGossip.SpreadEach(news)
+	d.reportRevocations(news)
+	if news == nil {
+		d.applyTrustLists()
+	}
+}
