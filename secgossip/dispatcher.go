@@ -5,6 +5,7 @@ import (
 
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -71,6 +72,11 @@ func (d dispatcher) ReceiveReply(from *guard.Peer, raw []byte) error {
 func (d dispatcher) History(request wire.HistoryRequest, send func(items [][]byte, expired bool) error) error {
 	return d.events.History(request, send)
 }
+
+// Calls of the health monitor; see health.Owner.
+
+func (d dispatcher) MissedEvents() []persist.MissedEvent { return d.listMissedEvents() }
+func (d dispatcher) LocalProblems() []Problem            { return d.listLocalProblems() }
 
 // Calls for the program; see the Observer of the packages members, epochs, events and queries.
 

@@ -36,10 +36,7 @@ func (m *Monitor) hostProblems() (all []problem.Problem) {
 	if ahead := m.config.Transport.Acceptance().ClockOffset; ahead != 0 && m.config.Members.Count() == 1 {
 		all = append(all, problem.ClockIsolates.New(ahead))
 	}
-	if m.config.AgentProblems == nil {
-		return all
-	}
-	for _, p := range m.config.AgentProblems() {
+	for _, p := range m.config.Owner.LocalProblems() {
 		all = append(all, problem.Problem{
 			Code: problem.DeclarationOf(p.Code).Code, What: p.What, Cause: p.Cause, Next: p.Next,
 			Severity: cmp.Or(p.Severity, problem.Critical), Kind: cmp.Or(p.Kind, problem.Other),
@@ -63,12 +60,12 @@ func (m *Monitor) memberClockProblems() (all []problem.Problem) {
 
 // clusterProblems returns the problems of the cluster that every member can detect by itself.
 func (m *Monitor) clusterProblems() (all []problem.Problem) {
-	epoch := m.config.Epoch()
+	epoch := m.config.Epochs.PrimaryEpoch()
 	if epoch == 0 {
 		all = append(all, problem.NoEpoch.New())
 	}
 	all = append(all, m.missingKeeperProblems()...)
-	if age := m.config.Clock.Cluster().Sub(m.config.EpochCreated()); epoch > 0 && age > 2*m.config.RotateEvery {
+	if age := m.config.Clock.Cluster().Sub(m.config.Epochs.CreatedAt()); epoch > 0 && age > 2*m.config.RotateEvery {
 		all = append(all, problem.EpochOverdue.New(epoch))
 	}
 	caught := slices.DeleteFunc(slices.Sorted(maps.Keys(m.config.Members.ListQuarantined())), func(name string) bool {
@@ -86,7 +83,7 @@ const settleTime = 10 * time.Second
 
 // missingKeeperProblems returns a problem if no keeper can act and no keeper is restarting.
 func (m *Monitor) missingKeeperProblems() []problem.Problem {
-	if m.config.ActingKeeper() != "" || slices.ContainsFunc(m.config.Members.All(), isRestartingKeeper) {
+	if m.config.Epochs.ActingKeeper() != "" || slices.ContainsFunc(m.config.Members.All(), isRestartingKeeper) {
 		return nil
 	}
 	missing := problem.NoKeeper
@@ -115,7 +112,7 @@ func isSettling(member members.Member) bool {
 // another epoch.
 func (m *Monitor) memberProblems(epoch uint64) (all []problem.Problem) {
 	var silent, behind, flapping []string
-	isNewEpoch := time.Since(m.config.EpochUsedSince()) < settleTime
+	isNewEpoch := time.Since(m.config.Epochs.UsedSince()) < settleTime
 	for _, member := range m.config.Members.All() {
 		if member.Flapping && member.Status.IsLive() {
 			flapping = append(flapping, member.Name)

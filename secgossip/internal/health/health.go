@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/firstseen"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/problems"
@@ -41,9 +41,7 @@ type Monitor struct {
 
 // Config holds the dependencies of a Monitor.
 type Config struct {
-	Name        pki.Name
-	Logger      *slog.Logger
-	Now         func() time.Time
+	local.Self
 	Files       *persist.Files
 	Trust       Trust
 	Roster      Roster
@@ -51,26 +49,32 @@ type Config struct {
 	LocalNode   LocalNode
 	Members     Members
 	Transport   Transport
+	Clock       Clock
+	Epochs      Epochs
+	FirstSeen   *firstseen.Store
+	Owner       Owner
 
-	Epoch       func() uint64 // returns the number of the primary epoch (gossip key)
 	RotateEvery time.Duration // age at which an epoch is replaced
-	// Suspicion returns memberlist's maximum suspicion timeout for a cluster of the given size.
-	Suspicion func(members int) time.Duration
-	// MissedEvents returns the events that this node should have delivered but did not.
-	MissedEvents func() []persist.MissedEvent
 
-	Clock        Clock
-	EpochCreated func() time.Time // returns the creation time of the primary epoch, or zero
-	ActingKeeper func() string    // returns the keeper that rotates keys, or "" if no keeper can
-	// EpochUsedSince returns when this node began to use its epoch.
-	EpochUsedSince func() time.Time
-
-	// AgentProblems returns the problems that the embedding program has found on this host. It may be nil.
-	AgentProblems func() []problem.Problem
-	// FirstSeen returns when this host first verified each identity and revocation.
-	FirstSeen func() firstseen.Records
 	// Exchange shares the problems of this host with the other members and collects their problems.
 	Exchange Exchange
+}
+
+// Owner is the node that runs a Monitor.
+type Owner interface {
+	// MissedEvents returns the events that this node should have delivered but did not.
+	MissedEvents() []persist.MissedEvent
+	// LocalProblems returns the problems that other parts and the program have found on this host.
+	LocalProblems() []problem.Problem
+}
+
+// Epochs describes the primary epoch, which is the gossip key in use.
+type Epochs interface {
+	PrimaryEpoch() uint64 // 0 if this node has no epoch
+	CreatedAt() time.Time
+	UsedSince() time.Time
+	// ActingKeeper returns the keeper that rotates keys, or "" if no keeper can.
+	ActingKeeper() string
 }
 
 // Clock compares the clocks of the members.
@@ -130,6 +134,8 @@ type Members interface {
 	All() []members.Member
 	// ListQuarantined returns the members whose reports are ignored, each with the remaining time.
 	ListQuarantined() map[string]string
+	// SuspicionTimeout returns the longest time for which memberlist suspects a member.
+	SuspicionTimeout() time.Duration
 	// Count returns the number of live members, including this node.
 	Count() int
 	// Peers returns the other live members, sorted by name.

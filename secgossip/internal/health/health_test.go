@@ -18,6 +18,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/epochs"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
+	"github.com/secgossip/secgossip/secgossip/internal/local"
 	"github.com/secgossip/secgossip/secgossip/internal/members"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
 	"github.com/secgossip/secgossip/secgossip/internal/transport"
@@ -36,6 +37,7 @@ type node struct {
 	missedEvents  []persist.MissedEvent
 	authorities   []pki.Description
 
+	epoch            uint64
 	epochCreatedAt   time.Time // creation time of the epoch
 	keeper           string
 	clocks           members.ClockView
@@ -67,21 +69,27 @@ func runMonitorTest(t *testing.T, story func(t *testing.T, n *node, m *Monitor))
 				Name: "b", Credential: &pki.Credential{Name: "b", SigningKey: make([]byte, 32), NotBefore: issued, NotAfter: issued.Add(60 * 24 * time.Hour)},
 				Record: wire.Record{Boot: [wire.BootSize]byte{1}, Endpoints: []netip.AddrPort{netip.MustParseAddrPort("203.0.113.2:7946")}},
 			},
+			epoch:          1,
 			peerStatus:     transport.PeerStatus{Epoch: 1},
 			epochCreatedAt: time.Now().Add(24 * 365 * 10 * time.Hour), keeper: "a", clocks: members.ClockView{Clocks: 1, Agree: 1},
 		}
 		logger := slog.New(slog.DiscardHandler)
 		story(t, n, New(Config{
-			Name: "a", Logger: logger, Now: time.Now, Files: persist.NewFiles(persist.Folder{Logger: logger}),
+			Self:  local.Self{Name: "a", Logger: logger, Now: time.Now},
+			Files: persist.NewFiles(persist.Folder{Logger: logger}), RotateEvery: time.Hour,
 			Trust: n, Roster: n, Revocations: n, LocalNode: n, Members: n, Transport: n,
-			Epoch: func() uint64 { return 1 }, RotateEvery: time.Hour, Suspicion: func(int) time.Duration { return 24 * time.Second },
-			MissedEvents: func() []persist.MissedEvent { return n.missedEvents },
-			Clock:        n, EpochCreated: func() time.Time { return n.epochCreatedAt }, ActingKeeper: func() string { return n.keeper },
-			AgentProblems: func() []problem.Problem { return n.foundProblems }, Exchange: n,
-			EpochUsedSince: func() time.Time { return n.epochUsed },
+			Clock: n, Epochs: n, Owner: n, Exchange: n,
 		}))
 	})
 }
+
+func (n *node) PrimaryEpoch() uint64                { return n.epoch }
+func (n *node) CreatedAt() time.Time                { return n.epochCreatedAt }
+func (n *node) UsedSince() time.Time                { return n.epochUsed }
+func (n *node) ActingKeeper() string                { return n.keeper }
+func (n *node) SuspicionTimeout() time.Duration     { return 24 * time.Second }
+func (n *node) MissedEvents() []persist.MissedEvent { return n.missedEvents }
+func (n *node) LocalProblems() []problem.Problem    { return n.foundProblems }
 
 // expectProblem checks that there is exactly one problem, with this text, a cause and a next step. If text is
 // empty, it checks that there is no problem.

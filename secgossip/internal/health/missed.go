@@ -11,7 +11,7 @@ import (
 func (m *Monitor) missedEventProblems() (all []problem.Problem) {
 	var expired, lost []string
 	var expiredCount, lostCount uint64
-	for _, one := range m.config.MissedEvents() {
+	for _, one := range m.config.Owner.MissedEvents() {
 		switch {
 		case one.Name == "":
 			lost, lostCount = append(lost, fmt.Sprintf("%d from %s", one.Count, one.Origin)), lostCount+one.Count

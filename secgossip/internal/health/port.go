@@ -81,25 +81,25 @@ func (m *Monitor) networkProblems() []problem.Problem {
 		all = append(all, problem.TCPBlocked.New(at, transport.Port()))
 	}
 	// Only members with the same epoch can exchange packets with this node.
-	heard, blocked, epoch := false, true, m.config.Epoch()
+	hasSameEpoch, isBlocked, epoch := false, true, m.config.Epochs.PrimaryEpoch()
 	for _, p := range m.config.Members.Peers() {
 		if seen := transport.PeerStatus(p); seen.Epoch == epoch {
-			heard = true
+			hasSameEpoch = true
 			if seen.Route != wire.RouteTCP { // only a working TCP fallback proves that UDP is blocked
-				blocked = false
+				isBlocked = false
 				break // usually at the first peer
 			}
 		}
 	}
-	if !heard {
+	if !hasSameEpoch {
 		return all
 	}
 	// After this time, memberlist would have declared a silent member failed.
-	failureTime := m.config.Suspicion(m.config.Members.Count()) + 2*checkInterval
+	failureTime := m.config.Members.SuspicionTimeout() + 2*checkInterval
 	if time.Since(peersSince) >= failureTime && time.Since(acceptance.LastDatagram) >= failureTime {
 		all = append(all, problem.UDPBlocked.New(at, transport.Port()))
 	}
-	if blocked {
+	if isBlocked {
 		found := problem.UDPOutBlocked
 		if own := m.config.Roster.Get(m.config.Name); own != nil && !hasCommonAddressFamily(own, m.config.Members.Peers()) {
 			found = problem.NoCommonAddressFamily

@@ -38,7 +38,7 @@ func (m *Monitor) trustListProblems() (all []problem.Problem) {
 	if m.config.Now().Sub(marked) > trustListReminderPeriod || !m.OwnCredential().HasRole(pki.RoleKeeper) {
 		return all
 	}
-	records := m.config.FirstSeen()
+	records := m.config.FirstSeen.Records()
 	if ended := slices.Concat(m.endedInvitations(records, marked), m.endedEvictions(records)); len(ended) > 0 {
 		all = append(all, problem.StatementsEnded.New(strings.Join(ended[:min(len(ended), 8)], ", ")))
 	}

@@ -282,8 +282,8 @@ func TestRecordsAfterLeaveKeepTheLeavingFlag(t *testing.T) {
 // Threat N03: every traffic key depends on the boot nonce. A repeated boot nonce would allow replays and
 // repeat AES-GCM nonces.
 func TestEveryRunHasABootNonceOfItsOwn(t *testing.T) {
-	first, _, _ := newTestRecord(t, "203.0.113.1:7946")
-	if again := NewLocalRecord(first.config); again.Boot() == first.Boot() {
-		t.Errorf("two starts have the boot nonce %x", again.Boot())
+	version := wire.Version{Minor: wire.Minor}
+	if first, again := NewBootNonce(version), NewBootNonce(version); again == first {
+		t.Errorf("two starts have the boot nonce %x", again)
 	}
 }

@@ -32,10 +32,15 @@ type Config struct {
 	Name       pki.Name
 	SigningKey crypto.Signer
 	Cluster    pki.ClusterID
-	Boot       func() [wire.BootSize]byte // returns the boot nonce of this node
+	LocalNode  LocalNode
 	Logger     *slog.Logger
 	Roster     Roster
 	Gossip     Gossip
+}
+
+// LocalNode provides the record of this node.
+type LocalNode interface {
+	Boot() [wire.BootSize]byte
 }
 
 // Roster holds the records of all nodes.
@@ -102,7 +107,7 @@ func (e *Exchange) Report(keys []string, own []problem.Problem, joined time.Time
 	}
 	e.localReport.keys, e.localReport.reportedAt = names, now
 	e.localReport.number++
-	r := wire.HealthReport{Name: string(e.config.Name), Boot: e.config.Boot(), Number: e.localReport.number}
+	r := wire.HealthReport{Name: string(e.config.Name), Boot: e.config.LocalNode.Boot(), Number: e.localReport.number}
 	for _, p := range sortByUrgency(own) { // the last problems may not fit the packet
 		r.Problems = append(r.Problems, wire.HealthProblem{
 			Description: strings.ToValidUTF8(p.What, "?"), NextStep: strings.ToValidUTF8(p.Next, "?"),

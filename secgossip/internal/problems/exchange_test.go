@@ -44,7 +44,10 @@ func (c *cluster) start(name pki.Name, boot byte) *Exchange {
 		Name: name, Credential: &pki.Credential{Name: name, SigningKey: c.keys[name].Public().(ed25519.PublicKey)},
 		Record: wire.Record{Boot: nonce},
 	}
-	return New(Config{Name: name, SigningKey: c.keys[name], Boot: func() [wire.BootSize]byte { return nonce }, Logger: slog.New(slog.DiscardHandler), Roster: c, Gossip: c})
+	return New(Config{
+		Name: name, SigningKey: c.keys[name], LocalNode: bootNonce(nonce),
+		Logger: slog.New(slog.DiscardHandler), Roster: c, Gossip: c,
+	})
 }
 
 // report calls Report with one problem, or with none if what is empty. It returns the sent packet, or nil.
@@ -218,3 +221,8 @@ func TestCodeReachesOtherHostsWhateverTheText(t *testing.T) {
 		}
 	}
 }
+
+// bootNonce is a LocalNode.
+type bootNonce [wire.BootSize]byte
+
+func (b bootNonce) Boot() [wire.BootSize]byte { return b }
