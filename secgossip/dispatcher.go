@@ -6,6 +6,7 @@ import (
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/secgossip/internal/guard"
 	"github.com/secgossip/secgossip/secgossip/internal/persist"
+	"github.com/secgossip/secgossip/secgossip/internal/values"
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
@@ -73,12 +74,15 @@ func (d dispatcher) History(request wire.HistoryRequest, send func(items [][]byt
 	return d.events.History(request, send)
 }
 
+func (d dispatcher) HasEnrollments() bool                        { return d.config.Enrollments != nil }
+func (d dispatcher) Enrollments(digest [32]byte) ([]byte, error) { return d.config.Enrollments(digest) }
+
 // Calls of the health monitor; see health.Owner.
 
 func (d dispatcher) MissedEvents() []persist.MissedEvent { return d.listMissedEvents() }
 func (d dispatcher) LocalProblems() []Problem            { return d.listLocalProblems() }
 
-// Calls for the program; see the Observer of the packages members, epochs, events and queries.
+// Calls for the program; see the Observer of the packages members, epochs, events, queries and values.
 
 func (d dispatcher) QueueChange(call func()) { d.notices.addChange(call) }
 
@@ -90,6 +94,8 @@ func (d dispatcher) MemberEvent(kind string, m Member) {
 func (d dispatcher) QueueEpochEvent(e EpochEvent) {
 	d.notices.addChange(func() { d.config.Observer.EpochEvent(e) })
 }
+
+func (d dispatcher) NoteValues(news []*values.Value) { d.onValuesChanged(news) }
 
 func (d dispatcher) NoteAccepted(e Event) {
 	if d.config.Accepted != nil {
@@ -122,9 +128,9 @@ func (d dispatcher) QueueQuery(q Query) {
 	})
 }
 
-// noteRevocations disconnects each revoked member at once, and reports it to the observer. It then gossips
+// NoteRevocations disconnects each revoked member at once, and reports it to the observer. It then gossips
 // the new revocations. news is nil after a new trust list.
-func (d dispatcher) noteRevocations(news [][]byte) {
+func (d dispatcher) NoteRevocations(news [][]byte) {
 	d.roster.ResetValidPeers()
 	d.transport.CutOffRevoked()
 	d.members.ReportEvictions()

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/secgossip/secgossip/internal/test/disktest"
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
@@ -25,7 +24,7 @@ var (
 
 func openTestLog(t *testing.T, dir string) *Log {
 	t.Helper()
-	l, err := Open(Config{Dir: dir, SigningKey: key, Cluster: cluster, Now: time.Now, OnWrite: func(error) {}})
+	l, err := Open(Config{Dir: dir, SigningKey: key, Cluster: cluster, OnWrite: func(error) {}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +145,7 @@ func TestCheckpointsAreSigned(t *testing.T) {
 	if _, err := Read(dir, public, [32]byte{8}, func(Record, Hash) error { return nil }); !errors.As(err, &broken) || broken.Number != 1 {
 		t.Errorf("in another cluster: %v", err)
 	}
-	l, err := Open(Config{Dir: dir, SigningKey: other, Cluster: cluster, Now: time.Now})
+	l, err := Open(Config{Dir: dir, SigningKey: other, Cluster: cluster})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -377,7 +376,7 @@ func TestChainUnreadableAtStartupContinuesLater(t *testing.T) {
 		t.Fatalf("got %q, %v", names, err)
 	}
 	restore := disktest.MakeUnreadable(t, filepath.Join(dir, names[0]))
-	l, err := Open(Config{Dir: dir, SigningKey: key, Cluster: cluster, Now: time.Now, OnWrite: func(error) {}})
+	l, err := Open(Config{Dir: dir, SigningKey: key, Cluster: cluster, OnWrite: func(error) {}})
 	if err == nil {
 		t.Error("a file that cannot be read is continued")
 	}

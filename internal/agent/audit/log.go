@@ -34,7 +34,6 @@ type Config struct {
 	Dir        string        // directory of the log files; may contain other files
 	SigningKey crypto.Signer // key of the node, which signs checkpoints
 	Cluster    [32]byte
-	Now        func() time.Time
 	OnWrite    func(error) // called by Run with the result of each write
 }
 
@@ -137,7 +136,7 @@ func (l *Log) openLogFile() error {
 }
 
 // recordTime returns the current time in UTC, in whole milliseconds.
-func (l *Log) recordTime() time.Time { return l.config.Now().UTC().Truncate(time.Millisecond) }
+func (l *Log) recordTime() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
 
 // Add queues a record. The log sets Number and Time. If the queue is full, Add drops the record and later
 // logs the number of dropped records.

@@ -63,7 +63,12 @@ func (a *agent) openAudit() {
 		}
 		a.problems.Clear("audit")
 	}
-	log, err := audit.Open(audit.Config{Dir: a.audits.dir, SigningKey: signing, Cluster: a.identity.Trust.Cluster(), Now: time.Now, OnWrite: noted})
+	log, err := audit.Open(audit.Config{
+		Dir:        a.audits.dir,
+		SigningKey: signing,
+		Cluster:    a.identity.Trust.Cluster(),
+		OnWrite:    noted,
+	})
 	noted(err)
 	a.audits.log = log
 	a.audits.addRecord(audit.Record{Action: "start", Actor: string(a.identity.Identity.Name)})

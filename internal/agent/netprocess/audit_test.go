@@ -24,7 +24,7 @@ func TestAuditLogCountsAllEvents(t *testing.T) {
 	dir := t.TempDir()
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	synctest.Test(t, func(t *testing.T) {
-		log, err := audit.Open(audit.Config{Dir: dir, SigningKey: key, Now: time.Now, OnWrite: func(error) {}})
+		log, err := audit.Open(audit.Config{Dir: dir, SigningKey: key, OnWrite: func(error) {}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,7 @@ func TestWitnessIsRateLimitedPerNode(t *testing.T) {
 	dir := t.TempDir()
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	synctest.Test(t, func(t *testing.T) {
-		log, err := audit.Open(audit.Config{Dir: dir, SigningKey: key, Now: time.Now, OnWrite: func(error) {}})
+		log, err := audit.Open(audit.Config{Dir: dir, SigningKey: key, OnWrite: func(error) {}})
 		if err != nil {
 			t.Fatal(err)
 		}

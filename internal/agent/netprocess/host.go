@@ -19,7 +19,7 @@ func (a *agent) listenHostSocket() {
 	gid, err := groupID(a.settings.LocalGroup)
 	if err != nil {
 		a.logger.Warn("local-group has no access to this agent", "error", err)
-		isMissing := func() bool { return a.options.isGroupAdmitted == nil || !a.options.isGroupAdmitted() }
+		isMissing := func() bool { return !a.runner.isGroupAdmitted.Load() }
 		a.problems.SetWhile(isMissing, key, problem.LocalGroupMissing.New(err))
 	}
 	a.hostPort.Listener, err = rpc.ListenHost(a.stateDir.Socket(), gid)

@@ -8,21 +8,18 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 )
 
-// process holds the state of the network process that the runner's commands need.
-type process struct {
+// controller executes the runner's commands, from the start of the network process to its stop.
+type controller struct {
 	runner  *runnerClient
 	servers nameServers
 	orders  chan *link.StartConfig // closed when the link has ended
 	stops   chan *link.Stop        // holds the first two stop commands; closed when the link has ended
-
-	isGroupAdmitted atomic.Bool // the runner has given local-group access to the socket
 
 	startup       context.Context // cancelled by a stop command or the end of the link
 	cancelStartup context.CancelFunc
@@ -35,8 +32,8 @@ type process struct {
 // the runner stops it, a client asks it to leave, or joining fails. Then it sends the result to the runner.
 // Run calls lost if the link to the runner breaks.
 func Run(l *link.Link, log io.Writer, lost func()) {
-	p := serveRunner(l, lost)
-	order := <-p.orders // the runner may wait for the clock without a time limit
+	c := serveRunner(l, lost)
+	order := <-c.orders // the runner may wait for the clock without a time limit
 	if order == nil {
 		lost()
 		return
@@ -46,30 +43,29 @@ func Run(l *link.Link, log io.Writer, lost func()) {
 		paths.replacer = strings.NewReplacer(homePath, order.Home, stateDirPath, order.StateDir)
 		log = &rewritingWriter{output: log, paths: paths}
 	}
-	if l.Send(&link.ExitStatus{Error: paths.convertErrorForRunner(p.runAgent(order, paths, log))}) != nil {
+	if l.Send(&link.ExitStatus{Error: paths.convertErrorForRunner(c.runAgent(order, paths, log))}) != nil {
 		lost()
 	}
 }
 
 // serveRunner serves the functions that the runner may call, in the background. It calls lost when the link has ended.
-func serveRunner(l *link.Link, lost func()) *process {
-	p := &process{runner: newRunnerClient(l), orders: make(chan *link.StartConfig, 1), stops: make(chan *link.Stop, 2)}
-	p.startup, p.cancelStartup = context.WithCancel(context.Background())
+func serveRunner(l *link.Link, lost func()) *controller {
+	c := &controller{runner: newRunnerClient(l), orders: make(chan *link.StartConfig, 1), stops: make(chan *link.Stop, 2)}
+	c.startup, c.cancelStartup = context.WithCancel(context.Background())
 	go func() {
-		_ = l.Serve(append(p.runner.linkFunctions(), // the runner reports the end of the link
-			link.OnMessage(func(m *link.StartConfig) error { offerCommand(p.orders, m); return nil }),
-			link.OnMessage(func(m *link.Stop) error { p.cancelStartup(); offerCommand(p.stops, m); return nil }),
-			link.OnMessage(func(m *link.NameServers) error { p.servers.addresses.Store(&m.Addresses); return nil }),
-			link.OnMessage(func(*link.LocalGroupAdmitted) error { p.isGroupAdmitted.Store(true); return nil }),
+		_ = l.Serve(append(c.runner.linkFunctions(), // the runner reports the end of the link
+			link.OnMessage(func(m *link.StartConfig) error { offerCommand(c.orders, m); return nil }),
+			link.OnMessage(func(m *link.Stop) error { c.cancelStartup(); offerCommand(c.stops, m); return nil }),
+			link.OnMessage(func(m *link.NameServers) error { c.servers.addresses.Store(&m.Addresses); return nil }),
 			// New tags wait for other members, so a reload must not delay the runner's other messages.
-			link.OnCall(link.NewPool(1, "the previous reload has not ended"), p.reloadAgent),
+			link.OnCall(link.NewPool(1, "the previous reload has not ended"), c.reloadAgent),
 		)...)
 		lost()
-		p.cancelStartup()
-		close(p.orders)
-		close(p.stops)
+		c.cancelStartup()
+		close(c.orders)
+		close(c.stops)
 	}()
-	return p
+	return c
 }
 
 // offerCommand queues a command. It drops the command if the queue is full.
@@ -81,21 +77,21 @@ func offerCommand[M any](queue chan<- M, command M) {
 }
 
 // setReloadable waits for a reload in progress, and sets the agent that further reloads change. nil refuses them.
-func (p *process) setReloadable(a *agent) {
-	p.reloadMu.Lock()
-	defer p.reloadMu.Unlock()
-	p.reloadable = a
+func (c *controller) setReloadable(a *agent) {
+	c.reloadMu.Lock()
+	defer c.reloadMu.Unlock()
+	c.reloadable = a
 }
 
-func (p *process) reloadAgent(_ context.Context, m *link.Reconfigure) (link.SettingKeys, error) {
-	p.reloadMu.Lock()
-	defer p.reloadMu.Unlock()
-	if p.reloadable == nil {
+func (c *controller) reloadAgent(_ context.Context, m *link.Reconfigure) (link.SettingKeys, error) {
+	c.reloadMu.Lock()
+	defer c.reloadMu.Unlock()
+	if c.reloadable == nil {
 		return nil, errors.New("the agent is about to leave the cluster")
 	}
-	changed, err := p.reloadable.reconfigure(m)
+	changed, err := c.reloadable.reconfigure(m)
 	if err != nil {
-		return changed, p.reloadable.options.paths.convertErrorForRunner(err)
+		return changed, c.reloadable.options.paths.convertErrorForRunner(err)
 	}
 	return changed, nil
 }
@@ -127,18 +123,23 @@ func homeAndStatePaths(order *link.StartConfig) (homedir.Home, homedir.StateDir)
 }
 
 // runAgent starts an agent and executes the runner's commands until the agent stops.
-func (p *process) runAgent(order *link.StartConfig, paths pathRewriter, log io.Writer) error {
+func (c *controller) runAgent(order *link.StartConfig, paths pathRewriter, log io.Writer) error {
 	settings, err := settings.DecodeFromRunner(order.Settings)
 	if err != nil {
 		return err
 	}
 	at, stateDir := homeAndStatePaths(order)
 	if order.SendsNameServers {
-		net.DefaultResolver = &net.Resolver{Dial: p.servers.dialNameServer}
+		net.DefaultResolver = &net.Resolver{Dial: c.servers.dialNameServer}
 	}
-	a, err := startAgent(at, settings, p.runner, startOptions{
-		ctx: p.startup, portTimeout: link.InUseTimeout, confine: newConfineFunc(order), handlers: order.Handlers, stateDir: stateDir, release: order.Release, paths: paths,
-		isGroupAdmitted: p.isGroupAdmitted.Load,
+	a, err := startAgent(at, settings, c.runner, startOptions{
+		ctx:         c.startup,
+		portTimeout: link.InUseTimeout,
+		confine:     newConfineFunc(order),
+		handlers:    order.Handlers,
+		stateDir:    stateDir,
+		release:     order.Release,
+		paths:       paths,
 	}, log)
 	if errors.Is(err, link.ErrStartCanceled) {
 		return nil
@@ -149,30 +150,30 @@ func (p *process) runAgent(order *link.StartConfig, paths pathRewriter, log io.W
 	self := a.node.Endpoint()
 	// Send the members from the previous run, so that handlers that write member lists include members that
 	// have not answered yet.
-	if err := p.runner.sendMembers(link.EventRememberedMembers, a.node.Members()); err != nil {
+	if err := c.runner.sendMembers(link.EventRememberedMembers, a.node.Members()); err != nil {
 		a.logger.Warn("cannot send the members of the previous run to handlers", "error", err)
 	}
-	p.setReloadable(a)
-	err = p.runner.link.Send(&link.ReadyNotice{Addr: self.Addr().AsSlice(), Port: self.Port()})
+	c.setReloadable(a)
+	err = c.runner.link.Send(&link.ReadyNotice{Addr: self.Addr().AsSlice(), Port: self.Port()})
 	var leave func() error
 	if err == nil {
-		a.goroutines.Go(func() { a.reportHealth(p.runner.link) })
-		leave, err = p.awaitStop(a, log)
+		a.goroutines.Go(func() { a.reportHealth(c.runner.link) })
+		leave, err = c.awaitStop(a, log)
 	}
-	p.setReloadable(nil)
+	c.setReloadable(nil)
 	if leave != nil {
-		err = p.leaveCluster(a, leave, log)
+		err = c.leaveCluster(a, leave, log)
 	}
 	return errors.Join(err, a.Close())
 }
 
 // awaitStop joins the cluster and waits for a reason to stop. If the node must leave the cluster first, awaitStop
 // returns the function for that.
-func (p *process) awaitStop(a *agent, log io.Writer) (leave func() error, err error) {
+func (c *controller) awaitStop(a *agent, log io.Writer) (leave func() error, err error) {
 	for joined := a.Join(); err == nil; {
 		select {
 		case err = <-joined:
-		case stop := <-p.stops:
+		case stop := <-c.stops:
 			if stop != nil && stop.Leave {
 				leave = a.LeaveToReturn
 			}
@@ -186,14 +187,14 @@ func (p *process) awaitStop(a *agent, log io.Writer) (leave func() error, err er
 }
 
 // leaveCluster waits until the node has left the cluster. A second signal ends the wait.
-func (p *process) leaveCluster(a *agent, leave func() error, log io.Writer) error {
+func (c *controller) leaveCluster(a *agent, leave func() error, log io.Writer) error {
 	left := make(chan error, 1)
 	go func() { left <- leave() }()
 	select {
 	case err := <-left:
 		close(a.leaveDone)
 		return err
-	case stop := <-p.stops:
+	case stop := <-c.stops:
 		if stop != nil {
 			fmt.Fprintln(log, "==> Caught a second signal, stopping at once...")
 		}

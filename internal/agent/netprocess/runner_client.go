@@ -35,6 +35,8 @@ type runnerClient struct {
 	providers   [link.MaxProviders]atomic.Pointer[link.DiscoverResult] // latest result of each provider
 	statusSlot  chan struct{}                                          // holds a token during a call with a large result
 
+	isGroupAdmitted atomic.Bool // the runner has given local-group access to the socket
+
 	outcomes       outcome.Book // handler results of the latest events
 	latestEvents   latestEvents
 	heldOutcomes   *await.Holder // answers that wait for the handlers of an event
@@ -62,6 +64,7 @@ func (r *runnerClient) linkFunctions() []link.Function {
 		link.OnMessage(func(m *link.QueryDelay) error { r.answers.Load().ReportDelay(m.QueryID, m.IsBusy); return nil }),
 		link.OnMessage(func(m *link.EventFilter) error { r.filter.Store(m); return nil }),
 		link.OnMessage(func(m *link.Invitations) error { r.invitations.Store(m); return nil }),
+		link.OnMessage(func(*link.LocalGroupAdmitted) error { r.isGroupAdmitted.Store(true); return nil }),
 		link.OnMessage(r.applyProgress),
 	}
 }

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"context"
 	"crypto/ed25519"
 	"crypto/tls"
 	"log/slog"
@@ -14,11 +13,9 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
-	"github.com/secgossip/secgossip/internal/identity/enrollments"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
-	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -63,13 +60,11 @@ func TestClientThatIsEvictedDuringItsCallRevokesNothing(t *testing.T) {
 		node := c.startKeeper()
 		s := New(Config{
 			Node: node, Trust: c.trust, Logger: logger, Context: t.Context(),
-			Audit: func(rpcauth.AuditRecord, string) {}, Background: func(job func()) bool { job(); return true },
-			ListEnrollments: func(context.Context) (enrollments.List, []string, error) {
+			Process: fakeProcess{onListEnrollments: func() {
 				c.trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool {
 					return name == "bob"
 				})
-				return nil, nil, nil
-			},
+			}},
 		})
 		r := httptest.NewRequest(http.MethodPost, procedure, strings.NewReader(`{"verb":"ban","name":"web-1"}`))
 		r.Header.Set("Content-Type", "application/json")

@@ -96,7 +96,7 @@ func TestClientCannotSubmitInvitationOfAnotherClient(t *testing.T) {
 		Kind: pki.KindClient, Name: "carol", Grants: []rpcauth.Grant{"monitor"}, Ends: time.Now().Add(time.Minute), Host: c.publicKey(4),
 	})
 	c.failOnError(err)
-	s := New(Config{Verifier: rpcauth.NewVerifier(c.trust), Audit: func(rpcauth.AuditRecord, string) {}})
+	s := New(Config{Verifier: rpcauth.NewVerifier(c.trust), Process: fakeProcess{}})
 	c.call("bob", 3, httptest.NewRequest(http.MethodPost, "/", nil), func(_ http.ResponseWriter, r *http.Request) {
 		if _, err := s.Invite(r.Context(), &secgossipv1.InviteRequest{Invitation: invitation}); connect.CodeOf(err) != connect.CodePermissionDenied {
 			t.Errorf("got %v, want %v", err, connect.CodePermissionDenied)

@@ -38,31 +38,31 @@ type Config struct {
 	Layers   []handler.Layer // sandbox mechanisms that confine this process
 	Logger   *slog.Logger
 
-	// Tags returns the node's tags for GetInfo.
-	Tags           func() map[string]string
-	Providers      func() map[string]string // status of each discovery provider
-	Counters       func() map[string]uint64 // counters of the RPC listener
-	CoalescedCount func() uint64            // number of events superseded by a later event
+	Context context.Context // cancelled when the agent stops
+	LeaveCh <-chan struct{} // closed when the node has left
+	Process
+}
 
+// Process is the network process, in which the service runs.
+type Process interface {
+	Tags() map[string]string
 	// SetTags changes the node's tags and returns all of them.
-	SetTags func(set map[string]string, deleted []string) (map[string]string, error)
+	SetTags(set map[string]string, deleted []string) (map[string]string, error)
 
-	// StartLeaving makes the agent leave the cluster and then stop. It is called at most once. LeaveCh is closed when
-	// the node has left.
-	StartLeaving func()
-	LeaveCh      <-chan struct{}
+	Providers() map[string]string // status of each discovery provider
+	Counters() map[string]uint64  // counters of the RPC listener
+	CoalescedCount() uint64       // number of events superseded by a later event
 
+	// StartLeaving makes the agent leave the cluster and then stop. It is called at most once.
+	StartLeaving()
 	// ListEnrollments returns the enrollments of all keepers, and the names of the keepers that did not answer. It
 	// works only on a keeper.
-	ListEnrollments func(ctx context.Context) (all enrollments.List, silent []string, err error)
-
+	ListEnrollments(ctx context.Context) (all enrollments.List, silent []string, err error)
 	// Audit records an authorization decision and the name that the call affects.
-	Audit func(r rpcauth.AuditRecord, about string)
-
-	// Context is cancelled when the agent stops. Background runs a function that must outlive its call, and
-	// the agent waits for that function. Background returns false if the agent is stopping.
-	Context    context.Context
-	Background func(func()) bool
+	Audit(r rpcauth.AuditRecord, about string)
+	// Background runs a function that must outlive its call, and the agent waits for that function. Background
+	// returns false if the agent is stopping.
+	Background(func()) bool
 }
 
 // service implements the AgentService of api/secgossip/v1.

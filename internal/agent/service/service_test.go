@@ -6,6 +6,9 @@ import (
 	"testing/synctest"
 
 	"connectrpc.com/connect/v2"
+
+	"github.com/secgossip/secgossip/internal/identity/enrollments"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 // Two callers may ask an agent to leave at the same time, such as an operator and a shutdown script.
@@ -15,7 +18,7 @@ func TestEveryLeaveCallReportsWhetherTheAgentLeft(t *testing.T) {
 			starts, left := 0, make(chan struct{})
 			agent, stop := context.WithCancel(t.Context())
 			defer stop()
-			s := New(Config{Context: agent, LeaveCh: left, StartLeaving: func() { starts++ }})
+			s := New(Config{Context: agent, LeaveCh: left, Process: fakeProcess{onLeave: func() { starts++ }}})
 			errs := make(chan error, 2)
 			for range cap(errs) {
 				go func() {
@@ -38,4 +41,19 @@ func TestEveryLeaveCallReportsWhetherTheAgentLeft(t *testing.T) {
 			}
 		})
 	}
+}
+
+// fakeProcess is a Process without an audit log and enrollments.
+type fakeProcess struct {
+	Process
+	onLeave, onListEnrollments func()
+}
+
+func (p fakeProcess) StartLeaving()                   { p.onLeave() }
+func (fakeProcess) Audit(rpcauth.AuditRecord, string) {}
+func (fakeProcess) Background(job func()) bool        { job(); return true }
+
+func (p fakeProcess) ListEnrollments(context.Context) (enrollments.List, []string, error) {
+	p.onListEnrollments()
+	return nil, nil, nil
 }

@@ -97,7 +97,7 @@ func TestStreamSendsNothingAfterTheEndOfItsClient(t *testing.T) {
 func TestRequestThatArrivesAfterTheEvictionIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, hasLeft := newTestClients(t), make(chan struct{})
-		s := New(Config{StartLeaving: func() { close(hasLeft) }, LeaveCh: hasLeft, Context: t.Context()})
+		s := New(Config{Process: fakeProcess{onLeave: func() { close(hasLeft) }}, LeaveCh: hasLeft, Context: t.Context()})
 		body, sender := io.Pipe()
 		time.AfterFunc(time.Second, func() {
 			c.revokeAll()

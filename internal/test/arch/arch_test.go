@@ -23,6 +23,7 @@ var checks = map[string]func(tree) []string{
 	"every package has a comment":       tree.checkComments,
 	"comments use plain English":        tree.checkWording,
 	"nothing runs before main":          tree.checkInit,
+	"configurations have few functions": tree.checkFunctionFields,
 	"memberlist decides no security":    tree.checkMemberlist,
 	"one function signs identities":     tree.checkSigning,
 	"one function decides revocations":  tree.checkRevocation,

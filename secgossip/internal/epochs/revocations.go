@@ -117,12 +117,16 @@ type RevocationsConfig struct {
 	Logger    *slog.Logger
 	Clock     transport.ClusterClock // default: the clock of this host
 	FirstSeen FirstSeen
+	Observer  RevocationObserver
 
 	WriteFailures *persist.WriteFailures // receives the result of each write
+}
 
-	// OnChange is called without a lock after an identity was revoked or became valid again. news holds the new
-	// revocations with their credentials. It is nil if the cause is a new trust list.
-	OnChange func(news [][]byte)
+// RevocationObserver receives the changes of Revocations.
+type RevocationObserver interface {
+	// NoteRevocations is called without a lock after an identity was revoked or became valid again. news holds the
+	// new revocations with their credentials. It is nil if the cause is a new trust list.
+	NoteRevocations(news [][]byte)
 }
 
 // FirstSeen holds the identities that this host has verified.
@@ -141,9 +145,6 @@ func NewRevocations(config RevocationsConfig) *Revocations {
 	config.WriteFailures = cmp.Or(config.WriteFailures, persist.NewWriteFailures(config.Logger))
 	if config.Clock == nil {
 		config.Clock = hostClock{}
-	}
-	if config.OnChange == nil {
-		config.OnChange = func([][]byte) {}
 	}
 	r := &Revocations{config: config, bySubject: make(map[wire.Subject]*VerifiedRevocation)}
 	r.setInForce.Store(new(revocationSet))
@@ -582,10 +583,16 @@ func (r *Revocations) saveOwn(all []*VerifiedRevocation, now time.Time) error {
 	return nil
 }
 
-// announceNews logs each new revocation, and then calls OnChange. For a large batch, such as a new member receives,
+func (r *Revocations) notifyObserver(news [][]byte) {
+	if r.config.Observer != nil {
+		r.config.Observer.NoteRevocations(news)
+	}
+}
+
+// announceNews logs each new revocation, and then notifies the observer. For a large batch, such as a new member receives,
 // it logs only the count.
 func (r *Revocations) announceNews(news []*VerifiedRevocation) {
-	defer r.config.OnChange(encodeRevocationPairs(news))
+	defer r.notifyObserver(encodeRevocationPairs(news))
 	const most = 8
 	if len(news) > most {
 		r.config.Logger.Info("revocations learned", slog.Int("count", len(news)))
@@ -629,6 +636,6 @@ func (r *Revocations) LearnTrustLists(lists [][]byte) {
 		r.mu.Lock()
 		r.enactLocked(r.config.Clock.Cluster())
 		r.mu.Unlock()
-		r.config.OnChange(nil)
+		r.notifyObserver(nil)
 	}
 }

@@ -33,10 +33,11 @@ func (d *Service) serveEnrollments(conn net.Conn, member *guard.Peer) error {
 	if err != nil {
 		return err
 	}
-	if d.config.Enrollments == nil || len(digest) != wire.EnrollmentsRequestSize || !d.config.Roster.IsKeeper(member) {
+	isAllowed := d.config.Source.HasEnrollments() && d.config.Roster.IsKeeper(member)
+	if !isAllowed || len(digest) != wire.EnrollmentsRequestSize {
 		return wire.WriteRefusal(conn, wire.RefusedUnknown)
 	}
-	list, err := d.config.Enrollments([wire.EnrollmentsRequestSize]byte(digest))
+	list, err := d.config.Source.Enrollments([wire.EnrollmentsRequestSize]byte(digest))
 	if err != nil {
 		return wire.WriteRefusal(conn, wire.RefusedBusy)
 	}

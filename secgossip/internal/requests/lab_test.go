@@ -121,6 +121,9 @@ func (n *node) RunInBackground(f func(context.Context)) bool {
 	return true
 }
 
+func (*node) HasEnrollments() bool                 { return false }
+func (*node) Enrollments([32]byte) ([]byte, error) { return nil, nil }
+
 func (n *node) Payload([32]byte) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()

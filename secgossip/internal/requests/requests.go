@@ -35,9 +35,6 @@ type Config struct {
 	Transport Transport
 	Roster    *guard.Roster
 	Source    Source
-	// Enrollments returns this keeper's enrollment list, or an empty result if the list has the given digest.
-	// The field is nil if this node is not a keeper.
-	Enrollments func(digest [32]byte) (list []byte, err error)
 	// Release is the full version of this program.
 	Release string
 }
@@ -48,6 +45,10 @@ type Source interface {
 	Payload(digest [32]byte) []byte
 	// ReceiveReply accepts a signed query reply. After an error, the sender gets a refusal without the error text.
 	ReceiveReply(from *guard.Peer, raw []byte) error
+	// HasEnrollments reports whether this node has an enrollment list, as keepers do.
+	HasEnrollments() bool
+	// Enrollments returns the enrollment list, or an empty result if the list has the given digest.
+	Enrollments(digest [32]byte) (list []byte, err error)
 	// History calls send with batches of the requested events. Expired events are in separate batches. It
 	// stops at the first error of send and returns that error.
 	History(request wire.HistoryRequest, send func(items [][]byte, expired bool) error) error

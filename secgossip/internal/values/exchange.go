@@ -52,10 +52,14 @@ type Config struct {
 	Members    *members.List
 	Transport  *transport.Transport
 	Rotator    *epochs.Rotator // fetches trust lists
+	Observer   Observer
+}
 
-	// OnChange receives each new value. It is also called without values when handlers may start or must stop. It
+// Observer receives the changes of the stored values.
+type Observer interface {
+	// NoteValues receives each new value. It is also called without values when handlers may start or must stop. It
 	// must not block.
-	OnChange func(news []*Value)
+	NoteValues(news []*Value)
 }
 
 // Exchange keeps the values of this host equal to those of the other members, and passes the requests of clients to
@@ -99,7 +103,7 @@ func (x *Exchange) Recheck() {
 	if !x.config.Store.isEmpty() {
 		x.announceSoon() // a keeper may have to sign values again
 	}
-	x.config.OnChange(nil)
+	x.config.Observer.NoteValues(nil)
 }
 
 // Run exchanges values with members until ctx ends.
@@ -248,7 +252,7 @@ func (x *Exchange) reportChanges(changes []change) {
 		}
 	}
 	x.lag.reset()
-	x.config.OnChange(news)
+	x.config.Observer.NoteValues(news)
 	pace.WakeLoop(x.startupCh)
 }
 

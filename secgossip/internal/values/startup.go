@@ -54,6 +54,6 @@ func (x *Exchange) syncAtStartup(ctx context.Context) {
 
 func (x *Exchange) markStartupSyncDone() {
 	if x.ctx.Err() == nil && !x.isCurrent.Swap(true) {
-		x.config.OnChange(nil)
+		x.config.Observer.NoteValues(nil)
 	}
 }

@@ -1,0 +1,120 @@
+// Package netprocess implements the network process, one of the two processes of an agent. The network process
+// holds the node's keys and sockets, and runs the gossip node, the RPC server and the metrics server. The
+// other process, the runner, starts it, runs the handlers and holds the issuing key. They communicate through
+// package link.
+//
+// [Run] is the entry point. It receives the settings from the runner and starts an agent, the main type of
+// this package. The agent loads the keys, drops its privileges, and then opens the gossip and RPC ports. An
+// observer forwards cluster events to the runner and to client streams. Package service answers the RPC
+// calls. Background goroutines join the cluster, renew certificates and write the audit log.
+//
+// The home is the folder with a node's keys and certificates. A keeper is a node that issues certificates and
+// rotates the gossip key. An epoch is one generation of that key.
+package netprocess
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/agent/link"
+	"github.com/secgossip/secgossip/internal/agent/logs"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/secgossip"
+)
+
+// agent holds the state of the network process. Handlers and discovery providers belong to the runner
+// instead.
+type agent struct {
+	settings   settings.Settings // settings at startup, without the handler settings
+	stateDir   homedir.StateDir
+	identity   *homedir.Node
+	credential atomic.Pointer[homedir.VerifiedIdentity] // credential that the node currently uses
+	logger     *slog.Logger
+	options    startOptions
+	layers     []handler.Layer // sandbox mechanisms that confine this process
+	epoch      uint64          // primary epoch at startup, for the banner; 0 if none
+	problems   problemSet
+
+	node          *secgossip.Node
+	observer      *observer
+	runner        *runnerClient
+	audits        *auditor
+	enrollServer  enrollServer
+	tags          *tags
+	renewNow      chan struct{} // wakes the renewer of this node's certificate
+	valuesChanged chan struct{} // wakes forwardValues
+	identityStore storedIdentity
+
+	dispatcher  callDispatcher // routes RPC calls to the service
+	rpc         *rpc.Listener  // TLS listener of rpcPort
+	rpcPort     port           // serves RPC clients over mutual TLS
+	hostPort    port           // serves local commands over a Unix socket
+	metricsPort port
+
+	level slog.LevelVar
+	logs  *logs.Hub
+
+	ctx            context.Context // cancelled by Close
+	cancel         context.CancelFunc
+	leaveRequested chan struct{} // closed when a client has asked the node to leave
+	leaveDone      chan struct{} // closed when the node has left the cluster
+	goroutines     sync.WaitGroup
+	closeMu        sync.Mutex // prevents runInBackground from starting a goroutine while Close cancels ctx
+}
+
+// runInBackground runs f in a goroutine that Close waits for. f must return soon after a.ctx is cancelled. If
+// Close has begun, runInBackground returns false and does not run f.
+func (a *agent) runInBackground(f func()) bool {
+	a.closeMu.Lock()
+	defer a.closeMu.Unlock()
+	if a.ctx.Err() != nil {
+		return false
+	}
+	a.goroutines.Go(f)
+	return true
+}
+
+// LeaveRequested returns a channel that is closed when a client asks the agent to leave the cluster.
+func (a *agent) LeaveRequested() <-chan struct{} { return a.leaveRequested }
+
+// Leave leaves the cluster permanently. The caller must call Close afterwards.
+func (a *agent) Leave() error { return a.node.Leave() }
+
+// LeaveToReturn is like Leave, but the other members expect the agent to come back, as after a reboot.
+func (a *agent) LeaveToReturn() error { return a.node.LeaveToReturn() }
+
+// Close delivers the events that wait for coalescing, stops all servers and goroutines, waits for them, and
+// erases the secrets.
+func (a *agent) Close() error {
+	if a.observer != nil {
+		a.observer.stopCoalescing()
+	}
+	a.closeMu.Lock()
+	a.cancel()
+	a.closeMu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), link.CloseTimeout)
+	defer cancel()
+	problems := []error{
+		a.metricsPort.close(a.ctx), // a.ctx is cancelled, so scrapes are not waited for
+		a.hostPort.close(ctx),
+		a.rpcPort.close(ctx), // lets a pending Leave call receive its response
+	}
+	if a.node != nil {
+		problems = append(problems, a.node.Close())
+	}
+	a.goroutines.Wait()
+	if a.audits != nil {
+		problems = append(problems, a.audits.close())
+	}
+	if a.identity != nil {
+		// A call that is still running after link.CloseTimeout gets an error from the destroyed keys.
+		a.identity.Destroy()
+	}
+	return errors.Join(problems...)
+}
