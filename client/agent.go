@@ -14,7 +14,6 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
-	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/home"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -38,32 +37,31 @@ type agentPin struct {
 	operator *home.Client
 	fetch    func(context.Context, *secgossipv1.FetchTrustRequest) (*secgossipv1.FetchTrustResponse, error)
 
-	fetchMu sync.Mutex // held while revocations are fetched; lock before mu
+	fetchMu sync.Mutex  // held while revocations are fetched; lock before the other mutexes
+	storeMu *sync.Mutex // held while revocations are stored; the pins of a client share it
 
 	mu            sync.Mutex
 	expectedAgent homedir.Agent
-	isOverridden  bool      // the caller wrote NODE@ADDRESS, and the home stores another NODE or none
-	pausedUntil   time.Time // no revocations are fetched before this time
+	isOverridden  bool                // the caller wrote NODE@ADDRESS, and the home stores another NODE or none
+	pausedUntil   time.Time           // no revocations are fetched before this time
+	chain         []*x509.Certificate // certificates of the latest accepted handshake
 }
 
-func newAgentPin(operator *home.Client, addr string) *agentPin {
-	agent, err := homedir.ParseAgent(addr)
-	if err != nil {
-		agent = homedir.Agent{Addr: addr} // the first call reports the invalid address
-	}
+func newAgentPin(operator *home.Client, agent homedir.Agent, storeMu *sync.Mutex) *agentPin {
 	known := homedir.AgentAt(operator, agent.Addr)
 	if agent.Node == "" || agent.Node == known.Node {
-		return &agentPin{operator: operator, expectedAgent: known}
+		return &agentPin{operator: operator, storeMu: storeMu, expectedAgent: known}
 	}
-	return &agentPin{operator: operator, expectedAgent: agent, isOverridden: true}
+	return &agentPin{operator: operator, storeMu: storeMu, expectedAgent: agent, isOverridden: true}
 }
 
-// checkCertificate returns ErrOtherNode if the verified certificate does not belong to the expected node.
-func (c *agentPin) checkCertificate(cert *x509.Certificate) error {
+// checkCertificate returns ErrOtherNode if the verified chain does not belong to the expected node.
+func (c *agentPin) checkCertificate(chain []*x509.Certificate) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	got := cert.Subject.CommonName
+	got := chain[0].Subject.CommonName
 	if c.expectedAgent.MatchesNode(got) {
+		c.chain = chain
 		return nil
 	}
 	return &home.Problem{
@@ -73,12 +71,35 @@ func (c *agentPin) checkCertificate(cert *x509.Certificate) error {
 	}
 }
 
+// verifyNode returns the name of the node that has answered last, and an error if that node is known to be evicted.
+func (c *agentPin) verifyNode() (node string, err error) {
+	c.mu.Lock()
+	chain := c.chain
+	c.mu.Unlock()
+	if chain == nil {
+		return "", nil
+	}
+	return chain[0].Subject.CommonName, c.checkEviction(chain)
+}
+
+// checkEviction returns an error if a revocation or a trust list excludes the node of chain.
+func (c *agentPin) checkEviction(chain []*x509.Certificate) error {
+	_, err := c.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode)
+	if errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
+		return err
+	}
+	return nil
+}
+
+// fetchKey marks the context of the call with which checkAnsweringNode fetches revocations.
+type fetchKey struct{}
+
 // checkAnsweringNode pins the node that has answered, and fetches and stores its revocations and trust lists
 // if they have changed. It returns an error if they revoke that node itself.
 func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response) error {
 	shown := answer.Header.Get(rpc.RevocationsHeader) // older agents omit this header
 	if shown == "" || answer.StatusCode != http.StatusOK || answer.TLS == nil ||
-		call.URL.Path == secgossipv1connect.AgentServiceFetchTrustProcedure || !c.needsFetch(shown) {
+		call.Context().Value(fetchKey{}) != nil || !c.needsFetch(shown) {
 		return nil
 	}
 	c.fetchMu.Lock()
@@ -86,7 +107,7 @@ func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response)
 	if !c.needsFetch(shown) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(call.Context(), trustFetchTimeout)
+	ctx, cancel := context.WithTimeout(context.WithValue(call.Context(), fetchKey{}, true), trustFetchTimeout)
 	defer cancel()
 	trust, err := c.fetch(ctx, new(secgossipv1.FetchTrustRequest))
 	if err != nil {
@@ -96,9 +117,11 @@ func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response)
 		return nil
 	}
 	chain := answer.TLS.PeerCertificates
+	c.storeMu.Lock()
 	c.operator.Trust.AcceptChain(chain, time.Now())
 	_ = homedir.StoreRevocations(c.operator, trust.GetIssuers(), trust.GetRevocations()) // in a read-only home, they apply only to this process
-	if _, err := c.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode); errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
+	c.storeMu.Unlock()
+	if err := c.checkEviction(chain); err != nil {
 		return err
 	}
 	known := homedir.Agent{Addr: c.expectedAgent.Addr, Node: c.expectedAgent.Node, Revocations: shown} // safe without mu, because writers also hold fetchMu
@@ -167,7 +190,7 @@ func (c *agentPin) tlsConfig(own func() (*tls.Certificate, error)) *tls.Config {
 		if err := verify(state); err != nil {
 			return err
 		}
-		return c.checkCertificate(state.PeerCertificates[0])
+		return c.checkCertificate(state.PeerCertificates)
 	}
 	return config
 }

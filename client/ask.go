@@ -88,6 +88,7 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	if _, err := c.signingToken(ctx, now); err != nil {
 		return nil, err
 	}
+	ctx = rpc.WithOneAgent(ctx)
 	about, err := rpc.CallWithTimeout(ctx, c.timeout(), c.PrepareQuery, new(secgossipv1.PrepareQueryRequest))
 	if err != nil {
 		return nil, err

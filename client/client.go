@@ -18,6 +18,13 @@
 //	secgossip invite --client deployer --grant members:read --grant 'event:deploy'
 //	secgossip --home ./deployer enroll
 //
+// # Several agents
+//
+// If the home lists further agents (see `secgossip agents`), a Client uses the first agent that answers, and changes to
+// another agent if that agent fails. Events, values and waits then continue, and nothing runs twice. Ask and streams
+// end with an error. These calls concern one host, and go only to the first agent: GetInfo, Join, Leave, ListHandlers,
+// ListRuns, Reload, RespondQuery, StreamLogs and UpdateTags.
+//
 // # Errors
 //
 // If a context ends, errors.Is reports its error. After Close, all calls and streams return [ErrClosed]. If the agent
@@ -26,9 +33,7 @@
 package client
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
@@ -46,7 +51,7 @@ const DefaultAddr = "127.0.0.1:7373"
 // DefaultTimeout is the default for Client.Timeout.
 const DefaultTimeout = 10 * time.Second
 
-// Client calls one agent. Create it with Open. It is safe for concurrent use.
+// Client calls an agent. Create it with Open. It is safe for concurrent use.
 //
 // Fire, Ask, Set, Unset and Remove sign their requests with the client's key, because every host verifies the sender.
 // The embedded calls come from package api/secgossip/v1, which documents the grant (permission) that each call needs.
@@ -74,31 +79,32 @@ type Client struct {
 	ctx             context.Context // context for calls that several callers share; ends with Close
 	cancel          context.CancelFunc
 	sendTasks       taskGroup // goroutines that sign events or make shared calls
-	connection      *rpc.Client
+	connections     []*rpc.Client // one for each agent
+	failover        *rpc.Failover // nil unless the client has several agents
 }
 
 // ErrClosed is returned by calls after Close, and by calls that Close interrupts.
 var ErrClosed = rpc.ErrClosed
 
 // Open loads the client identity from the home folder dir and returns a Client for the agent at addr. The
-// address has the form "HOST:PORT" or "NODE@HOST:PORT". If addr is empty, Open uses client/rpc-addr in the
-// home, or else DefaultAddr. The Client connects at its first call.
+// address has the form "HOST:PORT" or "NODE@HOST:PORT". Further agents may follow after commas, each as
+// "NODE@HOST:PORT". If addr is empty, Open uses the agents that the home lists, or else DefaultAddr. The Client
+// connects at its first call.
 func Open(dir, addr string) (*Client, error) {
 	operator, err := home.Home(dir).LoadClient()
 	if err != nil {
 		return nil, err
 	}
-	addr = cmp.Or(addr, operator.RPCAddr, DefaultAddr)
-	if err := CheckAddr(addr); err != nil {
+	if addr, err = chooseAddr(operator, addr); err != nil {
 		operator.Key.Destroy()
 		return nil, err
 	}
 	return New(operator, addr), nil
 }
 
-// CheckAddr returns an error unless addr has the form "HOST:PORT" or "NODE@HOST:PORT".
+// CheckAddr returns an error unless addr is an address or a list of addresses for Open.
 func CheckAddr(addr string) error {
-	_, err := homedir.ParseAgent(addr)
+	_, err := homedir.ParseAgents(addr)
 	return problem.RemoveHostLabels(err)
 }
 
@@ -108,11 +114,7 @@ func New(operator *home.Client, addr string) *Client {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.currentIdentity.Store(operator)
 	c.renewals.openedAt, c.renewals.nextAttempt = time.Now(), homedir.ClientRenewAt(operator, rand.Float64())
-	own := func() (*tls.Certificate, error) { return c.currentIdentity.Load().Certificate, nil }
-	pin := newAgentPin(operator, addr)
-	c.connection = rpc.NewClient(pin.tlsConfig(own), pin.expectedAgent.Addr, c.token)
-	c.connection.Renew, c.connection.CheckResponse, pin.fetch = c.renewOnAgentRequest, pin.checkAnsweringNode, c.connection.FetchTrust
-	c.AgentServiceClient = c.connection.AgentServiceClient
+	c.addAgents(addr)
 	c.renewByTimer()
 	return c
 }
@@ -135,7 +137,8 @@ func (c *Client) replaceErrorIfClosed(err error) error {
 // reload the agent, but it cannot sign anything.
 func OpenSocket(socket string) *Client {
 	connection := rpc.NewHostClient(socket)
-	c := &Client{AgentServiceClient: connection.AgentServiceClient, Timeout: DefaultTimeout, connection: connection}
+	c := &Client{AgentServiceClient: connection.AgentServiceClient, Timeout: DefaultTimeout}
+	c.connections = []*rpc.Client{connection}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -148,12 +151,12 @@ func CheckSocket(socket string) error { return rpc.CheckHostSocket(context.Backg
 // client has learned of a new root certificate, Close stores it in the client's folder.
 func (c *Client) Close() {
 	c.renewals.tasks.stopTasks()
-	if c.connection == nil {
+	if c.connections == nil {
 		return // a Client that a test has built by hand
 	}
 	c.cancel()
 	c.renewals.stopTimer()
-	c.connection.Close()
+	c.closeAgents()
 	c.sendTasks.stopTasks()
 	if c.operator != nil {
 		_ = homedir.StoreBundle(c.operator) // after an error, the next client learns the root certificate again

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect/v2"
@@ -51,7 +52,11 @@ func (c *Client) Fire(ctx context.Context, req rpcauth.EventRequest) (Event, err
 
 // ExpectOnlyEvents makes the next call of Fire faster if the program makes no other calls and the agent is on this
 // host. Call it directly before Fire. Other calls still work, but need a second connection.
-func (c *Client) ExpectOnlyEvents() { c.connection.BeginSeries() }
+func (c *Client) ExpectOnlyEvents() {
+	if c.failover == nil { // otherwise the choice of an agent needs other calls
+		c.connections[0].BeginSeries()
+	}
+}
 
 func (c *Client) fire(ctx context.Context, req rpcauth.EventRequest) (Event, error) {
 	together, err := c.clock.fetchTime(ctx, c)
@@ -130,13 +135,14 @@ func (c *Client) sendEvent(ctx context.Context, event Event, payload []byte) (Ev
 	if len(payload) > rpcauth.MaxEventPayload {
 		message.Payload = payload
 	}
-	err := c.retryWhileBusy(ctx, func() error {
+	fire := func() error {
 		answer, err := rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, message)
 		if err == nil {
 			event.LTime, event.DiffersFromValue = answer.GetLtime(), answer.GetDiffersFromValue()
 		}
 		return err
-	})
+	}
+	err := c.resendAfterLoss(ctx, func(bool) error { return c.retryWhileBusy(ctx, fire) })
 	if isRefused(err) {
 		return Event{}, err
 	}
@@ -144,11 +150,12 @@ func (c *Client) sendEvent(ctx context.Context, event Event, payload []byte) (Ev
 }
 
 // isRefused reports whether the agent has definitely refused an event. After an internal error, such as a
-// disk timeout, the event may have been accepted.
+// disk timeout, the event may have been accepted. The same holds if the agent has canceled the call.
 func isRefused(err error) bool {
 	var answer *connect.Error
 	_, busy := errors.AsType[*home.Problem](err)
-	return busy || errors.As(err, &answer) && answer.IsRemote() && answer.Code() != connect.CodeInternal
+	uncertain := []connect.Code{connect.CodeInternal, connect.CodeCanceled, connect.CodeAborted}
+	return busy || errors.As(err, &answer) && answer.IsRemote() && !slices.Contains(uncertain, answer.Code())
 }
 
 func (c *Client) timeout() time.Duration { return cmp.Or(c.Timeout, DefaultTimeout) }

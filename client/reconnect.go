@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"time"
 
-	"connectrpc.com/connect/v2"
-
 	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 const (
@@ -40,10 +38,5 @@ func (r *reconnector) repeat(ctx context.Context, deadline time.Time, try func()
 	}
 }
 
-// isConnectionLost reports whether a call has failed because the agent stopped or was not reached.
-func isConnectionLost(err error) bool {
-	if answer, ok := errors.AsType[*connect.Error](err); ok {
-		return !answer.IsRemote() || answer.Code() == connect.CodeUnavailable || answer.Code() == connect.CodeCanceled
-	}
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded)
-}
+// isConnectionLost reports whether a call has failed because the agent stopped or was not reached, and not by Close.
+func isConnectionLost(err error) bool { return rpc.IsConnectionLost(err) && !errors.Is(err, ErrClosed) }

@@ -163,7 +163,9 @@ func (c *Client) renewIdentity() {
 	if r.isUnsaved && !r.nextAttempt.IsZero() {
 		r.nextAttempt = r.pausedUntil
 	}
-	c.connection.Reconnect()
+	for _, connection := range c.connections {
+		connection.Reconnect()
+	}
 }
 
 // fetchRenewal returns the identity with a new certificate and token. It also stores them in the client's

@@ -233,7 +233,7 @@ func (r *rollout) storeValue(ctx context.Context) error {
 	var answer *secgossipv1.SetValueResponse
 	var refusal error
 	err := r.connection.repeat(ctx, r.deadline(), func() (bool, error) {
-		answer, refusal = r.client.sendValueRequest(ctx, req)
+		answer, _, refusal = r.client.sendValueRequest(ctx, req)
 		if connect.CodeOf(refusal) == connect.CodeFailedPrecondition {
 			return true, nil // the keepers may be among the absent hosts
 		}

@@ -194,11 +194,11 @@ func (c *Client) signBatches(events []*pendingEvent) (batches []signedBatch) {
 	return batches
 }
 
-// sendBatches sends batches to the agent. While the agent is busy, it resends the batches that were not
-// accepted.
+// sendBatches sends batches to the agent. While the agent is busy or after its loss, it resends the batches that were
+// not accepted.
 func (c *Client) sendBatches(batches []signedBatch) {
 	tries := 0
-	err := c.retryWhileBusy(c.ctx, func() error {
+	send := func(isResent bool) error {
 		tries++
 		var message secgossipv1.FireEventsRequest
 		for _, s := range batches {
@@ -216,8 +216,10 @@ func (c *Client) sendBatches(batches []signedBatch) {
 			switch code := connect.CodeOf(err); {
 			case err == nil, code == connect.CodeAlreadyExists && tries > 1:
 				c.queue.finishEvents(batches[0].events, nil)
-			case code == connect.CodeResourceExhausted:
+			case code == connect.CodeResourceExhausted, c.failover != nil && hasNoResult(err):
 				return err
+			case isResent:
+				c.queue.finishEvents(batches[0].events, resultOfResend(err))
 			case code == connect.CodeFailedPrecondition && len(batches[0].events) > 1:
 				c.fireEach(batches[0].events)
 			default:
@@ -226,6 +228,9 @@ func (c *Client) sendBatches(batches []signedBatch) {
 			batches = batches[1:]
 		}
 		return nil
+	}
+	err := c.resendAfterLoss(c.ctx, func(isResent bool) error {
+		return c.retryWhileBusy(c.ctx, func() error { return send(isResent) })
 	})
 	for _, s := range batches {
 		c.queue.finishEvents(s.events, err)

@@ -63,6 +63,7 @@ type HostProgress struct {
 // the handlers.
 //
 // Set returns ErrValue or an error of the call SetValue. The code FailedPrecondition means that nothing has changed.
+// The code Aborted means that the value may have been set.
 func (c *Client) Set(ctx context.Context, name string, text []byte) (*secgossipv1.SetValueResponse, error) {
 	answer, err := c.changeValue(ctx, rpcauth.ValueRequest{Name: name, Text: text})
 	return answer, c.replaceErrorIfClosed(err)
@@ -88,7 +89,11 @@ func (c *Client) changeValue(ctx context.Context, req rpcauth.ValueRequest) (*se
 	req.Above = c.clock.latestTime()
 	for try := range maxSetTries {
 		req.LTime = c.clock.reserveTimes(time.Now(), 1)
-		answer, err := c.sendValueRequest(ctx, req)
+		answer, isResent, err := c.sendValueRequest(ctx, req)
+		if isResent && err == nil && !answer.GetAccepted() {
+			// The later value may be a rollback of this value, and a new signature would undo it.
+			return nil, unknownOutcomeError("another client has changed the value since")
+		}
 		// A keeper refuses the agent's Lamport time if that time comes from a wrong clock.
 		mayBeTooHigh := try == 0 && req.Above >= req.LTime && connect.CodeOf(err) == connect.CodeFailedPrecondition
 		if err != nil && !mayBeTooHigh || answer.GetAccepted() {
@@ -99,22 +104,28 @@ func (c *Client) changeValue(ctx context.Context, req rpcauth.ValueRequest) (*se
 	return nil, fmt.Errorf("other clients keep setting %q: nothing was changed", req.Name)
 }
 
-// sendValueRequest signs a request and passes it to the agent.
+// sendValueRequest signs a request and passes it to the agent. isResent reports whether an earlier agent may have
+// accepted the same request.
 func (c *Client) sendValueRequest(ctx context.Context, req rpcauth.ValueRequest) (
-	*secgossipv1.SetValueResponse, error,
+	answer *secgossipv1.SetValueResponse, isResent bool, err error,
 ) {
 	now := time.Now()
 	token, err := c.signingToken(ctx, now)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	req.Cluster = c.operator.Trust.Cluster()
 	signed, err := rpcauth.SignValue(c.operator.Key, token, req, now)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrValue, err)
+		return nil, false, fmt.Errorf("%w: %w", ErrValue, err)
 	}
 	message := &secgossipv1.SetValueRequest{Signed: signed}
-	return rpc.CallWithTimeout(ctx, c.timeout()+extraKeeperTimeout, c.SetValue, message)
+	err = c.resendAfterLoss(ctx, func(isAgain bool) (err error) {
+		isResent = isAgain
+		answer, err = rpc.CallWithTimeout(ctx, c.timeout()+extraKeeperTimeout, c.SetValue, message)
+		return err
+	})
+	return answer, isResent, err
 }
 
 // Get returns the value of a name as the agent stores it. It returns ErrNoValue if the name has none.

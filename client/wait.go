@@ -11,9 +11,13 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
 	"github.com/secgossip/secgossip/rpcauth"
 )
+
+// minResumedWait is the least time that hosts have to confirm an event after a change of the agent.
+const minResumedWait = time.Second
 
 // WaitOptions holds the options of WaitWith. The zero value selects the behavior of Wait.
 type WaitOptions struct {
@@ -31,8 +35,8 @@ type WaitOptions struct {
 // returns a result for each target host, ordered by name. The list is empty if no host matches the event.
 //
 // A failed handler or an absent host is not an error, so check each [HostResult]. If ctx ends or a call fails, Wait
-// returns the results so far with the error. The error is io.EOF if the agent stops. The grant for the event is
-// sufficient.
+// returns the results so far with the error. The error is io.EOF if the agent stops. A client with several agents
+// continues at any of them instead. The grant for the event is sufficient.
 func (c *Client) Wait(ctx context.Context, event Event) ([]HostResult, error) {
 	return c.WaitWith(ctx, event, WaitOptions{})
 }
@@ -46,10 +50,17 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 	limit := min(max(cmp.Or(options.Limit, rpcauth.DefaultEventLife), time.Millisecond), rpcauth.MaxEventLife)
 	w := &eventWait{client: c, hosts: make(map[string]HostResult), onChange: options.OnChange, deadline: time.Now().Add(limit)}
 	if w.isForAllHosts = len(event.Signed) == 0 && !options.SkipHandlers; !w.isForAllHosts {
-		err = w.awaitReceipts(ctx, event.Signed, limit)
+		err = w.atAnyAgent(ctx, func(isResumed bool) error {
+			if isResumed {
+				// The lost agent may not have forwarded the event. If it has, the next agent refuses the copy.
+				_, _ = rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, &secgossipv1.FireEventRequest{Event: event.Signed})
+				limit = max(time.Until(w.deadline), minResumedWait)
+			}
+			return w.awaitReceipts(ctx, event.Signed, limit)
+		})
 	}
 	if err == nil && !options.SkipHandlers {
-		err = w.awaitHandlers(ctx, outcome.ID(id))
+		err = w.atAnyAgent(ctx, func(bool) error { return w.awaitHandlers(ctx, outcome.ID(id)) })
 	}
 	if err != nil && ctx.Err() != nil {
 		err = ctx.Err()
@@ -66,6 +77,18 @@ type eventWait struct {
 	deadline time.Time
 
 	isForAllHosts bool // the targets of the event are unknown
+}
+
+// atAnyAgent calls wait. If the client has several agents, it calls wait again after the loss of an agent.
+func (w *eventWait) atAnyAgent(ctx context.Context, wait func(isResumed bool) error) error {
+	if w.client.failover == nil {
+		return wait(false)
+	}
+	isResumed := false
+	return new(reconnector).repeat(ctx, w.deadline, func() (bool, error) {
+		defer func() { isResumed = true }()
+		return false, wait(isResumed)
+	})
 }
 
 // setResult stores the result of a host, and reports a new state.
@@ -88,7 +111,9 @@ func (w *eventWait) awaitReceipts(ctx context.Context, signed []byte, limit time
 	defer stream.Close()
 	setStates := func(nodes []string, state string) {
 		for _, node := range nodes {
-			w.setResult(HostResult{Node: node, State: state})
+			if w.hosts[node].State != StateUnknown { // an earlier agent may have reported the confirmation
+				w.setResult(HostResult{Node: node, State: state})
+			}
 		}
 	}
 	for {

@@ -31,6 +31,14 @@ func (a waitAgent) Ask(ctx context.Context, q await.Question, onStart func([]str
 		req.Nodes = nil
 		_, err = a.client.queryAgent(ctx, req, QueryCallbacks{Replied: onReply}, onStart)
 	}
+	return a.endWaitIfLost(err)
+}
+
+// endWaitIfLost makes the loss of one of several agents end await.Wait, so that a new wait begins at another agent.
+func (a waitAgent) endWaitIfLost(err error) error {
+	if a.client.failover != nil && isConnectionLost(err) {
+		return fmt.Errorf("%w%.0w", err, io.EOF)
+	}
 	return err
 }
 
@@ -47,7 +55,7 @@ func (a waitAgent) FollowChanges(ctx context.Context, onChange func(await.Change
 			return fmt.Errorf("the agent stopped before the hosts had finished%.0w", io.EOF)
 		}
 		if err != nil {
-			return err
+			return a.endWaitIfLost(err)
 		}
 		onChange(await.Change{Started: change.GetStarted(), Absent: change.GetAbsent()})
 	}

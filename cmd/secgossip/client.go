@@ -22,12 +22,13 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// session is the connection of a command to one agent.
+// session is the connection of a command to its agent.
 type session struct {
 	*client.Client
 	operator *homedir.Client // client identity; nil if the session uses only the host socket
 	addr     string          // agent address, formatted for error messages
 	timeout  time.Duration
+	failover *rpc.Failover // nil unless the session has several agents
 
 	isNearby     bool           // the agent's address is on this host
 	isLocalAgent bool           // the agent belongs to this home and runs on this host
@@ -54,18 +55,26 @@ func (e *env) connect() (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	shown := addr
+	shown := firstAgentOf(addr)
 	if from != "" {
 		shown += " (" + from + ")"
 	}
-	agent := client.New(operator, addr)
+	agents, err := e.listAgents(operator, addr)
+	if err != nil {
+		return nil, err
+	}
+	agent := client.New(operator, agents)
 	agent.Timeout = e.timeout
 	agent.Busy = func(reason string, pause time.Duration) {
 		e.warn(fmt.Sprintf("the agent is busy (%s); the same event is fired again in %v", safeText(reason), pause))
 	}
 	isNearby := isLocalAddress(addr)
 	isOwn := isNearby && e.rpcAddr == "" && !at.HasClientAlone()
-	return &session{Client: agent, operator: operator, addr: shown, timeout: e.timeout, isNearby: isNearby, isLocalAgent: isOwn}, nil
+	s := &session{
+		Client: agent, operator: operator, addr: shown, timeout: e.timeout, isNearby: isNearby, isLocalAgent: isOwn,
+	}
+	e.reportSkippedAgents(s)
+	return s, nil
 }
 
 // connectWithSocket is like connect. Use it for calls that the agent also allows on its local Unix socket.
@@ -210,43 +219,43 @@ func (s *session) explainCallError(err error) error {
 	var broken *net.OpError // error of an open stream
 	switch {
 	case isRefusedHandshake(err):
-		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w", errForbidden, s.addr, rootCause(err))
+		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w", errForbidden, s.agentLabel(), rootCause(err))
 	case errors.Is(err, client.ErrOtherNode):
 		return fmt.Errorf("%w: %w", errUnreachable, rootCause(err)) // the cause already includes a hint
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
 		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, s.addr, rootCause(err)),
+			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, s.agentLabel(), rootCause(err)),
 			Next: "call another agent with --rpc-addr. If you control the host again, enroll it again: `keeper: secgossip invite NAME` on a keeper",
 		}
 	case errors.Is(err, pki.ErrExpired), errors.Is(err, pki.ErrNotYetValid):
 		return &homedir.Problem{
-			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w", errUnreachable, s.addr, rootCause(err)),
+			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w", errUnreachable, s.agentLabel(), rootCause(err)),
 			Next: "a keeper renews its certificate until 30 days after the expiry: see that agent's log for the obstacle. After that, " +
 				"enroll that host again: `keeper: secgossip invite NAME` on a keeper, and `other: secgossip enroll` there once its home is moved away. If the date here is wrong, set the clock",
 		}
 	case errors.Is(err, pki.ErrRootReplaced):
 		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err)),
+			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.agentLabel(), rootCause(err)),
 			Next: "its agent does not know the new root yet. Reload it: `systemctl reload secgossip` on that host, or SIGHUP",
 		}
 	case errors.Is(err, pki.ErrSignerRevoked):
 		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err)),
+			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.agentLabel(), rootCause(err)),
 			Next: "another keeper gives it a new certificate within a minute: try again then",
 		}
 	case isAnyOf(err, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch): // the client rejected the agent's certificate
 		return &homedir.Problem{
-			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, s.addr, rootCause(err)),
+			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, s.agentLabel(), rootCause(err)),
 			Next: "another cluster's agent may listen there, or bundle.pem in your home is another cluster's; " +
 				"select the right agent with --rpc-addr",
 		}
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return s.stoppedError()
 	case errors.Is(err, context.DeadlineExceeded):
-		err = fmt.Errorf("%w: no answer from %s within %s", errUnreachable, s.addr, s.timeout)
+		err = fmt.Errorf("%w: no answer from %s within %s", errUnreachable, s.agentLabel(), s.timeout)
 	case errors.As(err, &transport), errors.As(err, &broken), errors.Is(err, rpc.ErrConnectionLost),
 		answer.Code() == connect.CodeUnavailable:
-		err = fmt.Errorf("%w: %s: %w", errUnreachable, s.addr, rootCause(err))
+		err = fmt.Errorf("%w: %s: %w", errUnreachable, s.agentLabel(), rootCause(err))
 	default:
 		return err
 	}
@@ -259,7 +268,7 @@ func (s *session) explainCallError(err error) error {
 // stoppedError returns the error for an agent that stopped during a call.
 func (s *session) stoppedError() error {
 	return &homedir.Problem{
-		Err:  fmt.Errorf("%w: %s ended before its answer was complete", errStopped, s.addr),
+		Err:  fmt.Errorf("%w: %s ended before its answer was complete", errStopped, s.agentLabel()),
 		Next: "see its log for the cause. The operation may have completed: check `secgossip status` and `secgossip keys list`",
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,11 @@ const (
 	dialTimeout = 5 * time.Second
 	// maxResponse limits a response message in bytes. It fits 4,096 members with 4 KiB of tags each.
 	maxResponse = 20 << 20
+
+	// A client with several agents sends a ping after quickPingDelay without data. It gives up the connection after
+	// quickPingTimeout, so that a call with the default timeout can still reach another agent.
+	quickPingDelay   = 2 * time.Second
+	quickPingTimeout = 3 * time.Second
 )
 
 // Client is an RPC client for one agent. Call Close to release its connections.
@@ -33,6 +39,7 @@ type Client struct {
 	// error, the call fails with that error. Set it before the first call.
 	CheckResponse func(*http.Request, *http.Response) error
 
+	startCall   connect.ClientFunc
 	transport   switchingTransport
 	connections connectionSet
 }
@@ -110,17 +117,18 @@ func newClient(url string, next func(dialFunc) transport, with ...connect.Client
 	c := &Client{connections: connectionSet{openConns: make(map[*connection]struct{})}}
 	c.transport = switchingTransport{new(atomic.Pointer[transport]), func() transport { return next(c.connections.dialAgent) }, c}
 	c.Reconnect()
-	client := connect.NewClient(
-		connecthttp.NewTransport(
-			&http.Client{Transport: c.transport, CheckRedirect: rejectRedirect},
-			url,
-			codecs(),
-			connecthttp.WithReadMaxBytes(maxResponse),
-			connecthttp.WithCompressors(),
-		),
-		with...,
+	calls := connecthttp.NewTransport(
+		&http.Client{Transport: c.transport, CheckRedirect: rejectRedirect},
+		url,
+		codecs(),
+		connecthttp.WithReadMaxBytes(maxResponse),
+		connecthttp.WithCompressors(),
 	)
-	c.AgentServiceClient = secgossipv1connect.NewAgentServiceClient(client)
+	c.startCall = calls.NewClientStream
+	for _, interceptor := range slices.Backward(with) {
+		c.startCall = interceptor(c.startCall)
+	}
+	c.AgentServiceClient = secgossipv1connect.NewAgentServiceClient(connect.NewClient(calls, with...))
 	return c
 }
 
@@ -147,6 +155,17 @@ func newTransport(config *tls.Config, dial dialFunc) *http.Transport {
 func (c *Client) Reconnect() {
 	next := c.transport.newTransport()
 	c.transport.Store(&next)
+}
+
+// pingOften makes a client from NewClient detect a silent agent sooner.
+func (c *Client) pingOften() {
+	newTransport := c.transport.newTransport
+	c.transport.newTransport = func() transport {
+		t := newTransport().(*seriesTransport)
+		t.HTTP2.SendPingTimeout, t.HTTP2.PingTimeout = quickPingDelay, quickPingTimeout
+		return t
+	}
+	c.Reconnect()
 }
 
 // BeginSeries makes an event that is fired within a second use the HTTP/1.1 connection, like a later event of a series.

@@ -51,6 +51,13 @@ func (c *connection) Close() error {
 	return c.Conn.Close()
 }
 
+// hasConnection reports whether a connection is open.
+func (c *connectionSet) hasConnection() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.openConns) > 0
+}
+
 func (c *connectionSet) isClosed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -6248,7 +6248,11 @@ type FetchTrustResponse struct {
 	// lists.
 	Issuers [][]byte `protobuf:"bytes,2,rep,name=issuers,proto3" json:"issuers,omitempty"`
 	// The addresses that the node advertises to other members.
-	Addresses     []string `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	Addresses []string `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`
+	// The IP address of each keeper that is a member, by name. Older agents omit this field.
+	Keepers map[string]string `protobuf:"bytes,4,rep,name=keepers,proto3" json:"keepers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// True if the agent is about to stop. A client then prefers its other agents.
+	Stopping      bool `protobuf:"varint,5,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6302,6 +6306,20 @@ func (x *FetchTrustResponse) GetAddresses() []string {
 		return x.Addresses
 	}
 	return nil
+}
+
+func (x *FetchTrustResponse) GetKeepers() map[string]string {
+	if x != nil {
+		return x.Keepers
+	}
+	return nil
+}
+
+func (x *FetchTrustResponse) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
+	}
+	return false
 }
 
 // TakeTrustListRequest carries a trust list.
@@ -7916,11 +7934,16 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\rCommandsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x13\n" +
-	"\x11FetchTrustRequest\"n\n" +
+	"\x11FetchTrustRequest\"\x8f\x02\n" +
 	"\x12FetchTrustResponse\x12 \n" +
 	"\vrevocations\x18\x01 \x03(\fR\vrevocations\x12\x18\n" +
 	"\aissuers\x18\x02 \x03(\fR\aissuers\x12\x1c\n" +
-	"\taddresses\x18\x03 \x03(\tR\taddresses\"g\n" +
+	"\taddresses\x18\x03 \x03(\tR\taddresses\x12G\n" +
+	"\akeepers\x18\x04 \x03(\v2-.secgossip.v1.FetchTrustResponse.KeepersEntryR\akeepers\x12\x1a\n" +
+	"\bstopping\x18\x05 \x01(\bR\bstopping\x1a:\n" +
+	"\fKeepersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"g\n" +
 	"\x14TakeTrustListRequest\x12\x12\n" +
 	"\x04list\x18\x01 \x01(\fR\x04list\x12 \n" +
 	"\vrevocations\x18\x02 \x03(\fR\vrevocations\x12\x19\n" +
@@ -8083,7 +8106,7 @@ func file_secgossip_v1_agent_proto_rawDescGZIP() []byte {
 }
 
 var file_secgossip_v1_agent_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 114)
+var file_secgossip_v1_agent_proto_msgTypes = make([]protoimpl.MessageInfo, 115)
 var file_secgossip_v1_agent_proto_goTypes = []any{
 	(RotationStep)(0),                 // 0: secgossip.v1.RotationStep
 	(*FireEventRequest)(nil),          // 1: secgossip.v1.FireEventRequest
@@ -8200,30 +8223,31 @@ var file_secgossip_v1_agent_proto_goTypes = []any{
 	nil,                               // 112: secgossip.v1.UpdateTagsRequest.SetEntry
 	nil,                               // 113: secgossip.v1.UpdateTagsResponse.TagsEntry
 	nil,                               // 114: secgossip.v1.Problem.CommandsEntry
-	(*timestamppb.Timestamp)(nil),     // 115: google.protobuf.Timestamp
+	nil,                               // 115: secgossip.v1.FetchTrustResponse.KeepersEntry
+	(*timestamppb.Timestamp)(nil),     // 116: google.protobuf.Timestamp
 }
 var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	5,   // 0: secgossip.v1.FireEventsResponse.answers:type_name -> secgossip.v1.EventAnswer
 	107, // 1: secgossip.v1.ListMembersRequest.tags:type_name -> secgossip.v1.ListMembersRequest.TagsEntry
 	10,  // 2: secgossip.v1.ListMembersResponse.members:type_name -> secgossip.v1.Member
 	9,   // 3: secgossip.v1.ListMembersResponse.authorities:type_name -> secgossip.v1.Authority
-	115, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
-	115, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
+	116, // 4: secgossip.v1.Certificate.signed:type_name -> google.protobuf.Timestamp
+	116, // 5: secgossip.v1.Certificate.until:type_name -> google.protobuf.Timestamp
 	8,   // 6: secgossip.v1.Authority.certificate:type_name -> secgossip.v1.Certificate
 	108, // 7: secgossip.v1.Member.tags:type_name -> secgossip.v1.Member.TagsEntry
 	8,   // 8: secgossip.v1.Member.certificate:type_name -> secgossip.v1.Certificate
 	54,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
-	115, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
+	116, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
 	109, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
 	110, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
 	16,  // 13: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	115, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	116, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
 	17,  // 15: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
 	18,  // 16: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
 	62,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
 	77,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	115, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	115, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	116, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	116, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
 	10,  // 21: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
 	0,   // 22: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
 	23,  // 23: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
@@ -8235,19 +8259,19 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	29,  // 29: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
 	32,  // 30: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
 	32,  // 31: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	115, // 32: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	116, // 32: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
 	36,  // 33: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
 	35,  // 34: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
-	115, // 35: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
-	115, // 36: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	115, // 37: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	115, // 38: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	116, // 35: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
+	116, // 36: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	116, // 37: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	116, // 38: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
 	41,  // 39: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
 	40,  // 40: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
 	42,  // 41: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	115, // 42: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	116, // 42: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
 	45,  // 43: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	115, // 44: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	116, // 44: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
 	54,  // 45: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
 	54,  // 46: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
 	52,  // 47: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
@@ -8257,108 +8281,109 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	60,  // 51: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
 	61,  // 52: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
 	60,  // 53: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	115, // 54: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	116, // 54: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
 	67,  // 55: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
 	112, // 56: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
 	113, // 57: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
 	76,  // 58: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
 	84,  // 59: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
 	84,  // 60: secgossip.v1.ListInvitationsResponse.closed:type_name -> secgossip.v1.OpenInvitation
-	115, // 61: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	116, // 61: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
 	91,  // 62: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	115, // 63: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	116, // 63: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
 	114, // 64: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
-	100, // 65: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
-	100, // 66: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
-	100, // 67: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
-	100, // 68: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
-	100, // 69: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
-	101, // 70: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
-	115, // 71: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	115, // 72: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
-	40,  // 73: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
-	104, // 74: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
-	102, // 75: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
-	103, // 76: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
-	115, // 77: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
-	115, // 78: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
-	115, // 79: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
-	13,  // 80: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 81: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 82: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 83: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 84: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	89,  // 85: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 86: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 87: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 88: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 89: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 90: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 91: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 92: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	38,  // 93: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	43,  // 94: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	46,  // 95: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	48,  // 96: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	50,  // 97: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	55,  // 98: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	57,  // 99: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	63,  // 100: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	65,  // 101: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	68,  // 102: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	70,  // 103: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	72,  // 104: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	74,  // 105: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	78,  // 106: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	80,  // 107: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	82,  // 108: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	85,  // 109: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	87,  // 110: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	92,  // 111: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	94,  // 112: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	96,  // 113: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
-	98,  // 114: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	105, // 115: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
-	2,   // 116: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 117: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 118: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 119: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	90,  // 120: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 121: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 122: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 123: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 124: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 125: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 126: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 127: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	39,  // 128: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	44,  // 129: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	47,  // 130: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	49,  // 131: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	51,  // 132: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	56,  // 133: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	58,  // 134: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	64,  // 135: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	66,  // 136: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	69,  // 137: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	71,  // 138: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	73,  // 139: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	75,  // 140: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	79,  // 141: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	81,  // 142: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	83,  // 143: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	86,  // 144: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	88,  // 145: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	93,  // 146: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	95,  // 147: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	97,  // 148: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	99,  // 149: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	106, // 150: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
-	116, // [116:151] is the sub-list for method output_type
-	81,  // [81:116] is the sub-list for method input_type
-	81,  // [81:81] is the sub-list for extension type_name
-	81,  // [81:81] is the sub-list for extension extendee
-	0,   // [0:81] is the sub-list for field type_name
+	115, // 65: secgossip.v1.FetchTrustResponse.keepers:type_name -> secgossip.v1.FetchTrustResponse.KeepersEntry
+	100, // 66: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
+	100, // 67: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
+	100, // 68: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
+	100, // 69: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
+	100, // 70: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
+	101, // 71: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
+	116, // 72: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	116, // 73: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	40,  // 74: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
+	104, // 75: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
+	102, // 76: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
+	103, // 77: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
+	116, // 78: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
+	116, // 79: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
+	116, // 80: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
+	13,  // 81: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 82: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 83: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 84: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 85: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	89,  // 86: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 87: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 88: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 89: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 90: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 91: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 92: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 93: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	38,  // 94: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	43,  // 95: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	46,  // 96: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	48,  // 97: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	50,  // 98: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	55,  // 99: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	57,  // 100: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	63,  // 101: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	65,  // 102: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	68,  // 103: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	70,  // 104: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	72,  // 105: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	74,  // 106: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	78,  // 107: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	80,  // 108: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	82,  // 109: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	85,  // 110: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	87,  // 111: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	92,  // 112: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	94,  // 113: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	96,  // 114: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	98,  // 115: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	105, // 116: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
+	2,   // 117: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 118: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 119: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 120: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	90,  // 121: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 122: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 123: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 124: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 125: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 126: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 127: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 128: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 129: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	44,  // 130: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	47,  // 131: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	49,  // 132: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	51,  // 133: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	56,  // 134: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	58,  // 135: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	64,  // 136: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	66,  // 137: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	69,  // 138: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	71,  // 139: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	73,  // 140: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	75,  // 141: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	79,  // 142: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	81,  // 143: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	83,  // 144: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	86,  // 145: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	88,  // 146: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	93,  // 147: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	95,  // 148: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	97,  // 149: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	99,  // 150: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	106, // 151: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
+	117, // [117:152] is the sub-list for method output_type
+	82,  // [82:117] is the sub-list for method input_type
+	82,  // [82:82] is the sub-list for extension type_name
+	82,  // [82:82] is the sub-list for extension extendee
+	0,   // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }
@@ -8379,7 +8404,7 @@ func file_secgossip_v1_agent_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_secgossip_v1_agent_proto_rawDesc), len(file_secgossip_v1_agent_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   114,
+			NumMessages:   115,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

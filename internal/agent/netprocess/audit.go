@@ -98,7 +98,7 @@ func (a *auditor) addRecord(r audit.Record) {
 // These methods are read-only, or they are recorded later with more details.
 var unauditedPrefixes = []string{
 	"List", "Get", "Stream", "Prepare", "Estimate", "Follow", "FireEvent", "AskQuery", "Invite", "Revoke", "SetValue",
-	"TakeTrustList",
+	"TakeTrustList", "FetchTrust",
 }
 
 // auditCallDecision records the authorization decision for a call. target is the name that the call affects, or empty

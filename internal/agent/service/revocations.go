@@ -84,10 +84,22 @@ func (s *service) ListRevocations(context.Context, *secgossipv1.ListRevocationsR
 }
 
 // FetchTrust returns the revocations, issuer certificates and trust lists that clients need to verify agents.
+// It also returns the facts from which a client chooses among several agents.
 func (s *service) FetchTrust(context.Context, *secgossipv1.FetchTrustRequest) (*secgossipv1.FetchTrustResponse, error) {
 	answer := &secgossipv1.FetchTrustResponse{Revocations: s.Node.SignedNodeRevocations(), Issuers: append(s.Trust.Issuers(), s.Trust.TrustLists()...)}
 	for _, at := range s.Node.Endpoints() {
 		answer.Addresses = append(answer.Addresses, at.String())
+	}
+	answer.Keepers = make(map[string]string)
+	for _, m := range s.Node.Members() {
+		hasLeft := m.Status == secgossip.StatusLeaving || m.Status == secgossip.StatusLeft
+		if m.Name == string(s.Node.Name()) {
+			answer.Stopping = hasLeft
+		}
+		isGone := m.Status == secgossip.StatusEvicted || hasLeft && m.State != secgossip.StateAway
+		if m.Keeper && !isGone && m.Endpoint.IsValid() {
+			answer.Keepers[m.Name] = m.Endpoint.Addr().String()
+		}
 	}
 	return answer, nil
 }

@@ -42,7 +42,7 @@ func ParseAgent(text string) (Agent, error) {
 	if err == nil {
 		_, err = url.Parse("https://" + addr) // rejects named ports and control characters
 	}
-	if err != nil || strings.Contains(addr, "@") {
+	if err != nil || strings.ContainsAny(addr, "@,") {
 		return Agent{}, fmt.Errorf("RPC address %q: want HOST:PORT", text)
 	}
 	if _, err := pki.ParseName(strings.NewReplacer("*", "x", "?", "x").Replace(node)); named && err != nil {
@@ -123,17 +123,20 @@ func LocalNodeName(c *Client) string {
 	return certs[0].Subject.CommonName
 }
 
-// writeAgentAddress writes the default agent address of a new client, and the expected node name if address contains
-// one.
+// writeAgentAddress writes the agents of a new client, and the expected node names. address is a list for ParseAgents.
 func (h Home) writeAgentAddress(address string) error {
 	if address == "" {
 		return nil
 	}
-	agent, err := ParseAgent(address)
+	agents, err := ParseAgents(address)
 	if err != nil {
 		return err
 	}
+	agent := agents[0]
 	err = h.writeFile(fileClientRPC, []byte(agent.Addr+"\n"), 0o644)
+	if len(agents) > 1 {
+		err = errors.Join(err, h.writeFile(fileFurtherAgents, formatFurtherAgents(agents[1:]).Content, 0o644))
+	}
 	if agent.Node != "" {
 		err = errors.Join(err, h.writeFile(fileClientAgents, []byte(agent.formatLine()+"\n"), fs.FileMode(0o644)))
 	}

@@ -83,8 +83,11 @@ func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.
 		return false
 	})
 	switch {
-	case len(answers) > 0:
+	case len(answers) > 0 && (answers[0].IsAccepted || outcome == ErrNotSet):
 		return answers[0], nil
+	case len(answers) > 0:
+		// The client would sign again, and so undo a rollback of the value that a silent keeper may have accepted.
+		return Result{}, fmt.Errorf("%s; another client has set a later value; %w", strings.Join(reasons, "; "), outcome)
 	case len(reasons) == 0:
 		return Result{}, fmt.Errorf("no keeper that stores values is alive: %w", ErrNotSet)
 	}

@@ -1,0 +1,141 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/client"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/rpc"
+)
+
+// Members do not gossip their RPC addresses. A client therefore tries each keeper at its member address, with the port
+// of the client's first agent, and stores the keepers that answer there.
+
+// agentCheckTimeout limits the check of an agent. It allows for a round trip of a second.
+const agentCheckTimeout = 5 * time.Second
+
+// keeperHosts holds the IP address of each keeper, by name.
+type keeperHosts map[string]string
+
+// addKeepersToNewClient gives the keepers that answer to the new client in a home. It does nothing if the client is for
+// the agent of its own host, or if the user has listed the agents. The client works anyway, so an error is a warning.
+func (e *env) addKeepersToNewClient(ctx context.Context, at homedir.Home, isIssuedHere bool) {
+	first := at.ClientRPCAddr()
+	if !at.HasClientAlone() || first == "" || first == defaultRPC || strings.Contains(e.rpcAddr, ",") {
+		return
+	}
+	own := *e
+	own.homeDir, own.rpcAddr = string(at), "" // for the hints
+	list, err := own.readAgentList(at)
+	var keepers keeperHosts
+	switch {
+	case err != nil:
+	case isIssuedHere:
+		keepers = e.listLocalKeepers(ctx) // the client's agent may be unreachable from this host
+	default:
+		keepers, err = own.fetchKeepers(ctx, at, list.agents)
+	}
+	if err == nil && len(keepers) > 0 {
+		err = own.addKeepers(ctx, list, keepers)
+	}
+	if err != nil {
+		own.warn(fmt.Sprintf("this client knows only one agent: %s. Later, run `secgossip agents add`",
+			safeText(rpc.ErrorText(err))))
+	} else if len(list.agents) > 1 {
+		further := strings.Join(convertAll(list.agents[1:], homedir.Agent.String), ", ")
+		own.warn("if its first agent fails, this client calls " + safeText(further))
+	}
+}
+
+// listLocalKeepers returns the keepers that the agent of this host knows, or nil if that agent does not run.
+func (e *env) listLocalKeepers(ctx context.Context) keeperHosts {
+	local := e.connectToHost(e.hostSocket())
+	defer local.Close()
+	members, _ := local.Members(ctx, client.MemberFilter{})
+	keepers := make(keeperHosts)
+	for _, m := range members {
+		if m.GetKeeper() && m.GetState() != "gone" && m.GetStatus() != "evicted" {
+			keepers[m.GetName()] = m.GetAddr()
+		}
+	}
+	return keepers
+}
+
+// fetchKeepers returns the keepers that one of agents knows.
+func (e *env) fetchKeepers(ctx context.Context, at homedir.Home, agents []homedir.Agent) (keeperHosts, error) {
+	trust, err := e.fetchTrust(ctx, at, strings.Join(convertAll(agents, homedir.Agent.String), ","))
+	if err != nil {
+		first := &session{addr: agents[0].String(), timeout: min(e.timeout, agentCheckTimeout)}
+		return nil, first.explainCallError(err)
+	}
+	if len(trust.GetKeepers()) == 0 {
+		e.warn("the agent names no keeper, perhaps because it is older. Use `secgossip agents add NODE@HOST:PORT`")
+	}
+	return trust.GetKeepers(), nil
+}
+
+// addKeepers adds the keepers that answer to the list in the home, and warns of the other keepers.
+func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHosts) error {
+	if len(keepers) > 1 && list.agents[0].Node == "" {
+		e.checkAgents(ctx, list.home, list.agents[:1]) // pins the node, so that it is not added again
+		list.agents[0] = homedir.AgentAt(list.operator, list.agents[0].Addr)
+	}
+	_, port, _ := net.SplitHostPort(list.agents[0].Addr)
+	var candidates, added []homedir.Agent
+	for _, name := range slices.Sorted(maps.Keys(keepers)) {
+		keeper, err := homedir.ParseAgent(name + "@" + net.JoinHostPort(keepers[name], port))
+		isListed := func(a homedir.Agent) bool { return a.Node == name || a.Addr == keeper.Addr }
+		isOnlyNode := len(keepers) == 1 && list.agents[0].Node == "" // probably the first agent, by another address
+		hasRoom := len(list.agents)+len(candidates) < homedir.MaxClientAgents
+		if err == nil && hasRoom && !isOnlyNode && !slices.ContainsFunc(list.agents, isListed) {
+			candidates = append(candidates, keeper)
+		}
+	}
+	for i, err := range e.checkAgents(ctx, list.home, candidates) {
+		if keeper := candidates[i]; err == nil {
+			added = append(added, keeper)
+		} else {
+			e.warn(fmt.Sprintf("the keeper %s cannot take over for this client: %s. "+
+				"Open its RPC port, and run `secgossip agents add %[1]s`", safeText(keeper.String()), describeAgentError(err)))
+		}
+	}
+	if len(added) == 0 {
+		return nil
+	}
+	return e.storeAddedAgents(list, added)
+}
+
+// checkAgents calls all agents at once as the client of a home, and returns the error of each call.
+func (e *env) checkAgents(ctx context.Context, at homedir.Home, agents []homedir.Agent) []error {
+	results := make([]error, len(agents))
+	var checks sync.WaitGroup
+	for i, agent := range agents {
+		checks.Go(func() {
+			if _, results[i] = e.fetchTrust(ctx, at, agent.String()); errors.Is(results[i], context.DeadlineExceeded) {
+				results[i] = errors.New("no answer")
+			}
+		})
+	}
+	checks.Wait()
+	return results
+}
+
+// fetchTrust makes the only harmless call that every client may make.
+func (e *env) fetchTrust(ctx context.Context, at homedir.Home, addr string) (*secgossipv1.FetchTrustResponse, error) {
+	agent, err := client.Open(string(at), addr)
+	if err != nil {
+		return nil, err
+	}
+	defer agent.Close()
+	limit := min(e.timeout, agentCheckTimeout)
+	return rpc.CallWithTimeout(ctx, limit, agent.FetchTrust, new(secgossipv1.FetchTrustRequest))
+}

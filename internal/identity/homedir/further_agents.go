@@ -1,0 +1,108 @@
+package homedir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/parse/textfile"
+)
+
+// fileFurtherAgents lists the agents that a client calls if its first agent fails, one NODE@HOST:PORT in each line. The
+// first agent stays alone in client/rpc-addr, because earlier versions read that file.
+const fileFurtherAgents = "client/further-agents"
+
+// MaxClientAgents is the maximum number of agents of one client. Each command connects to all of them.
+const MaxClientAgents = 8
+
+// String returns the agent in the format of ParseAgent.
+func (a Agent) String() string {
+	if a.Node == "" {
+		return a.Addr
+	}
+	return a.Node + "@" + a.Addr
+}
+
+// ParseAgents parses a list of agents with commas between them. It ignores a repeated address. Threat K19: each agent
+// but the first must name its node, because its first call may come when an attacker has that address.
+func ParseAgents(text string) (agents []Agent, err error) {
+	for i, one := range strings.Split(text, ",") {
+		agent, err := ParseAgent(one)
+		if err != nil {
+			return nil, err
+		}
+		if i > 0 && agent.Node == "" {
+			return nil, fmt.Errorf("RPC address %q: want NODE@HOST:PORT for each further agent", one)
+		}
+		if !slices.ContainsFunc(agents, func(a Agent) bool { return a.Addr == agent.Addr }) {
+			agents = append(agents, agent)
+		}
+	}
+	if len(agents) > MaxClientAgents {
+		return nil, fmt.Errorf("%d agents: a client has at most %d", len(agents), MaxClientAgents)
+	}
+	return agents, nil
+}
+
+// WithFurtherAgents returns first and the client's further agents as a list for ParseAgents. With an error, it returns
+// only first.
+func WithFurtherAgents(c *Client, first string) (string, error) {
+	if c.home == "" { // the client was not loaded from a home
+		return first, nil
+	}
+	file := c.home.filePath(fileFurtherAgents)
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return first, nil
+	}
+	if err == nil {
+		text, err = textfile.Decode(text)
+	}
+	all := []string{first}
+	for line := range strings.Lines(string(text)) {
+		line, _, _ = strings.Cut(line, "#")
+		all = append(all, strings.Fields(line)...)
+	}
+	list := strings.Join(all, ",")
+	if err == nil {
+		_, err = ParseAgents(list)
+	}
+	if err != nil {
+		return first, &Problem{Err: fmt.Errorf("%s: %w", file, err), Next: "correct that file, or delete it"}
+	}
+	return list, nil
+}
+
+// StoreFurtherAgents replaces the further agents of a client.
+func StoreFurtherAgents(c *Client, further []Agent) error {
+	return c.home.replaceClientFiles(formatFurtherAgents(further))
+}
+
+// StoreAllAgents replaces the first agent of a client and its further agents.
+func StoreAllAgents(c *Client, first Agent, further []Agent) error {
+	if err := StoreAgent(c, first); err != nil {
+		return err
+	}
+	address := disk.File{Name: path.Base(fileClientRPC), Content: []byte(first.Addr + "\n")}
+	return c.home.replaceClientFiles(address, formatFurtherAgents(further))
+}
+
+func (h Home) replaceClientFiles(files ...disk.File) error {
+	if err := checkCanReplace(h.filePath(fileFurtherAgents)); err != nil {
+		return err
+	}
+	return disk.Transact(h.clientFolder(), func() ([]disk.File, error) { return files, nil })
+}
+
+func formatFurtherAgents(agents []Agent) disk.File {
+	file := disk.File{Name: path.Base(fileFurtherAgents), Content: []byte{}}
+	for _, agent := range agents {
+		file.Content = fmt.Appendln(file.Content, agent)
+	}
+	return file
+}

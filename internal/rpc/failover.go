@@ -1,0 +1,263 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
+)
+
+const (
+	// probeWait limits how long a call waits for a silent agent while another agent has answered.
+	probeWait = 1500 * time.Millisecond
+
+	// probeInterval is the time after which a call probes all agents again in the background, to learn of evictions.
+	probeInterval = time.Minute
+
+	// probePollInterval is the pause between two checks for a late answer to a probe.
+	probePollInterval = 20 * time.Millisecond
+)
+
+var (
+	// ErrNoAgent is returned, together with a cause, if a Failover has reached no agent. The call was not sent.
+	ErrNoAgent = errors.New("no agent is reachable")
+
+	errSilent   = errors.New("no answer")
+	errStopping = connect.NewError(connect.CodeUnavailable, "the agent is stopping").WithRemote()
+)
+
+// Agent is one of the agents of a Failover.
+type Agent struct {
+	Label  string // address for messages
+	Client *Client
+
+	// Verify returns the name of the node that has answered, or an error if that node was evicted since.
+	Verify func() (node string, err error)
+}
+
+// Failover is an RPC client that sends each call to one of several agents. It keeps an agent until that agent fails, so
+// that events keep their order. Then it probes all agents, and takes the first agent that answers.
+//
+// A probe is a call of FetchTrust, from which Client.CheckResponse learns of evictions. Failover repeats a call at
+// another agent only if the call changes nothing or was not executed. Set the exported fields before the first call.
+type Failover struct {
+	secgossipv1connect.AgentServiceClient
+
+	// OnSkip, if not nil, receives each agent that a call passes over, with the reason. It must not call the Failover.
+	OnSkip func(agent string, reason error)
+
+	// CanInspectAnyHost allows any agent to answer the calls that read the state of one host.
+	CanInspectAnyHost bool
+
+	agents []*agentState
+	ctx    context.Context // ends the probes
+	cancel context.CancelFunc
+	probes sync.WaitGroup
+
+	mu      sync.Mutex
+	current *agentState // nil if the next call must choose an agent
+	latest  *agentState // like current, but stays set after a failure
+}
+
+// agentState holds the facts about one agent. Failover.mu guards them.
+type agentState struct {
+	Agent
+	probe      *probe // latest probe; nil before the first call
+	isKeeper   bool   // false if that is not known
+	isReported bool   // OnSkip has received this agent since its last use
+}
+
+// probe is one check of whether an agent answers.
+type probe struct {
+	startedAt time.Time
+	doneCh    chan struct{} // closed when err is set
+	err       error
+}
+
+// result returns the error of the probe, or errSilent while the probe runs.
+func (p *probe) result() error {
+	select {
+	case <-p.doneCh:
+		return p.err
+	default:
+		return errSilent
+	}
+}
+
+// NewFailover returns a client for agents, in the order of preference. It takes over their clients, which must come
+// from NewClient and must be unused.
+func NewFailover(agents []Agent) *Failover {
+	f := new(Failover)
+	f.ctx, f.cancel = context.WithCancel(context.Background())
+	for _, agent := range agents {
+		agent.Client.pingOften()
+		f.agents = append(f.agents, &agentState{Agent: agent})
+	}
+	f.latest = f.agents[0]
+	f.AgentServiceClient = secgossipv1connect.NewAgentServiceClient(connect.NewClient(f))
+	return f
+}
+
+// Label returns the label of the agent that was chosen last. It returns that of the first agent if none was reached.
+func (f *Failover) Label() string {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.latest.Label
+}
+
+// Close closes the clients of all agents, and waits for the probes.
+func (f *Failover) Close() {
+	for _, a := range f.agents {
+		a.Client.Close()
+	}
+	f.mu.Lock()
+	f.cancel()
+	f.mu.Unlock()
+	f.probes.Wait()
+}
+
+// chooseAgent returns the agent for a call. objection returns the reason why an agent cannot serve that call, or nil.
+func (f *Failover) chooseAgent(ctx context.Context, objection func(*agentState) error) (*agentState, error) {
+	a, probes := f.startProbes(objection)
+	if a != nil {
+		return a, nil
+	}
+	// Threat K19: the call waits for all agents, because an evicted agent may hide its eviction.
+	awaitProbes(ctx, probes)
+	reasons := make([]error, len(probes))
+	for {
+		for i, a := range f.agents {
+			if reasons[i] = probes[i].result(); reasons[i] == nil {
+				_, reasons[i] = a.Verify()
+			}
+			if reasons[i] == nil {
+				reasons[i] = objection(a)
+			}
+			if reasons[i] == nil {
+				f.noteChoice(a, reasons[:i])
+				return a, nil
+			}
+		}
+		if !slices.Contains(reasons, errSilent) || ctx.Err() != nil {
+			f.noteChoice(nil, reasons)
+			return nil, noAgentError(ctx, reasons[0])
+		}
+		time.Sleep(probePollInterval)
+	}
+}
+
+// startProbes returns the current agent if it can serve a call. Otherwise it returns a recent probe of each agent.
+func (f *Failover) startProbes(objection func(*agentState) error) (current *agentState, probes []*probe) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if a := f.current; a != nil && a.Client.connections.hasConnection() && objection(a) == nil {
+		for _, a := range f.agents {
+			if time.Since(a.probe.startedAt) > probeInterval {
+				f.startProbeLocked(a)
+			}
+		}
+		return a, nil
+	}
+	for _, a := range f.agents {
+		if a.probe == nil || a.probe.result() != errSilent {
+			f.startProbeLocked(a)
+		}
+		probes = append(probes, a.probe)
+	}
+	return nil, probes
+}
+
+func (f *Failover) startProbeLocked(a *agentState) {
+	p := &probe{startedAt: time.Now(), doneCh: make(chan struct{})}
+	if a.probe = p; f.ctx.Err() != nil {
+		p.err = ErrClosed
+		close(p.doneCh)
+		return
+	}
+	f.probes.Go(func() {
+		defer close(p.doneCh)
+		p.err = f.probeAgent(a)
+	})
+}
+
+// probeAgent returns an error unless the agent serves calls. It gives up the current agent if that agent was evicted.
+func (f *Failover) probeAgent(a *agentState) error {
+	trust, err := CallWithTimeout(f.ctx, dialRetryTimeout, a.Client.FetchTrust, new(secgossipv1.FetchTrustRequest))
+	node, _ := a.Verify()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	_, a.isKeeper = trust.GetKeepers()[node]
+	if f.current != nil {
+		if _, err := f.current.Verify(); err != nil {
+			f.current = nil
+		}
+	}
+	switch {
+	case trust.GetStopping():
+		return errStopping
+	case IsConnectionLost(err):
+		return err
+	}
+	return nil // a refusal also shows that the agent runs
+}
+
+// awaitProbes waits until each probe has ended or has run for probeWait. It uses at most half of the time of ctx.
+func awaitProbes(ctx context.Context, probes []*probe) {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	for _, p := range probes {
+		select {
+		case <-p.doneCh:
+		case <-time.After(probeWait - time.Since(p.startedAt)):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// noteChoice makes chosen the current agent, and reports the reasons against the first agents. chosen may be nil.
+func (f *Failover) noteChoice(chosen *agentState, reasons []error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.current, f.latest = chosen, f.agents[0]; chosen != nil {
+		f.latest, chosen.isReported = chosen, false
+	}
+	for i, reason := range reasons {
+		if a := f.agents[i]; !a.isReported && f.OnSkip != nil && f.ctx.Err() == nil {
+			a.isReported = true
+			f.OnSkip(a.Label, reason)
+		}
+	}
+}
+
+// noteFailure makes the next call choose an agent again, unless another agent has replaced a already.
+func (f *Failover) noteFailure(a *agentState) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.current == a {
+		f.current = nil
+	}
+}
+
+// noAgentError returns ErrNoAgent in the form of the error that a call to the first agent would return.
+func noAgentError(ctx context.Context, reason error) error {
+	code := connect.CodeUnavailable
+	if errors.Is(ctx.Err(), context.Canceled) {
+		code, reason = connect.CodeCanceled, ctx.Err()
+	} else if reason == errSilent {
+		code, reason = connect.CodeDeadlineExceeded, ctx.Err()
+	}
+	if _, hasCode := errors.AsType[*connect.Error](reason); !hasCode {
+		reason = connect.NewError(code, reason.Error()).WithCause(reason)
+	}
+	return fmt.Errorf("%w%.0w", reason, ErrNoAgent)
+}

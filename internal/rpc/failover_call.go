@@ -1,0 +1,226 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"path"
+	"strings"
+
+	"connectrpc.com/connect/v2"
+
+	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
+)
+
+// callRule states which agents of a Failover may receive a call.
+type callRule int
+
+const (
+	// sendOnce calls may have changed something even without an answer. This is the rule for all unlisted calls.
+	sendOnce callRule = iota
+	// repeatAfterLoss calls change nothing, so another agent repeats them.
+	repeatAfterLoss
+	// needsKeeper calls are like sendOnce calls, but go to another agent if an agent cannot serve them.
+	needsKeeper
+	// readsHost calls return the state of one host.
+	readsHost
+	// changesHost calls change the state of one host.
+	changesHost
+)
+
+// ruleOf returns the rule for a procedure.
+func ruleOf(procedure string) callRule {
+	switch name := path.Base(procedure); name {
+	case "Leave", "UpdateTags", "Join", "Reload", "RespondQuery":
+		return changesHost
+	case "GetInfo", "ListHandlers", "ListRuns", "StreamLogs":
+		return readsHost
+	case "SetValue", "Invite", "ListInvitations", "Revoke", "RevokeName", "RotateKeys":
+		return needsKeeper
+	case "PrepareEvent", "PrepareQuery", "FetchTrust", "RenewClient", "EstimateRoundTrip":
+		return repeatAfterLoss
+	default:
+		if strings.HasPrefix(name, "List") {
+			return repeatAfterLoss
+		}
+		return sendOnce
+	}
+}
+
+// IsConnectionLost reports whether a call has failed because the agent stopped or was not reached.
+func IsConnectionLost(err error) bool {
+	if answer, ok := errors.AsType[*connect.Error](err); ok {
+		return !answer.IsRemote() || answer.Code() == connect.CodeUnavailable || answer.Code() == connect.CodeCanceled
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// binding holds the agent that has received the latest call of a context from WithOneAgent.
+type binding struct{ agent *agentState }
+
+type bindingKey struct{}
+
+// WithOneAgent returns a context for sequential calls. A Failover sends a call that it must not repeat to the agent
+// that has answered the previous call. A query needs this, because it names its agent.
+func WithOneAgent(ctx context.Context) context.Context {
+	return context.WithValue(ctx, bindingKey{}, new(binding))
+}
+
+// NewClientStream implements connect.Transport.
+func (f *Failover) NewClientStream(ctx context.Context, spec connect.Spec) (connect.ClientStream, error) {
+	rule := ruleOf(spec.Procedure)
+	if rule == readsHost && f.CanInspectAnyHost {
+		rule = repeatAfterLoss
+	}
+	if rule == readsHost || rule == changesHost {
+		return f.agents[0].Client.startCall(ctx, spec)
+	}
+	return &routedCall{failover: f, ctx: ctx, spec: spec, rule: rule, refusals: make(map[*agentState]error)}, nil
+}
+
+// routedCall is a connect.ClientStream for one request, which may go to several agents in turn.
+type routedCall struct {
+	failover *Failover
+	ctx      context.Context
+	spec     connect.Spec
+	rule     callRule
+	request  any
+
+	agent       *agentState
+	stream      connect.ClientStream // nil if no call is open
+	tries       int
+	hasAnswer   bool
+	refusals    map[*agentState]error // agents that cannot serve the call
+	lastRefusal error
+}
+
+// errTarget is the reason why an agent does not receive the revocation of its own node.
+var errTarget = errors.New("it is the node to be revoked")
+
+// SendHeaders implements connect.ClientStream. The headers are sent with the request.
+func (c *routedCall) SendHeaders() error { return nil }
+
+// Send implements connect.ClientStream. No procedure has more than one request.
+func (c *routedCall) Send(request any) error {
+	c.request = request
+	return nil
+}
+
+// CloseSend implements connect.ClientStream. It sends the request.
+func (c *routedCall) CloseSend() error {
+	for {
+		if err := c.chooseAgent(); err != nil {
+			return err
+		}
+		if err := c.sendRequest(); err == nil || !c.mayTryAnother(err) {
+			return err
+		}
+	}
+}
+
+// Receive implements connect.ClientStream.
+func (c *routedCall) Receive(response any) error {
+	for {
+		err := c.stream.Receive(response)
+		c.hasAnswer = c.hasAnswer || err == nil
+		isEnd := c.spec.StreamType != connect.StreamTypeUnary && errors.Is(err, io.EOF)
+		if err == nil || isEnd || !c.mayTryAnother(err) {
+			return err
+		}
+		if err := c.CloseSend(); err != nil {
+			return err
+		}
+	}
+}
+
+// Close implements connect.ClientStream.
+func (c *routedCall) Close() error {
+	if c.stream == nil {
+		return nil
+	}
+	return c.stream.Close()
+}
+
+// chooseAgent sets the agent for the next try. If only agents that have refused the call remain, it returns a refusal.
+func (c *routedCall) chooseAgent() (err error) {
+	bound, _ := c.ctx.Value(bindingKey{}).(*binding)
+	if bound != nil && bound.agent != nil && c.rule == sendOnce {
+		c.agent, c.tries = bound.agent, len(c.failover.agents)
+		return nil
+	}
+	c.agent, err = c.failover.chooseAgent(c.ctx, c.objection)
+	if err != nil && c.lastRefusal == nil && c.revokedName() != "" {
+		// The node itself may be the only agent. It explains its refusal, or forwards revocations of the root key.
+		c.agent, err = c.failover.chooseAgent(c.ctx, func(*agentState) error { return nil })
+	}
+	if err != nil && c.lastRefusal != nil {
+		return c.lastRefusal
+	}
+	if bound != nil {
+		bound.agent = c.agent
+	}
+	return err
+}
+
+// objection returns the reason why an agent must not receive the call, or nil.
+func (c *routedCall) objection(a *agentState) error {
+	if name := c.revokedName(); name != "" {
+		// Threat K19: a stolen host could confirm its own eviction, and drop it.
+		if node, _ := a.Verify(); node == name {
+			return errTarget
+		}
+	}
+	return c.refusals[a]
+}
+
+// revokedName returns the name that the call revokes, or an empty string.
+func (c *routedCall) revokedName() string {
+	if revocation, ok := c.request.(interface {
+		GetVerb() string
+		GetName() string
+	}); ok {
+		return revocation.GetName()
+	}
+	return ""
+}
+
+func (c *routedCall) sendRequest() error {
+	c.tries++
+	_ = c.Close() // the previous try has failed already
+	stream, err := c.agent.Client.startCall(c.ctx, c.spec)
+	if err != nil {
+		return err
+	}
+	c.stream = stream
+	if err := stream.Send(c.request); err != nil {
+		return err
+	}
+	return stream.CloseSend()
+}
+
+// mayTryAnother records the failure of a try, and reports whether another agent may receive the request.
+func (c *routedCall) mayTryAnother(err error) bool {
+	if errors.Is(c.ctx.Err(), context.Canceled) {
+		return false
+	}
+	mayRepeat := false
+	switch code := connect.CodeOf(err); {
+	case IsConnectionLost(err), code == connect.CodeInternal:
+		c.failover.noteFailure(c.agent)
+		op, _ := errors.AsType[*net.OpError](err)
+		mayRepeat = c.rule == repeatAfterLoss || op != nil && op.Op == "dial"
+	case c.rule == needsKeeper && c.failover.cannotServe(c.agent, code),
+		c.spec.Procedure == secgossipv1connect.AgentServiceListValuesProcedure && code == connect.CodeUnimplemented:
+		c.refusals[c.agent], c.lastRefusal, mayRepeat = err, err, true
+	}
+	return mayRepeat && !c.hasAnswer && c.tries < len(c.failover.agents) && c.ctx.Err() == nil
+}
+
+// cannotServe reports whether an agent has refused a call because it is too old or lacks a keeper. Nothing has changed
+// then. The refusal of a keeper is final.
+func (f *Failover) cannotServe(a *agentState, code connect.Code) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return code == connect.CodeUnimplemented || code == connect.CodeFailedPrecondition && !a.isKeeper
+}
