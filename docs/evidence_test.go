@@ -150,7 +150,9 @@ var defences = map[string]string{
 	"K18": "TestOnlyRootsReplaceRoots TestIssuerIsReissuedForItsKeeper TestNewSignaturesOfReplacedRootAreRefused " +
 		"TestRootIsReplacedWhileAHostIsAway TestExpiredSuccessorIsRefused TestRootThatWasReplacedDoesNotComeBack",
 	"K19": "TestClientRefusesAnotherNodeAtAKnownAddress TestClientRefusesAnAgentAfterLearningOfItsEviction TestAnswerOfAnEvictedAgentIsRejected " +
-		"TestClientStillTrustsKnownAgentsOfAnEvictedKeeper",
+		"TestClientStillTrustsKnownAgentsOfAnEvictedKeeper TestEvictedFirstAgentReceivesNoCall " +
+		"TestOpenClientLeavesAnEvictedAgent TestEvictionAvoidsTheAgentOfTheEvictedNode " +
+		"TestClientLearnsOfAnEvictionFromItsOtherAgent TestFileOfFurtherAgentsIsReadAsEditorsSaveIt",
 	"K20": "TestInvitedByFindsIndirectInvitations TestInviterIsRecorded TestInviteesAreRevokedWithTheirClient TestClientIsRevokedWithItsKey " +
 		"TestInvitationOfRevokedClientIsRefused TestMergeDoesNotDependOnOrder",
 	"K21": "TestClientNameIsNotIssuedTwice TestNameOfCommandIssuedClientIsNotIssuedAgain TestInvitedHostCannotTakeANameInUse " +
@@ -198,6 +200,7 @@ var defences = map[string]string{
 		"TestPayloadMustBeTheOneThatTheEventAnnounces",
 	"C05": "TestEventIsNotAcceptedAgainAfterTheClockWasAhead TestGenuineEventRunsOnceForEver TestEventFromBeforeTheStartIsRefusedWhenTheJournalIsLost " +
 		"TestEventIsAcceptedOnceAcrossRestarts TestEventForOneNodeIsDeliveredThereOnly " +
+		"TestRequestOfALostAgentIsResentAndNeverSignedAgain TestForwardedValueIsUnconfirmedAfterASilentKeeper " +
 		"TestClientCannotHandInWhatAnotherSigned TestKillAtAnyStepRunsNothingTwice " +
 		"TestIdempotentRunThatAStopCutShortIsRepeatedOnce TestKilledAgentsRunNoEventTwice " +
 		"TestGenuineQueryIsAnsweredOnceForEver TestWithheldQueryIsRejectedAfterItExpires " +

@@ -34,7 +34,9 @@ func (e *env) addKeepersToNewClient(ctx context.Context, at homedir.Home, isIssu
 		return
 	}
 	own := *e
-	own.homeDir, own.rpcAddr = string(at), "" // for the hints
+	if own.rpcAddr = ""; isIssuedHere {
+		own.homeDir = "" // the hints are for the new client, on its own host
+	}
 	list, err := own.readAgentList(at)
 	var keepers keeperHosts
 	switch {
@@ -48,7 +50,7 @@ func (e *env) addKeepersToNewClient(ctx context.Context, at homedir.Home, isIssu
 		err = own.addKeepers(ctx, list, keepers)
 	}
 	if err != nil {
-		own.warn(fmt.Sprintf("this client knows only one agent: %s. Later, run `secgossip agents add`",
+		own.warn(fmt.Sprintf("this client knows only one agent: %s. Later, run `secgossip agents add` as this client",
 			safeText(rpc.ErrorText(err))))
 	} else if len(list.agents) > 1 {
 		further := strings.Join(convertAll(list.agents[1:], homedir.Agent.String), ", ")
@@ -105,7 +107,8 @@ func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHos
 			added = append(added, keeper)
 		} else {
 			e.warn(fmt.Sprintf("the keeper %s cannot take over for this client: %s. "+
-				"Open its RPC port, and run `secgossip agents add %[1]s`", safeText(keeper.String()), describeAgentError(err)))
+				"Open its RPC port, and run `secgossip agents add %[1]s` as this client",
+				safeText(keeper.String()), describeAgentError(err)))
 		}
 	}
 	if len(added) == 0 {

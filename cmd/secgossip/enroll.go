@@ -56,6 +56,7 @@ func newEnrollCmd(e *env) *cobra.Command {
 				return err
 			}
 			if who.Kind == pki.KindClient {
+				e.addKeepersToNewClient(ctx, at, false)
 				return e.printEnrolledClient(at, who.Name, who.Cluster)
 			}
 			e.recordChange("node %s was enrolled in %s", who.Name, at)

@@ -157,9 +157,13 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			defer stop()
 			passphrase := e.rootPassphrase(ctx, passphraseFile)
 			issue := func(target homedir.Home) error {
-				return e.withRoot(ctx, at, rootFile, passphrase, func(ask homedir.Passphrase) error {
+				err := e.withRoot(ctx, at, rootFile, passphrase, func(ask homedir.Passphrase) error {
 					return at.IssueClient(ctx, target, order, ask, time.Now())
 				})
+				if err == nil {
+					e.addKeepersToNewClient(ctx, target, true)
+				}
+				return err
 			}
 			if out == toPipe {
 				err = e.pipeClient(issue)

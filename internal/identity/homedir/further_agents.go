@@ -13,9 +13,8 @@ import (
 	"github.com/secgossip/secgossip/internal/parse/textfile"
 )
 
-// fileFurtherAgents lists the agents that a client calls if its first agent fails, one NODE@HOST:PORT in each line. The
-// first agent stays alone in client/rpc-addr, because earlier versions read that file.
-const fileFurtherAgents = "client/further-agents"
+// The file client/further-agents lists the agents that a client calls if its first agent fails, one NODE@HOST:PORT in
+// each line. The first agent stays alone in client/rpc-addr, because earlier versions read that file.
 
 // MaxClientAgents is the maximum number of agents of one client. Each command connects to all of them.
 const MaxClientAgents = 8

@@ -73,6 +73,7 @@ const (
 	fileClientToken     = "client/token"
 	fileClientRPC       = "client/rpc-addr"
 	fileClientAgents    = "client/agents"
+	fileFurtherAgents   = "client/further-agents"
 	dirClientState      = "client/state"
 	dirFormerClient     = "client.old"
 	fileSocket          = "agent.sock"
