@@ -1,10 +1,16 @@
-// Package docs tests the documentation. It compares the statements in the pages with the code.
+// Package docs tests the documentation. It compares the statements in the pages with the code. The packages
+// handler and settings compare their own tables, in manual_test.go.
 package docs
 
 import (
-	"io/fs"
+	"cmp"
+	"crypto/tls"
+	"go/ast"
+	"go/types"
 	"maps"
+	"net"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,7 +19,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/agent/settings"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/secgossiptest"
 )
 
 func TestDocumentsNameTestsThatExist(t *testing.T) {
@@ -108,17 +116,23 @@ func TestHelpOfImportSerfNamesEveryOptionOfSerfsAgent(t *testing.T) {
 }
 
 func TestExitCodesAreThoseOfTheCommand(t *testing.T) {
-	source := read(t, "../cmd/secgossip/exit.go")
-	compare(t, "exit codes", firstCells(t, "commands.md", "## Exit codes"), allMatches(`(?m)^\texit\w+\s+= (\d+)`, source))
+	var want []string
+	for name, value := range constantsOf(t, "../cmd/secgossip", "exit.go") {
+		if strings.HasPrefix(name, "exit") {
+			want = append(want, value.ExactString())
+		}
+	}
+	compare(t, "exit codes", firstCells(t, "commands.md", "## Exit codes"), want)
 }
 
-// Every flag that the pages and the help texts name must exist. The agent's settings are flags too, except the
-// settings that only a file can contain.
+// Every flag that the pages and the help texts name must exist. The agent's settings are flags too.
 func TestFlagsAreThoseOfTheCommand(t *testing.T) {
 	flags := append(flagsOf(t, "../cmd/secgossip"), "help")
-	flags = append(flags, settingKeys(t)...)
+	for _, setting := range settings.Flags() {
+		flags = append(flags, setting.Name)
+	}
 	ofOthers := regexp.MustCompile(`systemd-creds .*`)
-	named := append(allMatches("--([a-z][a-z-]*)", read(t, "commands.md")+ofOthers.ReplaceAllString(readHelp(t, "*"), "")), firstColumn(t, "configuration.md", "## Settings")...)
+	named := allMatches("--([a-z][a-z-]*)", read(t, "commands.md")+ofOthers.ReplaceAllString(readHelp(t, "*"), ""))
 	if len(named) < 60 {
 		t.Fatalf("found %d flags in the pages: this test looks in the wrong place", len(named))
 	}
@@ -130,7 +144,9 @@ func TestFlagsAreThoseOfTheCommand(t *testing.T) {
 }
 
 func TestGrantsAreThoseOfTheCode(t *testing.T) {
-	want := allMatches(`(?m)^\t\w+ +Verb = "([a-z:]+)"`, read(t, "../rpcauth/grant.go"))
+	want := stringConstantsOf(t, "../rpcauth", func(spec *ast.ValueSpec) bool {
+		return spec.Type != nil && types.ExprString(spec.Type) == "Verb"
+	})
 	for i, verb := range want {
 		if strings.HasSuffix(verb, ":") {
 			want[i] += "GLOB"
@@ -141,18 +157,13 @@ func TestGrantsAreThoseOfTheCode(t *testing.T) {
 
 // The comment of each call in agent.proto must name the grants that the agent requires.
 func TestCallsNeedTheirGrants(t *testing.T) {
-	verbs := make(map[string]string)
-	for _, match := range regexp.MustCompile(`(?m)^\t(\w+) +Verb = "([a-z:]+)"`).FindAllStringSubmatch(read(t, "../rpcauth/grant.go"), -1) {
-		verbs[match[1]] = match[2]
-	}
 	var want []string
-	verbs["Anyone"] = "any"
-	for _, rule := range regexp.MustCompile(`AgentService(\w+)Procedure: +\{(?:AnyOf: \[\]rpcauth.Verb\{([^}]+)\}|(Anyone))`).FindAllStringSubmatch(read(t, "../internal/rpc/rules.go"), -1) {
+	for procedure, rule := range rpc.Rules() {
 		var grants []string
-		for name := range strings.SplitSeq(rule[2]+rule[3], ", ") {
-			grants = append(grants, verbs[strings.TrimPrefix(name, "rpcauth.")])
+		for _, verb := range rule.AnyOf {
+			grants = append(grants, string(verb))
 		}
-		want = append(want, rule[1]+" "+strings.Join(grants, ", "))
+		want = append(want, path.Base(procedure)+" "+cmp.Or(strings.Join(grants, ", "), "any"))
 	}
 	var got []string
 	comments := regexp.MustCompile(`(?m)((?:^  //.*\n)+)  rpc (\w+)\(`)
@@ -170,7 +181,19 @@ func TestMetricsAreThoseOfTheAgent(t *testing.T) {
 		name, _, _ := strings.Cut(cell, "{")
 		got = append(got, name)
 	}
-	compare(t, "metrics", got, allMatches(`(?:NewSingle\(|Name: )"(secgossip_[a-z_]+)"`, read(t, "../internal/agent/netprocess/metrics.go")))
+	var want []string
+	walk(t, "../internal/agent/netprocess", func(node ast.Node) {
+		var name string
+		if call, ok := node.(*ast.CallExpr); ok && method(call) == "NewSingle" {
+			name = text(call.Args[0])
+		} else if literal, ok := node.(*ast.CompositeLit); ok {
+			name = text(fieldsOf(literal)["Name"])
+		}
+		if strings.HasPrefix(name, "secgossip_") {
+			want = append(want, name)
+		}
+	})
+	compare(t, "metrics", got, want)
 }
 
 func TestAlertsAreThoseOfTheRules(t *testing.T) {
@@ -181,26 +204,16 @@ func TestAlertsAreThoseOfTheRules(t *testing.T) {
 	compare(t, "alerts", got, allMatches(`(?m)^ +expr: (.+)$`, read(t, "../packaging/monitoring/alerts.yml")))
 }
 
-// The test finds the counter names in the functions that return the counters.
 func TestCountersAreThoseOfTheCode(t *testing.T) {
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener := rpc.NewListener(socket, new(tls.Config))
+	defer listener.Close()
 	want := []string{"events_coalesced"} // counted outside the core
-	functions := regexp.MustCompile(`(?ms)^(?:func [^\n]*\b[cC]ounters\(\) map\[string\]uint64|var counterNames\b)(.*?)^\}`)
-	for _, dir := range []string{"../secgossip", "../internal/rpc"} {
-		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
-				for _, function := range functions.FindAllStringSubmatch(read(t, path), -1) {
-					want = append(want, allMatches(`"([a-z_]+)"`, function[1])...)
-				}
-			}
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, drop := range allMatches(`case Drop\w+:\s+return "([a-z]+)"`, read(t, "../secgossip/internal/seal/drop.go")) {
-		want = append(want, "drop_"+drop)
-	}
+	want = slices.AppendSeq(want, maps.Keys(listener.Counters()))
+	want = slices.AppendSeq(want, maps.Keys(secgossiptest.NewCluster(t, 1).Nodes[0].Figures().Counters))
 	want = slices.DeleteFunc(want, func(name string) bool { return name == "connections" }) // a gauge, not a counter
 	compare(t, "counters", firstColumn(t, "monitoring.md", "## Counters"), want)
 }
@@ -245,84 +258,11 @@ func TestCommandsAreThoseOfTheProgram(t *testing.T) {
 	compare(t, "commands", append(got, "secgossip"), usesOf(t, "../cmd/secgossip"))
 }
 
-// settingKeys returns the keys in the table of the agent's settings.
-func settingKeys(t *testing.T) []string {
-	t.Helper()
-	return allMatches(`(?m)^\t\t\{"([a-z][a-z-]*)", `, read(t, "../internal/agent/settings/settings.go"))
-}
-
-func TestSettingsAreThoseOfTheAgent(t *testing.T) {
-	source := read(t, "../internal/agent/settings/settings.go")
-	compare(t, "settings", firstColumn(t, "configuration.md", "## Settings"), settingKeys(t))
-	for _, row := range rows(t, "configuration.md", "## Settings") {
-		value := row[1]
-		if regexp.MustCompile(`\d`).MatchString(value) && value != "0" && !strings.Contains(source, strconv.Quote(value)) {
-			t.Errorf("configuration.md gives %s the default %s, which settings.go does not", row[0], value)
-		}
-	}
-}
-
-func TestSettingsOfHandlersAreThoseOfTheAgent(t *testing.T) {
-	source := read(t, "../internal/agent/settings/handlers.go")
-	var got []string
-	defaults := make(map[string]string)
-	for _, row := range rows(t, "handlers.md", "## A handler with settings of its own") {
-		got = append(got, row[0])
-		defaults[row[0]] = row[1]
-	}
-	compare(t, "settings of a handler", got, allMatches(`\{name: "([a-z][a-z-]*)"`, source))
-	constants := constantsOf(t, "../handler", "settings.go")
-	if value, ok := constants["DefaultTimeout"]; !ok || !isDuration(defaults["timeout"], value.ExactString()) {
-		t.Errorf("handlers.md gives timeout the default %s, the code %v", defaults["timeout"], value)
-	}
-	for key, name := range map[string]string{"concurrency": "DefaultConcurrency", "queue": "DefaultQueue", "processes": "DefaultProcesses", "open-files": "DefaultOpenFiles"} {
-		if value, ok := constants[name]; !ok || value.ExactString() != defaults[key] {
-			t.Errorf("handlers.md gives %s the default %s, the code %v", key, defaults[key], value)
-		}
-	}
-	for key, name := range map[string]string{"memory": "DefaultMemory", "file-size": "DefaultFileSize", "scratch-size": "DefaultScratchSize"} {
-		least, _, _ := strings.Cut(defaults[key], ",") // some defaults are higher on hosts with more memory
-		size, err := scalar.ParseSize(least)
-		if value, ok := constants[name]; !ok || err != nil || value.ExactString() != strconv.FormatUint(size, 10) {
-			t.Errorf("handlers.md gives %s the default %s, the code %v", key, defaults[key], value)
-		}
-	}
-}
-
-// isDuration reports whether text, such as "30s", is the given number of nanoseconds.
-func isDuration(text, nanoseconds string) bool {
-	duration, err := time.ParseDuration(text)
-	return err == nil && strconv.FormatInt(int64(duration), 10) == nanoseconds
-}
-
-func TestVariablesAreThoseOfTheHandlers(t *testing.T) {
-	source := read(t, "../handler/environment.go")
-	want := allMatches(`"(SE(?:CGOSSIP|RF)_[A-Z_]+[A-Z])"`, source)
-	for _, name := range allMatches(`prefix\+"([A-Z_]+)"`, source) {
-		want = append(want, "SERF_"+name)
-	}
-	want = append(want, "SERF_TAG_NAME", "PATH", "HOME", "TMPDIR", "LANG", "PYTHONUNBUFFERED")
-	var got []string
-	for _, row := range rows(t, "handlers.md", "## What a handler is given") {
-		got = append(got, strings.Split(row[0], ", ")...)
-	}
-	compare(t, "variables", got, want)
-}
-
-func TestKeysOfTheDocumentAreThoseOfTheHandlers(t *testing.T) {
-	_, document, _ := strings.Cut(read(t, "../handler/json.go"), "type jsonEvent struct {")
-	document, _, _ = strings.Cut(document, "\n}")
-	var got []string
-	for _, row := range rows(t, "handlers.md", "## JSON") {
-		got = append(got, strings.Split(row[0], ", ")...)
-	}
-
-	compare(t, "keys of the JSON document", got, allMatches("`json:\"([a-z]+)", document))
-}
-
 func TestFilesAreThoseOfAHome(t *testing.T) {
-	source := read(t, "../internal/identity/homedir/home.go")
-	compare(t, "files of a home", firstColumn(t, "configuration.md", "## Files"), allMatches(`(?m)^\t(?:file|dir)\w+\s+= "(.+)"$`, source))
+	want := stringConstantsOf(t, "../internal/identity/homedir/home.go", func(spec *ast.ValueSpec) bool {
+		return strings.HasPrefix(spec.Names[0].Name, "file") || strings.HasPrefix(spec.Names[0].Name, "dir")
+	})
+	compare(t, "files of a home", firstColumn(t, "configuration.md", "## Files"), want)
 }
 
 func TestLogKeysAreThoseOfTheCode(t *testing.T) {

@@ -5,9 +5,11 @@ import (
 	"go/doc"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -40,25 +42,55 @@ func parsePackage(t *testing.T, dir string) (pkg *doc.Package, imports map[strin
 	return pkg, imports
 }
 
-// go doc shows no methods for an alias of an internal type, so the comment of the alias must list them.
-func TestAliasesListTheirMethods(t *testing.T) {
+// listedMember matches the name at the start of a line in the indented list of a comment.
+const listedMember = `(?m)^\t([A-Z]\w*)`
+
+// go doc shows no fields and methods for an alias of an internal type, so the comment of the alias must list them.
+func TestAliasesListTheirFieldsAndMethods(t *testing.T) {
+	count := 0
 	for _, dir := range []string{"secgossip", "client", "home"} {
 		public, imports := parsePackage(t, dir)
 		for _, alias := range public.Types {
-			target, ok := alias.Decl.Specs[0].(*ast.TypeSpec).Type.(*ast.SelectorExpr)
-			if !ok || imports[target.X.(*ast.Ident).Name] == "" {
-				continue
-			}
-			internal, _ := parsePackage(t, imports[target.X.(*ast.Ident).Name])
-			for _, one := range internal.Types {
-				for _, method := range one.Methods {
-					if one.Name == target.Sel.Name && !strings.Contains(alias.Doc, "\t"+method.Name+"(") {
-						t.Errorf("the comment of %s.%s does not list the method %s", dir, alias.Name, method.Name)
-					}
-				}
+			if want := hiddenMembers(t, alias, imports); len(want) > 0 {
+				compare(t, "the comment of "+dir+"."+alias.Name, allMatches(listedMember, alias.Doc), want)
+				count++
 			}
 		}
 	}
+	if count < 20 {
+		t.Errorf("found %d aliases with fields or methods, want at least 20", count)
+	}
+}
+
+// hiddenMembers returns the exported fields and methods of an alias of an internal type, or nil for another type.
+func hiddenMembers(t *testing.T, alias *doc.Type, imports map[string]string) (names []string) {
+	target, ok := alias.Decl.Specs[0].(*ast.TypeSpec).Type.(*ast.SelectorExpr)
+	if !ok || imports[types.ExprString(target.X)] == "" {
+		return nil
+	}
+	internal, imports := parsePackage(t, imports[types.ExprString(target.X)])
+	hidden := internal.Types[slices.IndexFunc(internal.Types, func(d *doc.Type) bool { return d.Name == target.Sel.Name })]
+	members := new(ast.FieldList) // package doc has removed the unexported members
+	switch declared := hidden.Decl.Specs[0].(*ast.TypeSpec).Type.(type) {
+	case *ast.SelectorExpr:
+		return hiddenMembers(t, hidden, imports)
+	case *ast.StructType:
+		members = declared.Fields
+	case *ast.InterfaceType:
+		members = declared.Methods
+	}
+	for _, member := range members.List {
+		if member.Names == nil {
+			names = append(names, strings.TrimPrefix(path.Ext("."+types.ExprString(member.Type)), "."))
+		}
+		for _, name := range member.Names {
+			names = append(names, name.Name)
+		}
+	}
+	for _, method := range hidden.Methods {
+		names = append(names, method.Name)
+	}
+	return names
 }
 
 func TestExamplesHaveAtMostTwentyLines(t *testing.T) {

@@ -6,10 +6,10 @@ import (
 	"go/constant"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -97,11 +97,17 @@ func TestVersionAndFeaturesAreThoseOfTheCode(t *testing.T) {
 	for _, row := range rows(t, "protocol.md", "### 9.2. Features") {
 		got = append(got, strings.Join(row[:3], ", "))
 	}
-	usedWith := map[string]string{"": "each peer", "NeedsAllMembers: true, ": "all members"}
-	feature := regexp.MustCompile(`Feature\{MinMinor: (\d+), (NeedsAllMembers: true, )?Name: "([^"]+)"\}`)
-	for _, f := range feature.FindAllStringSubmatch(read(t, wireFolder+"/feature.go"), -1) {
-		want = append(want, fmt.Sprintf("1.%s, %s, %s", f[1], f[3], usedWith[f[2]]))
-	}
+	walk(t, wireFolder, func(node ast.Node) {
+		literal, ok := node.(*ast.CompositeLit)
+		if !ok || literal.Type == nil || types.ExprString(literal.Type) != "Feature" {
+			return
+		}
+		feature, usedWith := fieldsOf(literal), "each peer"
+		if feature["NeedsAllMembers"] != nil {
+			usedWith = "all members"
+		}
+		want = append(want, fmt.Sprintf("1.%s, %s, %s", types.ExprString(feature["MinMinor"]), text(feature["Name"]), usedWith))
+	})
 	compare(t, "features", got, want)
 }
 

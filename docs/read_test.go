@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"maps"
 	"os"
@@ -13,7 +14,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/secgossip/secgossip/internal/test/pages"
 )
+
+var compare, rows, rowsAsWritten, firstColumn = pages.Compare, pages.Rows, pages.RowsAsWritten, pages.FirstColumn
 
 func read(t *testing.T, path string) string {
 	t.Helper()
@@ -32,71 +37,12 @@ func allMatches(expression, text string) (found []string) {
 	return found
 }
 
-// compare fails the test unless got, from a document, and want, from the code, are equal as sets.
-func compare(t *testing.T, what string, got, want []string) {
-	t.Helper()
-	got, want = set(got), set(want)
-	if len(want) == 0 {
-		t.Fatalf("%s: found none in the code; this test looks in the wrong place", what)
-	}
-	if !slices.Equal(got, want) {
-		t.Errorf("%s in the document:\n got %q\nwant %q", what, got, want)
-	}
-}
-
-func set(list []string) []string {
-	list = slices.Sorted(slices.Values(list))
-	return slices.Compact(list)
-}
-
-// rows returns the cells of the first table under a heading, without the header row and without backquotes.
-func rows(t *testing.T, document, heading string) [][]string {
-	t.Helper()
-	table := rowsAsWritten(t, document, heading)
-	for _, cells := range table {
-		for i := range cells {
-			cells[i] = strings.ReplaceAll(cells[i], "`", "")
-		}
-	}
-	return table
-}
-
-func rowsAsWritten(t *testing.T, document, heading string) (rows [][]string) {
-	t.Helper()
-	_, section, ok := strings.Cut(read(t, document), "\n"+heading+"\n")
-	if !ok {
-		t.Fatalf("%s has no heading %q", document, heading)
-	}
-	for line := range strings.Lines(section + "\n") {
-		row, ok := strings.CutPrefix(strings.TrimSpace(line), "|")
-		switch {
-		case ok:
-			const bar = "\x00" // placeholder for an escaped bar inside a cell
-			var cells []string
-			for cell := range strings.SplitSeq(strings.TrimSuffix(strings.ReplaceAll(row, `\|`, bar), "|"), "|") {
-				cells = append(cells, strings.ReplaceAll(strings.TrimSpace(cell), bar, `\|`))
-			}
-			rows = append(rows, cells)
-		case len(rows) > 0:
-			return rows[2:] // skip the header and the separator
-		}
-	}
-	t.Fatalf("%s has no table under %q", document, heading)
-	return nil
-}
-
 func firstCells(t *testing.T, document, heading string) (cells []string) {
 	t.Helper()
 	for _, row := range rows(t, document, heading) {
 		cells = append(cells, row[0])
 	}
 	return cells
-}
-
-// firstColumn returns the names in the first column of a table. A cell may list several names, also in bold.
-func firstColumn(t *testing.T, document, heading string) []string {
-	t.Helper()
-	return strings.Split(strings.ReplaceAll(strings.Join(firstCells(t, document, heading), ", "), "**", ""), ", ")
 }
 
 // helpFolder contains the long descriptions that `secgossip COMMAND --help` prints.
@@ -144,12 +90,15 @@ func testsByName(t *testing.T) map[string]string {
 	return tests
 }
 
-// walk calls show for every syntax node of the package in dir, except in tests.
+// walk calls show for every syntax node of the package in dir, except in tests. dir may also be one file.
 func walk(t *testing.T, dir string, show func(ast.Node)) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil {
 		t.Fatal(err)
+	}
+	if filepath.Ext(dir) == ".go" {
+		files = []string{dir}
 	}
 	for _, name := range files {
 		if strings.HasSuffix(name, "_test.go") {
@@ -303,4 +252,25 @@ func literalsOf(t *testing.T, dirs ...string) (texts []string) {
 		}
 	}
 	return texts
+}
+
+// stringConstantsOf returns the string constants of the package in dir whose declaration satisfies isWanted.
+func stringConstantsOf(t *testing.T, dir string, isWanted func(*ast.ValueSpec) bool) (values []string) {
+	walk(t, dir, func(node ast.Node) {
+		if spec, ok := node.(*ast.ValueSpec); ok && len(spec.Values) == 1 && text(spec.Values[0]) != "" && isWanted(spec) {
+			values = append(values, text(spec.Values[0]))
+		}
+	})
+	return values
+}
+
+// fieldsOf returns the values in a struct literal, by the name of their field.
+func fieldsOf(literal *ast.CompositeLit) map[string]ast.Expr {
+	fields := make(map[string]ast.Expr)
+	for _, element := range literal.Elts {
+		if field, ok := element.(*ast.KeyValueExpr); ok {
+			fields[types.ExprString(field.Key)] = field.Value
+		}
+	}
+	return fields
 }

@@ -31,6 +31,7 @@ type QueryID = queries.ID
 //	Issuer    [16]byte      id of the key that signed the token
 //	TokenBegin time.Time    start of the token's validity
 //	Raw       []byte        the signed query
+//	Punctuated bool         the name or a grant of the client contains ':' or '@', which older members reject
 //	For       func(node string, tags map[string]string) bool
 //	Deadline  time.Time     when this node stops sending or collecting replies
 //	Respond   func(payload []byte) error

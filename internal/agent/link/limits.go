@@ -38,7 +38,7 @@ const (
 
 	maxPayload           = 1 << 20   // bytes of an event's payload, as in rpcauth, and of an enrollment list
 	maxSignedMessageSize = 4 << 10   // rpcauth.MaxEventSize
-	maxStatement         = 2 << 10   // bytes of a revocation or a credential, as in pki
+	maxStatement         = 2 << 10   // bytes of a revocation or a credential; above pki.MaxCredential
 	maxTrustList         = 128 << 10 // bytes of a trust list, as in pki
 	maxTag               = 4 << 10   // bytes of a tag value; secgossip.CheckTags applies it to all tags together
 	maxKeeperAnswerSize  = 8 << 10   // bytes of a keeper's answer

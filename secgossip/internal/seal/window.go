@@ -13,8 +13,8 @@ const (
 // A window is a replay window. It records which of the newest wire.ReplayWindow counters were seen, in a ring
 // of bits as in RFC 6479. The zero value is empty. A window is not safe for concurrent use.
 //
-// check and mark are separate, because a counter may be marked only after its datagram was authenticated.
-// Otherwise forged datagrams could block future counters. Protocol 4.7.
+// isCounterFresh and mark are separate, because a counter may be marked only after its datagram was
+// authenticated. Otherwise forged datagrams could block future counters. Protocol 4.7.
 type window struct {
 	nextCounter uint64   // highest counter seen, plus one
 	bits        []uint64 // grows to windowWords on demand, because most peers send few datagrams
@@ -32,7 +32,7 @@ func (w *window) isCounterFresh(counter uint64) bool {
 	return w.bits[word]&bit == 0 // in range, because counter is below nextCounter
 }
 
-// mark records a counter that has passed check.
+// mark records a counter that has passed isCounterFresh.
 func (w *window) mark(counter uint64) {
 	if counter >= w.nextCounter {
 		if words := int(min(counter/wordBits+1, windowWords)); words > len(w.bits) {
