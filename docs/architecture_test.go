@@ -2,6 +2,7 @@ package docs
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -14,6 +15,19 @@ func TestArchitectureNamesFilesThatExist(t *testing.T) {
 	for _, path := range paths {
 		if _, err := os.Stat("../" + strings.Replace(path, "*", "secgossip/internal", 1)); err != nil {
 			t.Errorf("got %v, want each file of architecture.md to exist", err)
+		}
+	}
+}
+
+func TestArchitectureShowsEachGroupOfTheTree(t *testing.T) {
+	groups, err := os.ReadDir("../internal")
+	if err != nil {
+		t.Fatal(err)
+	}
+	shown := firstColumn(t, "architecture.md", "## The tree")
+	for _, group := range groups {
+		if group.IsDir() && !slices.Contains(shown, "internal/"+group.Name()) {
+			t.Errorf("the tree in architecture.md lacks internal/%s", group.Name())
 		}
 	}
 }

@@ -42,8 +42,10 @@ func parsePackage(t *testing.T, dir string) (pkg *doc.Package, imports map[strin
 	return pkg, imports
 }
 
-// listedMember matches the name at the start of a line in the indented list of a comment.
-const listedMember = `(?m)^\t([A-Z]\w*)`
+// listedMembers returns the names at the start of the indented lines of a comment. A line may list several names.
+func listedMembers(comment string) []string {
+	return strings.Split(strings.Join(allMatches(`(?m)^\t([A-Z]\w*(?:, [A-Z]\w*)*)`, comment), ", "), ", ")
+}
 
 // go doc shows no fields and methods for an alias of an internal type, so the comment of the alias must list them.
 func TestAliasesListTheirFieldsAndMethods(t *testing.T) {
@@ -52,7 +54,7 @@ func TestAliasesListTheirFieldsAndMethods(t *testing.T) {
 		public, imports := parsePackage(t, dir)
 		for _, alias := range public.Types {
 			if want := hiddenMembers(t, alias, imports); len(want) > 0 {
-				compare(t, "the comment of "+dir+"."+alias.Name, allMatches(listedMember, alias.Doc), want)
+				compare(t, "the comment of "+dir+"."+alias.Name, listedMembers(alias.Doc), want)
 				count++
 			}
 		}

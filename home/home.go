@@ -108,4 +108,10 @@ func (h Home) LoadClient() (*Client, error) {
 //	Unwrap() error  returns Err
 //	Hint() string   returns Next
 //	Step() string   is like Hint, but a label before a command names the host that runs it
+//
+// It is the same type as secgossip.Problem, so it also has these members, which warnings use:
+//
+//	Code, Severity, Kind, Since
+//	What, Cause, Commands, Nodes, Unanswered
+//	String() string
 type Problem = homedir.Problem
