@@ -9,8 +9,7 @@ import (
 )
 
 // symptoms maps the first cell of each row in troubleshooting.md to the tests that reproduce the fault on
-// real agents. The tests check the quoted message. For a fault of a host or the cluster, they also check
-// `secgossip status`. Scripts are named as subtests of TestScripts.
+// real agents. The tests check the quoted message. Scripts are named as subtests of TestScripts.
 var symptoms = map[string]string{
 	// A host does not join.
 	"ADDRESS refuses the connection: is the agent running there?":   "TestSymptomsHaveTheCausesOfTheManual",
@@ -19,15 +18,6 @@ var symptoms = map[string]string{
 	"closed before the handshake: it is not a node of this cluster": "TestSymptomsHaveTheCausesOfTheManual",
 	"it closed the connection when it saw this node's certificate":  "TestHostThatOldMembersRejectReportsTheCause",
 	"only this node answered":                                       "TestScripts/signals",
-	"no gossip key yet: waiting for a member to fetch it from":      "TestScripts/memory",
-	// The agent does not start.
-	"not set up":                           "TestSymptomsHaveTheCausesOfTheManual TestScripts/agent_home",
-	"expired: ended":                       "TestScripts/agent_home",
-	"this node was evicted by keeper NAME": "TestSymptomsHaveTheCausesOfTheManual TestScripts/revoke",
-	"another agent is running with":        "TestSymptomsHaveTheCausesOfTheManual TestScripts/agent_address",
-	"address ADDRESS is already in use":    "TestScripts/agent_address",
-	"is already set at":                    "TestStatusNamesTheProblemsOfOtherHosts TestScripts/agent_settings",
-	"KiB are allowed and N KiB needed":     "TestAgentWithALowMemlockLimitNamesTheSetting",
 	// A command fails.
 	"agent unreachable":                                         "TestSymptomsHaveTheCausesOfTheManual TestScripts/usage",
 	"agent stopped":                                             "TestScripts/event",
@@ -38,60 +28,28 @@ var symptoms = map[string]string{
 	"only root can ask the agent of this host without a client": "TestScripts/host",
 	"needs the grant \"event:deploy\"":                          "TestScripts/event",
 	"unauthenticated":                                           "TestScripts/event",
-	"this node is not a keeper":                                 "TestScripts/rotate",
 	"the agent stayed busy":                                     "TestScripts/busy",
 	"some nodes were not reached":                               "TestScripts/deploy",
 	"some nodes did not answer":                                 "TestScripts/query",
 	// An event does not run.
 	"secgossip handlers runs --event ID lists no run":        "TestScripts/handlers",
 	"Permission denied, Read-only file system":               "TestSymptomsHaveTheCausesOfTheManual",
-	"may not have done all of its work in status":            "TestSymptomsHaveTheCausesOfTheManual",
 	"no new privileges, Interactive authentication required": "TestSymptomsHaveTheCausesOfTheManual TestNotesDescribeRefusedWork",
 	"socket: Operation not permitted, curl exits with 7":     "TestSymptomsHaveTheCausesOfTheManual",
-	"is degraded in status":                                  "TestStatusNamesTheProblemsOfOtherHosts",
-	"expired while this host was down or cut off":            "TestScripts/missed",
-	// Members fail, or are missing.
-	"failed in members, and the host is off":                     "TestStatusNamesTheProblemsOfOtherHosts",
-	"failed in members, and the host is up":                      "TestStatusNamesTheProblemsOfOtherHosts",
-	"flapping in status":                                         "TestScripts/problems",
-	"udp to a member is blocked: its packets go by tcp":          "TestStatusNamesTheProblemsOfOtherHosts",
-	"no member can open a TCP connection to this host":           "TestStatusNamesTheProblemsOfOtherHosts",
-	"two hosts run as node NAME":                                 "TestScripts/copied",
-	"another host uses the keys of node NAME":                    "TestSilentCopyOfAHomeIsReportedEverywhere",
-	"peer rejected":                                              "TestScripts/revoke",
-	"no live keeper":                                             "TestScripts/status",
-	"this node is not on the trust list":                         "TestRootKeyRestoresControlAfterATheft",
-	"too old for trust lists, and may still accept the attacker": "TestAgentWithoutTrustListsStaysAMember",
+	"peer rejected": "TestScripts/revoke",
 	// Other log messages.
-	"unauthenticated traffic rejected":                                            "TestSymptomsHaveTheCausesOfTheManual",
-	"keyring cannot be written, state file cannot be written":                     "TestMemberWithAFullDiskStaysAndFollows TestAgentWithAFullStateDiskReportsItAndStaysAMember",
-	"state file damaged, renamed to .bad":                                         "TestScripts/state",
-	"reading a state file, and the agent ends":                                    "TestScripts/state",
-	"the root of the cluster is being replaced, and the old one is still trusted": "TestScripts/rotate_root",
-	"changed settings need a restart":                                             "TestScripts/handlers",
-	"force-leave of this node refuted":                                            "TestScripts/life",
+	"unauthenticated traffic rejected":         "TestSymptomsHaveTheCausesOfTheManual",
+	"state file damaged, renamed to .bad":      "TestScripts/state",
+	"reading a state file, and the agent ends": "TestScripts/state",
+	"force-leave of this node refuted":         "TestScripts/life",
 }
 
-// symptomsInVirtualTime is like symptoms, for faults that are reproduced only in virtual time. These tests
-// check the problem list that `status` shows.
-var symptomsInVirtualTime = map[string]string{
-	// These faults need a wrong clock.
-	"the clock of this host is wrong, the clock of a node is wrong": "TestKeeperWithAWrongClockFollowsAndDoesNotAct",
-	"connections with a wrong time refused":                         "TestNodeThatStartsWithAWrongClockIsBackWhenItIsRight",
-	// This fault appears only after a wait of ten minutes.
-	"missing that no member has any more": "TestEventsThatNoMemberKeepsAreCounted",
-	// This fault needs a network partition at the right moment.
-	"the trust list has ended statements that this keeper signed without it": "TestKeeperNamesItsStatementsThatTheListHasEnded",
-	// These faults need a malicious member.
-	"member reports live members as failed":  "TestOneAccuserCannotFailAMember",
-	"member sent invalid authenticated data": "TestReportsOfAQuarantinedMemberAreIgnored",
-}
-
-// symptomRows returns the first cell of each table row in troubleshooting.md.
+// symptomRows returns the first cell of each table row in troubleshooting.md, except for the codes.
 func symptomRows(t *testing.T) []string {
 	t.Helper()
 	heads := regexp.MustCompile(`(?m)^\|.*\n\| ---.*\n`)
-	return allMatches(`(?m)^\| (.+?) \|`, heads.ReplaceAllString(read(t, "troubleshooting.md"), ""))
+	page, _, _ := strings.Cut(read(t, "troubleshooting.md"), codesHeading)
+	return allMatches(`(?m)^\| (.+?) \|`, heads.ReplaceAllString(page, ""))
 }
 
 // partsOf splits a quoted message into the parts that appear literally in the output. It splits at
@@ -106,14 +64,12 @@ func partsOf(message string) (parts []string) {
 
 func TestEverySymptomHasATestThatMakesIt(t *testing.T) {
 	tests := testsByName(t)
-	named := maps.Clone(symptoms)
-	maps.Copy(named, symptomsInVirtualTime)
 	var rows []string
 	for _, cell := range symptomRows(t) {
 		row := strings.ReplaceAll(cell, "`", "")
 		rows = append(rows, row)
 		text := ""
-		for _, name := range strings.Fields(named[row]) {
+		for _, name := range strings.Fields(symptoms[row]) {
 			if tests[name] == "" {
 				t.Errorf("%q names %s, which is no test", row, name)
 			}
@@ -127,12 +83,12 @@ func TestEverySymptomHasATestThatMakesIt(t *testing.T) {
 		for _, message := range messages {
 			for _, part := range partsOf(message) {
 				if !strings.Contains(text, part) {
-					t.Errorf("troubleshooting.md quotes %q, and the tests %s do not", message, named[row])
+					t.Errorf("troubleshooting.md quotes %q, and the tests %s do not", message, symptoms[row])
 				}
 			}
 		}
 	}
-	compare(t, "symptoms", rows, slices.Collect(maps.Keys(named)))
+	compare(t, "symptoms", rows, slices.Collect(maps.Keys(symptoms)))
 }
 
 // The page must quote each message exactly, so that a reader can search for it.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
@@ -198,7 +199,7 @@ func (w *worker) openActionSocket(r *Runner, active *activeRun, run *sandbox.Run
 	e := active.event
 	a.checkClient = func() error { return w.checkClient(e) }
 	a.socket, err = action.Open(w.config.SpillDir, func(ctx context.Context, name string) action.Outcome {
-		outcome := action.NotCompleted("its handler may not ask for it; fix: add it to actions in the handler's settings")
+		outcome := action.NotCompleted(action.ErrForbidden.Error())
 		outcome.Forbidden = true
 		if c := w.actions[name]; c != nil {
 			asker := []any{"handler", w.number.Load(), "program", w.spec.Program, "event", e.formatKindAndName()}
@@ -284,7 +285,7 @@ func checkActionPrograms(line string) error {
 	}
 	for _, p := range programs {
 		if p.isFirst && !filepath.IsAbs(p.path) {
-			return fmt.Errorf("%q is a relative path; fix: write an absolute path", p.path)
+			return problem.WithFix(fmt.Errorf("%q is a relative path", p.path), problem.Do("write an absolute path"))
 		}
 		if _, err := os.Stat(p.path); p.isFirst && errors.Is(err, fs.ErrNotExist) {
 			return err

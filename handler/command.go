@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -60,7 +61,9 @@ func (s Spec) checkCommand() error {
 func (p program) checkProgram() error {
 	switch {
 	case p.isFirst && !filepath.IsAbs(p.path):
-		return fmt.Errorf("%q: it begins with a relative path, and runs in an empty folder of its own; fix: write an absolute path", p.path)
+		return problem.WithFix(
+			fmt.Errorf("%q: it begins with a relative path, and runs in an empty folder of its own", p.path),
+			problem.Do("write an absolute path"))
 	case !filepath.IsAbs(p.path):
 		return nil
 	case !p.isDirect:

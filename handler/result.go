@@ -17,9 +17,9 @@ var ErrLate = errors.New("not run: the time of the query is over")
 // Config.OnDrop receives these errors if a handler will never run for a queued event.
 var (
 	// ErrDropped is returned if the handler's queue overflowed.
-	ErrDropped = errors.New("not run: the queue of the handler was full")
+	ErrDropped = fmt.Errorf("not run: %w", errors.New("the queue of the handler was full"))
 	// ErrRemoved is returned if a reload removed the handler.
-	ErrRemoved = errors.New("not run: the handler was removed")
+	ErrRemoved = fmt.Errorf("not run: %w", errors.New("the handler was removed"))
 )
 
 // RemovedHandler is the number of every handler that a reload has removed.

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/action"
-	"github.com/secgossip/secgossip/internal/shell"
 )
 
 // Output holds the text that a run wrote to one stream. Its fields are:
@@ -35,6 +35,8 @@ type Layer = sandbox.Layer
 //	Part    string // the unsafe file, directory or symlink
 //	Problem string
 //	Fix     string // the command that fixes the problem
+//
+// Its method FixCommand returns the field Fix.
 type UnsafeError = sandbox.UnsafeError
 
 var (
@@ -89,8 +91,9 @@ func explainMissingShell(title string, err error) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return fmt.Errorf("handler %q is a command line, and there is no %s to run it: %w; fix: name a program by its path alone, without arguments",
-		title, sandbox.Shell, err)
+	return problem.WithFix(
+		fmt.Errorf("handler %q is a command line, and there is no %s to run it: %w", title, sandbox.Shell, err),
+		problem.Do("name a program by its path alone, without arguments"))
 }
 
 // checkClient checks that the handler's client home exists and does not overlap the agent's private paths. It
@@ -103,11 +106,13 @@ func (s Spec) checkClient(private []string) error {
 	if slices.ContainsFunc(private, func(path string) bool {
 		return sandbox.IsPathWithin(client, path) || sandbox.IsPathWithin(path, client)
 	}) {
-		return fmt.Errorf("handler %q: client %q is the agent's own; fix: secgossip pki issue client NAME --grant GRANT --out DIR, with a DIR that belongs to the handler's user",
-			s.title(), client)
+		return problem.WithFix(fmt.Errorf("handler %q: client %q is the agent's own", s.title(), client),
+			problem.Do("{}, with a DIR that belongs to the handler's user",
+				problem.Here("secgossip pki issue client NAME --grant GRANT --out DIR")))
 	}
 	if _, err := os.Stat(filepath.Join(client, "client")); err != nil {
-		return fmt.Errorf("handler %q: client: %w; fix: secgossip pki issue client NAME --grant GRANT --out %s", s.title(), err, shell.Quote(client))
+		return problem.WithFix(fmt.Errorf("handler %q: client: %w", s.title(), err),
+			problem.Run("secgossip pki issue client NAME --grant GRANT --out {1}"), client)
 	}
 	return nil
 }

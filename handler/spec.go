@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Spec defines a handler: a program and the events for which it runs. ParseSpec reads Serf's syntax:
@@ -111,8 +113,9 @@ func ParseFilter(text string) (Filter, error) {
 func (s Spec) checkFilterNames() error {
 	for _, filter := range s.Filters {
 		if !isNamePattern(filter.Name) {
-			return fmt.Errorf("handler %q never runs: no event can be called %q; fix: use up to %d letters of ASCII, digits, dots, underscores, dashes, colons and @, "+
-				"a letter or digit first; * stands for any of them, and ? for one", s.title(), filter.Name, maxName)
+			return problem.WithFix(fmt.Errorf("handler %q never runs: no event can be called %q", s.title(), filter.Name),
+				problem.Do("use up to {1} letters of ASCII, digits, dots, underscores, dashes, colons and @, "+
+					"a letter or digit first; * stands for any of them, and ? for one"), maxName)
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -24,7 +25,7 @@ const KindValue Kind = "set"
 
 // ErrSuperseded is passed to Config.OnDrop if a handler skips an event or a value because a later value exists,
 // or if it skips a value because it has completed a later event. With Settings.Cancel, a later event is enough.
-var ErrSuperseded = errors.New("not run: a later value has replaced it")
+var ErrSuperseded = fmt.Errorf("not run: %w", errors.New("a later value has replaced it"))
 
 // ValueProgress is the progress of all handlers of a Runner with one value.
 type ValueProgress struct {

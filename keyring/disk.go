@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // maxFileSize is the maximum number of bytes read from any file. A full keyring has only 17 KiB of plaintext
@@ -89,16 +89,21 @@ func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 	case self == -1:
 		return nil
 	case owner == 0 && self > 0 && mode.Perm()&0o037 != 0:
-		return fmt.Errorf("%q: %w: mode %04o gives others access; run: chown %d %s && chmod 600 %s; or mount the volume that it is on read-only",
-			path, ErrPermissions, mode.Perm(), self, shell.Quote(path), shell.Quote(path))
+		return problem.WithFixAfter(
+			fmt.Errorf("%q: %w: mode %04o gives others access", path, ErrPermissions, mode.Perm()), problem.RunLead,
+			problem.Do("{}; or mount the volume that it is on read-only",
+				problem.Here("chown {1} {2} && chmod 600 {2}")), self, path)
 	case owner == 0 && self > 0:
 		return nil // root has granted read access through a group or an ACL
 	case owner != self && self == 0:
-		return fmt.Errorf("%q: %w: it belongs to user %d; %s", path, ErrPermissions, owner, disk.RemedyForRoot(path, owner))
+		return disk.WithFixForRoot(fmt.Errorf("%q: %w: it belongs to user %d", path, ErrPermissions, owner),
+			path, owner)
 	case owner != self && owner != 0:
-		return fmt.Errorf("%q: %w: it belongs to user %d; run: chown %d %s", path, ErrPermissions, owner, self, shell.Quote(path))
+		return problem.WithCommand(fmt.Errorf("%q: %w: it belongs to user %d", path, ErrPermissions, owner),
+			"chown {1} {2}", self, path)
 	case mode.Perm()&0o077 != 0:
-		return fmt.Errorf("%q: %w: mode %04o gives others access; run: chmod 600 %s", path, ErrPermissions, mode.Perm(), shell.Quote(path))
+		return problem.WithCommand(
+			fmt.Errorf("%q: %w: mode %04o gives others access", path, ErrPermissions, mode.Perm()), "chmod 600 {1}", path)
 	}
 	return nil
 }

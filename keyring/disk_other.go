@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // openNoFollow opens path for reading if it is a regular file. This system has no Unix owners and modes, so
@@ -26,7 +27,7 @@ func openNoFollow(path string) (*os.File, error) {
 	}
 	fix, err := disk.SuggestPrivateFix(file)
 	if fix != "" {
-		err = fmt.Errorf("%w: its access list gives others access; run: %s", ErrPermissions, fix)
+		err = problem.WithCommand(fmt.Errorf("%w: its access list gives others access", ErrPermissions), fix)
 	}
 	if err != nil {
 		file.Close()

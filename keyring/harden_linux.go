@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Harden prevents other processes from reading the secrets of this process, and verifies that all secrets can
@@ -67,9 +69,10 @@ func isLockingRefused(err error) bool {
 
 // forbiddenLockingError returns the ErrLockedMemory for a failure that the limit has not caused.
 func forbiddenLockingError(err error) error {
-	return fmt.Errorf("%w: the limit allows it, and this host or container does not: %w; fix: CAP_IPC_LOCK for the "+
-		"container (systemd-nspawn --capability=CAP_IPC_LOCK), or no filter of system calls that refuses mlock",
-		ErrLockedMemory, err)
+	return problem.WithFix(
+		fmt.Errorf("%w: the limit allows it, and this host or container does not: %w", ErrLockedMemory, err),
+		problem.Do("CAP_IPC_LOCK for the container (systemd-nspawn --capability=CAP_IPC_LOCK), "+
+			"or no filter of system calls that refuses mlock"))
 }
 
 // lockedMemoryNeeded returns the maximum number of bytes that must be locked. That is one page for each secret, two
@@ -85,8 +88,9 @@ func memlockError(err error, limit uint64, need int) error {
 	if limit >= uint64(need) {
 		return forbiddenLockingError(err)
 	}
-	return fmt.Errorf("%w: %d KiB are allowed and %d KiB needed; set LimitMEMLOCK=%dK in the service's unit, or run: ulimit -l %d",
-		ErrLockedMemory, limit/1024, kib, kib, kib)
+	return problem.WithFixAfter(
+		fmt.Errorf("%w: %d KiB are allowed and %d KiB needed", ErrLockedMemory, limit/1024, kib), "; ",
+		problem.Do("set LimitMEMLOCK={1}K in the service's unit, or run {}", problem.Here("ulimit -l {1}")), kib)
 }
 
 // tryLock tests whether size bytes of memory can be locked, and releases them again.

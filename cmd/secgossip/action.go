@@ -54,8 +54,8 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 	case err != nil:
 		return err
 	case outcome.Forbidden:
-		problem, fix, _ := problem.CutFix(outcome.Problem)
-		return &homedir.Problem{Err: fmt.Errorf("%w: action %q: %s", errForbidden, name, problem), Next: fix}
+		reason, fix := problem.Split(action.ErrForbidden)
+		return &homedir.Problem{Err: fmt.Errorf("%w: action %q: %s", errForbidden, name, reason), Next: fix.Hint}
 	case outcome.Problem != "":
 		return fmt.Errorf("action %q: %s", name, outcome.Problem)
 	}

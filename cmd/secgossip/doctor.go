@@ -17,6 +17,7 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -180,7 +181,7 @@ func (e *env) examineCluster(ctx context.Context, at homedir.Home, view *doctorV
 	}
 	probed := slices.ContainsFunc(view.Reach, func(h doctor.ProbeReport) bool { return len(h.Endpoints) > 0 && h.Problem == "" })
 	for _, warning := range health.Warnings {
-		if probed && strings.Contains(warning.Description, " this host at ") {
+		if probed && (warning.Code == problem.TCPBlocked.Code || warning.Code == problem.UDPBlocked.Code) {
 			continue // the probes above give a newer result
 		}
 		if view.hasFinding(warning) {

@@ -13,6 +13,8 @@ import (
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -143,9 +145,9 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 	if errors.Is(err, client.ErrEvent) {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	if err != nil && strings.Contains(err.Error(), "extraneous data") {
+	if rpc.HasProblem(err, problem.OldAgentForPayload) {
 		// An older agent cannot parse a payload that is sent after the signed event.
-		return &homedir.Problem{Err: err, Next: "this payload and the grants of this client are too long for that agent: upgrade all hosts, or shorten the payload"}
+		return problem.OldAgentForPayload.Explain(err)
 	}
 	if err != nil {
 		return explainUncertainDelivery(event, s.explainCallError(err))

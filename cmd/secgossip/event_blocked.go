@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -50,7 +49,7 @@ func (s *session) listDegradedHandlerProblems(ctx context.Context) (blocked []*s
 	defer cancel()
 	answer, _ := s.ListProblems(ctx, new(secgossipv1.ListProblemsRequest))
 	for _, p := range answer.GetProblems() {
-		if !strings.Contains(p.GetWhat(), " is degraded: it cannot run") {
+		if codeOf(p) != problem.HandlerCannotRun.Code {
 			continue
 		}
 		if len(p.GetNodes()) == 0 { // the problem is on the agent's own host

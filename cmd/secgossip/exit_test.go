@@ -112,7 +112,7 @@ func isRemote(err error) bool {
 }
 
 func TestAgentErrorsArePrintedWithoutTheirCode(t *testing.T) {
-	if got := rpc.ErrorText(fmt.Errorf("calling: %w", remoteError(connect.CodePermissionDenied, "needs a grant"))); got != "needs a grant" {
+	if got := rpc.ErrorText(fmt.Errorf("calling: %w", remoteError(connect.CodePermissionDenied, "needs a grant"))); got != "calling: needs a grant" {
 		t.Errorf("got %q, want the agent's words", got)
 	}
 	if got := rpc.ErrorText(remoteError(connect.CodeInternal, "")); got == "" {

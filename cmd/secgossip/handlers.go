@@ -16,6 +16,7 @@ import (
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/agent"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // handlerView is one handler in the JSON output of `handlers`.
@@ -70,7 +71,7 @@ func newHandlersCmd(e *env) *cobra.Command {
 				return e.printResult(result, e.withHints(func(w io.Writer) {
 					showHandlers(w, views, e.outputWidth())
 					for _, file := range unused {
-						fmt.Fprintf(w, "%s; fix: %s\n", safeText(file.Reason), safeText(file.Fix))
+						fmt.Fprintln(w, problem.JoinFix(safeText(file.Reason), safeText(file.Fix)))
 					}
 				}))
 			})

@@ -153,10 +153,15 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 	return v
 }
 
+// codeOf returns the code of a problem from an agent of any release.
+func codeOf(p *secgossipv1.Problem) string {
+	return cmp.Or(p.GetCode(), problem.CodeOfOlderText(p.GetWhat()))
+}
+
 // addProblem appends a problem from the agent to the warnings or the advice.
 func (v *healthView) addProblem(p *secgossipv1.Problem) {
 	w := doctor.Finding{
-		Code:        cmp.Or(p.GetCode(), problem.CodeOfOlderText(p.GetWhat())),
+		Code:        codeOf(p),
 		Description: p.GetWhat(), NextStep: problem.AddHostLabels(p.GetNext(), p.GetCommands()),
 		Nodes: p.GetNodes(), Cause: p.GetCause(), Severity: p.GetSeverity(), Kind: p.GetKind(), IsUnanswered: p.GetUnanswered(),
 	}

@@ -17,6 +17,7 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/internal/identity/enroll"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -265,24 +266,16 @@ func parseEndpoints(texts []string) (all []netip.AddrPort, err error) {
 
 // explainInvite adds a hint to the error with which a keeper refused an invitation.
 func explainInvite(err error) error {
-	switch connect.CodeOf(err) {
-	case connect.CodeAlreadyExists:
-		next := "use another name; or, to replace that host, stop its agent first"
-		if !strings.Contains(err.Error(), "is alive") {
-			next = "use another name; or evict it with `secgossip evict NAME`, which needs the grant node:evict"
-		}
-		return &homedir.Problem{Err: err, Next: next}
-	case connect.CodeFailedPrecondition:
-		if !strings.Contains(err.Error(), "not a keeper") {
-			return err // for example, the name is banned
-		}
-		return &homedir.Problem{Err: err, Next: "call a keeper with --rpc-addr: `secgossip status` shows the acting keeper"}
-	case connect.CodeInvalidArgument:
-		if !strings.Contains(err.Error(), rpcauth.ErrMalformed.Error()) {
-			return err
-		}
-		return &homedir.Problem{Err: err, Next: "that agent is older than this command, and invites hosts one by one: upgrade it, or leave out --hosts"}
-	case connect.CodeUnimplemented:
+	switch status := connect.CodeOf(err); {
+	case status == connect.CodeAlreadyExists && rpc.HasProblem(err, problem.NameAlive):
+		return problem.NameAlive.Explain(err)
+	case status == connect.CodeAlreadyExists:
+		return problem.NameTaken.Explain(err)
+	case status == connect.CodeFailedPrecondition && rpc.HasProblem(err, problem.NotKeeper):
+		return problem.NotKeeper.Explain(err)
+	case status == connect.CodeInvalidArgument && rpc.HasProblem(err, problem.OldAgentForHosts):
+		return problem.OldAgentForHosts.Explain(err)
+	case status == connect.CodeUnimplemented:
 		return &homedir.Problem{Err: err, Next: "that agent is older than this command: upgrade it, or use `secgossip pki issue node NAME --out DIR`"}
 	}
 	return err

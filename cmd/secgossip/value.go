@@ -17,6 +17,8 @@ import (
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -230,7 +232,7 @@ func explainValueError(err error, name string) error {
 		return &homedir.Problem{Err: err, Next: fmt.Sprintf("`secgossip get` lists all values, and `secgossip set %s VALUE` sets this one", name)}
 	case code == connect.CodeUnimplemented:
 		return &homedir.Problem{Err: errors.New("this agent is too old for values"), Next: "upgrade it, and run `systemctl restart secgossip`"}
-	case code == connect.CodeFailedPrecondition && strings.Contains(err.Error(), "keeper"):
+	case code == connect.CodeFailedPrecondition && rpc.HasProblem(err, problem.NoKeeper):
 		return &homedir.Problem{Err: err, Next: "`secgossip status` shows whether a keeper is alive and up to date. Events work without a keeper"}
 	case code == connect.CodeAborted, code == connect.CodeDeadlineExceeded && name != "":
 		return &homedir.Problem{Err: err, Next: fmt.Sprintf("`secgossip get %s` shows the present value. You can safely run the command again", name)}

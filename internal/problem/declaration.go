@@ -55,6 +55,11 @@ func (d *Declaration) New(args ...any) Problem {
 	}
 }
 
+// Explain returns err with the code and the fix of d.
+func (d *Declaration) Explain(err error) error {
+	return &Problem{Code: d.Code, Err: err, Next: d.Fix.Format()}
+}
+
 // DeclarationOf returns the declaration of a code. It returns Unknown for a code that this version lacks.
 func DeclarationOf(code string) *Declaration { return cmp.Or(declarations[code], Unknown) }
 

@@ -2,7 +2,6 @@ package problem
 
 import (
 	"errors"
-	"strings"
 )
 
 // LabeledHintOf returns the fix that err carries, or "" if err has none. A command that must run on another host
@@ -33,5 +32,11 @@ func RemoveHostLabels(err error) error {
 	return err
 }
 
-// CutFix splits the text of an error at "; fix: ".
-func CutFix(text string) (problem, fix string, found bool) { return strings.Cut(text, "; fix: ") }
+// Find returns the first Problem with a code that err wraps, or nil.
+func Find(err error) *Problem {
+	found, ok := errors.AsType[*Problem](err)
+	if ok && found.Code == "" {
+		return Find(found.Err)
+	}
+	return found
+}

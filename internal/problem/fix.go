@@ -22,6 +22,9 @@ type Command struct {
 // Do returns a Fix. Each {} in text stands for the next command.
 func Do(text string, commands ...Command) Fix { return Fix{text, commands} }
 
+// Run returns a Fix that is one command for the host that has the problem.
+func Run(line string) Fix { return Do("{}", Here(line)) }
+
 // Here returns a command for the host that has the problem.
 func Here(line string) Command { return Command{"", line} }
 
@@ -37,23 +40,31 @@ func OnOther(line string) Command { return Command{HostLabelOther, line} }
 // Format returns the fix as a hint, which has its commands in backquotes. It replaces {1} by the first argument, {2} by
 // the second argument, and so on. In a command, each argument becomes one word for the shell.
 func (f Fix) Format(args ...any) string {
-	return f.format(args, func(host, line string) string {
-		if host != "" {
-			line = host + ": " + line
-		}
-		return "`" + line + "`"
-	})
-}
-
-func (f Fix) format(args []any, formatCommand func(host, line string) string) string {
 	var out strings.Builder
 	rest := f.Text
 	for _, command := range f.Commands {
 		before, after, _ := strings.Cut(rest, "{}")
-		out.WriteString(fill(before, args, nil) + formatCommand(command.Host, fill(command.Line, args, shell.Quote)))
+		line := fill(command.Line, args, shell.Quote)
+		if command.Host != "" {
+			line = command.Host + ": " + line
+		}
+		out.WriteString(fill(before, args, nil) + "`" + line + "`")
 		rest = after
 	}
 	return out.String() + fill(rest, args, nil)
+}
+
+// formatInline returns the fix for the text of an error. A single command needs no backquotes at the beginning, or
+// after a colon at the end.
+func (f Fix) formatInline(args []any) string {
+	before, after, _ := strings.Cut(f.Text, "{}")
+	if len(f.Commands) != 1 || before != "" && after != "" {
+		return f.Format(args...)
+	}
+	if before != "" {
+		before = strings.TrimSpace(before) + ": "
+	}
+	return fill(before, args, nil) + fill(f.Commands[0].Line, args, shell.Quote) + fill(after, args, nil)
 }
 
 // fill replaces the numbered placeholders of a template in one pass, so that an argument is never a template. quote may

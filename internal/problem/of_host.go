@@ -55,23 +55,27 @@ var (
 	})
 	NotJoined = declare(Declaration{
 		Code: "not-joined", Severity: Warning,
-		Text: "no member answered yet: {1}",
+		Text:  "no member answered yet: {1}",
+		Cause: "{1}",
 		Fix: Do("start the agent there, open its port, TCP and UDP, or correct `join` and `retry-join` in " +
 			"the settings of this host"),
 	})
 	AddressMissing = declare(Declaration{
 		Code: "address-missing", Severity: Warning,
-		Text: "the address {1} ({2}) is not on this host: it does not accept connections there",
-		Fix:  Do("bring its network up, or correct the setting and restart the agent"),
+		Text:  "the address {1} ({2}) is not on this host: it does not accept connections there",
+		Cause: "it does not accept connections there",
+		Fix:   Do("bring its network up, or correct the setting and restart the agent"),
 	})
 	CannotListen = declare(Declaration{
 		Code: "cannot-listen", Severity: Warning,
-		Text: "the agent does not accept connections at {1} ({2}): {3}",
-		Fix:  Do("stop the program that has the port, or correct the setting and restart the agent"),
+		Text:  "the agent does not accept connections at {1} ({2}): {3}",
+		Cause: "{3}",
+		Fix:   Do("stop the program that has the port, or correct the setting and restart the agent"),
 	})
 	MetricsFolderMissing = CannotListen.variant(Declaration{
-		Text: "the agent serves no metrics, because the folder of {1} ({2}) was missing at its start",
-		Fix:  Do("create the folder, or correct the setting, and run {}", Here("systemctl restart secgossip")),
+		Text:  "the agent serves no metrics, because the folder of {1} ({2}) was missing at its start",
+		Cause: "the confined agent has no access to a new folder",
+		Fix:   Do("create the folder, or correct the setting, and run {}", Here("systemctl restart secgossip")),
 	})
 )
 
@@ -85,22 +89,26 @@ var (
 	})
 	AuditUnwritable = declare(Declaration{
 		Code: "audit-unwritable", Severity: Warning,
-		Text: "the audit log cannot be written: {1}",
-		Fix:  Do("{2}; the agent retries every second"),
+		Text:  "the audit log cannot be written: {1}",
+		Cause: "{1}",
+		Fix:   Do("{2}; the agent retries every second"),
 	})
 	CertificateUnwritable = declare(Declaration{
 		Code: "cert-unwritable", Severity: Warning,
-		Text: "the certificate of this node cannot be written: {1}",
-		Fix:  Do("{2}; the agent retries every 10 s"),
+		Text:  "the certificate of this node cannot be written: {1}",
+		Cause: "{1}",
+		Fix:   Do("{2}; the agent retries every 10 s"),
 	})
 	LocalGroupMissing = declare(Declaration{
 		Code: "local-group", Severity: Warning,
-		Text: "local-group: {1}",
-		Fix:  Do("create the group; or name a group that this host has, and restart the agent"),
+		Text:  "local-group: {1}",
+		Cause: "{1}",
+		Fix:   Do("create the group; or name a group that this host has, and restart the agent"),
 	})
 	NotInLocalGroup = LocalGroupMissing.variant(Declaration{
-		Text: "local-group: the agent's user is not a member of this group",
-		Fix:  Do("add the user to the group, and restart the agent"),
+		Text:  "local-group: the agent's user is not a member of this group",
+		Cause: "the agent's user is not a member of this group",
+		Fix:   Do("add the user to the group, and restart the agent"),
 	})
 	NestedHome = declare(Declaration{
 		Code: "nested-home", Severity: Warning,

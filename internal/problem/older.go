@@ -31,3 +31,25 @@ func CodeOfOlderText(description string) string {
 	}
 	return Unknown.Code
 }
+
+// IsOlderError reports whether text is the error that an agent of an earlier release sends for the problem d.
+func IsOlderError(text string, d *Declaration) bool {
+	phrase := map[*Declaration]string{
+		NameAlive: "is alive", NotKeeper: "not a keeper", NoKeeper: "keeper",
+		OldAgentForHosts: "malformed", OldAgentForPayload: "extraneous data",
+	}[d]
+	return phrase != "" && strings.Contains(text, phrase)
+}
+
+// fixLead joins a description and its fix. All releases send the detail of a sandbox layer in this format.
+const fixLead = "; fix: "
+
+// JoinFix returns a description with its fix as one text.
+func JoinFix(description, fix string) string { return description + fixLead + fix }
+
+// ParseMissingLayer reads an entry of the section "sandbox" of an agent's info. ok is false for an enforced layer.
+func ParseMissingLayer(entry string) (cause, fix string, ok bool) {
+	detail, ok := strings.CutPrefix(entry, "enforced: false (")
+	cause, fix, _ = strings.Cut(strings.TrimSuffix(detail, ")"), fixLead)
+	return cause, fix, ok
+}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/secgossip/secgossip/internal/host/accounts"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // account is the Unix user under which programs run.
@@ -64,7 +65,7 @@ func lookupUser(name string) (uid, gid int, err error) {
 			return uid, uid, nil
 		}
 		if accounts.IsUnknown(err) {
-			err = fmt.Errorf("%w; fix: correct the name, or create the user with useradd --system", err)
+			err = problem.WithFix(err, problem.Do("correct the name, or create the user with useradd --system"))
 		}
 		return 0, 0, fmt.Errorf("handler user %q: %w", name, err)
 	}

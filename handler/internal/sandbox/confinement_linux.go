@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/host/confine"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -102,7 +103,8 @@ func New(config Config) (*Confinement, error) {
 		c.cgroupErr = err
 	}
 	if most := OpenFilesAllowed(); c.permissions.OpenFiles > most {
-		report(fmt.Errorf("open-files %d: the agent itself may open %d; fix: LimitNOFILE=%d in its unit", config.OpenFiles, most, config.OpenFiles))
+		report(problem.WithFix(fmt.Errorf("open-files %d: the agent itself may open %d", config.OpenFiles, most),
+			problem.Do("LimitNOFILE={1} in its unit"), config.OpenFiles))
 	}
 	report(c.checkScratchRoot())
 	for _, path := range config.PrivatePaths {
@@ -160,7 +162,8 @@ func resolveScratchRoot(path string, agentUID int) (string, error) {
 		return "", fmt.Errorf("%q is not a directory", path)
 	}
 	if err := unix.Access(found.path, unix.W_OK|unix.X_OK); err != nil {
-		return "", fmt.Errorf("%q: %w; fix: mount a tmpfs on it (--tmpfs %s)", path, err, shell.Quote(path))
+		return "", problem.WithFix(fmt.Errorf("%q: %w", path, err),
+			problem.Do("mount a tmpfs on it (--tmpfs {1})"), shell.Quote(path))
 	}
 	return found.path, nil
 }
@@ -178,7 +181,8 @@ func (c *Confinement) checkWritable(path string) error {
 	fd, err := openWritable(physical)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("writable path %q does not exist; fix: install -d -o %d %s", path, c.account.uid, shell.Quote(physical))
+		return problem.WithFix(fmt.Errorf("writable path %q does not exist", path),
+			problem.Run("install -d -o {1} {2}"), c.account.uid, physical)
 	case err != nil:
 		return fmt.Errorf("writable path: %w", err)
 	}
@@ -209,7 +213,7 @@ func (c *Confinement) readableRoots() []string {
 func (c *Confinement) checkReadable(path string) error {
 	physical, err := filepath.EvalSymlinks(path)
 	if err != nil {
-		return fmt.Errorf("readable path: %w; fix: name a path that exists", err)
+		return problem.WithFix(fmt.Errorf("readable path: %w", err), problem.Do("name a path that exists"))
 	}
 	for _, private := range c.privatePaths {
 		if IsPathWithin(physical, private) {

@@ -127,14 +127,6 @@ func startInNamespaces(sys *syscall.SysProcAttr, list []namespace) {
 // namespaceID returns the id of this process's namespace of the given kind.
 func namespaceID(name string) (string, error) { return os.Readlink("/proc/self/ns/" + name) }
 
-// namespaceErrPrefix marks errors about namespaces, in the agent and in the shim. After such an error, the
-// self-test tries a weaker isolation.
-const namespaceErrPrefix = "namespaces: "
-
-// procErrPrefix marks errors in mounting the run's own /proc. In a user namespace, the kernel refuses that
-// mount while parts of the existing /proc are hidden, which is common in containers.
-const procErrPrefix = "mounting /proc: "
-
 // idMappings reads a uid_map or gid_map file of this process. It returns the mapping that keeps the same ids
 // in a child namespace.
 func idMappings(file string) (list []syscall.SysProcIDMap, err error) {
@@ -178,7 +170,7 @@ func mountProcAndScratch(spec *spec, root string) error {
 	if spec.hasPIDNamespace() {
 		// Mount read-only, because a user namespace allows nothing else if the host's /proc is read-only.
 		if err := unix.Mount("proc", filepath.Join(root, "proc"), "proc", flags|unix.MS_NOEXEC|unix.MS_RDONLY, ""); err != nil {
-			return fmt.Errorf(procErrPrefix+"%w", err)
+			return fmt.Errorf("%w: %w", errMountProc, err)
 		}
 	}
 	// Limit the inodes, because empty files need memory, too. The owner is the actual user of this process

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/host/confine"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // The names of the sandbox layers, in the order in which they are reported.
@@ -100,14 +101,15 @@ func (c *Confinement) describeNamespaceLayer() string {
 
 func (c *Confinement) explainMissingNamespaces() string {
 	if c.isolation != noIsolation {
-		return "all but one of its processes: parts of /proc are hidden here, and then the kernel allows no other; " +
-			"fix: CAP_SYS_ADMIN for the agent"
+		return problem.JoinFix(
+			"all but one of its processes: parts of /proc are hidden here, and then the kernel allows no other",
+			"CAP_SYS_ADMIN for the agent")
 	}
 	fix := "user namespaces for the agent's user"
 	if c.agentUID == 0 {
 		fix = "CAP_SYS_ADMIN for the agent"
 	}
-	return fmt.Sprintf("this host or container gives the agent none: %s; fix: %s", c.isolationProblem, fix)
+	return problem.JoinFix("this host or container gives the agent none: "+c.isolationProblem, fix)
 }
 
 // describeProcessLayer names the process limit and the mechanism that enforces it.
@@ -123,8 +125,8 @@ func (c *Confinement) explainMissingProcessLimit() string {
 	if c.isolation.hasUserNamespace() {
 		what = "before Linux 5.14"
 	}
-	return "not limited: " + what + " the kernel counts what the same user has elsewhere on the host too; " +
-		"fix: Delegate=pids memory in the agent's unit"
+	return problem.JoinFix("not limited: "+what+" the kernel counts what the same user has elsewhere on the host too",
+		"Delegate=pids memory in the agent's unit")
 }
 
 // missingLayers describes the required layers that are not enforced. A layer is optional if an ordinary user cannot

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/secgossip/secgossip/internal/host/accounts"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // applyLogin adds the parts of a login that config asks for: the groups and the home of the program's user.
@@ -33,7 +34,8 @@ func (c *Confinement) applyLogin(config Config) error {
 		return nil
 	}
 	if _, err := os.Stat(found.HomeDir); err != nil {
-		return fmt.Errorf("handler %q: home of user %q: %w; fix: set `user` (handler-user) to a user that has a home", c.name, found.Username, err)
+		return problem.WithFix(fmt.Errorf("handler %q: home of user %q: %w", c.name, found.Username, err),
+			problem.Do("set `user` (handler-user) to a user that has a home"))
 	}
 	c.login = found
 	if len(c.readablePaths) > 0 {

@@ -49,7 +49,7 @@ func runOuterShim(spec *spec) error {
 	startInNamespaces(sys, list)
 	proc, err := os.StartProcess("/proc/self/exe", []string{shimName}, &os.ProcAttr{Dir: "/", Env: shimEnvironment, Files: files, Sys: sys})
 	if err != nil {
-		return fmt.Errorf(namespaceErrPrefix+"starting the shim in a user namespace: %w", err)
+		return newNamespaceError(fmt.Errorf("starting the shim in a user namespace: %w", err))
 	}
 	for _, file := range files {
 		file.Close() // otherwise a pipe stays open after the program closes it

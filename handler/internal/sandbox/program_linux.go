@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -56,7 +57,8 @@ func openProgram(path string, agentUID int) (*program, error) {
 	if err := p.openInterpreter(agentUID); err != nil {
 		p.close()
 		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("%w; fix: correct the first line of %s, or install the interpreter", err, shell.Quote(path))
+			err = problem.WithFix(err,
+				problem.Do("correct the first line of {1}, or install the interpreter"), shell.Quote(path))
 		}
 		return nil, fmt.Errorf("interpreter of %q: %w", path, err)
 	}
@@ -103,7 +105,7 @@ func openExecutable(path string, agentUID int) (*program, error) {
 	case found.stat.Mode&unix.S_IFMT != unix.S_IFREG:
 		return nil, fmt.Errorf("%q is not a regular file", path)
 	case found.stat.Mode&0o111 == 0:
-		return nil, fmt.Errorf("%q is not executable; fix: chmod +x %s", path, shell.Quote(path))
+		return nil, problem.WithFix(fmt.Errorf("%q is not executable", path), problem.Run("chmod +x {1}"), path)
 	}
 	file, err := found.reopenFile(unix.O_RDONLY)
 	if err != nil {
@@ -119,7 +121,8 @@ func openExecutable(path string, agentUID int) (*program, error) {
 	if err != nil {
 		file.Close()
 		if errors.Is(err, errCRLF) {
-			err = fmt.Errorf(`%w, or run: sed -i 's/\r$//' %s`, err, shell.Quote(found.path))
+			err = problem.WithFix(err, problem.Do("save it with Unix line ends, or run {}",
+				problem.Here(`sed -i 's/\r$//' {1}`)), found.path)
 		}
 		return nil, fmt.Errorf("%q: %w", path, err)
 	}
@@ -148,6 +151,7 @@ func checkMountAllowsExec(fd int, path string) error {
 	if unix.Fstatfs(fd, &stat) != nil || stat.Flags&unix.ST_NOEXEC == 0 {
 		return nil
 	}
-	return fmt.Errorf(`%q is on a file system that is mounted with noexec; fix: move it to another file system, or run: mount -o remount,exec "$(findmnt -fno TARGET -T %s)"`,
-		path, shell.Quote(path))
+	return problem.WithFix(fmt.Errorf("%q is on a file system that is mounted with noexec", path),
+		problem.Do("move it to another file system, or run {}",
+			problem.Here(`mount -o remount,exec "$(findmnt -fno TARGET -T {1})"`)), path)
 }

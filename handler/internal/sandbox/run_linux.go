@@ -221,7 +221,7 @@ func (r *Result) readExit(ctx context.Context, status string, wait unix.WaitStat
 	case wait.Signaled() && wait.Signal() == syscall.SIGKILL && ctx.Err() != nil:
 		r.Err = killReason(ctx)
 	case problem != "":
-		r.Err = fmt.Errorf("not run: %s", problem)
+		r.Err = fmt.Errorf("not run: %w", decodeFailure(problem))
 	case !ready && wait.Exited() && wait.ExitStatus() == 0:
 		r.Err = errors.New("not run: the program was started as a shim but did not act as one: call handler.ShimMain first in main")
 	case !ready:

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // selfTestTimeout is the time limit of one self-test, independent of the handler's timeout. A self-test usually
@@ -38,11 +40,11 @@ func (c *Confinement) SelfTest() ([]Layer, error) {
 	shown := false          // mountFullProc has succeeded
 	for err != nil && c.isolation != noIsolation {
 		// The only way to find out which namespaces the host allows is to try them.
-		_, why, refused := strings.Cut(err.Error(), namespaceErrPrefix)
-		if !refused {
+		refused, ok := errors.AsType[*namespaceError](err)
+		if !ok {
 			break
 		}
-		if strings.HasPrefix(why, procErrPrefix) {
+		if refused.IsProc {
 			if !shown && mountFullProc() == nil {
 				shown = true
 				layers, err = c.selfTestOnce(nil)
@@ -51,7 +53,7 @@ func (c *Confinement) SelfTest() ([]Layer, error) {
 			withProc = max(withProc, c.isolation)
 		}
 		c.isolation--
-		c.isolationProblem = why
+		c.isolationProblem = refused.Reason
 		if c.isolation == noIsolation && withProc != noIsolation && !c.sharesProcesses {
 			c.isolation, c.sharesProcesses = withProc, true
 		}
@@ -61,8 +63,9 @@ func (c *Confinement) SelfTest() ([]Layer, error) {
 		return nil, fmt.Errorf("handler %q: %w", c.name, err)
 	}
 	if missing := c.missingLayers(layers); len(missing) > 0 && !c.isReduced {
-		return nil, fmt.Errorf("handler %q: confinement does not hold: %s; fix: remove the cause, or use --handler-sandbox reduced",
-			c.name, strings.Join(missing, "; "))
+		return nil, problem.WithFix(
+			fmt.Errorf("handler %q: confinement does not hold: %s", c.name, strings.Join(missing, "; ")),
+			problem.Do("remove the cause, or use --handler-sandbox reduced"))
 	}
 	return layers, nil
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // shebangSize is the number of bytes that the kernel reads to decide how to run a file (BINPRM_BUF_SIZE).
@@ -14,7 +16,7 @@ const shebangSize = 256
 
 var (
 	errNotProgram = errors.New("neither an ELF file nor a script")
-	errCRLF       = errors.New(`its lines end in \r\n, and \r counts as text; fix: save it with Unix line ends`)
+	errCRLF       = errors.New(`its lines end in \r\n, and \r counts as text`)
 )
 
 // Shell is the interpreter for command lines and for scripts without a #! line.
@@ -36,7 +38,8 @@ func parseShebang(start []byte) (*shebang, error) {
 	}
 	for _, mark := range []string{"\xef\xbb\xbf", "\xff\xfe", "\xfe\xff"} {
 		if bytes.HasPrefix(start, []byte(mark)) {
-			return nil, errors.New("it begins with a byte-order mark, which hides its first line; fix: save it as UTF-8 without one")
+			return nil, problem.WithFix(errors.New("it begins with a byte-order mark, which hides its first line"),
+				problem.Do("save it as UTF-8 without one"))
 		}
 	}
 	rest, ok := bytes.CutPrefix(start, []byte("#!"))

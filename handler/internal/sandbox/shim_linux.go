@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/secgossip/secgossip/internal/host/confine"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 )
 
@@ -57,8 +58,7 @@ func runShim() {
 	// Disable the garbage collector, because it could not allocate memory under the final limits.
 	debug.SetGCPercent(-1)
 	control := os.NewFile(controlFD, "control socket")
-	text := becomeHandler(control).Error()
-	_, _ = control.WriteString(text[:min(len(text), maxStatusSize-len(readyMark))])
+	_, _ = control.WriteString(encodeFailure(becomeHandler(control)))
 	syscall.Exit(1) // os.Exit would run the exit hooks of the agent's binary
 }
 
@@ -119,7 +119,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 		unix.Close(fd)
 	}
 	if err := setUpMounts(spec); err != nil {
-		return -1, fmt.Errorf(namespaceErrPrefix+"%w", err)
+		return -1, newNamespaceError(err)
 	}
 	uncovered := coverClosedFolders(spec)
 	if err := os.Chdir(spec.Work); err != nil {
@@ -127,7 +127,7 @@ func confineSelf(spec *spec) (listener int, err error) {
 	}
 	if err := dropCapabilities(spec.EmptyBounding); err != nil {
 		if len(spec.Namespaces) > 0 {
-			return -1, fmt.Errorf(namespaceErrPrefix+"%w", err) // on some hosts, a user namespace grants no capabilities
+			return -1, newNamespaceError(err) // on some hosts, a user namespace grants no capabilities
 		}
 		return -1, err
 	}
@@ -190,7 +190,8 @@ func checkAccess(spec *spec, program, script int) error {
 		return err
 	}
 	if err := unix.Access(fdPath(program), unix.X_OK); err != nil {
-		return fmt.Errorf("uid %d may not execute %q: %w; fix: chmod a+x %s", spec.UID, spec.InPlaceOf, err, shell.Quote(spec.InPlaceOf))
+		return problem.WithFix(fmt.Errorf("uid %d may not execute %q: %w", spec.UID, spec.InPlaceOf, err),
+			problem.Run("chmod a+x {1}"), spec.InPlaceOf)
 	}
 	if spec.Script {
 		if err := checkMountAllowsExec(script, spec.Program); err != nil {
@@ -203,11 +204,13 @@ func checkAccess(spec *spec, program, script int) error {
 	for _, path := range spec.WritablePaths {
 		switch err := unix.Access(path, unix.W_OK); {
 		case errors.Is(err, unix.EROFS):
-			return fmt.Errorf("%q is read-only for the agent; fix: add %s under [Service] with "+
-				"`systemctl edit secgossip`, and restart the agent; without systemd, mount the path writable",
-				path, shell.Quote("ReadWritePaths="+path))
+			return problem.WithFix(fmt.Errorf("%q is read-only for the agent", path),
+				problem.Do("add {1} under [Service] with {}, and restart the agent; "+
+					"without systemd, mount the path writable",
+					problem.Here("systemctl edit secgossip")), shell.Quote("ReadWritePaths="+path))
 		case err != nil:
-			return fmt.Errorf("uid %d may not write to %q: %w; fix: chown -R %d %s", spec.UID, path, err, spec.UID, shell.Quote(path))
+			return problem.WithFix(fmt.Errorf("uid %d may not write to %q: %w", spec.UID, path, err),
+				problem.Run("chown -R {1} {2}"), spec.UID, path)
 		}
 	}
 	return nil
@@ -216,7 +219,8 @@ func checkAccess(spec *spec, program, script int) error {
 // checkScriptMode returns an error if this user lacks the access to the open file script.
 func checkScriptMode(spec *spec, script int, access uint32) error {
 	if err := unix.Access(fdPath(script), access); err != nil {
-		return fmt.Errorf("uid %d may not read and execute it: %w; fix: chmod a+rx %s", spec.UID, err, shell.Quote(spec.Program))
+		return problem.WithFix(fmt.Errorf("uid %d may not read and execute it: %w", spec.UID, err),
+			problem.Run("chmod a+rx {1}"), spec.Program)
 	}
 	return nil
 }
@@ -248,7 +252,7 @@ func verifyConfinement(spec *spec, hasListener bool) error {
 		return fmt.Errorf("no_new_privs is %d (%v)", locked, err)
 	}
 	if err := verifyIsolation(spec); err != nil {
-		return fmt.Errorf(namespaceErrPrefix+"%w", err)
+		return newNamespaceError(err)
 	}
 	if err := confine.VerifyThreads(spec.FilterCalls, nil); err != nil {
 		return err

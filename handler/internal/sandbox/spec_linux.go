@@ -156,12 +156,13 @@ func readSpec() (*spec, error) {
 //   - readyMark when it is about to execute the program
 //   - endedMark and an exitReport when the program has ended, if the shim is process 1
 //
-// If a step fails, the shim writes the error text, possibly after a mark. The program never has this socket,
-// so it cannot forge a status.
+// If a step fails, the shim writes failedMark and a shimFailure, possibly after another mark. The program never has this
+// socket, so it cannot forge a status.
 const (
 	confinedMark  = "confined\n"
 	readyMark     = "ready\n"
 	endedMark     = "ended "
+	failedMark    = "failed "
 	maxStatusSize = 4 << 10
 )
 

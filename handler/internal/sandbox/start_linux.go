@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Timer slack is the time in nanoseconds by which the kernel may delay a timer.
@@ -130,13 +130,14 @@ func (s *shim) startShim() (err error) {
 	})
 	if err := <-started; err != nil {
 		if isDeathSignalRefused() {
-			return fmt.Errorf("starting the shim: %w; fix: allow PR_SET_PDEATHSIG in the filter of system calls", err)
+			return problem.WithFix(fmt.Errorf("starting the shim: %w", err),
+				problem.Do("allow PR_SET_PDEATHSIG in the filter of system calls"))
 		}
 		if sys.Cloneflags != 0 {
-			return fmt.Errorf(namespaceErrPrefix+"starting the shim: %w", err)
+			return newNamespaceError(fmt.Errorf("starting the shim: %w", err))
 		}
-		return fmt.Errorf("starting the shim as uid %d: %w; fix: chmod a+x %s, and let the agent have CAP_SETUID and CAP_SETGID",
-			s.c.account.uid, err, shell.Quote(ownPath()))
+		return problem.WithFix(fmt.Errorf("starting the shim as uid %d: %w", s.c.account.uid, err),
+			problem.Do("{}, and let the agent have CAP_SETUID and CAP_SETGID", problem.Here("chmod a+x {1}")), ownPath())
 	}
 	return nil
 }

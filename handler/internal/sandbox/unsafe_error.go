@@ -1,6 +1,10 @@
 package sandbox
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/secgossip/secgossip/internal/problem"
+)
 
 // UnsafeError is returned if other users could replace a program through a part of its path. Fix is the
 // command that corrects the problem.
@@ -11,5 +15,8 @@ type UnsafeError struct {
 }
 
 func (e *UnsafeError) Error() string {
-	return fmt.Sprintf("%q %s; fix: %s", e.Part, e.Problem, e.Fix)
+	return problem.JoinFix(fmt.Sprintf("%q %s", e.Part, e.Problem), e.Fix)
 }
+
+// FixCommand returns the field Fix.
+func (e *UnsafeError) FixCommand() string { return e.Fix }

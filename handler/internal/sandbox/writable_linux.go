@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // writablePaths returns the writable paths for a new run, without symlinks. A link such as `current` may lead to
@@ -59,8 +61,9 @@ func resolveRootOwnedLinks(path string) (string, error) {
 			if err != nil {
 				target = "the path without symlinks"
 			}
-			return "", fmt.Errorf("writable path %q goes through the symlink %q, which a user other than root could redirect; "+
-				"fix: name %s, or a folder that contains the link and its target", path, next, target)
+			return "", problem.WithFix(fmt.Errorf(
+				"writable path %q goes through the symlink %q, which a user other than root could redirect", path, next),
+				problem.Do("name {1}, or a folder that contains the link and its target"), target)
 		}
 		target, err := os.Readlink(next)
 		if err != nil {

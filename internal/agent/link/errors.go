@@ -26,8 +26,9 @@ var errOutOfBounds = errors.New("a field of the message is out of bounds")
 
 // Error is an error of the other process.
 type Error struct {
+	Code    string // code of the problem, or empty
 	Text    string
-	Hint    string // the hint, in the encoding of package shell
+	Hint    string // the hint, in the encoding of package problem
 	IsSetup bool   // the error wraps ErrSetup
 	IsBusy  bool   // the function did not run, because its Pool was full
 }
@@ -37,7 +38,14 @@ func NewError(err error) *Error {
 	if same, ok := err.(*Error); ok || err == nil {
 		return same
 	}
-	return &Error{Text: TruncateText(err.Error(), MaxText), Hint: TruncateText(problem.LabeledHintOf(err), MaxText), IsSetup: errors.Is(err, ErrSetup)}
+	e := &Error{
+		Text: TruncateText(err.Error(), MaxText), Hint: TruncateText(problem.LabeledHintOf(err), MaxText),
+		IsSetup: errors.Is(err, ErrSetup),
+	}
+	if found := problem.Find(err); found != nil {
+		e.Code = found.Code
+	}
+	return e
 }
 
 func (e *Error) Error() string { return e.Text }
@@ -45,7 +53,17 @@ func (e *Error) Error() string { return e.Text }
 // Step returns the hint for the operator, including the labels that name the host on which each command must run.
 func (e *Error) Step() string { return e.Hint }
 
+// Unwrap returns a Problem with the code of the original error, or nil if that error had no code.
+func (e *Error) Unwrap() error {
+	if e.Code == "" {
+		return nil
+	}
+	return &problem.Problem{Code: e.Code, What: e.Text, Next: e.Hint}
+}
+
 // Is reports whether target is ErrSetup and the original error wraps it.
 func (e *Error) Is(target error) bool { return e.IsSetup && target == ErrSetup }
 
-func (e *Error) isValid() bool { return e == nil || areTextsWithinSize(MaxText, e.Text, e.Hint) }
+func (e *Error) isValid() bool {
+	return e == nil || areTextsWithinSize(MaxText, e.Code, e.Text, e.Hint)
+}

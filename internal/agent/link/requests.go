@@ -42,6 +42,7 @@ type Handler struct {
 	Spec        string
 	LastDropped int64 // time of the latest dropped event, in Unix microseconds, or 0
 	Failures    []Failure
+	Problem     *Error // why the handler is degraded, or nil
 }
 
 // Failure is an event for which the latest run of a handler failed or may not have done all of its work.

@@ -15,6 +15,7 @@ import (
 	"github.com/secgossip/secgossip/internal/host/ports"
 	"github.com/secgossip/secgossip/internal/host/sockets"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // CheckAddresses tests whether an agent could listen on its configured addresses. The error lists addresses
@@ -51,10 +52,16 @@ func CheckAddresses(at homedir.Home, chosen settings.Settings) error {
 			problems = append(problems, fmt.Errorf("%s: address %s is not on this host now%.0w", one.flag, one.addr.Addr(), err))
 		case isPortInUse(err):
 			taken := portInUseError(one.flag, one.addr)
-			if ports.Listener(one.addr.String()) == strconv.Itoa(os.Getpid()) { // opened for an earlier setting
+			pid := ports.Listener(one.addr.String())
+			if pid == strconv.Itoa(os.Getpid()) { // opened for an earlier setting
 				taken.Next = "two settings name this port: bind, rpc-addr and metrics-addr need one each"
 			} else {
-				taken.Next = ports.AppendProgramToHint(taken.Next, ports.Program(one.addr.String()))
+				program := ports.Program(one.addr.String())
+				taken.Next = ports.AppendProgramToHint(taken.Next, program)
+				if program != "" && pid != "" {
+					held := problem.AddressHeld.New(taken.Err, program, pid, one.flag)
+					held.Err, taken.Err = taken.Err, &held
+				}
 			}
 			problems = append(problems, taken)
 		case errors.Is(err, fs.ErrPermission):

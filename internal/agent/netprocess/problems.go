@@ -90,26 +90,13 @@ func (a *agent) localProblems() []problem.Problem {
 // dropWarningPeriod is how long a handler's dropped events are reported as a problem.
 const dropWarningPeriod = time.Hour
 
-// handlerProblems returns the problems of a handler. If an error from package handler ends with "; fix: ...",
-// that part becomes the hint.
+// handlerProblems returns the problems of a handler.
 func handlerProblems(h link.Handler, now time.Time) (all []problem.Problem) {
 	shown := h.Record
 	name := fmt.Sprintf("handler %d (%s)", shown.GetNumber(), shown.GetName())
-	if degraded := shown.GetDegraded(); degraded != "" {
-		what, next, found := problem.CutFix(degraded)
-		declared := problem.HandlerSlow
-		switch {
-		case strings.HasSuffix(what, "no such file or directory"):
-			declared = problem.HandlerMissing
-		case strings.HasPrefix(what, "it cannot run"):
-			declared = problem.HandlerCannotRun
-		case strings.Contains(what, "time limit"):
-			declared = problem.HandlerTimeout
-		}
-		p := declared.New(name, what)
-		if found {
-			p.Next = next
-		}
+	if h.Problem != nil {
+		p := problem.DeclarationOf(h.Problem.Code).New(name, h.Problem.Text)
+		p.Next = h.Problem.Hint
 		all = append(all, p)
 	} else { // failed runs add no information for a degraded handler
 		all = append(all, failedRunProblems(name, h.Failures)...)

@@ -40,18 +40,14 @@ func TestProblemsAreListedUntilCleared(t *testing.T) {
 
 func TestProblemsOfHandlersNameTheNextStep(t *testing.T) {
 	now := time.Now()
+	slow := &link.Error{Code: problem.HandlerSlow.Code, Text: "it creeps", Hint: "hurry"}
 	failing := []link.Failure{{Event: "user:deploy", Time: now.UnixMicro(), Reason: "exit code 3"}}
 	for _, test := range []struct {
 		handler    link.Handler
 		what, next string // expected substrings; empty if no problem is expected
 	}{
 		{link.Handler{}, "", ""},
-		{link.Handler{Record: &secgossipv1.Handler{Degraded: "it cannot run: mode 0644; fix: chmod 755 x"}}, "is degraded: it cannot run: mode 0644", "chmod 755 x"},
-		{link.Handler{Record: &secgossipv1.Handler{Degraded: "x: no such file or directory"}}, "no such file", "put it there"},
-		{link.Handler{Record: &secgossipv1.Handler{Degraded: "it cannot run, and is tried again: the file is empty"}}, "is empty", "agent --check"},
-		{link.Handler{Record: &secgossipv1.Handler{Degraded: "too slow"}, Failures: failing}, "too slow", "`queue`"},
-		{link.Handler{Record: &secgossipv1.Handler{Degraded: "the latest run was killed by the time limit"}}, "time limit", "`timeout`"},
-		{link.Handler{Record: &secgossipv1.Handler{Degraded: "too slow: the oldest events are dropped"}}, "too slow", "`queue`"},
+		{link.Handler{Problem: slow, Failures: failing}, "is degraded: it creeps", "hurry"},
 		{link.Handler{Failures: failing}, "failed for user:deploy at ", "fire the event again"},
 		{link.Handler{Failures: []link.Failure{{Event: "user:deploy", Time: now.UnixMicro()}}}, "may not have done all of its work for user:deploy at ", "names what was refused"},
 		{link.Handler{Record: &secgossipv1.Handler{Dropped: 7}, LastDropped: now.Add(-time.Minute).UnixMicro()}, "dropped 7 events", "`queue`"},

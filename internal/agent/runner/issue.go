@@ -12,6 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/identity/issuer"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -23,7 +24,8 @@ import (
 // concurrent requests share its writes.
 const maxIssuerCalls = 80
 
-var errNoIssuer = errors.New("this node is not a keeper, or its issuer's key cannot be opened")
+var errNoIssuer = problem.NotKeeper.Explain(
+	errors.New("this node is not a keeper, or its issuer's key cannot be opened"))
 
 // issuerService holds the issuer of a keeper.
 type issuerService struct {

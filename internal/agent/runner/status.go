@@ -63,6 +63,7 @@ func encodeHandlerStatus(s handler.Stats) link.Handler {
 	}
 	shown.Filters = link.TruncateNames(shown.Filters[:min(len(shown.Filters), link.MaxName)])
 	m := link.Handler{Record: shown, Spec: link.TruncateText(s.Spec.String(), link.MaxText)}
+	m.Problem = link.NewError(s.Problem)
 	for _, one := range s.Failing[:min(len(s.Failing), maxReportedFailures)] {
 		m.Failures = append(m.Failures, link.Failure{
 			Event: link.TruncateText(one.Event, link.MaxName), Time: one.At.UnixMicro(),

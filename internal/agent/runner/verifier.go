@@ -100,7 +100,7 @@ func (j *eventVerifier) checkClient(e handler.Event) error {
 	begin := cmp.Or(e.TokenBegin, e.Expires.Add(-rpcauth.MaxEventLife-pki.Tolerance-pki.Backdate))
 	client := rpcauth.TokenIssuance(pki.Name(e.Principal), e.ClientKey[:], id, e.Issuer, begin)
 	if err := j.trust.CheckIssuance(client); err != nil {
-		return fmt.Errorf("not run: client %q was %w", e.Principal, err)
+		return fmt.Errorf("not run: %w", fmt.Errorf("client %q was %w", e.Principal, err))
 	}
 	return nil
 }

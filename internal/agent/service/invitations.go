@@ -42,7 +42,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 	} else if invitation.Kind == pki.KindNode {
 		holder, taken := s.Node.Holder(name)
 		if why := NameConflictReason(holder, invitation.MayReplace(time.Now())); taken && why != "" {
-			return nil, connect.NewError(connect.CodeAlreadyExists, why)
+			return nil, newNameRefusal(holder, why)
 		}
 	} else if all, _, err := s.ListEnrollments(ctx); err == nil { // after an error, Runner.Invite reports the cause
 		if holder := all.Holder(invitation.Name, s.Trust, time.Now()); holder != nil {
@@ -50,7 +50,7 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 		}
 	}
 	if err := s.Runner.Invite(ctx, req.GetInvitation()); err != nil {
-		return nil, connect.NewError(connect.CodeFailedPrecondition, err.Error())
+		return nil, newRefusal(connect.CodeFailedPrecondition, err)
 	}
 	s.Logger.Info("host invited", "subject", name, "principal", string(principal.Name), "until", invitation.Ends)
 	s.auditChange(ctx, "invite", name, nil)

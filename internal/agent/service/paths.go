@@ -16,7 +16,11 @@ func RewritePaths(words func(string) string) connect.ServerInterceptor {
 		return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) error {
 			err := next(ctx, spec, rewritingStream{stream, words})
 			if refusal, ok := errors.AsType[*connect.Error](err); ok {
-				return connect.NewError(refusal.Code(), words(refusal.Message()))
+				rewritten := connect.NewError(refusal.Code(), words(refusal.Message()))
+				for _, detail := range refusal.Details() {
+					rewritten = rewritten.WithDetail(detail)
+				}
+				return rewritten
 			}
 			return err
 		}

@@ -3,10 +3,14 @@ package service
 import (
 	"cmp"
 	"context"
+	"errors"
 
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connectproto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -23,4 +27,31 @@ func (s *service) ListProblems(context.Context, *secgossipv1.ListProblemsRequest
 		})
 	}
 	return out, nil
+}
+
+// newRefusal returns the RPC error for err. If err has the code of a problem, a detail of the error carries the code.
+func newRefusal(status connect.Code, err error) error {
+	refusal := connect.NewError(status, err.Error())
+	if found := problem.Find(err); found != nil {
+		detail, _ := connectproto.NewErrorDetail(&secgossipv1.Problem{Code: found.Code}) // WithDetail ignores nil
+		return refusal.WithDetail(detail)
+	}
+	return refusal
+}
+
+// newNameRefusal returns the RPC error for an invitation whose name belongs to holder.
+func newNameRefusal(holder secgossip.Member, reason string) error {
+	declared := problem.NameTaken
+	if holder.Status.IsLive() {
+		declared = problem.NameAlive
+	}
+	return newRefusal(connect.CodeAlreadyExists, declared.Explain(errors.New(reason)))
+}
+
+// newValueRefusal returns the RPC error for a value that was not set. Only a keeper refuses a value by itself.
+func (s *service) newValueRefusal(err error) error {
+	if self, _ := s.Node.Member(string(s.Node.Name())); !self.Keeper {
+		err = problem.NoKeeper.Explain(err)
+	}
+	return newRefusal(connect.CodeFailedPrecondition, err)
 }

@@ -35,9 +35,9 @@ func (s *service) SetValue(ctx context.Context, req *secgossipv1.SetValueRequest
 	}
 	switch {
 	case errors.Is(err, secgossip.ErrNotKeeper):
-		return nil, connect.NewError(connect.CodeFailedPrecondition, "this node is not a keeper: call the agent of a keeper, or sign the request")
+		return nil, s.newValueRefusal(errors.New("this node is not a keeper: call the agent of a keeper, or sign the request"))
 	case errors.Is(err, secgossip.ErrValueNotSet):
-		return nil, connect.NewError(connect.CodeFailedPrecondition, err.Error())
+		return nil, s.newValueRefusal(err)
 	case errors.Is(err, secgossip.ErrValueUnconfirmed):
 		return nil, connect.NewError(connect.CodeAborted, err.Error())
 	case err != nil:

@@ -25,6 +25,7 @@ type decoder struct {
 	mistakes    []mistake
 	entries     int
 	size        int  // total size of the decoded strings in bytes
+	hasSerfKey  bool // an unknown key is a setting of Serf
 	isOverLimit bool // maxEntries or maxFileSize was exceeded
 }
 
@@ -171,6 +172,7 @@ func (d *decoder) decodeMapping(node *yaml.Node, keys []key, wanted string) (val
 		value := Value{key: p.key.Value, place: d.locationOf(p.key)}
 		switch i := slices.Index(names, value.key); {
 		case i < 0:
+			d.hasSerfKey = d.hasSerfKey || config.HintFor(value.key) != ""
 			d.noteMistake(p.key, "unknown key %q%s", value.key, unknownKeyHint(value.key, names))
 		case !isNull(p.value):
 			value.items = d.decodeItems(p, keys[i].kind)

@@ -60,7 +60,10 @@ var onlyCommentsPattern = pattern.New(`^(\s*(#.*)?\n)*\s*(#.*)?$`)
 
 // Mistakes is the error for files that could be read only in part. Functions return it together with the valid part,
 // so that a check can report all other problems in the same run.
-type Mistakes struct{ text string }
+type Mistakes struct {
+	text       string
+	hasSerfKey bool
+}
 
 func (m *Mistakes) Error() string { return m.text }
 
@@ -84,7 +87,7 @@ func decodeFile(path string, content []byte) (Values, error) {
 			return nil, errors.New(formatMistakes(slips))
 		}
 	}
-	return values, &Mistakes{formatMistakes(append(findNoBreakSpaces(content), d.mistakes...))}
+	return values, &Mistakes{formatMistakes(append(findNoBreakSpaces(content), d.mistakes...)), d.hasSerfKey}
 }
 
 // codeFencePattern matches Markdown code fences, which users copy together with an example.

@@ -12,6 +12,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/parse/pattern"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // handlerKeys returns the table of the settings in one entry of handlers. actions receives the names of its actions.
@@ -95,9 +96,9 @@ func (s *Settings) parseHandler(v Values, note noteFunc) handler.Spec {
 		spec.Settings.Actions[name] = line
 	}
 	if err := spec.Settings.Check(); err != nil {
-		for problem := range strings.SplitSeq(err.Error(), "\n") {
-			key, _, _ := strings.Cut(problem, " ")
-			note(v.locationOf(key), errors.New(problem))
+		for line := range strings.SplitSeq(err.Error(), "\n") {
+			key, _, _ := strings.Cut(line, " ")
+			note(v.locationOf(key), problem.FindFix(err, line).AttachTo(errors.New(line)))
 		}
 	}
 	return spec

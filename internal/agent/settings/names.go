@@ -68,7 +68,7 @@ func isConfig(name string) bool {
 func (f *Files) CheckMisnamedFiles() error {
 	var problems []error
 	for _, file := range f.listMisnamedFiles() {
-		problems = append(problems, errors.New(file.String()))
+		problems = append(problems, file.asError())
 	}
 	return errors.Join(problems...)
 }

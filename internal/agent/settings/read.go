@@ -13,7 +13,6 @@ import (
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/problem"
-	"github.com/secgossip/secgossip/internal/serf/config"
 )
 
 // Files reads and merges the settings files of an agent, at startup and at every reload.
@@ -149,13 +148,16 @@ func (f *Files) merge(all []file) (Values, error) {
 	var merged Values
 	said := make(map[string]bool)
 	var mistakes []string
+	hasSerfKey := false
 	for _, one := range all {
 		values, err := decodeFile(one.path, one.content)
 		if err != nil {
 			err = fmt.Errorf("%s: %w", one.path, err)
-			if _, isPartial := errors.AsType[*Mistakes](err); !isPartial {
+			partial, isPartial := errors.AsType[*Mistakes](err)
+			if !isPartial {
 				return nil, err
 			}
+			hasSerfKey = hasSerfKey || partial.hasSerfKey
 			if len(mistakes) < maxMistakes {
 				mistakes = append(mistakes, err.Error())
 			}
@@ -167,8 +169,8 @@ func (f *Files) merge(all []file) (Values, error) {
 		said[one.key] = !onlyCommentsPattern().Match(one.content)
 	}
 	if len(mistakes) > 0 {
-		hinted := &problem.Problem{Err: &Mistakes{strings.Join(mistakes, "\n")}}
-		if strings.Contains(hinted.Error(), config.HintPrefix) {
+		hinted := &problem.Problem{Err: &Mistakes{text: strings.Join(mistakes, "\n")}}
+		if hasSerfKey {
 			hinted.Next = "`secgossip import-serf FILE` translates settings of Serf"
 		}
 		return merged, hinted

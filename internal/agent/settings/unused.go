@@ -1,12 +1,14 @@
 package settings
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
 	"slices"
 
 	"github.com/secgossip/secgossip/handler"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // UnusedFile describes a program or a settings file that has no effect on the agent.
@@ -22,8 +24,13 @@ type UnusedFile struct {
 	MayBeIntended bool
 }
 
-// String returns the reason and the fix in the format of problem.CutFix.
-func (f UnusedFile) String() string { return f.Reason + "; fix: " + f.Fix }
+// String returns the reason and the fix.
+func (f UnusedFile) String() string { return problem.JoinFix(f.Reason, f.Fix) }
+
+// asError returns the reason and the fix as an error.
+func (f UnusedFile) asError() error {
+	return problem.WithFix(errors.New(f.Reason), problem.Do("{1}"), f.Fix)
+}
 
 // FiltersForAllNames returns the filters of an UnusedFile whose handlers are not known.
 func FiltersForAllNames() []handler.Filter {

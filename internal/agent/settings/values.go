@@ -9,6 +9,7 @@ import (
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/secgossip"
 )
 
@@ -92,7 +93,7 @@ func (v Values) Parse() (Settings, error) {
 			return
 		}
 		for line := range strings.SplitSeq(err.Error(), "\n") {
-			problems = append(problems, errors.New(place+line))
+			problems = append(problems, problem.FindFix(err, line).AttachTo(errors.New(place+line)))
 		}
 	}
 	note := func(key string, err error) { noteAt(v.locationOf(key), err) }

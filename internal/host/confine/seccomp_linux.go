@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // deniedCalls are the system calls that the filter always refuses. Each reaches other processes, the whole
@@ -194,11 +196,13 @@ func CheckSeccompSupport() error {
 	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_GET_ACTION_AVAIL, 0, uintptr(unsafe.Pointer(&action)))
 	switch {
 	case errno == unix.EPERM || errno == unix.EACCES: // the kernel itself returns neither for this operation
-		return errors.New("a filter of the service or container forbids the system call seccomp, which the sandbox of handlers needs; " +
-			"fix: remove your SystemCallFilter= lines with `systemctl edit secgossip`, or allow the call in the container's profile")
+		return problem.WithFix(errors.New("a filter of the service or container forbids the system call seccomp, "+
+			"which the sandbox of handlers needs"),
+			problem.Do("remove your SystemCallFilter= lines with {}, or allow the call in the container's profile",
+				problem.Here("systemctl edit secgossip")))
 	case errno != 0 || nativeArch == 0:
-		return errors.New("this kernel cannot refuse system calls to handlers; " +
-			"fix: a kernel with CONFIG_SECCOMP_FILTER on amd64 or arm64, or --handler-sandbox reduced")
+		return problem.WithFix(errors.New("this kernel cannot refuse system calls to handlers"),
+			problem.Do("a kernel with CONFIG_SECCOMP_FILTER on amd64 or arm64, or --handler-sandbox reduced"))
 	}
 	return nil
 }

@@ -2,10 +2,16 @@
 
 package disk
 
-import "io/fs"
+import (
+	"io/fs"
+
+	"github.com/secgossip/secgossip/internal/problem"
+)
 
 // Owner returns the user and group IDs of a file. ok is always false on this platform.
 func Owner(fs.FileInfo) (user, group int, ok bool) { return 0, 0, false }
 
-// RemedyForRoot returns a generic hint, because this platform has no root user.
-func RemedyForRoot(string, int) string { return "run this as that user" }
+// WithFixForRoot returns err with a general fix, because this platform has no root user.
+func WithFixForRoot(err error, _ string, _ int) error {
+	return problem.WithFixAfter(err, "; ", problem.Do("run this as that user"))
+}

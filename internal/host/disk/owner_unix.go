@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Owner returns the user and group IDs of a file. ok is false if info does not contain them.
@@ -21,13 +21,15 @@ func Owner(info fs.FileInfo) (user, group int, ok bool) {
 	return int(stat.Uid), int(stat.Gid), true
 }
 
-// RemedyForRoot returns a hint for root about a file that belongs to another user. If that user also owns the
-// folder, the hint names the condition for chown, because that user's agent or client would lose access.
-func RemedyForRoot(path string, owner int) string {
-	if info, err := os.Stat(filepath.Dir(path)); err == nil {
+// WithFixForRoot returns err with a fix for root, about a file that belongs to another user. If that user also owns the
+// folder, the fix names the condition for chown, because that user's agent or client would lose access.
+func WithFixForRoot(err error, path string, owner int) error {
+	if info, statErr := os.Stat(filepath.Dir(path)); statErr == nil {
 		if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) == owner {
-			return fmt.Sprintf("fix: if that user needs the file, put `sudo -u '#%d'` before this command; otherwise `chown 0 %s`", owner, shell.Quote(path))
+			return problem.WithFix(err, problem.Do(
+				"if that user needs the file, put {} before this command; otherwise {}",
+				problem.Here("sudo -u {1}"), problem.Here("chown 0 {2}")), fmt.Sprint("#", owner), path)
 		}
 	}
-	return "run this as that user, or: chown 0 " + shell.Quote(path)
+	return problem.WithFixAfter(err, "; ", problem.Do("run this as that user, or {}", problem.Here("chown 0 {1}")), path)
 }

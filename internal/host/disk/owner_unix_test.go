@@ -18,10 +18,10 @@ func TestRemedyForRootNamesBothWaysInAnotherUsersFolder(t *testing.T) {
 	if err := os.Chown(home, 1001, 1001); err != nil {
 		t.Fatal(err)
 	}
-	if got := RemedyForRoot(path, 1001); !strings.Contains(got, "otherwise `chown 0 ") || !strings.Contains(got, "#1001") {
+	if got := WithFixForRoot(os.ErrPermission, path, 1001).Error(); !strings.Contains(got, "otherwise `chown 0 ") || !strings.Contains(got, "#1001") {
 		t.Errorf("in a folder of that user: got %q, want sudo and chown", got)
 	}
-	if got := RemedyForRoot(path, 1002); !strings.Contains(got, "chown 0") {
+	if got := WithFixForRoot(os.ErrPermission, path, 1002).Error(); !strings.Contains(got, "chown 0") {
 		t.Errorf("in another folder: got %q", got)
 	}
 }

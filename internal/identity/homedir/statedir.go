@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -173,14 +174,15 @@ func (d StateDir) checkRunner() error {
 	case err != nil:
 		return err
 	case !info.IsDir() || info.Mode().Perm()&0o077 != 0:
-		err = fmt.Errorf("%q: %w: it is not a private folder; run: chmod 0700 %s", path, keyring.ErrPermissions, shell.Quote(path))
+		err = problem.WithCommand(fmt.Errorf("%q: %w: it is not a private folder", path, keyring.ErrPermissions),
+			"chmod 0700 {1}", path)
 		if info.IsDir() && checkOwner(path) == nil {
 			next := fmt.Sprintf("make its files private too: `chmod -R go= %s`", shell.Quote(path))
 			return &Problem{Err: err, Next: next}
 		}
 	default:
 		if err = checkOwner(path); errors.Is(err, keyring.ErrPermissions) {
-			err = fmt.Errorf("%w; run: chown %d %s", err, os.Geteuid(), shell.Quote(path))
+			err = problem.WithCommand(err, "chown {1} {2}", os.Geteuid(), path)
 		}
 	}
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"syscall"
 
 	"github.com/secgossip/secgossip/internal/host/disk"
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/keyring"
 )
 
@@ -63,14 +63,18 @@ func OpenTrusted(path string) (*os.File, error) {
 func checkTrusted(path string, info fs.FileInfo, self int) error {
 	owner := int(info.Sys().(*syscall.Stat_t).Uid)
 	if owner != 0 && self == 0 {
-		return fmt.Errorf("%q: %w: it belongs to user %d; %s", path, keyring.ErrPermissions, owner, disk.RemedyForRoot(path, owner))
+		return disk.WithFixForRoot(fmt.Errorf("%q: %w: it belongs to user %d", path, keyring.ErrPermissions, owner),
+			path, owner)
 	}
 	if owner != 0 && owner != self {
-		return fmt.Errorf("%q: %w: it belongs to user %d; run: chown %d %s", path, keyring.ErrPermissions, owner, self, shell.Quote(path))
+		return problem.WithCommand(fmt.Errorf("%q: %w: it belongs to user %d", path, keyring.ErrPermissions, owner),
+			"chown {1} {2}", self, path)
 	}
 	sticky := info.IsDir() && info.Mode()&fs.ModeSticky != 0
 	if info.Mode().Perm()&0o022 != 0 && !sticky {
-		return fmt.Errorf("%q: %w: mode %04o lets others change it; run: chmod go-w %s", path, keyring.ErrPermissions, info.Mode().Perm(), shell.Quote(path))
+		return problem.WithCommand(
+			fmt.Errorf("%q: %w: mode %04o lets others change it", path, keyring.ErrPermissions, info.Mode().Perm()),
+			"chmod go-w {1}", path)
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"fmt"
 
 	"github.com/secgossip/secgossip/internal/parse/pattern"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Descriptor is the descriptor number of the action socket in a run. It is above the small numbers that
@@ -57,6 +58,10 @@ type Outcome struct {
 func NotCompleted(why string) Outcome {
 	return Outcome{ExitCode: -1, Problem: why[:min(len(why), maxProblem)]}
 }
+
+// ErrForbidden is the reason of an Outcome that is forbidden.
+var ErrForbidden = problem.WithFix(errors.New("its handler may not ask for it"),
+	problem.Do("add it to actions in the handler's settings"))
 
 // ErrNone is returned if this process is not part of a handler's run, or if the handler has no actions.
 var ErrNone = errors.New("no action can be asked for here")

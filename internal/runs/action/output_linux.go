@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"syscall"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 const (
@@ -35,7 +37,8 @@ func runAndCollect(cmd *exec.Cmd) ([]byte, error) {
 	writer.Close()
 	_ = reader.SetReadDeadline(time.Now().Add(outputWaitTimeout))
 	if errors.Is(<-copied, os.ErrDeadlineExceeded) && discardOutput(reader) != nil {
-		_, _ = io.WriteString(&output, "\na background process dies at its next output; fix: redirect its output\n")
+		note := problem.JoinFix("a background process dies at its next output", "redirect its output")
+		_, _ = io.WriteString(&output, "\n"+note+"\n")
 	}
 	return output.text, err
 }

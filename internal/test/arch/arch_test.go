@@ -22,6 +22,7 @@ var checks = map[string]func(tree) []string{
 	"every row is a package":            func(t tree) []string { return t.checkRows(layout) },
 	"every package has a comment":       tree.checkComments,
 	"comments use plain English":        tree.checkWording,
+	"no code reads our own sentences":   tree.checkSentences,
 	"nothing runs before main":          tree.checkInit,
 	"configurations have few functions": tree.checkFunctionFields,
 	"memberlist decides no security":    tree.checkMemberlist,

@@ -3,7 +3,6 @@ package doctor
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -18,101 +17,71 @@ import (
 	"github.com/secgossip/secgossip/pki"
 )
 
-// remedy holds the cause and the fix for one kind of error.
+// remedy holds the declaration and the fix for one kind of error.
 type remedy struct {
-	target error  // error to match with errors.Is; nil matches all errors
-	check  string // category; if empty, that of the failed check
-	cause  string
-	hint   func(h *host) string // returns the hint; if nil, the error's own hint is used
+	target   error  // error to match with errors.Is; nil matches all errors
+	check    string // category; if empty, that of the failed check
+	declared *problem.Declaration
+	hint     func(h *host) string // returns the hint; if nil, the error's own hint is used
 }
 
 // remedies apply to the errors of all checks. The first match wins.
 var remedies = []remedy{
-	{keyring.ErrLockedMemory, Limits, "keys are stored in locked memory, and this user's limit for it is too low", nil},
-	{syscall.EROFS, Disk, "the file system is read-only: because of a container's mount, or after a disk error", nil},
-	{syscall.ENOSPC, Disk, "the disk is full", nil},
-	{pki.ErrNotYetValid, Clock, "the clock of this host is behind", setClockHint},
-	{pki.ErrExpired, Certificate, "this host was off, or reached no keeper, for more than 30 days after the expiry", (*host).newIdentityHint},
-	{pki.ErrRevoked, Certificate, "a keeper revoked the identity of this host", nil},
-	{pki.ErrForeign, Home, mixedHomesCause, (*host).mixedHomeHint},
-	{pki.ErrUnknownSigner, Home, mixedHomesCause, (*host).mixedHomeHint},
-	{pki.ErrMismatch, Home, mixedHomesCause, (*host).mixedHomeHint},
-	{keyring.ErrPermissions, Permissions, "the file was copied or changed by hand: keys must be for the agent's user alone, and nobody else may change whom it trusts", nil},
-	{keyring.ErrNewer, Home, "a later version of secgossip wrote the file", nil},
-	{keyring.ErrWrongKey, Home, mixedHomesCause + ", or its keys are encrypted with something else", (*host).newHomeHint},
-	{keyring.ErrDamaged, Home, "a copy was interrupted, or a disk error damaged the file", (*host).newHomeHint},
-	{homedir.ErrMissing, Home, "this host was not set up, or not all of its files were copied", (*host).missingHomeHint},
+	{keyring.ErrLockedMemory, Limits, problem.LockedMemoryLow, nil},
+	{syscall.EROFS, Disk, problem.DiskReadOnly, nil},
+	{syscall.ENOSPC, Disk, problem.DiskFull, nil},
+	{pki.ErrNotYetValid, Clock, problem.NotYetValid, setClockHint},
+	{pki.ErrExpired, Certificate, problem.ExpiredLongAgo, (*host).newIdentityHint},
+	{pki.ErrRevoked, Certificate, problem.Evicted, nil},
+	{pki.ErrForeign, Home, problem.HomeMixed, (*host).mixedHomeHint},
+	{pki.ErrUnknownSigner, Home, problem.HomeMixed, (*host).mixedHomeHint},
+	{pki.ErrMismatch, Home, problem.HomeMixed, (*host).mixedHomeHint},
+	{keyring.ErrPermissions, Permissions, problem.BadPermissions, nil},
+	{keyring.ErrNewer, Home, problem.HomeNewer, nil},
+	{keyring.ErrWrongKey, Home, problem.HomeWrongKey, (*host).newHomeHint},
+	{keyring.ErrDamaged, Home, problem.HomeDamaged, (*host).newHomeHint},
+	{homedir.ErrMissing, Home, problem.NotSetUp, (*host).missingHomeHint},
 }
-
-const mixedHomesCause = "this home mixes files from several homes"
 
 // remediesByCheck apply to errors that match no entry of remedies. The key is the check that failed.
 var remediesByCheck = map[string][]remedy{
 	Addresses: {
-		{syscall.EADDRINUSE, "", "another program listens there", nil},
-		{syscall.EADDRNOTAVAIL, "", "its network is not up yet, the address is mistyped, or the settings belong to another host", (*host).bindAddressHint},
-		{fs.ErrPermission, "", "ports below 1024 need root privileges, and the agent drops them before it listens", nil},
+		{syscall.EADDRINUSE, "", problem.AddressInUse, nil},
+		{syscall.EADDRNOTAVAIL, "", problem.AddressNotHere, (*host).bindAddressHint},
+		{fs.ErrPermission, "", problem.PortPrivileged, nil},
 	},
-	Home:     {{fs.ErrPermission, Permissions, "the files belong to another user", nil}},
-	Settings: {{nil, "", "the settings contain a mistake", (*host).editSettingsHint}},
-	Limits:   {{nil, "", "the service manager or the shell sets a limit that is too low", nil}},
+	Home:     {{fs.ErrPermission, Permissions, problem.OtherUsersFiles, nil}},
+	Settings: {{nil, "", problem.SettingsInvalid, (*host).editSettingsHint}},
+	Limits:   {{nil, "", problem.LimitLow, nil}},
 	Handlers: {
-		{fs.ErrNotExist, "", "the program does not exist at this path", (*host).editSettingsHint},
-		{nil, "", "the settings require something that this host lacks or does not allow", (*host).editSettingsHint},
+		{fs.ErrNotExist, "", problem.ProgramMissing, (*host).editSettingsHint},
+		{nil, "", problem.HandlerUnsupported, (*host).editSettingsHint},
 	},
 }
 
 // explainFinding converts the error of a check to a Finding.
 func (h *host) explainFinding(check string, err error) Finding {
-	what, command := splitProblemAndFix(err.Error())
-	f := Finding{Check: check, Description: what}
-	for _, r := range slices.Concat(remedies, remediesByCheck[check], []remedy{{cause: "see the log of the agent"}}) {
-		if r.target != nil && !errors.Is(err, r.target) {
-			continue
-		}
-		f.Check, f.Cause = cmp.Or(r.check, check), r.cause
-		if r.hint != nil {
-			f.NextStep = r.hint(h)
-		}
-		break
+	if found := problem.Find(err); found != nil && found.Cause != "" {
+		return NewFinding(check, *found)
 	}
-	if file := h.settings.FindFileOfError(err.Error()); file != "" {
-		f.NextStep = strings.ReplaceAll(f.NextStep, h.homeDir.Config(), file)
-	} else if folder := h.homeDir.Handlers(); check == Handlers && strings.Contains(what, folder+"/") {
-		// No settings file names a program in the folder of handlers.
-		f.NextStep = strings.ReplaceAll(f.NextStep, h.homeDir.Config(), folder)
+	what, fix := problem.Split(err)
+	h.faultyFile = h.settings.FindFileOfError(err.Error())
+	if folder := h.homeDir.Handlers(); h.faultyFile == "" && check == Handlers && strings.Contains(what, folder+"/") {
+		h.faultyFile = folder // no settings file names a program in the folder of handlers
 	}
-	// Prefer a command in the error itself, because it refers to the affected file.
-	if f.NextStep == "" || command != "" {
-		own := slices.DeleteFunc([]string{command, problem.LabeledHintOf(err)}, func(text string) bool { return text == "" })
-		f.NextStep = h.fillNodeName(strings.Join(own, "; "))
+	h.faultyFile = cmp.Or(h.faultyFile, h.homeDir.Config())
+	all := slices.Concat(remedies, remediesByCheck[check], []remedy{{declared: problem.UnknownError}})
+	r := all[slices.IndexFunc(all, func(r remedy) bool { return r.target == nil || errors.Is(err, r.target) })]
+	f := Finding{Code: r.declared.Code, Check: cmp.Or(r.check, check), Description: what, Cause: r.declared.Cause}
+	// Prefer a fix in the error itself, because that fix refers to the affected file.
+	if r.hint != nil && fix.Hint == "" {
+		f.NextStep = r.hint(h)
 	}
-	if rest, holder, found := strings.Cut(f.NextStep, "; it is taken by "); found {
-		_, pid, _ := strings.Cut(holder, ", process ")
-		_, instead, _ := strings.Cut(rest, "stop it, or ")
-		f.Cause, f.NextStep = holder+", listens there", fmt.Sprintf("`kill %s` ends it. Or %s", pid, instead)
+	if f.NextStep == "" {
+		own := []string{fix.Hint, h.fillNodeName(problem.LabeledHintOf(err))}
+		f.NextStep = strings.Join(slices.DeleteFunc(own, func(text string) bool { return text == "" }), "; ")
 	}
 	return f
-}
-
-// splitProblemAndFix splits an error text into the problem and the suggested fix at its end.
-func splitProblemAndFix(text string) (what, next string) {
-	for sign, step := range map[string]string{
-		"; run: ": "`%s`", "; set ": "set %s", "; run this as that user, or: ": "run this as that user, or `%s`", "; fix: ": "%s",
-	} {
-		what, command, found := strings.Cut(text, sign)
-		if !found {
-			continue
-		}
-		if word, _, _ := strings.Cut(command, " "); slices.Contains([]string{"chmod", "chown", "install", "secgossip"}, word) {
-			step = "`%s`"
-		}
-		if before, run, found := strings.Cut(command, ", or run: "); found {
-			command = before + ", or run `" + run + "`"
-		}
-		return what, fmt.Sprintf(step, command)
-	}
-	return text, ""
 }
 
 // fillNodeName replaces the placeholders in a hint with the name of this host's node.
@@ -124,7 +93,8 @@ func (h *host) fillNodeName(next string) string {
 }
 
 func setClockHint(*host) string {
-	return "`timedatectl set-ntp true` synchronizes the clock. The agent waits until the clock is correct"
+	return problem.Do("{} synchronizes the clock. The agent waits until the clock is correct",
+		problem.Here("timedatectl set-ntp true")).Format()
 }
 
 // newIdentityHint explains how to get a new identity for this host. A keeper needs the root key, and replaces
@@ -132,26 +102,28 @@ func setClockHint(*host) string {
 func (h *host) newIdentityHint() string {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
-		next = fmt.Sprintf("on the host with the root key, run `root: %s`, "+
-			"and copy %s/node to this host as %s/node.new. "+
-			"Here, run `cd %[3]s && test -d node.new && mv -T node node.old && mv node.new node && rm -r node.old`",
-			h.issueHomeHint(), h.nodeName(), h.quotedHomePath())
+		next = problem.Do("on the host with the root key, run {}, "+
+			"and copy {1}/node to this host as {3}/node.new. Here, run {}",
+			problem.OnRoot(issueHomeCommand),
+			problem.Here("cd {2} && test -d node.new && mv -T node node.old && mv node.new node && rm -r node.old"),
+		).Format(h.nodeName(), h.homeDir, h.quotedHomePath())
 	}
 	return next + ", and start the agent. If the date is wrong, set the clock instead"
 }
 
 // enrollAgainHint explains how to enroll this host again and keep its settings.
 func (h *host) enrollAgainHint() string {
-	return fmt.Sprintf("on a keeper, run `keeper: secgossip invite %s`. Here, run `%s`, and paste the invitation",
-		h.nodeName(), h.replaceHomeHint(fmt.Sprintf("secgossip --home %s enroll", h.quotedHomePath())))
+	return problem.Do("on a keeper, run {}. Here, run {}, and paste the invitation",
+		problem.OnKeeper("secgossip invite {1}"), problem.Here(h.replaceHomeCommand("secgossip --home {2} enroll")),
+	).Format(h.nodeName(), h.homeDir)
 }
 
-// replaceHomeHint returns a shell command that moves the home away, runs the command by to create a new home,
+// replaceHomeCommand returns a command that moves the home {2} away, runs the command by to create a new home,
 // and restores config.yaml.
-func (h *host) replaceHomeHint(by string) string {
-	steps := fmt.Sprintf("mv -T %[1]s %[1]s.old && %[2]s", h.quotedHomePath(), by)
+func (h *host) replaceHomeCommand(by string) string {
+	steps := "mv -T {2} {2}.old && " + by
 	if _, err := os.Stat(h.homeDir.Config()); err == nil {
-		steps += fmt.Sprintf(" && cp -p %[1]s.old/config.yaml %[1]s/", h.quotedHomePath())
+		steps += " && cp -p {2}.old/config.yaml {2}/"
 	}
 	return steps
 }
@@ -161,8 +133,8 @@ func (h *host) missingHomeHint() string {
 	inner := string(h.homeDir.NestedHome())
 	switch _, err := os.Stat(string(h.homeDir)); {
 	case inner != "": // scp -r creates a nested home if the target folder exists
-		return fmt.Sprintf("a home was copied into this folder instead of replacing it: `mv %s %s.new && rmdir %s && mv %s.new %s`",
-			shell.Quote(inner), h.quotedHomePath(), h.quotedHomePath(), h.quotedHomePath(), h.quotedHomePath())
+		return problem.Do("a home was copied into this folder instead of replacing it: {}",
+			problem.Here("mv {1} {2}.new && rmdir {2} && mv {2}.new {2}")).Format(inner, h.homeDir)
 	case err != nil || h.homeDir.IsEmpty():
 		return "" // the error's own hint covers a missing home
 	}
@@ -173,9 +145,9 @@ func (h *host) missingHomeHint() string {
 func (h *host) newHomeHint() string {
 	next := h.enrollAgainHint()
 	if h.isKeeper {
-		next = fmt.Sprintf("on the host with the root key, run `root: %s`, and copy %s to this host as %[3]s.new. "+
-			"Here, run `test -d %[3]s.new && %[4]s`",
-			h.issueHomeHint(), h.nodeName(), h.quotedHomePath(), h.replaceHomeHint(fmt.Sprintf("mv %[1]s.new %[1]s", h.quotedHomePath())))
+		next = problem.Do("on the host with the root key, run {}, and copy {1} to this host as {3}.new. Here, run {}",
+			problem.OnRoot(issueHomeCommand), problem.Here("test -d {2}.new && "+h.replaceHomeCommand("mv {2}.new {2}")),
+		).Format(h.nodeName(), h.homeDir, h.quotedHomePath())
 	}
 	return "copy one whole home here. Or, " + next
 }
@@ -189,17 +161,17 @@ func (h *host) quotedHomePath() string { return shell.Quote(string(h.homeDir)) }
 
 func (h *host) nodeName() string { return cmp.Or(h.node, "NAME") }
 
-// issueHomeHint returns the command that creates a keeper's home. Other nodes use an invitation instead.
-func (h *host) issueHomeHint() string {
-	return fmt.Sprintf("secgossip pki issue node %[1]s --role keeper --out %[1]s", h.nodeName())
-}
+// issueHomeCommand creates the home of the keeper {1}. Other nodes use an invitation instead.
+const issueHomeCommand = "secgossip pki issue node {1} --role keeper --out {1}"
 
 func (h *host) bindAddressHint() string {
-	return fmt.Sprintf("`ip address` lists the addresses of this host: correct the setting in %s. If the address appears later, the agent waits for it", h.homeDir.Config())
+	return problem.Do("{} lists the addresses of this host: correct the setting in {1}. "+
+		"If the address appears later, the agent waits for it", problem.Here("ip address")).Format(h.faultyFile)
 }
 
 func (h *host) editSettingsHint() string {
-	return fmt.Sprintf("correct it in %s, and check the result with `secgossip --home %s agent --check`", h.homeDir.Config(), h.quotedHomePath())
+	return problem.Do("correct it in {1}, and check the result with {}",
+		problem.Here("secgossip --home {2} agent --check")).Format(h.faultyFile, h.homeDir)
 }
 
 // Explain converts an error that does not depend on a home to a Finding.
@@ -208,44 +180,39 @@ func Explain(err error) Finding { return new(host).explainFinding(Limits, err) }
 // StoppedFinding returns the finding for an agent that is not running. busy reports whether there are other
 // findings, which may be the cause.
 func StoppedFinding(at homedir.Home, busy bool) Finding {
-	f := Finding{Check: Agent, Description: "the agent of this host does not run", Cause: "it was never started, or it was stopped", NextStep: startAgentHint(at)}
 	if busy {
-		f.Cause, f.NextStep = "the problems above, or it was never started", "fix the problems above, and then "+f.NextStep
+		return NewFinding(Agent, problem.AgentCannotStart.New(startAgentHint(at)))
 	}
-	return f
+	return NewFinding(Agent, problem.AgentStopped.New(startAgentHint(at)))
 }
 
 // FailedCallFinding returns the finding for a failed call to an agent that may be on another host. cause may be empty.
 func FailedCallFinding(at homedir.Home, cause string, err error) Finding {
 	f := (&host{homeDir: at}).explainFinding(Client, err)
+	if f.Code == problem.Unknown.Code {
+		f.Code = problem.AgentSilent.Code
+	}
 	f.Check, f.Cause = Client, cmp.Or(cause, f.Cause)
 	return f
 }
 
 // NoAnswerFinding returns the finding for an agent of this host that runs and did not answer.
-func NoAnswerFinding(err error) Finding {
-	return Finding{
-		Check: Agent, Description: fmt.Sprintf("the agent of this host runs and does not answer: %v", err),
-		Cause: "the agent is still waiting to start, or is stuck", NextStep: "`journalctl -u secgossip -n 20`, or the agent's log elsewhere, shows what it waits for",
-	}
-}
+func NoAnswerFinding(err error) Finding { return NewFinding(Agent, problem.AgentSilent.New(err)) }
 
 // startAgentHint returns the command that starts the agent of a home.
 func startAgentHint(at homedir.Home) string {
 	if at == homedir.InstalledHome {
-		return "`systemctl enable --now secgossip`"
+		return problem.Run("systemctl enable --now secgossip").Format()
 	}
-	return fmt.Sprintf("`secgossip --home %s agent`", shell.Quote(string(at)))
+	return problem.Run("secgossip --home {1} agent").Format(at)
 }
 
 // ClusterFinding returns a problem that the agent reports in the form that doctor shows, which always has a cause.
 func ClusterFinding(reported Finding) Finding {
-	f := Finding{Code: reported.Code, Check: Cluster, Description: reported.Description, Cause: reported.Cause, NextStep: reported.NextStep}
-	if f.Cause == "" { // some problems, such as those of handlers, have the cause after a colon
-		f.Description, f.Cause, _ = strings.Cut(f.Description, ": ")
-		f.Cause = cmp.Or(f.Cause, "see the log of the agent")
+	return Finding{
+		Code: reported.Code, Check: Cluster, Cause: cmp.Or(reported.Cause, problem.UnknownError.Cause),
+		Description: strings.TrimSuffix(reported.Description, ": "+reported.Cause), NextStep: reported.NextStep,
 	}
-	return f
 }
 
 // SandboxNotes returns a note for each sandbox layer that some handler lacks. layers is the "sandbox" section
@@ -253,17 +220,15 @@ func ClusterFinding(reported Finding) Finding {
 func SandboxNotes(layers map[string]string) (notes []Finding) {
 	said := make(map[string]bool)
 	for _, key := range slices.Sorted(maps.Keys(layers)) {
-		detail, missing := strings.CutPrefix(layers[key], "enforced: false (")
+		cause, fix, missing := problem.ParseMissingLayer(layers[key])
 		_, layer, _ := strings.Cut(key, " ") // the key is "HANDLER-NUMBER LAYER"
 		if !missing || said[layer] {
 			continue
 		}
 		said[layer] = true
-		cause, next, found := problem.CutFix(strings.TrimSuffix(detail, ")"))
-		if !found {
-			next = "`secgossip handlers` lists the other layers, which remain in effect"
-		}
-		notes = append(notes, Finding{Check: Handlers, Description: "handlers run without a layer of their sandbox: " + layer, Cause: cause, NextStep: next})
+		note := problem.SandboxReduced.New(layer, cause)
+		note.Next = cmp.Or(fix, note.Next)
+		notes = append(notes, NewFinding(Handlers, note))
 	}
 	return notes
 }

@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -13,7 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/discover"
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
-	"github.com/secgossip/secgossip/internal/shell"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 )
 
@@ -24,6 +23,7 @@ type host struct {
 	isKeeper   bool
 	credential *pki.Credential // the node's credential; nil if it is unreadable
 	settings   settings.Settings
+	faultyFile string // settings file that has caused the latest error
 	findings   []Finding
 }
 
@@ -40,11 +40,7 @@ func CheckHost(ctx context.Context, at homedir.Home, now time.Time) (found, note
 	all := agent.FindProblems(at, chosen, errors.Join(mistakes, files.CheckMisnamedFiles(), badValues))
 	if owner, ok := at.OtherOwner(); ok {
 		// Report the owner once, instead of an error for each file.
-		h.findings = append(h.findings, Finding{
-			Check: Permissions, Description: fmt.Sprintf("%s belongs to user %s, and this is root", at, owner),
-			Cause:    "the agent is started as that user; or the files kept their owner when they were copied from another host",
-			NextStep: fmt.Sprintf("`sudo -u %s secgossip --home %s doctor` checks as that user. If root starts the agent, `chown -R 0:0 %s`", owner, h.quotedHomePath(), h.quotedHomePath()),
-		})
+		h.add(Permissions, problem.OtherUsersHome.New(at, owner))
 		all = agent.Findings{Limits: all.Limits, Addresses: all.Addresses}
 	}
 	for _, part := range []struct {
@@ -64,6 +60,10 @@ func CheckHost(ctx context.Context, at homedir.Home, now time.Time) (found, note
 	h.checkSpace(dir)
 	h.resolveJoinNames(ctx, chosen)
 	return h.findings, slices.Concat(clockNote(), h.addressNote(chosen))
+}
+
+func (h *host) add(check string, p problem.Problem) {
+	h.findings = append(h.findings, NewFinding(check, p))
 }
 
 // readIdentity reads the node's name and role, if possible. It does not verify them, because they are only
@@ -88,17 +88,11 @@ func (h *host) checkExpiry(now time.Time) {
 	if h.credential == nil || !h.credential.Term().Overdue(h.credential.NotAfter, now) {
 		return
 	}
-	f := Finding{
-		Check:       Certificate,
-		Description: fmt.Sprintf("the certificate of %s ends at %s", h.node, formatDate(h.credential.NotAfter)),
-		Cause:       "this host was off, or its agent reaches no keeper, which would renew it",
-		NextStep:    "start the agent and make sure that a keeper runs, so that the certificate is renewed automatically",
+	declared, end := problem.HomeCertificateEnds, h.credential.NotAfter
+	if now.After(end) {
+		declared = problem.HomeCertificateExpired
 	}
-	if now.After(h.credential.NotAfter) {
-		f.Description = fmt.Sprintf("the certificate of %s has expired, at %s", h.node, formatDate(h.credential.NotAfter))
-		f.NextStep = fmt.Sprintf("start the agent and make sure that a keeper runs: until %s, the certificate is renewed automatically", formatDate(h.credential.NotAfter.Add(pki.ReturnTime)))
-	}
-	h.findings = append(h.findings, f)
+	h.add(Certificate, declared.New(h.node, formatDate(end), formatDate(end.Add(pki.ReturnTime))))
 }
 
 // checkHandlerFolder adds a finding for each file in the folder of handlers that looks like a handler and does not run.
@@ -106,10 +100,7 @@ func (h *host) checkHandlerFolder() {
 	_, skipped := h.settings.WithFolderHandlers(settings.ListFolder(h.homeDir))
 	for _, file := range skipped {
 		if !file.MayBeIntended {
-			h.findings = append(h.findings, Finding{
-				Check: Handlers, Description: file.Reason, Cause: "the agent skips this file",
-				NextStep: file.Fix + "; if the file should not run, add .disabled to its name",
-			})
+			h.add(Handlers, problem.HandlerFileSkipped.New(file.Reason, file.Fix))
 		}
 	}
 }
@@ -123,14 +114,11 @@ func (h *host) checkSpace(dir homedir.StateDir) {
 	if !ok || free >= minFreeSpace && files > 0 {
 		return
 	}
-	what := fmt.Sprintf("%s has %d KiB left on its disk, and an agent needs up to %d", dir, free>>10, minFreeSpace>>10)
+	declared := problem.DiskAlmostFull
 	if files == 0 {
-		what = fmt.Sprintf("the disk of %s has no free inodes", dir)
+		declared = problem.NoInodes
 	}
-	h.findings = append(h.findings, Finding{
-		Check: Disk, Description: what, Cause: "the disk is full",
-		NextStep: fmt.Sprintf("free some space: `df -h %[1]s` shows the disk usage, and `du -xh %[1]s | sort -h | tail` shows the largest folders", shell.Quote(string(dir))),
-	})
+	h.add(Disk, declared.New(dir, free>>10, minFreeSpace>>10))
 }
 
 // lookUpTime limits the total time for all DNS lookups.
@@ -154,23 +142,12 @@ func (h *host) resolveJoinNames(ctx context.Context, chosen settings.Settings) {
 			_, wrong := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
 			err = errors.Join(err, wrong)
 		}
-		if err != nil {
-			h.findings = append(h.findings, h.nameFinding(place, err))
+		if lookUp, ok := errors.AsType[*net.DNSError](err); ok && !lookUp.IsNotFound {
+			h.add(Names, problem.NoNameServer.New(place, err, h.homeDir.Config()))
+		} else if err != nil {
+			h.add(Names, problem.NameUnknown.New(place, err, h.homeDir.Config()))
 		}
 	}
-}
-
-func (h *host) nameFinding(place string, err error) Finding {
-	f := Finding{
-		Check: Names, Description: fmt.Sprintf("the agent should join through %s, which cannot be looked up: %v", place, err),
-		Cause:    "the name is mistyped, or is not known to the name servers of this host",
-		NextStep: fmt.Sprintf("correct it in %s, or use the IP address there", h.homeDir.Config()),
-	}
-	if lookUp, ok := errors.AsType[*net.DNSError](err); ok && !lookUp.IsNotFound {
-		f.Cause = "no name server answers this host"
-		f.NextStep = "`cat /etc/resolv.conf` lists the name servers: correct it, or use the IP address in " + h.homeDir.Config()
-	}
-	return f
 }
 
 // addressNote returns a note if the settings advertise an address that no interface of this host has.
@@ -185,11 +162,7 @@ func (h *host) addressNote(chosen settings.Settings) []Finding {
 		}) {
 			continue
 		}
-		return []Finding{{
-			Check: Addresses, Description: fmt.Sprintf("this host advertises the address %s, which none of its interfaces has", at.Addr()),
-			Cause:    "port mapping, which is fine; or the home was copied from another host, or this one has moved",
-			NextStep: fmt.Sprintf("if it is wrong, correct `advertise` in %s, and restart the agent", h.homeDir.Config()),
-		}}
+		return []Finding{NewFinding(Addresses, problem.AdvertisedElsewhere.New(at.Addr(), h.homeDir.Config()))}
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // ProbeReport is one member's report on whether it can reach the examined host and the other members.
@@ -59,34 +61,25 @@ func endpointFinding(at string, all []EndpointResult, seen []string) (Finding, b
 	full := has(func(e EndpointResult) bool { return e.HasFullPacket })
 	stream := has(func(e EndpointResult) bool { return e.Stream == "yes" })
 	stranger := has(func(e EndpointResult) bool { return e.Stream == "stranger" })
-	f := Finding{Check: Network}
+	observed := observedAddressText(at, seen)
+	var found problem.Problem
 	switch {
-	case !stream && isPrivate(at) && observedAddressText(at, seen) != "":
-		return f, false // the members are in other networks, where a private address is unreachable
+	case !stream && isPrivate(at) && observed != "":
+		return Finding{}, false // the members are in other networks, where a private address is unreachable
 	case short && !full:
-		f.Description = fmt.Sprintf("short UDP packets of other members reach this host at %s, but packets of 1,244 bytes do not", at)
-		f.Cause = "a link on the way, such as a tunnel, has a smaller MTU, and the ICMP messages that report this are dropped"
-		f.NextStep = "`ip link` shows the MTU of each link: raise it to 1280 or more by `ip link set mtu 1280 dev DEVICE`, on both hosts and the routers between; or let ICMP through their firewalls"
+		found = problem.SmallMTU.New(at)
 	case short && stream:
-		return f, false
+		return Finding{}, false
 	case !short && !stream && stranger:
-		f.Description = fmt.Sprintf("another host answers at %s, the address that this host advertises", at)
-		f.Cause = "the settings were copied from another host, this host has moved, or port mapping leads to another host"
-		f.NextStep = "correct `advertise` in the settings" + observedAddressText(at, seen) + ", and restart the agent"
+		found = problem.OtherHostAnswers.New(at, "", observed)
 	case !short && !stream:
-		f.Description = fmt.Sprintf("no member reaches this host at %s, by UDP or TCP", at)
-		f.Cause = "a firewall, or port mapping that does not lead here"
-		f.NextStep = openPortHint(at, "tcp", "udp") + ". Behind port mapping, forward both, and set `advertise` to the public address" + observedAddressText(at, seen)
+		found = problem.PortBlocked.New(at, openPortHint(at, "tcp", "udp"), observed)
 	case !short:
-		f.Description = fmt.Sprintf("no UDP packet of other members reaches this host at %s, but TCP does: the cluster works, but more slowly", at)
-		f.Cause = "a firewall drops UDP, or port mapping forwards only TCP"
-		f.NextStep = openPortHint(at, "udp")
+		found = problem.OnlyTCPArrives.New(at, openPortHint(at, "udp"))
 	default:
-		f.Description = fmt.Sprintf("no member can open a TCP connection to this host at %s, but UDP works", at)
-		f.Cause = "a firewall drops TCP, or port mapping forwards only UDP"
-		f.NextStep = openPortHint(at, "tcp")
+		found = problem.OnlyUDPArrives.New(at, openPortHint(at, "tcp"))
 	}
-	return f, true
+	return NewFinding(Network, found), true
 }
 
 func isPrivate(at string) bool {

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // spaceAt returns the free bytes and inodes of a folder's file system. It excludes the space reserved for
@@ -29,11 +31,7 @@ func clockNote() []Finding {
 	if state, err := unix.Adjtimex(&now); err != nil || state != unix.TIME_ERROR && now.Status&unix.STA_UNSYNC == 0 {
 		return nil
 	}
-	return []Finding{{
-		Check: Clock, Description: "the kernel reports that the clock of this host is not synchronized",
-		Cause:    "no time service runs, or it has reached no time server yet",
-		NextStep: "`timedatectl set-ntp true` synchronizes the clock: members whose clocks differ by more than 2 minutes do not accept each other",
-	}}
+	return []Finding{NewFinding(Clock, problem.ClockUnsynchronized.New())}
 }
 
 // ownerOf returns the uid of a file's owner.

@@ -1,0 +1,88 @@
+package problem
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"mvdan.cc/sh/v3/syntax"
+)
+
+// inspectProduct calls visit for each call of a function in the product's source.
+func inspectProduct(t *testing.T, visit func(place string, name string, call *ast.CallExpr)) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("parses the whole tree")
+	}
+	files := token.NewFileSet()
+	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
+		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "testdata") {
+			return err
+		}
+		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		ast.Inspect(file, func(node ast.Node) bool {
+			if call, ok := node.(*ast.CallExpr); ok {
+				name, isOurs := strings.CutPrefix(types.ExprString(call.Fun), "problem.")
+				if isOurs || file.Name.Name == "problem" {
+					visit(files.Position(call.Pos()).String(), name, call)
+				}
+			}
+			return true
+		})
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// prosePattern matches the marks of a sentence, which a shell would pass to the command as arguments.
+var prosePattern = regexp.MustCompile(`[,.] |\b(or|and|the|with|then)\b`)
+
+func TestCommandsOfFixesAreForAShell(t *testing.T) {
+	count := 0
+	inspectProduct(t, func(place, name string, call *ast.CallExpr) {
+		index := 0
+		if name == "WithCommand" {
+			index = 1
+		} else if !slices.Contains([]string{"Here", "OnKeeper", "OnRoot", "OnOther", "Run"}, name) {
+			return
+		}
+		literal, ok := call.Args[index].(*ast.BasicLit)
+		if !ok {
+			return
+		}
+		count++
+		template, _ := strconv.Unquote(literal.Value)
+		line := Run(template).formatInline(slices.Repeat([]any{"it's a (path)"}, 9))
+		_, err := syntax.NewParser().Parse(strings.NewReader(line), "")
+		if err != nil || prosePattern.MatchString(template) {
+			t.Errorf("%s: got %q (%v), want a command alone", place, template, err)
+		}
+	})
+	if count < 50 {
+		t.Errorf("got %d commands, want those of the whole product", count)
+	}
+}
+
+func TestEachCommandOfAFixHasItsPlace(t *testing.T) {
+	inspectProduct(t, func(place, name string, call *ast.CallExpr) {
+		if name != "Do" {
+			return
+		}
+		if got, want := strings.Count(types.ExprString(call.Args[0]), "{}"), len(call.Args)-1; got != want {
+			t.Errorf("%s: got %d places, want %d", place, got, want)
+		}
+	})
+}

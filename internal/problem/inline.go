@@ -1,0 +1,70 @@
+package problem
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// InlineFix is a fix that is part of the text of an error, because logs show only that text.
+type InlineFix struct {
+	Lead string // joins the description and Text
+	Text string // the fix as it appears in the error
+	Hint string // the fix with its commands in backquotes
+}
+
+// RunLead joins a description and a fix that begins with a command.
+const RunLead = "; run: "
+
+// WithFix returns err with a fix at the end of its text. The arguments are those of Fix.Format.
+func WithFix(err error, fix Fix, args ...any) error { return WithFixAfter(err, fixLead, fix, args...) }
+
+// WithCommand is like WithFix, for a fix that is one command.
+func WithCommand(err error, line string, args ...any) error {
+	return WithFixAfter(err, RunLead, Run(line), args...)
+}
+
+// WithFixAfter is like WithFix, but joins the text of err and the fix with lead.
+func WithFixAfter(err error, lead string, fix Fix, args ...any) error {
+	inline := InlineFix{Lead: lead, Text: fix.formatInline(args), Hint: fix.Format(args...)}
+	return inline.AttachTo(fmt.Errorf("%w%s%s", err, lead, inline.Text))
+}
+
+// AttachTo returns err with the fix, which the text of err already contains. Use it after an error has become text.
+func (f InlineFix) AttachTo(err error) error { return &inlineError{err, f} }
+
+type inlineError struct {
+	error
+	fix InlineFix
+}
+
+func (e *inlineError) Unwrap() error { return e.error }
+
+// Split returns the text of err without its inline fix, and that fix. The fix is empty if err has none.
+func Split(err error) (description string, fix InlineFix) {
+	fix = FindFix(err, err.Error())
+	return strings.Replace(err.Error(), fix.Lead+fix.Text, "", 1), fix
+}
+
+// FindFix returns the first inline fix of err that appears in text, which is a part of the text of err.
+func FindFix(err error, text string) InlineFix {
+	if inline, ok := err.(*inlineError); ok && strings.Contains(text, inline.fix.Lead+inline.fix.Text) {
+		return inline.fix
+	}
+	if simple, ok := err.(interface{ FixCommand() string }); ok && strings.Contains(text, fixLead+simple.FixCommand()) {
+		return InlineFix{fixLead, simple.FixCommand(), "`" + simple.FixCommand() + "`"}
+	}
+	parts := []error{errors.Unwrap(err)}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		parts = joined.Unwrap()
+	}
+	for _, part := range parts {
+		if part == nil {
+			continue
+		}
+		if fix := FindFix(part, text); fix.Text != "" {
+			return fix
+		}
+	}
+	return InlineFix{}
+}

@@ -1,0 +1,140 @@
+package arch
+
+import (
+	"fmt"
+	"go/ast"
+	"go/token"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+// olderTextsFile is the only file that may read the project's own sentences, which come from earlier releases.
+const olderTextsFile = "internal/problem/older.go"
+
+// allowedSearches lists the texts that a file may search for. It names the function if the text is not a literal.
+var allowedSearches = map[string][]string{
+	// Texts of libraries, of the kernel, of protocols and of the user.
+	"cmd/secgossip/client.go":                    {"remote error: tls:"},
+	"handler/internal/sandbox/proc_linux.go":     {" shared:", " master:"},
+	"internal/parse/scalar/time.go":              {" ago"},
+	"rpcauth/caller.go":                          {"Bearer "},
+	"secgossip/internal/members/detector_log.go": {"] memberlist: "},
+	"internal/agent/settings/syntax.go": {
+		"yaml: ", "cannot start any token", "mapping values are not allowed", "did not find expected",
+		"while parsing a flow", "while scanning", "while ",
+	},
+	// The sought text is a value from which the message was built, so it follows a new wording.
+	"cmd/secgossip/internal/doctor/explain.go": {"TrimSuffix"},
+	"internal/agent/settings/values.go":        {"HasPrefix"},
+	"internal/problem/inline.go":               {"Replace"},
+	"internal/rpc/call.go":                     {"Replace"},
+	"secgossip/internal/values/request.go":     {"TrimSuffix"},
+	// The name of the program, and the place of a setting.
+	"internal/agent/logs/json.go":       {"secgossip: error: "},
+	"internal/agent/settings/locate.go": {": line "},
+	"internal/problem/hint.go":          {"secgossip "},
+	"internal/serf/logline.go":          {"secgossip agent"},
+}
+
+var (
+	// searchPattern matches the functions of packages strings, bytes and regexp that look for a text in another text.
+	searchPattern = regexp.MustCompile(`^(Contains|Cut|CutPrefix|CutSuffix|HasPrefix|HasSuffix|TrimPrefix|TrimSuffix|` +
+		`Index|LastIndex|Replace|ReplaceAll|Split|SplitN|SplitSeq|EqualFold|MatchString|Find\w*String\w*)$`)
+
+	// messagePattern matches the methods and fields that hold a message for a person.
+	messagePattern = regexp.MustCompile(
+		`^(Error|(Get)?(Message|What|Description|Cause|Next|NextStep|Hint|Reason|Detail|Degraded|Problem))$`)
+
+	// fixPattern matches a literal that introduces a fix or a command.
+	fixPattern = regexp.MustCompile(`(^|; )fix: |(;|, or) run: `)
+
+	// wordPattern matches a literal with a word and a space.
+	wordPattern = regexp.MustCompile(`[a-z]{2}[,:;]? | [a-z]{2}`)
+)
+
+func TestCodeThatReadsSentencesIsFound(t *testing.T) {
+	for expression, want := range map[string]int{
+		`strings.Contains(err.Error(), word)`: 1,
+		`strings.HasPrefix(text, "is alive")`: 1,
+		`pattern.MatchString(p.GetWhat())`:    1,
+		`p.Reason == "is alive"`:              1,
+		`"it burns; fix: water"`:              1,
+		`strings.Split(err.Error(), "\n")`:    0,
+		`strings.Cut(address, ":")`:           0,
+	} {
+		code := []byte("package a\nvar _ = " + expression)
+		tree, err := readTree(fstest.MapFS{".gitignore": {}, "a/a.go": {Data: code}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := tree.checkSentences(); len(got) != want {
+			t.Errorf("%s: got %q, want %d problems", expression, got, want)
+		}
+	}
+}
+
+// checkSentences reports product code that searches a message, searches for words, or joins a fix to a text by hand.
+// A new wording must not change behaviour.
+func (t tree) checkSentences() (problems []string) {
+	for file := range t.handwrittenFiles() {
+		if file.test || file.path == olderTextsFile || strings.HasPrefix(file.path, "internal/test/") {
+			continue
+		}
+		ast.Inspect(file.syntax, func(node ast.Node) bool {
+			if sought, ok := findSearch(node); ok && !slices.Contains(allowedSearches[file.path], sought) {
+				problems = append(problems,
+					fmt.Sprintf("%s searches a message for %q: compare a code or a type", file.path, sought))
+			}
+			text, _ := literalOf(node)
+			if fixPattern.MatchString(text) && !strings.HasPrefix(file.path, "internal/problem/") {
+				problems = append(problems,
+					fmt.Sprintf("%s joins a fix by hand in %q: call problem.WithFix", file.path, text))
+			}
+			return true
+		})
+	}
+	return problems
+}
+
+// findSearch reports whether node searches or compares a message, and returns the literal or the function.
+func findSearch(node ast.Node) (sought string, ok bool) {
+	switch node := node.(type) {
+	case *ast.BinaryExpr:
+		text, _ := literalOf(node.Y)
+		return text, (node.Op == token.EQL || node.Op == token.NEQ) && isMessage(node.X) && wordPattern.MatchString(text)
+	case *ast.CallExpr:
+		name := nameOf(node.Fun)
+		if len(node.Args) == 0 || !searchPattern.MatchString(name) {
+			return "", false
+		}
+		if len(node.Args) > 1 {
+			if text, isLiteral := literalOf(node.Args[1]); isLiteral {
+				isLayout := text == "\n" || text == "`" || strings.HasPrefix(text, "/") // "/" begins a procedure
+				return text, wordPattern.MatchString(text) || isMessage(node.Args[0]) && !isLayout
+			}
+		}
+		return name, isMessage(node.Args[0])
+	}
+	return "", false
+}
+
+func isMessage(expression ast.Expr) bool {
+	if call, ok := expression.(*ast.CallExpr); ok {
+		expression = call.Fun
+	}
+	selected, ok := expression.(*ast.SelectorExpr)
+	return ok && messagePattern.MatchString(selected.Sel.Name)
+}
+
+func literalOf(node ast.Node) (text string, ok bool) {
+	literal, ok := node.(*ast.BasicLit)
+	if !ok || literal.Kind != token.STRING {
+		return "", false
+	}
+	text, _ = strconv.Unquote(literal.Value) // the parser has validated the literal
+	return text, true
+}
