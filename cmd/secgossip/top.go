@@ -10,13 +10,14 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 )
 
 func newTopCmd(e *env) *cobra.Command {
 	return &cobra.Command{
 		Use:     "top",
-		Short:   "Watch members and events on one screen",
+		Short:   "Watch members, values and events on one screen",
 		Example: "  secgossip top",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: e.withSocketSession(func(cmd *cobra.Command, s *session) error {
@@ -27,8 +28,13 @@ func newTopCmd(e *env) *cobra.Command {
 			in, hasKeyboard := terminalOf(e.stdin)
 			out, hasScreen := terminalOf(e.stdout)
 			if !hasKeyboard || !hasScreen || e.json {
+				w.askOnce(cmd.Context())
 				now := w.latestView()
-				return e.printResult(now, func(w io.Writer) {
+				view := struct {
+					clusterView
+					Values []activity.Value `json:"values"`
+				}{now, now.listValues()}
+				return e.printResult(view, func(w io.Writer) {
 					for _, line := range (page{view: now, width: pipeWidth, now: now.SeenAt}).lines() {
 						fmt.Fprintln(w, line)
 					}
@@ -67,6 +73,7 @@ func (e *env) showTop(ctx context.Context, w *watcher, in, out int) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	go w.run(ctx)
+	go w.pollFailedRuns(ctx)
 	keys := make(chan string)
 	go readKeys(ctx, e.stdin, keys)
 	clock := time.NewTicker(time.Second) // redraw to update the ages and follow the window size

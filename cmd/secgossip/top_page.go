@@ -3,8 +3,11 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 )
 
 // page renders one screen of `top`.
@@ -38,11 +41,10 @@ func (p *page) handleKey(key string) bool {
 
 // lines returns the lines of the page, cut to its width and height.
 func (p page) lines() []string {
-	head := p.headLines()
+	head := append(p.headLines(), p.valueLines()...)
 	forMembers := len(p.view.Members) + 1 // including the heading
-	var events []string                   // empty for a single snapshot
+	events := p.changeLines(max(p.height, 1+maxPipedChanges))
 	if p.height > 0 {
-		events = p.recentEventLines()
 		// Events get a third of the remaining lines, or more if the members need fewer lines.
 		left := max(0, p.height-len(head)-2)
 		events = events[:min(len(events), max(left/3, left-forMembers))]
@@ -124,6 +126,12 @@ func (p page) memberLines(height int) []string {
 	}
 	// The least important columns come last, because a narrow terminal cuts them off.
 	rows := [][]string{{"NODE", "STATUS", "ADDRESS", "RTT", "TAGS", "VERSION", "EPOCH", "PATH"}}
+	values := slices.DeleteFunc(p.view.listValues(), func(v activity.Value) bool { return len(v.Hosts) == 0 })
+	values = values[:min(len(values), maxValueColumns)]
+	const firstValueColumn = 2
+	rows[0] = slices.Insert(rows[0], firstValueColumn, convertAll(values, func(v activity.Value) string {
+		return strings.ToUpper(v.Name)
+	})...)
 	for _, m := range shown {
 		status := m.Status
 		if m.State == "away" && status == "left" {
@@ -139,14 +147,13 @@ func (p page) memberLines(height int) []string {
 		if m.RTT != nil {
 			rtt = fmt.Sprintf("%.1f ms", *m.RTT*1000)
 		}
-		rows = append(rows, []string{
+		cells := convertAll(values, func(v activity.Value) string { return valueCell(v, safeText(m.Name)) })
+		rows = append(rows, slices.Insert([]string{
 			shorten(safeText(m.Name), maxCellWidth), safeText(status), m.address(), rtt, shorten(safeText(tagText(m.Tags)), maxCellWidth),
 			orDash(m.Release), fmt.Sprint(m.Epoch), orDash(m.Path),
-		})
+		}, firstValueColumn, cells...))
 	}
-	var text strings.Builder
-	writeTable(&text, rows)
-	lines := strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
+	lines := tableLines(rows)
 	if below > 0 && height > 2 {
 		lines[len(lines)-1] = fmt.Sprintf("... %d more below", below+1)
 	}
@@ -155,63 +162,6 @@ func (p page) memberLines(height int) []string {
 
 // maxCellWidth limits the columns for names and tags, so that the other columns stay visible.
 const maxCellWidth = 32
-
-func (p page) recentEventLines() []string {
-	lines := []string{"EVENTS (times in UTC)"}
-	if p.view.MissingEventsReason != "" && p.view.Problem == "" {
-		lines[0] += ": " + safeText(p.view.MissingEventsReason)
-	}
-	for _, event := range p.view.Events {
-		lines = append(lines, event.SeenAt.UTC().Format(time.TimeOnly)+" "+outcomeText(p.view.Outcomes[event.EventID])+recordText(event))
-	}
-	return lines
-}
-
-// outcomeText summarizes the handler results of an event across hosts, as in "[running on 1, ran on 3] ".
-func outcomeText(hosts []hostOutcome) string {
-	var ran, busy, dropped, missed int
-	var failed []string
-	for _, h := range hosts {
-		switch {
-		case h.Failures > 0:
-			failed = append(failed, safeText(h.Node))
-		case h.WaitingCount > 0:
-			busy++
-		case h.DroppedCount+h.RemovedCount > 0:
-			dropped++
-		case h.MissedCount > 0:
-			missed++
-		case h.Runs > 0:
-			ran++
-		}
-	}
-	var parts []string
-	if len(failed) > 0 {
-		parts = append(parts, "FAILED on "+strings.Join(failed[:min(len(failed), maxNamedHosts)], ", "))
-		if more := len(failed) - maxNamedHosts; more > 0 {
-			parts[0] += fmt.Sprintf(" and %d more", more)
-		}
-	}
-	if busy > 0 {
-		parts = append(parts, fmt.Sprintf("running on %d", busy))
-	}
-	if dropped > 0 {
-		parts = append(parts, fmt.Sprintf("dropped on %d", dropped))
-	}
-	if missed > 0 {
-		parts = append(parts, fmt.Sprintf("missed on %d", missed))
-	}
-	if ran > 0 {
-		parts = append(parts, fmt.Sprintf("ran on %d", ran))
-	}
-	if len(parts) == 0 {
-		return ""
-	}
-	return "[" + strings.Join(parts, ", ") + "] "
-}
-
-// maxNamedHosts limits the hosts that outcomeText lists by name for a failed handler.
-const maxNamedHosts = 3
 
 func orDash(s string) string { return cmp.Or(safeText(s), "-") }
 

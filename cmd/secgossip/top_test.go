@@ -30,7 +30,8 @@ func topPage(more int) page {
 }
 
 func userRecord(payload string) *secgossipv1.EventRecord {
-	return &secgossipv1.EventRecord{Seen: timestamppb.Now(), Kind: &secgossipv1.EventRecord_User{User: &secgossipv1.UserEvent{Name: "deploy", Principal: "ops", Payload: []byte(payload)}}}
+	event := &secgossipv1.UserEvent{EventId: payload, Name: "deploy", Principal: "ops", Payload: []byte(payload)}
+	return &secgossipv1.EventRecord{Seen: timestamppb.Now(), Kind: &secgossipv1.EventRecord_User{User: event}}
 }
 
 func TestTopShowsTroubleFirstAndTheNewestEvent(t *testing.T) {
@@ -48,7 +49,7 @@ func TestTopShowsTroubleFirstAndTheNewestEvent(t *testing.T) {
 		t.Errorf("the failed member is not the first:\n%s", text)
 	}
 	events := slices.Index(lines, "EVENTS (times in UTC)")
-	if events < 0 || !strings.HasSuffix(lines[events+1], fmt.Sprint("by ops: v", 2*maxWatchedEvents-1)) {
+	if events < 0 || !strings.HasSuffix(lines[events+1], fmt.Sprint("deploy v", 2*maxWatchedEvents-1, " by ops")) {
 		t.Errorf("the newest event is not the first:\n%s", text)
 	}
 	if !strings.Contains(text, "WARNING: no answer from d") || !strings.Contains(text, "more below") {
@@ -89,16 +90,20 @@ func TestTopShowsTheOutputOfFailedHandlers(t *testing.T) {
 
 func TestTopShowsTheOutcomeOfAnEvent(t *testing.T) {
 	p := topPage(0)
+	p.view.Members = convertAll([]string{"a", "b", "c", "d"}, func(name string) watchedMember {
+		return watchedMember{memberView: memberView{Name: name, Status: "alive"}}
+	})
 	p.view.Events = addEvents(nil, []*secgossipv1.EventRecord{userRecord("v1")})
 	for want, hosts := range map[string][]hostOutcome{
 		"":                                {{Node: "a"}, {Node: "b"}},
 		"[running on 1, ran on 1] ":       {{Node: "a", WaitingCount: 1}, {Node: "b", Runs: 2}},
-		"[dropped on 2, ran on 1] ":       {{Node: "a", Runs: 1, DroppedCount: 1}, {Node: "b", RemovedCount: 1}, {Node: "c", Runs: 1}},
+		"[FAILED on a, b, ran on 1] ":     {{Node: "a", Runs: 1, DroppedCount: 1}, {Node: "b", RemovedCount: 1}, {Node: "c", Runs: 1}},
+		"[FAILED on b, ran on 1] ":        {{Node: "a", Runs: 1}, {Node: "b", Runs: 1, MissedCount: 1}},
 		"[FAILED on a, ran on 1] ":        {{Node: "a", WaitingCount: 1, Runs: 1, Failures: 1}, {Node: "b", Runs: 1}},
 		"[FAILED on a, b, c and 1 more] ": {{Node: "a", Failures: 1}, {Node: "b", Failures: 1}, {Node: "c", Failures: 1}, {Node: "d", Failures: 1}},
 	} {
 		p.view.Outcomes = map[string][]hostOutcome{p.view.Events[0].EventID: hosts}
-		if text := strings.Join(p.lines(), "\n"); !strings.Contains(text, " "+want+"user deploy by ops: v1") {
+		if text := strings.Join(p.lines(), "\n"); !strings.Contains(text, " "+want+"deploy v1 by ops") {
 			t.Errorf("no %q:\n%s", want, text)
 		}
 	}
@@ -144,12 +149,5 @@ func TestTopFitsEveryTerminalWithHostileText(t *testing.T) {
 				t.Fatalf("a terminal of %d columns gets %q", p.width, line)
 			}
 		}
-	}
-}
-
-func TestInterruptedHandlersAreNotShownAsRun(t *testing.T) {
-	got := outcomeText([]hostOutcome{{Runs: 1, MissedCount: 1}, {Runs: 1}})
-	if want := "[missed on 1, ran on 1] "; got != want {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }

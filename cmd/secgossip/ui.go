@@ -8,7 +8,6 @@ import (
 	"os/signal"
 	"slices"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -40,9 +39,11 @@ func newUICmd(e *env) *cobra.Command {
 			defer stop()
 			ctx, cancel := e.untilStdoutClosed(ctx)
 			defer cancel()
-			w, mayFire := newWatcher(s), s.isGranted(rpcauth.FireEvent) // the agent still checks each event
-			w.hasHistory = true
-			page := &ui.Page{View: func() any { return pageOf(w.latestView(), mayFire) }, Do: s.performBrowserAction}
+			w, canFire := newWatcher(s), s.isGranted(rpcauth.FireEvent) // the agent still checks each event
+			page := &ui.Page{
+				View: func() ui.View { return pageOf(w.latestView(), canFire) },
+				Runs: w.readPageRuns, Do: s.performBrowserAction,
+			}
 			view := struct {
 				URL string `json:"url"`
 			}{page.URL(listener)}
@@ -50,67 +51,12 @@ func newUICmd(e *env) *cobra.Command {
 				return err
 			}
 			go w.run(ctx)
-			go w.pollValues(ctx)
 			go w.keepStreaming(ctx, w.readWarnings, func(now *clusterView, problem string) { now.warningLines = []string{problem} })
 			return page.Serve(ctx, listener)
 		}),
 	}
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:7375", "listen on the loopback `ADDRESS:PORT`")
 	return cmd
-}
-
-// pageView is the JSON data that the browser page receives.
-type pageView struct {
-	clusterView
-	Members        []mappedMember           `json:"members"`
-	FailingRuns    []failingRun             `json:"failing"`
-	Events         []eventView              `json:"events"`
-	Values         []*valueView             `json:"values"`
-	Histories      map[string][]pastRunView `json:"histories"`
-	Authorities    []authorityView          `json:"authorities"`
-	Refusals       []string                 `json:"refused"`
-	AllowedActions []string                 `json:"may"` // permitted actions; "event" is the only action
-}
-
-type mappedMember struct {
-	watchedMember
-	Place *mapPosition `json:"place"` // position on the map; null if unknown
-}
-
-type eventView struct {
-	recordView
-	Text  string `json:"text"`
-	Title string `json:"title,omitempty"` // name and payload of a user event
-}
-
-type authorityView struct {
-	Name      string    `json:"name"`
-	Class     string    `json:"class"`
-	ExpiresAt time.Time `json:"until"`
-	IsOverdue bool      `json:"overdue"`
-}
-
-func pageOf(now clusterView, mayFire bool) pageView {
-	out := pageView{
-		clusterView: now, Values: now.values, Histories: now.histories, Members: projectMembers(now.Members),
-		FailingRuns: append([]failingRun{}, now.failedRuns...), Events: []eventView{}, Authorities: []authorityView{},
-		Refusals: append([]string{}, now.warningLines...), AllowedActions: []string{},
-	}
-	for _, event := range now.Events {
-		text, title := recordText(event), ""
-		if event.Type == "user" {
-			title = safeText(event.Name) + " " + payloadText(event.Payload)
-		}
-		event.Payload = nil // Text already contains the payload
-		out.Events = append(out.Events, eventView{event, text, title})
-	}
-	for _, a := range now.authorities {
-		out.Authorities = append(out.Authorities, authorityView{a.GetName(), a.GetClass(), a.GetCertificate().GetUntil().AsTime(), a.GetCertificate().GetOverdue()})
-	}
-	if mayFire {
-		out.AllowedActions = append(out.AllowedActions, "event")
-	}
-	return out
 }
 
 // isGranted reports whether the session has a client whose token has the admin grant or a grant for verb. Callers
@@ -142,7 +88,7 @@ func (s *session) performBrowserAction(ctx context.Context, action string, input
 }
 
 // maxWarningLines is the maximum number of log lines that the page shows.
-const maxWarningLines = 50
+const maxWarningLines = 200
 
 // readWarnings copies the warnings in the agent's log, which include refusals, to the view.
 func (w *watcher) readWarnings(ctx context.Context) error {

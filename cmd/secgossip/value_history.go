@@ -62,32 +62,39 @@ func (h *historyView) addHost(node string, progress *secgossipv1.ValueProgress) 
 	}
 }
 
-// readHistory returns the past runs for a name on all hosts. On the host socket, it asks only this host.
-func (s *session) readHistory(ctx context.Context, name string) (historyView, error) {
-	history := historyView{Name: name, Runs: []pastRunView{}, MissingNodes: []string{}, OlderNodes: []string{}}
+// askHistory passes the progress and the past runs of each host for a name to take, and returns the silent hosts. On
+// the host socket, it asks only this host.
+func (s *session) askHistory(ctx context.Context, name string, take func(string, *secgossipv1.ValueProgress)) (
+	silent []string, err error,
+) {
 	listed, err := s.ListValues(ctx, &secgossipv1.ListValuesRequest{Name: name}) // also checks the grant
 	if err != nil {
-		return history, err
+		return nil, err
 	}
 	if s.operator == nil {
-		history.addHost(listed.GetNode(), listed.GetProgress())
-		return history, nil
+		take(listed.GetNode(), listed.GetProgress())
+		return nil, nil
 	}
 	query := rpcauth.QueryRequest{
 		Name: rpcauth.ValueQuery, Payload: []byte(name), Ack: true, Timeout: min(s.timeout, outcomeTimeout),
 	}
-	addSilent := func(r client.Reply) { history.MissingNodes = append(history.MissingNodes, r.Node) }
+	addSilent := func(r client.Reply) { silent = append(silent, r.Node) }
 	missing, err := s.Ask(ctx, query, client.QueryCallbacks{Unanswered: addSilent, Replied: func(r client.Reply) {
 		progress := new(secgossipv1.ValueProgress)
 		if r.Kind == client.Answer && proto.Unmarshal(r.Payload, progress) == nil {
-			history.addHost(r.Node, progress)
+			take(r.Node, progress)
 		} else if r.Kind != client.Ack {
 			addSilent(r)
 		}
 	}})
-	history.MissingNodes = append(history.MissingNodes, missing...)
-	slices.Sort(history.MissingNodes)
-	history.MissingNodes = slices.Compact(history.MissingNodes)
+	return slices.Compact(slices.Sorted(slices.Values(append(silent, missing...)))), err
+}
+
+// readHistory returns the past runs for a name on all hosts.
+func (s *session) readHistory(ctx context.Context, name string) (historyView, error) {
+	history := historyView{Name: name, Runs: []pastRunView{}, MissingNodes: []string{}, OlderNodes: []string{}}
+	silent, err := s.askHistory(ctx, name, history.addHost)
+	history.MissingNodes = append(history.MissingNodes, silent...)
 	slices.Sort(history.OlderNodes)
 	slices.SortStableFunc(history.Runs, func(a, b pastRunView) int {
 		return cmp.Or(a.Begin.Compare(b.Begin), cmp.Compare(a.Node, b.Node))

@@ -12,11 +12,13 @@ import (
 	"github.com/hashicorp/serf/coordinate"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
 	"github.com/secgossip/secgossip/cmd/secgossip/internal/doctor"
 	"github.com/secgossip/secgossip/internal/limit/retry"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/internal/runs/outcome"
+	"github.com/secgossip/secgossip/rpcauth"
 )
 
 const (
@@ -31,6 +33,8 @@ const (
 	maxWatchedEvents = 2000
 	// outcomesPause is the pause between two queries for the outcomes of a long history.
 	outcomesPause = 200 * time.Millisecond
+
+	needsMonitorText = "this needs a client with the grant monitor"
 )
 
 // clusterView is a snapshot of the cluster as one agent sees it.
@@ -45,14 +49,28 @@ type clusterView struct {
 	Outcomes map[string][]hostOutcome `json:"outcomes"` // handler results of recent events, keyed by event ID
 
 	failedRuns   []failingRun // newest first
-	values       []*valueView
-	histories    map[string][]pastRunView // by the name of the value
+	values       []watchedValue
+	hasValues    bool   // the hosts were asked for their values
+	valuesNote   string // reason why values is incomplete
 	authorities  []*secgossipv1.Authority
 	warningLines []string // warnings and refusals from the agent's log, newest first
 }
 
 func (w clusterView) memberViews() []memberView {
 	return convertAll(w.Members, func(m watchedMember) memberView { return m.memberView })
+}
+
+// listValues returns the values that are stored or have runs. Values that some host has not completed come first.
+func (w clusterView) listValues() []activity.Value {
+	finished, unfinished := []activity.Value{}, []activity.Value{}
+	for _, v := range w.values {
+		if v.CountFinishedHosts() < len(v.Hosts) {
+			unfinished = append(unfinished, v.Value)
+		} else if v.Text != "" || len(v.Hosts) > 0 {
+			finished = append(finished, v.Value)
+		}
+	}
+	return append(unfinished, finished...)
 }
 
 // watchedMember is a member with the additional details that top and ui display.
@@ -70,10 +88,9 @@ type watchedMember struct {
 
 // watcher keeps a clusterView up to date by polling the agent and following its events.
 type watcher struct {
-	session    *session
-	hasHistory bool          // also show the events of the last day
-	changeCh   chan struct{} // signals that the view has changed
-	members    chan struct{} // signals that the members or the epoch have changed
+	session  *session
+	changeCh chan struct{} // signals that the view has changed
+	members  chan struct{} // signals that the members or the epoch have changed
 
 	mu   sync.Mutex
 	view clusterView
@@ -124,8 +141,8 @@ func (w *watcher) run(ctx context.Context) {
 	beside.Go(func() {
 		w.keepStreaming(ctx, w.readEvents, func(now *clusterView, problem string) { now.MissingEventsReason = problem })
 	})
-	beside.Go(func() { w.askOutcomes(ctx) })
-	beside.Go(func() { w.pollFailedRuns(ctx) })
+	beside.Go(func() { w.pollOutcomes(ctx) })
+	beside.Go(func() { w.pollValues(ctx) })
 	defer beside.Wait()
 	for ctx.Err() == nil {
 		_ = w.askStatus(ctx) // askStatus stores the error in the view
@@ -151,7 +168,7 @@ func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) 
 		forbidden := connect.CodeOf(err) == connect.CodePermissionDenied
 		problem := rpc.ErrorText(err)
 		if forbidden {
-			problem = "this needs a client with the grant monitor"
+			problem = needsMonitorText
 		}
 		w.updateView(func(now *clusterView) { note(now, problem) })
 		if forbidden {
@@ -161,7 +178,7 @@ func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) 
 }
 
 func (w *watcher) readEvents(ctx context.Context) error {
-	stream, err := w.session.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{History: w.hasHistory})
+	stream, err := w.session.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{History: true})
 	isFirst := true
 	return readAll(w.session, stream, err, func(batch *secgossipv1.StreamEventsResponse) error {
 		w.updateView(func(now *clusterView) {
@@ -184,33 +201,71 @@ func (w *watcher) readEvents(ctx context.Context) error {
 	})
 }
 
-// askOutcomes periodically queries the handler results of recent events whose handlers may still run.
-func (w *watcher) askOutcomes(ctx context.Context) {
-	if w.session.operator == nil {
-		return // a query needs the signature of a client
+// askOnce reads the values and the recorded events once, with the results of the newest events. It omits the parts
+// that the client may not read. askStatus must have succeeded.
+func (w *watcher) askOnce(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, w.session.timeout)
+	defer cancel()
+	w.askValues(ctx)
+	if w.session.operator != nil && !w.session.isGranted(rpcauth.Monitor) {
+		w.updateView(func(now *clusterView) { now.MissingEventsReason = needsMonitorText })
+		return // the agent would refuse and audit the call
 	}
-	for ctx.Err() == nil {
-		var ids []outcome.ID
-		before := w.latestView()
-		for _, event := range before.Events {
-			if id, err := parseEventID(event.EventID); err == nil && event.Type == "user" && !isEventFinished(event, before.Outcomes[event.EventID], before.Members) {
-				ids = append(ids, id)
-			}
+	stream, err := w.session.StreamEvents(ctx, &secgossipv1.StreamEventsRequest{History: true})
+	var batch *secgossipv1.StreamEventsResponse
+	if err == nil {
+		batch, err = stream.Receive()
+	}
+	w.updateView(func(now *clusterView) {
+		if now.Events = addEvents(nil, batch.GetRecords()); err != nil {
+			now.MissingEventsReason = rpc.ErrorText(err)
 		}
-		if len(ids) == 0 || len(before.Members) == 0 || checkVersions(outcome.MinVersion, before.memberViews()) != nil {
+	})
+	if ids := w.listUnfinishedEvents(); len(ids) > 0 {
+		_ = w.askOutcomes(ctx, ids[:min(len(ids), outcome.MaxEvents)]) // the events appear without results
+	}
+}
+
+// pollOutcomes periodically queries the handler results of recent events whose handlers may still run.
+func (w *watcher) pollOutcomes(ctx context.Context) {
+	for ctx.Err() == nil {
+		ids := w.listUnfinishedEvents()
+		if len(ids) == 0 {
 			retry.Sleep(ctx, shortPollDelay)
 			continue
 		}
 		for some := range slices.Chunk(ids, outcome.MaxEvents) {
-			all, _, err := w.session.queryOutcomes(ctx, some)
-			if err != nil {
+			if w.askOutcomes(ctx, some) != nil {
 				break // for example, the client lacks the grant
 			}
-			w.updateView(func(now *clusterView) { now.Outcomes = now.mergeOutcomes(some, all) })
 			retry.Sleep(ctx, outcomesPause)
 		}
 		retry.Sleep(ctx, outcomePollInterval)
 	}
+}
+
+// listUnfinishedEvents returns the events whose results may still change, newest first. It returns nil if no query
+// is possible, because the session has no client or a member is too old.
+func (w *watcher) listUnfinishedEvents() (ids []outcome.ID) {
+	now := w.latestView()
+	if w.session.operator == nil || len(now.Members) == 0 || checkVersions(outcome.MinVersion, now.memberViews()) != nil {
+		return nil
+	}
+	for _, event := range now.Events {
+		id, err := parseEventID(event.EventID)
+		if err == nil && event.Type == "user" && !isEventFinished(event, now.Outcomes[event.EventID], now.Members) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func (w *watcher) askOutcomes(ctx context.Context, ids []outcome.ID) error {
+	all, _, err := w.session.queryOutcomes(ctx, ids)
+	if err == nil {
+		w.updateView(func(now *clusterView) { now.Outcomes = now.mergeOutcomes(ids, all) })
+	}
+	return err
 }
 
 // mergeOutcomes returns the known outcomes of the events in the view, updated with the answers for ids. A host that has

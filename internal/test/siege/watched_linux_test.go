@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/http/cookiejar"
 	"net/netip"
 	"os/exec"
 	"strings"
@@ -173,15 +172,14 @@ func (c *cluster) showPage(ctx context.Context, target *lab.Node) (wait func()) 
 		_, err := fmt.Fscan(said, &word)
 		c.must(err)
 	}
-	cookies, err := cookiejar.New(nil)
-	c.must(err)
-	browser := &http.Client{Jar: cookies}
+	address, key, _ := strings.Cut(url, "/?key=")
 	get := func(url string) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
 			return err
 		}
-		answer, err := browser.Do(req)
+		req.Header.Set("Secgossip-Key", key)
+		answer, err := http.DefaultClient.Do(req)
 		if err != nil {
 			return err
 		}
@@ -193,7 +191,7 @@ func (c *cluster) showPage(ctx context.Context, target *lab.Node) (wait func()) 
 		return err
 	}
 	c.must(get(url))
-	view := url[:strings.Index(url, "/?")] + "/view"
+	view := address + "/view"
 	var looking sync.WaitGroup
 	looking.Go(func() {
 		for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {

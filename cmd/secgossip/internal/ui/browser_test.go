@@ -1,379 +1,248 @@
 package ui
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
-	"os"
-	"os/exec"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/internal/test/browser"
 	"github.com/secgossip/secgossip/internal/test/hostiletext"
 )
 
-// browser controls a headless Chromium through the DevTools protocol on a pipe.
-type browser struct {
-	t       *testing.T
-	writer  io.Writer
-	reader  *bufio.Reader
-	session string
-	number  int
+// console is a browser with a page whose view a test can replace. Each check waits for a condition.
+type console struct {
+	*browser.Browser
+	url   string
+	view  atomic.Pointer[View]
+	fired atomic.Pointer[string]
 }
 
-func openBrowser(t *testing.T) *browser {
+func openConsole(t *testing.T) *console {
 	if testing.Short() {
 		t.Skip("starts a browser")
 	}
-	program, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Skip("there is no chromium: apt-get install chromium")
-	}
-	commands, to, err := os.Pipe()
-	if err != nil {
+	b, err := browser.Open(t.TempDir())
+	if errors.Is(err, browser.ErrNotInstalled) {
+		t.Skip(err)
+	} else if err != nil {
 		t.Fatal(err)
 	}
-	from, answers, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	args := []string{"--headless", "--remote-debugging-pipe", "--user-data-dir=" + t.TempDir(), "--disable-gpu", "--disable-quic",
-		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-dev-shm-usage"}
-	if os.Geteuid() == 0 {
-		args = append(args, "--no-sandbox") // Chromium does not start as root without this flag
-	}
-	cmd := exec.Command(program, args...)
-	cmd.ExtraFiles = []*os.File{commands, answers} // file descriptors 3 and 4
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	commands.Close()
-	answers.Close()
-	b := &browser{t: t, writer: to, reader: bufio.NewReader(from)}
 	t.Cleanup(func() {
-		b.session = ""
-		b.call("Browser.close", nil)
-		_ = cmd.Wait() // Chromium may exit with a signal
-		to.Close()
-		from.Close()
+		if err := b.Close(); err != nil {
+			t.Error(err)
+		}
 	})
-	stuck := time.AfterFunc(3*time.Minute, func() { _ = cmd.Process.Kill() })
-	t.Cleanup(func() { stuck.Stop() })
-	target := b.call("Target.createTarget", map[string]any{"url": "about:blank"})["targetId"]
-	b.session = b.call("Target.attachToTarget", map[string]any{"targetId": target, "flatten": true})["sessionId"].(string)
-	return b
-}
-
-// call sends a command and returns its result.
-func (b *browser) call(method string, params map[string]any) map[string]any {
-	b.t.Helper()
-	b.number++
-	message := map[string]any{"id": b.number, "method": method, "params": params}
-	if b.session != "" {
-		message["sessionId"] = b.session
-	}
-	raw, err := json.Marshal(message)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	if _, err := b.writer.Write(append(raw, 0)); err != nil {
-		b.t.Fatal(err)
-	}
-	for {
-		raw, err := b.reader.ReadBytes(0)
-		if err != nil {
-			b.t.Fatalf("%s: %v", method, err)
-		}
-		var answer struct {
-			ID     int
-			Result map[string]any
-			Error  any
-		}
-		if err := json.Unmarshal(bytes.TrimSuffix(raw, []byte{0}), &answer); err != nil {
-			b.t.Fatal(err)
-		}
-		if answer.ID != b.number {
-			continue // skip DevTools events
-		}
-		if answer.Error != nil {
-			b.t.Fatalf("%s: %v", method, answer.Error)
-		}
-		return answer.Result
-	}
-}
-
-// eval returns the value of an expression on the page.
-func (b *browser) eval(expression string) any {
-	b.t.Helper()
-	result := b.call("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true})
-	if wrong := result["exceptionDetails"]; wrong != nil {
-		b.t.Fatalf("%s: %v", expression, wrong)
-	}
-	return result["result"].(map[string]any)["value"]
-}
-
-// await waits until an expression is true.
-func (b *browser) await(expression string) {
-	b.t.Helper()
-	for begin := time.Now(); b.eval("Boolean("+expression+")") != true; time.Sleep(20 * time.Millisecond) {
-		if time.Since(begin) > 20*time.Second {
-			b.t.Fatalf("%s does not come true; the page says: %v", expression, b.eval("document.body.innerText"))
-		}
-	}
-}
-
-// press types one key.
-func (b *browser) press(key string) {
-	text := map[string]string{"Enter": "\r", "Tab": "", "ArrowRight": ""}
-	typed, named := text[key]
-	if !named {
-		typed = key
-	}
-	code := map[string]int{"Enter": 13, "Tab": 9, "ArrowRight": 39}[key]
-	b.call("Input.dispatchKeyEvent", map[string]any{"type": "keyDown", "key": key, "text": typed, "windowsVirtualKeyCode": code})
-	b.call("Input.dispatchKeyEvent", map[string]any{"type": "keyUp", "key": key, "windowsVirtualKeyCode": code})
-}
-
-// tabTo presses Tab until the JavaScript expression there is true.
-func (b *browser) tabTo(there string) {
-	b.t.Helper()
-	for range 20 {
-		if b.press("Tab"); b.eval(there) == true {
-			return
-		}
-	}
-	b.t.Fatalf("Tab does not lead to where %s", there)
-}
-
-// resize sets the width of the window, in pixels.
-func (b *browser) resize(width int) {
-	b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": false})
-}
-
-// member returns a member in the JSON form that `secgossip ui` sends to the page.
-func member(name string, x float64) map[string]any {
-	return map[string]any{
-		"name": name, "addr": "192.0.2.1", "port": 7946, "status": "alive", "presence": "alive", "epoch": 7, "tags": map[string]string{"role": name}, "until": "2027-01-02T00:00:00Z", "rtt_s": 0.002,
-		"place": map[string]any{"x": x, "y": 0, "vector": []float64{x, 0}, "height": 0.001},
-	}
-}
-
-// open serves a page until the test ends, loads it in the browser, and returns its URL.
-func (b *browser) open(t *testing.T, page *Page) (url string) {
-	b.t = t
 	listener, err := Listen("127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, stop := context.WithCancel(t.Context())
+	c := &console{Browser: b}
+	page := &Page{
+		View: func() View { return *c.view.Load() },
+		Runs: func(_ context.Context, host, id string) ([]Run, error) {
+			output := []Output{{Source: "stderr", Text: "written on " + host}}
+			return []Run{{ID: id, Title: host, Begin: time.Now(), Outputs: output, Notes: []string{host}}}, nil
+		},
+		Do: func(_ context.Context, action string, input map[string]string) (string, error) {
+			c.fired.Store(new(action + " " + input["name"] + " " + input["payload"]))
+			return "sent", nil
+		},
+	}
+	c.url = page.URL(listener)
 	var serving sync.WaitGroup
-	url = page.URL(listener)
 	serving.Go(func() {
-		if err := page.Serve(ctx, listener); err != nil {
+		if err := page.Serve(t.Context(), listener); err != nil {
 			t.Error(err)
 		}
 	})
 	t.Cleanup(serving.Wait)
-	t.Cleanup(stop)
-	b.call("Page.navigate", map[string]any{"url": url})
-	return url
+	return c
+}
+
+// load opens the page for a view with a new name of the cluster.
+func (c *console) load(view View, width int) {
+	c.view.Store(&view)
+	c.Resize(width, 844, 1)
+	c.Visit(c.url)
+	c.awaitText(".brand", view.Cluster)
+}
+
+// awaitText waits until the first element for a CSS selector contains a text.
+func (c *console) awaitText(selector, text string) {
+	c.Await(fmt.Sprintf("document.querySelector(%q).textContent.includes(%q)", selector, text))
+}
+
+func (c *console) awaitCount(selector string, count int) {
+	c.Await(fmt.Sprintf("document.querySelectorAll(%q).length === %d", selector, count))
+}
+
+// follow uses the keyboard to activate an element.
+func (c *console) follow(selector, text string) {
+	c.TabTo(selector, text)
+	c.PressEnter()
+}
+
+// openTab uses the keyboard to open a view, beginning at the top of the page.
+func (c *console) openTab(title string) {
+	c.Evaluate("document.getElementById('skip').focus()")
+	c.follow("nav a", title)
+}
+
+// visitAllViews checks a JavaScript condition in each view, including those of one host, one value and one change.
+func (c *console) visitAllViews(host, value, change, condition string) {
+	for _, parts := range [][2]string{
+		{}, {"hosts"}, {"hosts", host}, {"values"}, {"values", value}, {"changes"}, {"changes", change},
+		{"cluster"}, {"log"},
+	} {
+		c.Evaluate(fmt.Sprintf("location.hash = '#/' + %q + '/' + encodeURIComponent(%q)", parts[0], parts[1]))
+		c.Await(fmt.Sprintf("document.querySelector('.view').rowKey === %q", parts[0]+","+parts[1]))
+		c.Await("!/Asking|Not found/.test(document.body.textContent)")
+		c.Await(condition)
+	}
+}
+
+// rolloutView returns a cluster in which deploy v2 has failed on web-2, nine hours ago.
+func rolloutView(cluster string, hosts int, isRolledBack bool) View {
+	view := View{Cluster: cluster, Node: "web-1", SeenAt: time.Now(), HasValues: true, Log: []string{"level=WARN raw"}}
+	night := time.Now().Add(-9 * time.Hour)
+	var reports []activity.Change
+	var states []activity.HostValue
+	run := func(id, node, text string, minute time.Duration, state activity.State) activity.HostValue {
+		begin := night.Add(minute * time.Minute)
+		reports = append(reports, activity.Change{
+			ID: id, Kind: activity.KindValue, Name: "deploy", Text: text, Client: "ci", Time: begin,
+			Runs: []activity.Run{{Node: node, ID: id, State: state, Begin: begin, End: begin}},
+		})
+		return activity.HostValue{Node: node, State: state, Text: text, Since: begin}
+	}
+	for i := range hosts {
+		name := fmt.Sprint("web-", i+1)
+		view.Hosts = append(view.Hosts, Host{
+			Name: name, Status: "alive", Detail: "alive", IsExpected: true, Address: "192.0.2.1:7946",
+			Place: &Place{Vector: []float64{float64(i%2) / 20, 0}},
+		})
+		latest := run("first", name, "v1", -60, activity.Done)
+		if name == "web-2" {
+			latest = run("broken", name, "v2", 0, activity.Failed)
+		}
+		if isRolledBack {
+			latest = run("back", name, "v1", 4, activity.Done)
+		}
+		states = append(states, latest)
+	}
+	PlaceHosts(view.Hosts)
+	view.Values = []activity.Value{{Name: "deploy", Text: "v1", Client: "ci", Time: night}}
+	view.Values[0].SetHosts(states)
+	view.Changes = activity.Merge(reports, func(string) bool { return true })
+	return view
 }
 
 func TestPageWorksInABrowser(t *testing.T) {
-	b := openBrowser(t)
-	t.Run("hostile texts", func(t *testing.T) { showHostileTexts(t, b) })
-	t.Run("many members on a telephone", func(t *testing.T) { findMembersByKeyboard(t, b) })
-	t.Run("the last day", func(t *testing.T) { showLastDay(t, b) })
-	b.t = t
-}
-
-// showLastDay checks that the first screen names a failed event with its host and time, and that the timeline shows
-// when a host was down.
-func showLastDay(t *testing.T, b *browser) {
-	b.t = t
-	now := time.Now().UTC()
-	ago := func(hours int) time.Time { return now.Add(-time.Duration(hours) * time.Hour) }
-	change := func(kind string, hours int) any {
-		return map[string]any{"seen": ago(hours), "type": kind, "text": kind, "members": []any{map[string]string{"name": "web-3"}}}
-	}
-	for _, width := range []int{390, 1280} {
-		b.resize(width)
-		b.open(t, &Page{View: func() any {
-			return map[string]any{
-				"health":  map[string]any{"cluster": fmt.Sprint(width), "members": map[string]int{"alive": 3}},
-				"members": []any{member("web-1", 0), member("web-2", 0), member("web-3", 0)},
-				"events": []any{
-					change("member-join", 3), change("member-failed", 9),
-					map[string]any{"seen": ago(20), "type": "user", "event_id": "1", "text": "user deploy by ops: v2", "title": "deploy v2"},
-				},
-				"outcomes": map[string]any{"1": []any{map[string]any{"node": "web-1", "runs": 1}, map[string]any{"node": "web-2", "runs": 1, "failures": 1}}},
-				"values":   []any{map[string]any{"id": "2", "name": "motd", "value": "hi", "set_at": ago(1), "hosts": []any{map[string]string{"node": "web-1", "state": "failed"}}}},
-				"missed":   "", "problem": "", "authorities": []any{}, "refused": []any{}, "may": []any{},
-			}
-		}})
-		b.await(fmt.Sprintf("document.title === '%d'", width))
-		for id, want := range map[string][]string{
-			"failed":   {"set motd hi Failed on web-1.", ago(20).Format(time.TimeOnly) + " UTC deploy v2 Failed on web-2."},
-			"timeline": {ago(9).Format(time.TimeOnly) + ", returned ", ago(3).Format(time.TimeOnly)},
-		} {
-			got, _ := b.eval(fmt.Sprintf("document.getElementById(%q).textContent", id)).(string)
-			if !strings.Contains(got, want[0]) || !strings.Contains(got, want[1]) {
-				t.Errorf("%d pixels: #%s has %q, want %q", width, id, got, want)
-			}
-		}
-		// The axis has 30 hours.
-		if got := b.eval("Math.round(parseFloat(document.querySelector('rect.failed').getAttribute('width')))"); got != 20.0 {
-			t.Errorf("%d pixels: the bar of 6 hours takes %v percent of the axis, want 20", width, got)
-		}
-		if b.eval("document.getElementById('timeline').getBoundingClientRect().bottom < innerHeight && document.documentElement.scrollWidth <= innerWidth") != true {
-			t.Errorf("%d pixels: the timeline does not fit on the first screen", width)
-		}
+	c := openConsole(t)
+	followFailureAndRollback(c)
+	searchManyHostsOnAPhone(c)
+	showHostileTexts(c)
+	if fired := c.fired.Load(); fired == nil || *fired != "event x y" {
+		t.Errorf("got the action %v, want the event x with the payload y", fired)
 	}
 }
 
-func showHostileTexts(t *testing.T, b *browser) {
-	// These strings try to inject HTML.
-	attacks := []string{`<img src=x onerror="document.title='caught'">`, `"><script>document.title='caught'</script>`, "</script><b>x</b>"}
-	attacks = append(attacks, hostiletext.Texts(7, 100, "canary")...)
-	long := member("a", 0)
-	long["tags"] = map[string]string{"note": strings.Repeat("x", 4000)}
-	var fired sync.Map
-	page := &Page{
-		View: func() any {
-			events := []map[string]any{}
-			for i, text := range attacks {
-				events = append(events, map[string]any{"seen": "2026-01-02T03:04:05Z", "type": "user", "event_id": fmt.Sprint(i), "text": text})
-			}
-			return map[string]any{
-				"health":  map[string]any{"cluster": "demo", "node": "a", "members": map[string]int{"alive": 2}, "epoch": 7, "age_s": 60, "warnings": []any{map[string]string{"what": attacks[0], "next": attacks[1]}}},
-				"members": []any{long, member("b", 0.05), member(attacks[0], 0.1)}, "events": events,
-				"outcomes": map[string]any{"0": []any{map[string]any{"node": "a", "runs": 1, "failures": 1}, map[string]any{"node": "b", "runs": 1}}},
-				"failing":  []any{map[string]any{"nodes": attacks[:1], "event": attacks[1], "result": attacks[2], "output": strings.Join(attacks, "\n"), "notes": attacks, "begin": "2026-01-02T03:04:05Z"}},
-				"missed":   "", "problem": "", "authorities": []any{}, "refused": attacks[:3], "may": []string{"event"},
-			}
-		},
-		Do: func(_ context.Context, action string, input map[string]string) (string, error) {
-			fired.Store(action+" "+input["name"]+" "+input["payload"], true)
-			return "sent", nil
-		},
-	}
-	url := b.open(t, page)
-	b.await("document.querySelectorAll('#events li').length > 10")
-	for b.eval("document.getElementById('more-events').hidden") != true {
-		b.eval("document.getElementById('more-events').click()")
-	}
-	if shown := b.eval("document.querySelectorAll('#events li').length"); shown != float64(len(attacks)) {
-		t.Errorf("%v events are shown, want %d", shown, len(attacks))
-	}
-	if b.eval("location.href") == url {
-		t.Error("the key stays in the address bar")
-	}
-	if title := b.eval("document.title"); title != "demo" {
-		t.Errorf("a text became a script: the title is %v", title)
-	}
-	if inside := b.eval("document.querySelectorAll('main img, main script, main b').length"); inside != 0.0 {
-		t.Errorf("%v elements came out of texts", inside)
-	}
-	if text, _ := b.eval("document.querySelector('#events li').textContent").(string); !strings.Contains(text, attacks[0]) || !strings.Contains(text, "Failed on a. Ran on b.") {
-		t.Errorf("the first event is %q", text)
-	}
+func followFailureAndRollback(c *console) {
+	c.load(rolloutView("shop", 3, false), 1280)
+	c.Await("!location.href.includes('key')")
+	c.awaitText(".health", "deploy v2 failed on web-2")
+	c.awaitText(".groups", "v2Failedweb-2v1In syncweb-1web-3")
+	c.Await("!document.body.textContent.includes('level=WARN')")
 
-	// Tags of 4 KiB take at most three lines, and can be scrolled.
-	if high, _ := b.eval("document.querySelector('#members tr').offsetHeight").(float64); high == 0 || high > 100 {
-		t.Errorf("a member with long tags is %v pixels high", high)
-	}
-	if b.eval("document.querySelector('#members .tags').scrollHeight > 200") != true {
-		t.Error("its tags are not there")
-	}
+	c.follow("a", "Show output")
+	c.awaitText("pre", "written on web-2")
+	c.follow("main a", "web-2")
+	c.awaitText("h1", "web-2")
+	c.Evaluate("(window.isOld = true, location.reload())")
+	c.Await("!window.isOld && document.title === '(1) web-2 · shop'")
+	c.Evaluate("history.back()")
+	c.awaitText("h1", "deploy v2")
 
-	// Use only the keyboard to select a member on the map and to fire an event.
-	b.tabTo("document.activeElement.getAttribute('aria-label') === 'a'")
-	b.press("Enter")
-	b.await("document.getElementById('near').textContent.startsWith('From a: b 52.0 ms')")
-	b.tabTo("document.activeElement.name === 'name'")
-	b.press("x")
-	b.press("Tab")
-	b.press("y")
-	b.press("Enter")
-	b.await("document.querySelector('output').textContent === 'sent'")
-	if _, ok := fired.Load("event x y"); !ok {
-		t.Error("the event was not fired as it was typed")
-	}
+	// An update keeps the focus.
+	c.openTab("Overview")
+	c.awaitText("h1", "1 problem")
+	c.TabTo(".recent li a", "deploy v2")
+	c.view.Store(new(rolloutView("shop", 3, true)))
+	c.awaitText("h1", "All is well")
+	c.Await("document.activeElement.closest('li').textContent.includes('Failed on web-2, repaired after 4 min')")
+	c.awaitText(".repair", "deploy v2 failed on web-2 9 h ago")
+	c.Await("document.querySelector('.band.bad').offsetWidth > 5")
 
-	// The text must contrast with the background in both color schemes.
-	for _, scheme := range []string{"light", "dark"} {
-		b.call("Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]string{"name": "prefers-color-scheme", "value": scheme}}})
-		brightness := func(property string) float64 {
-			value, _ := b.eval(fmt.Sprintf("getComputedStyle(document.body).%s.match(/\\d+/g).slice(0, 3).reduce((sum, part) => sum + Number(part), 0)", property)).(float64)
-			return value
-		}
-		text, back := brightness("color"), brightness("backgroundColor")
-		if dark := back < text; dark != (scheme == "dark") || max(text, back)-min(text, back) < 400 {
-			t.Errorf("%s: text has a brightness of %v on %v", scheme, text, back)
-		}
-	}
+	brightness := `getComputedStyle(document.body).%s.match(/\d+/g).reduce((sum, part) => sum + Number(part), 0)`
+	difference := fmt.Sprintf(brightness+" - "+brightness, "color", "backgroundColor")
+	c.SetColorScheme("dark")
+	c.Await(difference + " > 500")
+	c.SetColorScheme("light")
+	c.Await(difference + " < -500")
 }
 
-// findMembersByKeyboard checks that a user can search and sort the members of a large cluster with the
-// keyboard.
-func findMembersByKeyboard(t *testing.T, b *browser) {
-	var members []any
-	for i := range 4096 {
-		one := member(fmt.Sprintf("web-%d", i+1), 0)
-		one["rtt_s"] = float64(4096-i) / 1e6
-		members = append(members, one)
-	}
-	away := members[0].(map[string]any)
-	away["name"], away["status"], away["presence"] = "database", "failed", "failed (not seen since this agent started) since 2026-01-02 03:04 UTC"
-	b.resize(390)
-	b.open(t, &Page{View: func() any {
-		return map[string]any{
-			"health": map[string]any{
-				"cluster": "demo", "members": map[string]int{"alive": 4095, "failed": 1},
-				"warnings": []any{map[string]string{"what": "no answer from database", "next": "run `systemctl status` there"}, map[string]string{"what": "odd ` one", "next": ""}},
-			},
-			"members": members, "events": []any{}, "failing": []any{}, "missed": "", "problem": "", "authorities": []any{}, "refused": []any{}, "may": []any{},
-		}
-	}})
-	b.await("document.querySelectorAll('#members tr').length === 50")
-	first := "document.querySelector('#members tr').innerText.replace(/\\s+/g, ' ')"
-	if text, _ := b.eval(first).(string); !strings.HasPrefix(text, "database failed (not seen since this agent started) since 2026-01-02 03:04 UTC 192.0.2.1:7946 ") {
-		t.Errorf("the first member is %q", text)
-	}
-	if since := b.eval("document.querySelector('.since').textContent"); since != "since 2026-01-02 03:04 UTC" {
-		t.Errorf("it is away %q", since)
-	}
-	if code := b.eval("[...document.querySelectorAll('#problems code')].map(code => code.textContent).join()"); code != "systemctl status" {
-		t.Errorf("%q is shown as code", code)
-	}
-	if b.eval("document.getElementById('map').closest('section').hidden") != true {
-		t.Error("there is a map of members that are all near each other")
-	}
-	if b.eval("document.documentElement.scrollWidth > innerWidth") == true {
-		t.Error("the page is wider than the window")
-	}
+func searchManyHostsOnAPhone(c *console) {
+	c.load(rolloutView("fleet", 500, false), 390)
+	c.awaitText(".groups", "491 more hosts")
+	c.Await("document.querySelector('.recent li').getBoundingClientRect().bottom < innerHeight")
+	c.visitAllViews("web-2", "deploy", "first", "document.documentElement.scrollWidth <= innerWidth")
 
-	b.tabTo("document.activeElement.id === 'search'")
-	for _, letter := range "WEB-40 192.0.2" {
-		b.press(string(letter))
+	c.openTab("Cluster")
+	c.awaitText("h1", "Cluster")
+	c.follow("g", "web-1 and 249 more")
+	c.awaitText(".map .note", "web-2 and 249 more 50.0 ms")
+
+	c.openTab("Hosts")
+	c.awaitCount("tbody tr", 50)
+	c.awaitText("tbody tr", "web-2alivev2Failed")
+	c.Type("/WEB-40 v1")
+	c.awaitText("[role=status]", "11 of 500 hosts")
+	c.follow("th button", "Host")
+	c.PressEnter()
+	c.awaitText("tbody tr", "web-409")
+	c.follow("tbody a", "web-409")
+	c.awaitText("h1", "web-409")
+	c.Evaluate("history.back()")
+	c.awaitText("tbody tr", "web-409")
+	c.Await("document.querySelector('.search').value === 'WEB-40 v1'")
+}
+
+func showHostileTexts(c *console) {
+	const attack = `"><img src=x onerror="window.isCaught = true"></script><b>#/?%`
+	long := attack + strings.Repeat("x", 4000) + strings.Join(hostiletext.Texts(7, 20, "canary"), "")
+	now := time.Now()
+	view := View{
+		Cluster: attack, Node: attack, SeenAt: now, HasValues: true, CanFire: true, Log: []string{long},
+		Problems: []Problem{{What: long, Next: "run `" + attack + "`", Nodes: []string{attack}}},
+		Hosts: []Host{{
+			Name: attack, Status: "alive", Detail: attack, IsExpected: true, Tags: map[string]string{attack: long},
+		}},
+		Values:      []activity.Value{{Name: attack, Text: long, Client: attack, Time: now}},
+		Authorities: []Authority{{Name: attack, ExpiresAt: now}},
+		Changes: activity.Merge([]activity.Change{{
+			ID: attack, Kind: activity.KindValue, Name: attack, Text: long, Client: attack, Time: now,
+			Runs: []activity.Run{{Node: attack, ID: attack, State: activity.Failed, Reason: attack, Begin: now}},
+		}}, func(string) bool { return true }),
 	}
-	b.await("document.getElementById('found').textContent === '108 of 4,096 members'")
-	b.tabTo("document.activeElement.textContent === 'Name'")
-	b.press("ArrowRight")
-	b.await("document.querySelector('.wide').scrollLeft > 0")
-	b.press("Enter")
-	b.await(first + ".startsWith('web-40 ')")
-	b.press("Enter")
-	b.await(first + ".startsWith('web-4096 ')")
-	b.tabTo("document.activeElement.textContent === 'Round trip'")
-	b.press("Enter")
-	b.await(first + ".startsWith('web-4096 ') && document.querySelector('[aria-sort=ascending]').textContent === 'Round trip'")
-	b.tabTo("document.activeElement.id === 'more-members'")
-	b.press("Enter")
-	b.await("document.querySelectorAll('#members tr').length === 100")
+	view.Values[0].SetHosts([]activity.HostValue{{Node: attack, State: activity.Failed, Text: long, Reason: attack}})
+	c.load(view, 390)
+	c.visitAllViews(attack, attack, attack, fmt.Sprintf("document.querySelector('main').textContent.includes(%q) && "+
+		"!document.querySelector('main img, b') && !window.isCaught && "+
+		"document.documentElement.scrollWidth <= innerWidth", attack))
+
+	c.openTab("Changes")
+	c.awaitText("h1", "Changes")
+	c.follow("summary", "Fire an event")
+	c.TabTo("[name=name]", "")
+	c.Type("x")
+	c.TabTo("[name=payload]", "")
+	c.Type("y")
+	c.PressEnter()
+	c.awaitText("output", "sent")
 }

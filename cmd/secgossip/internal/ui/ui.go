@@ -1,6 +1,6 @@
 // Package ui serves the web page of `secgossip ui` to a browser on this host.
 //
-// Listen opens a loopback listener. A Page serves the embedded static files, and calls its View and Do
+// Listen opens a loopback listener. A Page serves the embedded static files, and calls its
 // functions for data and actions. The URL contains a random key, because every user of the host can connect
 // to the port. Anyone who has the URL can read the data and perform the actions.
 package ui
@@ -31,7 +31,9 @@ var files embed.FS
 // Page is the web page, with the callbacks that supply its data and perform its actions.
 type Page struct {
 	// View returns the current data of the page, which is sent as JSON.
-	View func() any
+	View func() View
+	// Runs returns the latest runs on a host, newest first. If id is not empty, it selects a value or an event.
+	Runs func(ctx context.Context, host, id string) ([]Run, error)
 	// Do performs an action that the user requested, and returns a message for the user.
 	Do func(ctx context.Context, action string, input map[string]string) (result string, err error)
 
@@ -95,6 +97,7 @@ func (p *Page) handler(host string) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /", http.FileServerFS(page)) // static files contain no data and need no key
 	mux.Handle("GET /view", requireKey(p.key, p.serveView))
+	mux.Handle("GET /runs", requireKey(p.key, p.serveRuns))
 	mux.Handle("POST /do/{action}", requireKey(p.key, p.serveAction))
 	return withBrowserChecks(host, mux)
 }
@@ -139,9 +142,20 @@ func withBrowserChecks(host string, inner http.Handler) http.Handler {
 
 func isEqualSecret(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-func (p *Page) serveView(w http.ResponseWriter, _ *http.Request) {
+func (p *Page) serveView(w http.ResponseWriter, _ *http.Request) { writeJSON(w, p.View()) }
+
+func (p *Page) serveRuns(w http.ResponseWriter, r *http.Request) {
+	runs, err := p.Runs(r.Context(), r.FormValue("host"), r.FormValue("id"))
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadGateway)
+		return
+	}
+	writeJSON(w, runs)
+}
+
+func writeJSON[T View | []Run | map[string]string](w http.ResponseWriter, data T) {
 	var out bytes.Buffer
-	if err := json.NewEncoder(&out).Encode(p.View()); err != nil {
+	if err := json.NewEncoder(&out).Encode(data); err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
@@ -161,6 +175,5 @@ func (p *Page) serveAction(w http.ResponseWriter, r *http.Request) {
 	if answer["result"] = result; err != nil {
 		answer["error"] = err.Error()
 	}
-	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(answer)
+	writeJSON(w, answer)
 }

@@ -30,7 +30,8 @@ func TestPageDataRequiresTheKey(t *testing.T) {
 	const host, key = "127.0.0.1:7375", "the-key"
 	done := 0
 	page := &Page{
-		View: func() any { return "secret" },
+		View: func() View { return View{Cluster: "secret"} },
+		Runs: func(context.Context, string, string) ([]Run, error) { return []Run{{Title: "secret"}}, nil },
 		Do:   func(context.Context, string, map[string]string) (string, error) { done++; return "done", nil },
 		key:  key,
 	}
@@ -67,7 +68,7 @@ func TestPageDataRequiresTheKey(t *testing.T) {
 		"a page on the web":      func(r *http.Request) { r.Method = "POST"; r.Header.Set("Sec-Fetch-Site", "cross-site") },
 		"an old browser there":   func(r *http.Request) { r.Method = "POST"; r.Header.Set("Origin", "http://example.com") },
 	} {
-		for method, path := range map[string]string{"GET": "/view", "POST": "/do/event"} {
+		for path, method := range map[string]string{"/view": "GET", "/runs?host=a": "GET", "/do/event": "POST"} {
 			got := ask(method, path, change)
 			body, err := io.ReadAll(got.Body)
 			if err != nil || got.StatusCode < 400 || strings.Contains(string(body), "secret") {

@@ -1,36 +1,31 @@
-package main
+package ui
 
 import "math"
 
-// mapPosition is the position of a member on the map of round-trip times.
-type mapPosition struct {
-	X      float64   `json:"x"` // horizontal position, which the page scales
-	Y      float64   `json:"y"`
+// Place is the position of a host on the map of round-trip times.
+type Place struct {
 	Vector []float64 `json:"vector"` // network coordinate in seconds
 	Height float64   `json:"height"`
+	X      float64   `json:"x"` // set by PlaceHosts; the page scales it
+	Y      float64   `json:"y"`
 }
 
-// projectMembers projects the eight-dimensional network coordinates of members onto the two axes with the largest
-// spread.
-func projectMembers(members []watchedMember) []mappedMember {
-	out := make([]mappedMember, len(members))
-	var known [][]float64
-	for _, m := range members {
-		if m.coordinate != nil {
-			known = append(known, m.coordinate.Vec)
+// PlaceHosts projects the network coordinates of hosts onto the two axes with the largest spread. All vectors must
+// have the same length.
+func PlaceHosts(hosts []Host) {
+	var places []*Place
+	var vectors [][]float64
+	for _, h := range hosts {
+		if h.Place != nil {
+			places, vectors = append(places, h.Place), append(vectors, h.Place.Vector)
 		}
 	}
-	centred := centerPoints(known)
+	centred := centerPoints(vectors)
 	first := principalAxis(centred, nil)
 	second := principalAxis(centred, first)
-	for i, next := 0, 0; i < len(members); i++ {
-		out[i].watchedMember = members[i]
-		if at := members[i].coordinate; at != nil {
-			out[i].Place = &mapPosition{dot(centred[next], first), dot(centred[next], second), at.Vec, at.Height}
-			next++
-		}
+	for i, place := range places {
+		place.X, place.Y = dot(centred[i], first), dot(centred[i], second)
 	}
-	return out
 }
 
 func centerPoints(points [][]float64) [][]float64 {

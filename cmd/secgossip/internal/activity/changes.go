@@ -1,0 +1,221 @@
+// Package activity turns the reports of hosts into the rows that `secgossip top` and `secgossip ui` show.
+//
+// A Change is one row of the recent past, such as a rollout or the absence of a host. A Value is the present state of
+// one name on all hosts. The package does no I/O. Callers escape all texts before they pass them in.
+package activity
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Kind is the subject of a Change.
+type Kind string
+
+// The kinds of a Change.
+const (
+	KindValue Kind = "value" // a value, or an event that the handlers of a value have run
+	KindEvent Kind = "event"
+	KindHost  Kind = "host"  // Name is the host
+	KindOther Kind = "other" // a query or a new gossip key
+)
+
+// State is the state of a Run, a Change or a HostValue.
+type State string
+
+// The states of a Run and a Change. A Change without runs has no state.
+const (
+	Done     State = "done"
+	Running  State = "running"
+	Failed   State = "failed"
+	Repaired State = "repaired" // failed, and a later run has succeeded or the host has returned
+	Gone     State = "gone"     // failed or stopped, and the host is no longer a member
+	Stopped  State = "stopped"  // the agent was stopped on purpose
+)
+
+// Run is the result of one host for one value or event.
+type Run struct {
+	Node   string    `json:"node"`
+	ID     string    `json:"id"` // of the value or the event
+	State  State     `json:"state"`
+	Reason string    `json:"reason,omitempty"`
+	Count  int       `json:"count,omitempty"` // number of consecutive failures
+	Begin  time.Time `json:"begin"`
+	End    time.Time `json:"end,omitzero"` // zero if the run is active, or its end is not known
+
+	IsLatest   bool      `json:"latest,omitempty"` // the host has no later run for this name
+	RepairedAt time.Time `json:"repaired_at,omitzero"`
+	RepairedBy string    `json:"repaired_by,omitempty"` // text of the run that has succeeded
+}
+
+// Change is one thing that has happened in the cluster.
+type Change struct {
+	ID     string    `json:"id"`
+	Kind   Kind      `json:"kind"`
+	Name   string    `json:"name"`
+	Text   string    `json:"text"` // the value or the payload; for other kinds, the words after the name
+	Client string    `json:"client,omitempty"`
+	Time   time.Time `json:"time"`
+	State  State     `json:"state,omitempty"`
+	Runs   []Run     `json:"runs,omitempty"` // oldest first
+
+	// LTime is the Lamport time of an event, if it is known. All steps of a rollout have the same time.
+	LTime uint64 `json:"-"`
+
+	// End is the time at which an absent host returned, or at which the last failure was repaired.
+	End time.Time `json:"end,omitzero"`
+}
+
+// Title returns the name with the text, as in "deploy v1.2.3" or "web-2 joined".
+func (c Change) Title() string {
+	if c.Text == "" {
+		return c.Name
+	}
+	return c.Name + " " + c.Text
+}
+
+// Nodes returns the sorted names of the hosts that have a run in a state.
+func (c Change) Nodes(state State) (nodes []string) {
+	for _, run := range c.Runs {
+		if run.State == state {
+			nodes = append(nodes, run.Node)
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// maxStepPause is the longest pause between two steps of one rollout.
+const maxStepPause = 10 * time.Minute
+
+// Merge combines reports about values and events into changes, newest first. It joins the reports with the same id and
+// the steps of a rollout, and marks the failures that were repaired. If several reports have the same id, the first
+// report with runs of a host counts for that host. isMember reports whether a host still belongs to the cluster.
+func Merge(reports []Change, isMember func(node string) bool) []Change {
+	changes := joinSteps(joinByID(reports))
+	markRepairs(changes, isMember)
+	for i := range changes {
+		changes[i].summarize()
+	}
+	slices.Reverse(changes)
+	return changes
+}
+
+// SortChanges sorts changes, newest first.
+func SortChanges(changes []Change) {
+	slices.SortStableFunc(changes, func(a, b Change) int { return b.Time.Compare(a.Time) })
+}
+
+// joinByID returns one change for each id, oldest first.
+func joinByID(reports []Change) (changes []Change) {
+	type hostKey struct{ id, node string }
+	indexOf, reportOf := make(map[string]int), make(map[hostKey]int)
+	for number, report := range reports {
+		i, isKnown := indexOf[report.ID]
+		if !isKnown {
+			i, indexOf[report.ID] = len(changes), len(changes)
+			changes = append(changes, report)
+			changes[i].Runs = nil
+		}
+		if report.Time.Before(changes[i].Time) {
+			changes[i].Time = report.Time
+		}
+		for _, run := range report.Runs {
+			key := hostKey{report.ID, run.Node}
+			if first, hasRuns := reportOf[key]; !hasRuns || first == number {
+				reportOf[key], changes[i].Runs = number, append(changes[i].Runs, run)
+			}
+		}
+	}
+	slices.SortFunc(changes, func(a, b Change) int {
+		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.LTime, b.LTime), cmp.Compare(a.ID, b.ID))
+	})
+	return changes
+}
+
+// joinSteps joins the steps of each rollout. A rollout has one event for each step, and then stores the value. The
+// history of a host has no Lamport times, so the steps for a value are recognized by their text and their hosts.
+func joinSteps(steps []Change) (changes []Change) {
+	type rollout struct {
+		index    int
+		nodes    map[string]bool
+		activeAt time.Time
+	}
+	latest := make(map[string]*rollout)
+	for _, step := range steps {
+		r, isNextStep := latest[step.Name], false
+		if r != nil {
+			first := changes[r.index]
+			hasOnlyNewHosts := !slices.ContainsFunc(step.Runs, func(run Run) bool { return r.nodes[run.Node] })
+			isSoon := step.Time.Sub(r.activeAt) < maxStepPause
+			isNextStep = step.Text == first.Text && step.Client == first.Client && hasOnlyNewHosts &&
+				(step.Kind == KindValue && isSoon || step.LTime != 0 && step.LTime == first.LTime)
+		}
+		if isNextStep {
+			changes[r.index].Runs = append(changes[r.index].Runs, step.Runs...)
+		} else {
+			r = &rollout{index: len(changes), nodes: make(map[string]bool), activeAt: step.Time}
+			latest[step.Name], changes = r, append(changes, step)
+		}
+		for _, run := range step.Runs {
+			r.nodes[run.Node], r.activeAt = true, later(r.activeAt, later(run.Begin, run.End))
+		}
+	}
+	return changes
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// markRepairs marks each failure that a later run for the same name on the same host has repaired.
+func markRepairs(changes []Change, isMember func(node string) bool) {
+	type key struct{ name, node string }
+	type entry struct {
+		*Run
+		text string
+	}
+	histories := make(map[key][]entry)
+	for _, c := range changes {
+		slices.SortStableFunc(c.Runs, func(a, b Run) int {
+			return cmp.Or(a.Begin.Compare(b.Begin), cmp.Compare(a.Node, b.Node))
+		})
+		for i, run := range c.Runs {
+			histories[key{c.Name, run.Node}] = append(histories[key{c.Name, run.Node}], entry{&c.Runs[i], c.Text})
+		}
+	}
+	for k, history := range histories {
+		slices.SortStableFunc(history, func(a, b entry) int { return a.Begin.Compare(b.Begin) })
+		history[len(history)-1].IsLatest = true
+		var success entry
+		for _, e := range slices.Backward(history) {
+			switch {
+			case e.State == Done:
+				success = e
+			case e.State == Failed && success.Run != nil:
+				e.State, e.RepairedAt, e.RepairedBy = Repaired, later(success.Begin, success.End), success.text
+			case !isMember(k.node):
+				e.State = Gone
+			}
+		}
+	}
+}
+
+// summarize sets the state of a change to the most urgent state of its runs.
+func (c *Change) summarize() {
+	for _, state := range []State{Failed, Running, Repaired, Done, Gone} {
+		if slices.ContainsFunc(c.Runs, func(run Run) bool { return run.State == state }) {
+			c.State = state
+			break
+		}
+	}
+	if c.State == Repaired {
+		for _, run := range c.Runs {
+			c.End = later(c.End, run.RepairedAt)
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package activity
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// A HostValue is Running or Failed, or has one of these states. It is Done only if the name has no value.
+const (
+	InSync   State = "in sync"     // the latest run has succeeded for the value
+	Differs  State = "out of sync" // the latest run has succeeded for another text than the value
+	Waiting  State = "waiting"     // the host has not begun a run for the value
+	NotRun   State = "not run"     // the host refuses the value
+	Off      State = "off"
+	NoAnswer State = "no answer"
+	TooOld   State = "too old" // the agent ignores values
+)
+
+// stateOrder lists the states of a HostValue, the most urgent first.
+var stateOrder = []State{Failed, NotRun, Running, Differs, Waiting, NoAnswer, Off, TooOld, InSync, Done}
+
+// Value is the state of one name on all hosts that have a handler for the name.
+type Value struct {
+	Name      string      `json:"name"`
+	Text      string      `json:"value"` // empty if no value is stored, for example during the first rollout
+	Client    string      `json:"set_by"`
+	Time      time.Time   `json:"set_at,omitzero"`
+	IsRevoked bool        `json:"client_evicted"`
+	Hosts     []HostValue `json:"hosts"`
+	Groups    []Group     `json:"groups"` // the most urgent first
+}
+
+// HostValue is the state of one name on one host.
+type HostValue struct {
+	Node  string `json:"node"`
+	State State  `json:"state"`
+	// Text is the input of the active or the latest run. It is empty if no run is known.
+	Text    string    `json:"value"`
+	Reason  string    `json:"reason,omitempty"`
+	Since   time.Time `json:"since,omitzero"`
+	NextRun time.Time `json:"next_run,omitzero"`
+}
+
+// Group is the set of hosts that have the same state with the same text.
+type Group struct {
+	State State    `json:"state"`
+	Text  string   `json:"value"`
+	Nodes []string `json:"nodes"`
+}
+
+// SetHosts sets the hosts of a value and their groups. If a value is stored, it changes Done to InSync or Differs.
+func (v *Value) SetHosts(hosts []HostValue) {
+	v.Hosts, v.Groups = append([]HostValue{}, hosts...), []Group{}
+	for i, h := range v.Hosts {
+		if h.State == Done && v.Text != "" {
+			if h.State = InSync; h.Text != v.Text {
+				h.State = Differs
+			}
+			v.Hosts[i] = h
+		}
+		g := slices.IndexFunc(v.Groups, func(g Group) bool { return g.State == h.State && g.Text == h.Text })
+		if g < 0 {
+			g, v.Groups = len(v.Groups), append(v.Groups, Group{State: h.State, Text: h.Text})
+		}
+		v.Groups[g].Nodes = append(v.Groups[g].Nodes, h.Node)
+	}
+	slices.SortFunc(v.Groups, func(a, b Group) int {
+		urgency := cmp.Compare(slices.Index(stateOrder, a.State), slices.Index(stateOrder, b.State))
+		return cmp.Or(urgency, cmp.Compare(a.Text, b.Text))
+	})
+}
+
+// CountFinishedHosts returns the number of hosts that are InSync or Done.
+func (v Value) CountFinishedHosts() (count int) {
+	for _, g := range v.Groups {
+		if g.State == InSync || g.State == Done {
+			count += len(g.Nodes)
+		}
+	}
+	return count
+}

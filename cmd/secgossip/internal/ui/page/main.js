@@ -1,0 +1,106 @@
+// This module polls `secgossip ui`, and shows the view that the address names.
+
+import {changeView, changesView} from './changes.js';
+import {clusterView, logView} from './cluster.js';
+import {h, update} from './dom.js';
+import {formatAge, second} from './format.js';
+import {hostView, hostsView} from './hosts.js';
+import {countProblems, overview} from './overview.js';
+import {empty, heading} from './parts.js';
+import {addressOf, call, readAddress} from './state.js';
+import {valueView, valuesView} from './values.js';
+
+// Each tab has a path, a title, a view, and a view for one of its items. A view of an unknown item returns nothing.
+const tabs = [
+  ['', 'Overview', overview],
+  ['hosts', 'Hosts', hostsView, hostView],
+  ['values', 'Values', valuesView, valueView],
+  ['changes', 'Changes', changesView, changeView],
+  ['cluster', 'Cluster', clusterView],
+  ['log', 'Log', logView],
+];
+
+const [header, alert, main] = ['header', 'alert', 'main'].map(id => document.getElementById(id));
+let view,
+  failure = '';
+
+function show() {
+  const [path, item] = readAddress().parts;
+  const [, title, listView, itemView] = tabs.find(([tab]) => tab === path) ?? [];
+  const problems = view ? countProblems(view) : 0;
+  update(
+    header,
+    h(
+      'div.bar',
+      h('a.brand', {href: addressOf()}, h('img', {src: 'icon.svg', alt: ''}), view?.cluster ?? 'secgossip'),
+      h(
+        'nav',
+        tabs.map(([tab, name]) =>
+          h(
+            'a',
+            {href: addressOf(tab), 'aria-current': tab === path && 'page'},
+            name,
+            !tab && problems > 0 && h('span.count', problems),
+          ),
+        ),
+      ),
+      view && h('p.source', `Seen from ${view.node} · UTC`),
+    ),
+  );
+
+  const reason = failure || view?.failure;
+  update(alert, reason && reason[0].toUpperCase() + reason.slice(1) + '.');
+  alert.hidden = !reason;
+  main.classList.toggle('stale', Boolean(reason));
+  if (!view) return update(main, !reason && empty('Asking the agent …'));
+
+  const content = (item ? itemView?.(view, item) : listView?.(view)) ?? [
+    heading('Not found'),
+    empty('This agent has no record of it. ', h('a', {href: addressOf()}, 'Go to the overview')),
+  ];
+  update(main, [
+    reason && empty(`This is the last known state. The agent answered ${formatAge(view.seen)}.`),
+    h('div.view', {key: [path, item].join()}, content),
+  ]);
+  const name = main.querySelector('h1')?.textContent;
+  document.title = (problems ? `(${problems}) ` : '') + [item ? name : title, view.cluster].filter(Boolean).join(' · ');
+}
+
+async function poll() {
+  const begin = performance.now();
+  try {
+    const fresh = await call('view');
+    for (const list of ['problems', 'hosts', 'values', 'changes', 'authorities', 'log']) fresh[list] ??= [];
+    if (fresh.node) view = fresh; // the agent has answered at least once
+    failure = fresh.node ? '' : fresh.failure;
+  } catch (error) {
+    failure = error.message;
+  }
+  try {
+    show();
+  } finally {
+    // A large cluster needs more time for each view, and is polled less often.
+    const pause = !view?.has_values ? second / 2 : document.hidden ? 5 * second : second;
+    setTimeout(poll, Math.min(10 * second, Math.max(pause, 5 * (performance.now() - begin))));
+  }
+}
+
+history.scrollRestoration = 'manual';
+addEventListener('scrollend', () => history.replaceState({top: scrollY}, ''));
+addEventListener('hashchange', () => {
+  main.replaceChildren(); // a search box shows the search of the new address
+  show();
+  main.focus({preventScroll: true});
+  scrollTo({top: history.state?.top ?? 0});
+});
+addEventListener('redraw', show);
+addEventListener('keydown', event => {
+  const box = main.querySelector('.search');
+  if (event.key === '/' && box && !event.target.matches('input')) {
+    event.preventDefault();
+    box.focus();
+  }
+});
+document.getElementById('skip').onclick = () => main.focus();
+show();
+poll();

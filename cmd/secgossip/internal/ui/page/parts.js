@@ -1,0 +1,134 @@
+// This module has the small parts that several views use.
+
+import {h} from './dom.js';
+import {count, formatAge, formatClock} from './format.js';
+import {addressOf, getOption, setOption} from './state.js';
+
+// Each state has a label, a tone and an icon. The icons differ, because some people cannot distinguish the colors.
+const check = 'M5 8.3l2 2 4-4.4',
+  cross = 'M5.6 5.6l4.8 4.8m0-4.8l-4.8 4.8',
+  dash = 'M5 8h6';
+const mark = 'M8 4.6v4m0 2.6v.1',
+  clock = 'M8 4.6V8l2.2 1.6',
+  back = 'M7 4.6L5 6.6l2 2M5 6.6h3.8a2.3 2.3 0 010 4.6H7';
+const states = new Map(
+  Object.entries({
+    done: ['Done', 'good', check],
+    running: ['In progress', 'busy', clock],
+    failed: ['Failed', 'bad', cross],
+    repaired: ['Repaired', 'calm', back],
+    'in sync': ['In sync', 'good', check],
+    'out of sync': ['Out of sync', 'warn', mark],
+    waiting: ['Waiting', 'busy', clock],
+    'not run': ['Not run', 'bad', cross],
+    'no answer': ['No answer', 'warn', mark],
+    off: ['Host is off', 'soft', dash],
+    'too old': ['Agent too old', 'warn', mark],
+    stopped: ['Stopped', 'soft', dash],
+    gone: ['Host has left', 'soft', dash],
+    info: ['', 'soft', 'M8 7.4v4M8 4.8v.1'],
+  }),
+);
+const describe = state => states.get(state) ?? states.get('info');
+
+export const labelOf = state => describe(state)[0];
+export const toneOf = state => describe(state)[1];
+export const icon = state =>
+  h(
+    'svg.icon',
+    {class: toneOf(state), viewBox: '0 0 16 16', 'aria-hidden': 'true'},
+    h('circle', {cx: 8, cy: 8, r: 8}),
+    h('path', {d: describe(state)[2]}),
+  );
+export const badge = (state, label = labelOf(state)) => h('span.badge', {class: toneOf(state)}, label);
+
+export const isFinished = item => item.state === 'in sync' || item.state === 'done';
+export const isLive = host => ['alive', 'suspect', 'leaving'].includes(host.status);
+
+// hostStatus shows whether a host answers. A host that has left for good is no problem.
+export function hostStatus(host) {
+  const tone = !host.expected
+    ? 'soft'
+    : host.status === 'failed'
+      ? 'bad'
+      : host.status === 'suspect' || host.flapping
+        ? 'warn'
+        : isLive(host)
+          ? 'good'
+          : 'soft';
+  return h('span.status', {class: tone}, host.detail + (host.flapping ? ', flapping' : ''));
+}
+
+export const hostLink = name => h('a.host', {href: addressOf('hosts', name), key: name}, name);
+export const valueLink = name => h('a', {href: addressOf('values', name)}, name);
+export const release = text => h('span.release', {title: text}, text || '–');
+export const age = time => h('time', {datetime: time, title: formatClock(time) + ' UTC'}, formatAge(time));
+export const clockTime = time => h('time', {datetime: time}, formatClock(time));
+export const empty = (...text) => h('p.empty', ...text);
+export const note = text => Boolean(text) && h('p.note', withCode(text[0].toUpperCase() + text.slice(1) + '.'));
+
+// withCode formats text between backticks as code.
+export function withCode(text) {
+  const parts = text.split('`');
+  return parts.length % 2 ? parts.map((part, i) => (i % 2 ? h('code', part) : part)) : [text];
+}
+
+// card returns a section with a title. aside appears opposite the title.
+export const card = (key, title, aside, ...content) =>
+  h('section.card', {key, class: key}, h('div.head', h('h2', title), aside), ...content);
+
+export const heading = (title, ...aside) => h('div.heading', h('h1', title), ...aside);
+
+export const facts = pairs =>
+  h(
+    'dl.facts',
+    pairs.filter(Boolean).map(([name, ...value]) => h('div', {key: name}, h('dt', name), h('dd', ...value))),
+  );
+
+// table returns a table that becomes a list on a narrow screen. Each row has a key and one cell for each column.
+export const table = (columns, rows, headOf = title => h('th', {scope: 'col'}, title)) =>
+  h(
+    'div.scroll',
+    h(
+      'table',
+      h('thead', h('tr', columns.map(headOf))),
+      h(
+        'tbody',
+        rows.map(([key, first, ...cells]) =>
+          h(
+            'tr',
+            {key},
+            h('th', {scope: 'row'}, first),
+            cells.map((cell, i) => h('td', {'data-label': columns[i + 1]}, cell)),
+          ),
+        ),
+      ),
+    ),
+  );
+
+// firstOf shows the first items of a long list, and a button that shows more.
+export function firstOf(name, items, limit, show) {
+  const shown = Number(getOption(name)) > limit ? Number(getOption(name)) : limit;
+  const on = {click: () => setOption(name, shown * 3)};
+  return [
+    show(items.slice(0, shown)),
+    items.length > shown && h('button.more', {on}, `Show more (${count(items.length - shown)} left)`),
+  ];
+}
+
+export const searchBox = (label, placeholder) =>
+  h('input.search', {
+    type: 'search',
+    'aria-label': label,
+    placeholder,
+    value: getOption('q'),
+    autocomplete: 'off',
+    spellcheck: 'false',
+    on: {input: event => setOption('q', event.target.value)},
+  });
+
+// search returns the items whose text contains each word of the search box.
+export function search(items, textOf) {
+  const words = getOption('q').toLowerCase().split(/\s+/).filter(Boolean);
+  return items.filter(item => words.every(word => textOf(item).toLowerCase().includes(word)));
+}

@@ -1,0 +1,138 @@
+// This module shows values: which host runs which text, and the earlier texts.
+
+import {changeList} from './changes.js';
+import {h} from './dom.js';
+import {compareText, count, formatPeriod, plural} from './format.js';
+import {noValues} from './overview.js';
+import {
+  age,
+  badge,
+  card,
+  empty,
+  firstOf,
+  heading,
+  hostLink,
+  icon,
+  isFinished,
+  labelOf,
+  note,
+  release,
+  table,
+  toneOf,
+  valueLink,
+} from './parts.js';
+import {runList} from './runs.js';
+import {addressOf} from './state.js';
+import {timelineCard} from './timeline.js';
+
+const maxGroups = 5,
+  maxNamedHosts = 8,
+  maxOutputs = 3;
+
+const origin = value =>
+  value.value
+    ? [`Set by ${value.set_by}${value.client_evicted ? ' (evicted)' : ''}, `, age(value.set_at)]
+    : 'No value is stored';
+
+// groupList shows a bar and one row for each group of hosts that have the same text and state.
+function groupList(value) {
+  const more = (n, noun) => n > 0 && h('a.rest', {href: addressOf('values', value.name)}, `${count(n)} more ${noun}`);
+  if (!value.hosts.length) return empty('No host has a handler for this value.');
+  return [
+    h(
+      'div.meter',
+      {'aria-hidden': 'true'},
+      value.groups.toReversed().map(g => h('span', {class: toneOf(g.state), style: {flexGrow: g.nodes.length}})),
+    ),
+    h(
+      'ul.groups',
+      value.groups
+        .slice(0, maxGroups)
+        .map(g =>
+          h(
+            'li',
+            {key: g.state + g.value},
+            icon(g.state),
+            h('p', g.value && release(g.value), h('span.label', {class: toneOf(g.state)}, labelOf(g.state))),
+            h(
+              'p.hosts',
+              g.nodes.toSorted(compareText).slice(0, maxNamedHosts).map(hostLink),
+              more(g.nodes.length - maxNamedHosts, 'hosts'),
+            ),
+          ),
+        ),
+    ),
+    more(value.groups.length - maxGroups, 'groups'),
+  ];
+}
+
+function progress(value) {
+  const share = `${count(value.hosts.filter(isFinished).length)} of ${plural(value.hosts.length, 'host')}`;
+  return value.hosts.length > 0 && h('span.soft', share, value.value ? ' in sync' : ' done');
+}
+
+const valueTitle = value =>
+  h('div.title', h('h3', valueLink(value.name), value.value && release(value.value)), progress(value));
+
+export const valueSummary = value =>
+  h('article.value', {key: value.name}, valueTitle(value), h('p.soft', origin(value)), groupList(value));
+
+export const valueLine = value => h('article.value.short', {key: value.name}, valueTitle(value));
+
+export const valuesView = view => [
+  heading('Values', h('p.soft', 'A value is a text, such as a release, that each host passes to its handler.')),
+  h(
+    'div.tiles',
+    view.values.map(value => h('section.card', {key: value.name}, valueSummary(value))),
+  ),
+  noValues(view),
+  note(view.values_note),
+];
+
+// stateOfHost shows the state of one value on one host, with its reason.
+export const stateOfHost = host =>
+  h(
+    'span.state',
+    badge(host.state),
+    h(
+      'span.soft',
+      host.reason,
+      new Date(host.next_run) > Date.now() && `, next try in ${formatPeriod(Date.now(), host.next_run)}`,
+    ),
+  );
+
+const hostTable = hosts =>
+  table(
+    ['Host', 'Latest run', 'State', 'Since'],
+    hosts.map(host => [
+      host.node,
+      hostLink(host.node),
+      release(host.value),
+      stateOfHost(host),
+      host.since ? age(host.since) : '–',
+    ]),
+  );
+
+export function valueView(view, name) {
+  const value = view.values.find(v => v.name === name);
+  if (!value) return view.has_values || view.values_note ? null : empty('Asking the hosts …');
+  const urgency = host => value.groups.findIndex(g => g.state === host.state && g.value === host.value);
+  const hosts = value.hosts.toSorted((a, b) => urgency(a) - urgency(b) || compareText(a.node, b.node));
+  const changes = view.changes.filter(c => c.kind === 'value' && c.name === name);
+  // The output is that of the hosts with trouble, or else that of the latest run.
+  const runs = changes.flatMap(c => c.runs ?? []).filter(run => run.latest && run.state !== 'gone');
+  const unsettled = runs.filter(run => run.state !== 'done');
+  const shownRuns = unsettled.length ? unsettled.slice(0, maxOutputs) : runs.slice(0, 1);
+  return [
+    heading([name, ' ', value.value && release(value.value)], h('p.soft', origin(value))),
+    h(
+      'div.columns',
+      card('hosts', 'Hosts', progress(value), firstOf('hosts', hosts, 10, hostTable), note(view.values_note)),
+      card('history', 'History', null, firstOf('changes', changes, 6, changeList)),
+    ),
+    shownRuns.map(run =>
+      card('output-' + run.node, ['Output on ', hostLink(run.node)], null, runList(view, run.node, run.id)),
+    ),
+    timelineCard(view, {name, isAboutValue: true}),
+  ];
+}

@@ -1,0 +1,90 @@
+package ui
+
+import (
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+)
+
+// View holds the state of the cluster that the page shows.
+type View struct {
+	Cluster string    `json:"cluster"`
+	Node    string    `json:"node"`    // host of the agent that answers
+	SeenAt  time.Time `json:"seen"`    // time of the agent's last answer
+	Failure string    `json:"failure"` // why the agent does not answer; usually empty
+	CanFire bool      `json:"can_fire"`
+
+	Problems []Problem `json:"problems"` // the most urgent first
+	Hosts    []Host    `json:"hosts"`    // hosts with problems first
+
+	Values      []activity.Value  `json:"values"`
+	HasValues   bool              `json:"has_values"`  // false until the hosts have answered
+	ValuesNote  string            `json:"values_note"` // why Values is incomplete
+	Changes     []activity.Change `json:"changes"`     // newest first
+	ChangesNote string            `json:"changes_note"`
+
+	Epoch       uint64      `json:"epoch"`
+	EpochSince  time.Time   `json:"epoch_since"`
+	Keeper      string      `json:"keeper"` // the keeper that rotates gossip keys
+	Authorities []Authority `json:"authorities"`
+	Log         []string    `json:"log"` // warnings of the agent, newest first
+}
+
+// Problem is a warning or an advice of `secgossip status`. Its texts mark commands with backticks.
+type Problem struct {
+	What        string    `json:"what"`
+	Next        string    `json:"next"`
+	Nodes       []string  `json:"nodes"`
+	Since       time.Time `json:"since,omitzero"`
+	IsAdvice    bool      `json:"advice"`
+	IsFailedRun bool      `json:"failed_run"` // a Change may report the same failure
+}
+
+// Host is a member of the cluster.
+type Host struct {
+	Name       string            `json:"name"`
+	Status     string            `json:"status"` // as in `secgossip members`
+	Detail     string            `json:"detail"` // the status in more words
+	Since      time.Time         `json:"since,omitzero"`
+	IsExpected bool              `json:"expected"` // false if the host has left for good
+	IsFlapping bool              `json:"flapping"`
+	IsKeeper   bool              `json:"keeper"`
+	Address    string            `json:"address"`
+	Path       string            `json:"path"`
+	RTT        *float64          `json:"rtt_s"`
+	Tags       map[string]string `json:"tags"`
+	Version    string            `json:"version"`
+	Epoch      uint64            `json:"epoch"`
+	Key        string            `json:"key"`
+	ExpiresAt  time.Time         `json:"until,omitzero"` // end of the certificate
+	IsOverdue  bool              `json:"overdue"`
+	Place      *Place            `json:"place"` // nil if the host has no network coordinate
+}
+
+// Authority is a certificate authority of the cluster.
+type Authority struct {
+	Name      string    `json:"name"`
+	Class     string    `json:"class"`
+	ExpiresAt time.Time `json:"until"`
+	IsOverdue bool      `json:"overdue"`
+}
+
+// Run is one run of a handler on one host, with its output.
+type Run struct {
+	ID       string         `json:"id"` // of the value or the event; empty for a change of members
+	Title    string         `json:"title"`
+	Client   string         `json:"client"`
+	Begin    time.Time      `json:"begin"`
+	Seconds  float64        `json:"seconds"` // 0 if the duration is not known
+	State    activity.State `json:"state"`
+	Reason   string         `json:"reason"`
+	Outputs  []Output       `json:"outputs"`
+	Notes    []string       `json:"notes"`
+	IsHidden bool           `json:"hidden"` // the client may not read the output
+}
+
+// Output is the text that a run has written to one stream.
+type Output struct {
+	Source string `json:"source"`
+	Text   string `json:"text"`
+}

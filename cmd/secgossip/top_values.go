@@ -1,0 +1,134 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+)
+
+const (
+	// maxValueLines limits the values on a terminal, to leave room for members and events.
+	maxValueLines = 4
+	// maxValueColumns limits the values that have a column in the list of members.
+	maxValueColumns = 2
+	// maxNamedHosts limits the hosts that one phrase lists by name.
+	maxNamedHosts = 3
+	// maxPipedChanges limits the events if the output is not a terminal.
+	maxPipedChanges = 20
+)
+
+// valueLines returns a table of the values with their progress, after an empty line. Unfinished values come first.
+func (p page) valueLines() []string {
+	values := p.view.listValues()
+	if len(values) == 0 {
+		return nil
+	}
+	rows := [][]string{{"NAME", "VALUE", "DONE", "PROGRESS"}}
+	for _, v := range values {
+		var parts []string
+		for _, g := range v.Groups {
+			if g.State != activity.InSync {
+				parts = append(parts, describeGroup(g))
+			}
+		}
+		done := fmt.Sprintf("%d/%d", v.CountFinishedHosts(), len(v.Hosts))
+		progress := orDash(strings.Join(parts, "; "))
+		rows = append(rows, []string{v.Name, orDash(shorten(v.Text, maxCellWidth)), done, progress})
+	}
+	lines := tableLines(rows)
+	if more := len(values) - maxValueLines; p.height > 0 && more > 1 {
+		lines = append(lines[:1+maxValueLines], fmt.Sprintf("... %d more: secgossip get", more))
+	}
+	return append([]string{""}, lines...)
+}
+
+func describeGroup(g activity.Group) string {
+	text, nodes := shorten(g.Text, maxCellWidth), listSomeHosts(g.Nodes)
+	switch g.State {
+	case activity.Failed:
+		return fmt.Sprintf("%s FAILED on %s", text, nodes)
+	case activity.Running:
+		return fmt.Sprintf("%s in progress on %s", text, nodes)
+	case activity.Differs, activity.Done:
+		return fmt.Sprintf("%s on %s", orDash(text), nodes)
+	}
+	return fmt.Sprintf("%s: %s", g.State, nodes)
+}
+
+// valueCell returns the text that a host runs for a value, with its state unless the host is done.
+func valueCell(v activity.Value, node string) string {
+	i := slices.IndexFunc(v.Hosts, func(h activity.HostValue) bool { return h.Node == node })
+	if i < 0 {
+		return "-"
+	}
+	h := v.Hosts[i]
+	text := shorten(h.Text, maxCellWidth/2)
+	if h.State == activity.InSync || h.State == activity.Differs || h.State == activity.Done {
+		return orDash(text)
+	}
+	return strings.TrimSpace(text + " (" + string(h.State) + ")")
+}
+
+// changeLines returns a heading and the latest changes, at most limit lines.
+func (p page) changeLines(limit int) []string {
+	lines := []string{"EVENTS (times in UTC)"}
+	if p.view.MissingEventsReason != "" && p.view.Problem == "" {
+		lines[0] += ": " + safeText(p.view.MissingEventsReason)
+	}
+	// The screen is redrawn often, and a screen needs few of the events.
+	const maxEvents = 200
+	p.view.Events = p.view.Events[:min(len(p.view.Events), maxEvents)]
+	for _, c := range p.view.listChanges() {
+		layout := time.TimeOnly
+		if c.Time.UTC().Format(time.DateOnly) != p.now.UTC().Format(time.DateOnly) {
+			layout = time.DateTime
+		}
+		line := c.Time.UTC().Format(layout) + " " + outcomeText(c) + c.Title()
+		if c.Client != "" {
+			line += " by " + c.Client
+		}
+		if c.Kind == activity.KindHost && !c.End.IsZero() {
+			line += ", back after " + formatAge(c.End.Sub(c.Time))
+		}
+		lines = append(lines, line)
+	}
+	return lines[:min(len(lines), limit)]
+}
+
+// outcomeText summarizes the runs of a change, as in "[running on 1, ran on 3] ".
+func outcomeText(c activity.Change) string {
+	var parts []string
+	if nodes := c.Nodes(activity.Failed); len(nodes) > 0 {
+		parts = append(parts, "FAILED on "+listSomeHosts(nodes))
+	}
+	if nodes := c.Nodes(activity.Repaired); len(nodes) > 0 {
+		parts = append(parts, "failed on "+listSomeHosts(nodes)+" (repaired)")
+	}
+	if nodes := c.Nodes(activity.Running); len(nodes) > 0 {
+		parts = append(parts, fmt.Sprint("running on ", len(nodes)))
+	}
+	if nodes := c.Nodes(activity.Done); len(nodes) > 0 {
+		parts = append(parts, fmt.Sprint("ran on ", len(nodes)))
+	}
+	if len(parts) == 0 {
+		return ""
+	}
+	return "[" + strings.Join(parts, ", ") + "] "
+}
+
+func listSomeHosts(nodes []string) string {
+	text := strings.Join(nodes[:min(len(nodes), maxNamedHosts)], ", ")
+	if more := len(nodes) - maxNamedHosts; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+func tableLines(rows [][]string) []string {
+	var text strings.Builder
+	writeTable(&text, rows)
+	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
+}

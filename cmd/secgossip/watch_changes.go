@@ -1,0 +1,160 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+// listChanges returns the recent past of the cluster, newest first. It combines the histories that the hosts keep for
+// values with the events that the agent has recorded. All texts are escaped.
+func (w clusterView) listChanges() []activity.Change {
+	var reports, others []activity.Change
+	isValue, isMember := make(map[string]bool), make(map[string]bool)
+	for _, v := range w.values {
+		isValue[v.Name], reports = true, append(reports, v.listReports()...)
+	}
+	var past, present []activity.Presence
+	for _, e := range slices.Backward(w.Events) {
+		c := activity.Change{
+			ID: safeText(e.EventID), Kind: activity.KindEvent, Name: safeText(e.Name), Text: inputText(e.Payload),
+			Client: safeText(e.Principal), Time: e.SeenAt, LTime: e.LTime,
+		}
+		switch {
+		case e.Type == "user":
+			if c.Runs = runsOfOutcomes(e, w.Outcomes[e.EventID]); isValue[e.Name] {
+				c.Kind = activity.KindValue
+			}
+			reports = append(reports, c)
+		case e.Type == "query":
+			c.Kind, c.Name = activity.KindOther, "Query "+c.Name
+			others = append(others, c)
+		case e.Type == "epoch" && e.Action == "use":
+			c.ID, c.Kind, c.Name = fmt.Sprint("key-", e.Epoch), activity.KindOther, "New gossip key"
+			others = append(others, c)
+		}
+		for _, m := range e.Members {
+			if state, isKnown := presenceAfter[e.Type]; isKnown {
+				past = append(past, activity.Presence{Node: safeText(m.Name), State: state, Time: e.SeenAt})
+			} else if text := hostChangeTexts[e.Type]; text != "" {
+				c.Kind, c.Name, c.Text = activity.KindHost, safeText(m.Name), text
+				c.ID = fmt.Sprint(c.Name, "-", e.Type, "-", e.SeenAt.UnixMilli())
+				others = append(others, c)
+			}
+		}
+	}
+	for _, m := range w.Members {
+		isMember[safeText(m.Name)], present = m.isExpected(), append(present, presenceOf(m))
+	}
+	merged := activity.Merge(reports, func(node string) bool { return isMember[node] })
+	changes := slices.Concat(merged, activity.ListAbsences(past, present), others)
+	activity.SortChanges(changes)
+	return changes
+}
+
+// presenceAfter and hostChangeTexts have an entry for each type of member event that is worth a row.
+var (
+	presenceAfter = map[string]activity.State{
+		"member-join": activity.Done, "member-failed": activity.Failed, "member-leave": activity.Stopped,
+	}
+	hostChangeTexts = map[string]string{
+		"member-update": "changed its tags or its address", "member-evict": "was evicted",
+		"member-quarantine": "was put in quarantine",
+	}
+)
+
+func presenceOf(m watchedMember) activity.Presence {
+	p := activity.Presence{Node: safeText(m.Name), State: activity.Stopped}
+	p.Time, _ = time.Parse(time.RFC3339, m.ChangedAt) // zero for an older agent
+	switch {
+	case isLive(m.Status):
+		p.State = activity.Done
+	case !m.isExpected():
+		p.State = activity.Gone
+	case m.Status == "failed":
+		p.State = activity.Failed
+	}
+	return p
+}
+
+// listReports returns a report for the stored value, and for each value or event in the history of each host.
+func (v watchedValue) listReports() (reports []activity.Change) {
+	if v.id != "" {
+		reports = append(reports, activity.Change{
+			ID: safeText(v.id), Kind: activity.KindValue, Name: v.Name, Text: v.Text, Client: v.Client, Time: v.Time,
+		})
+	}
+	for node, answer := range v.answers {
+		indexOf := make(map[string]int)
+		for _, past := range answer.GetHistory() {
+			run := pastRunOf(safeText(node), past)
+			if _, isKnown := indexOf[run.ID]; !isKnown {
+				indexOf[run.ID], reports = len(reports), append(reports, activity.Change{
+					ID: run.ID, Kind: activity.KindValue, Name: v.Name, Text: inputText(past.GetText()),
+					Client: safeText(past.GetPrincipal()), Time: run.Begin,
+				})
+			}
+			reports[indexOf[run.ID]].Runs = append(reports[indexOf[run.ID]].Runs, run)
+		}
+	}
+	return reports
+}
+
+func pastRunOf(node string, past *secgossipv1.PastRun) activity.Run {
+	run := activity.Run{
+		Node: node, ID: safeText(past.GetId()), State: activity.Done, Reason: safeText(past.GetFailure()),
+		Begin: timeOf(past.GetBegin()), End: timeOf(past.GetEnd()),
+	}
+	if run.Reason != "" {
+		run.State, run.Count = activity.Failed, int(past.GetCount())
+	} else if past.GetEnd() == nil {
+		run.State = activity.Running
+	}
+	return run
+}
+
+// runsOfOutcomes returns a run for each host that has had work for an event.
+func runsOfOutcomes(e recordView, hosts []hostOutcome) (runs []activity.Run) {
+	for _, h := range hosts {
+		run := activity.Run{Node: safeText(h.Node), ID: safeText(e.EventID), State: activity.Failed, Begin: e.SeenAt}
+		switch {
+		case h.Failures > 0:
+		case h.WaitingCount > 0:
+			run.State = activity.Running
+		case h.DroppedCount+h.RemovedCount > 0:
+			run.Reason = "dropped before its handler ran"
+		case h.MissedCount > 0:
+			run.Reason = "missed while the agent was off"
+		case h.Runs > 0:
+			run.State = activity.Done
+		default:
+			continue // the host has no handler, was no target, or did not exist yet
+		}
+		runs = append(runs, run)
+	}
+	return runs
+}
+
+// inputText escapes a value or a payload for one line.
+func inputText(input []byte) string {
+	if len(input) > rpcauth.MaxEventPayload || !utf8.Valid(input) {
+		return payloadText(input)
+	}
+	return safeText(strings.TrimSuffix(string(input), "\n"))
+}
+
+// timeOf returns the zero time for an absent or invalid timestamp. JSON cannot encode an invalid timestamp.
+func timeOf(t *timestamppb.Timestamp) time.Time {
+	if !t.IsValid() {
+		return time.Time{}
+	}
+	return t.AsTime()
+}

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+)
+
+// pastRun returns a run of one minute for the client ci, which began some minutes ago.
+func pastRun(id, text string, minutesAgo int, failure string) *secgossipv1.PastRun {
+	begin := time.Now().Add(-time.Duration(minutesAgo) * time.Minute)
+	return &secgossipv1.PastRun{
+		Id: id, Text: []byte(text), Principal: "ci", Failure: failure, Count: 1,
+		Begin: timestamppb.New(begin), End: timestamppb.New(begin.Add(time.Minute)),
+	}
+}
+
+// progressAfter returns the answer of a host that has completed the value with the id 1, and has these runs.
+func progressAfter(history ...*secgossipv1.PastRun) *secgossipv1.ValueProgress {
+	p := &secgossipv1.ValueProgress{Id: "1", State: "done", History: history}
+	for _, run := range history {
+		if p.Failure, p.FailedText = run.GetFailure(), run.GetText(); p.Failure == "" && run.GetEnd() != nil {
+			p.CompletedText = run.GetText()
+		}
+	}
+	return p
+}
+
+// deployPage returns a page for the value deploy, which is v1. Each host with an answer is alive.
+func deployPage(answers progressByHost, others ...*secgossipv1.Member) page {
+	p := topPage(0)
+	for node := range answers {
+		others = append(others, &secgossipv1.Member{Name: node, Status: "alive"})
+	}
+	slices.SortFunc(others, func(a, b *secgossipv1.Member) int { return strings.Compare(a.GetName(), b.GetName()) })
+	p.width, p.height, p.view.Members = 200, 40, buildWatchedMembers(others, "a")
+	v := watchedValue{Value: activity.Value{Name: "deploy"}}
+	setAt := timestamppb.New(p.now.Add(-900 * time.Minute))
+	stored := &secgossipv1.Value{Id: "1", Text: []byte("v1"), Principal: "ci", Time: setAt}
+	v.applyAnswers(stored, answers, []string{"old"}, p.view.Members)
+	p.view.values = []watchedValue{v}
+	return p
+}
+
+func TestEachHostShowsItsLatestRunDuringARollout(t *testing.T) {
+	v1, active := pastRun("1", "v1", 900, ""), pastRun("4", "v2", 1, "")
+	active.End = nil
+	p := deployPage(progressByHost{
+		"a": progressAfter(v1, pastRun("2", "v2\n", 3, "")),
+		"b": progressAfter(v1, pastRun("3", "v2", 2, "exit code 1")),
+		"c": progressAfter(v1, active), "d": progressAfter(v1), "db": {Id: "1", State: "no handler"}, "new": {},
+	},
+		&secgossipv1.Member{Name: "off", Status: "failed"}, &secgossipv1.Member{Name: "old", Status: "alive"},
+		&secgossipv1.Member{Name: "silent", Status: "alive"}, &secgossipv1.Member{Name: "left", Status: "left"})
+	got := convertAll(p.view.listValues()[0].Groups, func(g activity.Group) string {
+		return fmt.Sprintf("%s %s %s", g.State, g.Text, g.Nodes)
+	})
+	want := []string{
+		"failed v2 [b]", "running v2 [c]", "out of sync v2 [a]", "waiting  [new]", "no answer  [silent]", "off  [off]",
+		"too old  [old]", "in sync v1 [d]",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	text := strings.Join(strings.Fields(strings.Join(p.lines(), " ")), " ")
+	for _, want := range []string{
+		"deploy v1 1/8 v2 FAILED on b; v2 in progress on c; v2 on a;", "NODE STATUS DEPLOY", "b alive v2 (failed)",
+		"[FAILED on b, running on 1, ran on 1] deploy v2 by ci",
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("top shows %q, want %q", text, want)
+		}
+	}
+}
+
+// The watcher has seen no event. It knows only the histories of the hosts.
+func TestOutageOfLastNightIsShownAsRepaired(t *testing.T) {
+	p := deployPage(progressByHost{"a": progressAfter(
+		pastRun("0", "v1", 1000, ""), pastRun("2", "v2", 905, "exit code 1"), pastRun("1", "v1", 900, ""),
+	)})
+	view := pageOf(p.view, false)
+	got := convertAll(view.Changes, func(c activity.Change) string { return c.Title() + " " + string(c.State) })
+	if want := []string{"deploy v1 done", "deploy v2 repaired", "deploy v1 done"}; !slices.Equal(got, want) {
+		t.Fatalf("got %q, want %q", got, want)
+	}
+	if outage := view.Changes[1].End.Sub(view.Changes[1].Time).Round(time.Minute); outage != 6*time.Minute {
+		t.Errorf("got an outage of %v, want 6m", outage)
+	}
+}
+
+func TestRunInAHistoryAndInAnOutcomeCountsOnce(t *testing.T) {
+	p := deployPage(progressByHost{"a": progressAfter(pastRun("2", "v2", 5, "exit code 1")), "b": {}, "new": {}})
+	p.view.Events = []recordView{{Type: "user", EventID: "2", Name: "deploy", Payload: []byte("v2"), SeenAt: p.now}}
+	p.view.Outcomes = map[string][]hostOutcome{
+		"2": {{Node: "a", Runs: 1, Failures: 1}, {Node: "b", Runs: 1}, {Node: "new"}},
+	}
+	got := convertAll(p.view.listChanges()[0].Runs, func(run activity.Run) string {
+		return fmt.Sprintf("%s %s %s", run.Node, run.State, run.Reason)
+	})
+	if want := []string{"a failed exit code 1", "b done "}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSilentHostKeepsItsHistory(t *testing.T) {
+	p := deployPage(progressByHost{"a": progressAfter(pastRun("2", "v2", 5, "exit code 1"))})
+	p.view.values[0].applyAnswers(nil, nil, nil, p.view.Members)
+	if got := p.view.listChanges(); len(got) != 1 || got[0].State != activity.Failed {
+		t.Errorf("got %+v, want the failure", got)
+	}
+}
+
+func TestWrongAnswerOfOneHostDoesNotBreakThePage(t *testing.T) {
+	run := pastRun("2", "v2\x1b[2J\u202e", 5, "\x07")
+	run.Begin.Seconds, run.End.Seconds = 1<<50, -1<<50
+	p := deployPage(progressByHost{"a": progressAfter(run)})
+	if _, err := json.Marshal(pageOf(p.view, false)); err != nil {
+		t.Error(err)
+	}
+	for _, line := range p.lines() {
+		if safeText(line) != line {
+			t.Errorf("got %q, want an escaped line", line)
+		}
+	}
+}

@@ -1,0 +1,207 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/cmd/secgossip/internal/activity"
+	"github.com/secgossip/secgossip/internal/limit/retry"
+	"github.com/secgossip/secgossip/internal/rpc"
+	"github.com/secgossip/secgossip/internal/runs/reconcile"
+	"github.com/secgossip/secgossip/rpcauth"
+)
+
+const (
+	// busyValueInterval and idleValueInterval are the pauses between two queries for one name. An idle name needs
+	// queries too, because the steps of a rollout are events that only their hosts report.
+	busyValueInterval = 2 * time.Second
+	idleValueInterval = 15 * time.Second
+	// busyPeriod is how long a name stays busy after its latest run.
+	busyPeriod = time.Minute
+	// pausePerAnswer lengthens these pauses in a large cluster, so that the agent receives few answers per second.
+	pausePerAnswer = 10 * time.Millisecond
+	// maxValueQueries limits the concurrent queries. A silent host delays each query by outcomeTimeout.
+	maxValueQueries = 4
+)
+
+type progressByHost map[string]*secgossipv1.ValueProgress
+
+// watchedValue holds the latest answers of the hosts for one name.
+type watchedValue struct {
+	activity.Value
+	id      string         // of the stored value; empty if there is none
+	answers progressByHost // by host; a silent host keeps its earlier answer
+	askedAt time.Time
+	trigger string // result of describeTriggers at askedAt
+}
+
+// pollValues updates the values in the view until ctx ends, or the agent refuses the client.
+func (w *watcher) pollValues(ctx context.Context) {
+	for ctx.Err() == nil && w.askValues(ctx) {
+		retry.Sleep(ctx, shortPollDelay)
+	}
+}
+
+// askValues lists the values, and asks the hosts about each name that is due. It returns false if further calls are
+// useless.
+func (w *watcher) askValues(ctx context.Context) bool {
+	s, before := w.session, w.latestView()
+	if s.operator != nil && !s.isGranted(rpcauth.FireEvent) && !s.isGranted(rpcauth.Monitor) {
+		w.updateView(func(now *clusterView) { now.valuesNote = "values need a client with the grant monitor" })
+		return false // the agent would refuse and audit every attempt
+	}
+	listed, err := rpc.CallWithTimeout(ctx, s.timeout, s.ListValues, new(secgossipv1.ListValuesRequest))
+	if s.isUnknownProcedure(err) {
+		w.updateView(func(now *clusterView) { now.valuesNote = "this agent is too old for values" })
+		return false
+	}
+	if err != nil || len(before.Members) == 0 {
+		return exitCode(err) != exitForbidden // askStatus reports an unreachable agent
+	}
+	stored := s.listHandledNames(ctx)
+	for _, value := range listed.GetValues() {
+		stored[value.GetName()] = value
+	}
+	values := make([]watchedValue, len(stored))
+	var asking sync.WaitGroup
+	slots := make(chan struct{}, maxValueQueries)
+	for i, name := range slices.Sorted(maps.Keys(stored)) {
+		if old := slices.IndexFunc(before.values, func(v watchedValue) bool { return v.Name == name }); old >= 0 {
+			values[i] = before.values[old]
+		}
+		trigger := before.describeTriggers(name, stored[name].GetId())
+		if values[i].isDue(trigger, len(before.Members), len(stored)) {
+			slots <- struct{}{}
+			asking.Go(func() {
+				defer func() { <-slots }()
+				values[i].Name, values[i].trigger = name, trigger
+				values[i].askHosts(ctx, s, stored[name], listed.GetOlderNodes(), before.Members)
+			})
+		}
+	}
+	asking.Wait()
+	w.updateView(func(now *clusterView) {
+		if now.values, now.hasValues = values, true; s.operator == nil {
+			now.valuesNote = "only this host is shown, because this home has no client"
+		}
+	})
+	return true
+}
+
+// listHandledNames returns a nil value for each name for which the agent's host has a handler. Such a name has runs
+// and no value during its first rollout, and after unset.
+func (s *session) listHandledNames(ctx context.Context) map[string]*secgossipv1.Value {
+	names := make(map[string]*secgossipv1.Value)
+	if s.operator != nil && !s.isGranted(rpcauth.Monitor) {
+		return names
+	}
+	listed, _ := rpc.CallWithTimeout(ctx, s.timeout, s.ListHandlers, new(secgossipv1.ListHandlersRequest))
+	for _, h := range listed.GetHandlers() {
+		for _, filter := range h.GetFilters() {
+			if name, isValue := strings.CutPrefix(filter, "set:"); isValue && rpcauth.CheckEventName(name) == nil {
+				names[name] = nil
+			}
+		}
+	}
+	return names
+}
+
+// describeTriggers returns a text that changes if the hosts may have new answers for a name.
+func (w clusterView) describeTriggers(name, valueID string) string {
+	_, problems := failingHosts(w.Health)
+	eventID := ""
+	if i := slices.IndexFunc(w.Events, func(e recordView) bool { return e.Name == name }); i >= 0 {
+		eventID = w.Events[i].EventID
+	}
+	return fmt.Sprint(valueID, eventID, problems, w.Health.Members)
+}
+
+// isDue reports whether it is time for the next query, in a cluster with these numbers of hosts and names.
+func (v watchedValue) isDue(trigger string, hosts, names int) bool {
+	isBusy := trigger != v.trigger || slices.ContainsFunc(v.Hosts, func(h activity.HostValue) bool {
+		return h.State == activity.Running || h.State == activity.Waiting || time.Since(h.Since).Abs() < busyPeriod
+	})
+	if isBusy {
+		return time.Since(v.askedAt) >= max(busyValueInterval, time.Duration(hosts)*pausePerAnswer)
+	}
+	return time.Since(v.askedAt) >= max(idleValueInterval, time.Duration(hosts*names)*pausePerAnswer)
+}
+
+// askHosts replaces the answers with new answers. stored is nil if the name has no value.
+func (v *watchedValue) askHosts(
+	ctx context.Context, s *session, stored *secgossipv1.Value, olderNodes []string, members []watchedMember,
+) {
+	fresh := make(progressByHost)
+	// After an error, the hosts without an answer appear as silent.
+	_, _ = s.askHistory(ctx, v.Name, func(node string, p *secgossipv1.ValueProgress) { fresh[node] = p })
+	if s.operator == nil {
+		members = slices.DeleteFunc(slices.Clone(members), func(m watchedMember) bool { return fresh[m.Name] == nil })
+	}
+	v.applyAnswers(stored, fresh, olderNodes, members)
+	v.askedAt = time.Now()
+}
+
+// applyAnswers sets the value and the state of each member. It changes no map or slice of an earlier view.
+func (v *watchedValue) applyAnswers(
+	stored *secgossipv1.Value, fresh progressByHost, olderNodes []string, members []watchedMember,
+) {
+	v.id, v.Value = stored.GetId(), activity.Value{
+		Name: v.Name, Text: inputText(stored.GetText()), Client: safeText(stored.GetPrincipal()),
+		Time: timeOf(stored.GetTime()), IsRevoked: stored.GetRevoked(),
+	}
+	earlier := v.answers
+	v.answers = make(progressByHost)
+	var hosts []activity.HostValue
+	for _, m := range members {
+		answer, hasAnswered := fresh[m.Name]
+		if !hasAnswered {
+			answer = earlier[m.Name]
+		}
+		v.answers[m.Name] = answer
+		host := hostValueOf(safeText(m.Name), answer, v.id)
+		switch {
+		case !m.isExpected() || answer.GetState() == reconcile.StateNoHandler:
+			continue
+		case stored == nil && len(answer.GetHistory()) == 0:
+			continue // this host has had nothing to do yet
+		case slices.Contains(olderNodes, m.Name):
+			host = activity.HostValue{Node: host.Node, State: activity.TooOld}
+		case !isLive(m.Status):
+			host = activity.HostValue{Node: host.Node, State: activity.Off, Text: inputText(answer.GetCompletedText())}
+		case !hasAnswered:
+			host = activity.HostValue{Node: host.Node, State: activity.NoAnswer}
+		}
+		hosts = append(hosts, host)
+	}
+	v.SetHosts(hosts)
+}
+
+// hostValueOf returns the state of a host by its answer. The latest run counts, also if it was for an event.
+func hostValueOf(node string, p *secgossipv1.ValueProgress, valueID string) activity.HostValue {
+	host := activity.HostValue{Node: node, State: activity.Done, Text: inputText(p.GetCompletedText())}
+	var latest *secgossipv1.PastRun
+	if history := p.GetHistory(); len(history) > 0 {
+		latest = history[len(history)-1]
+		host.Since = pastRunOf(node, latest).Begin
+	}
+	hasValue := valueID != "" && p.GetId() == valueID
+	switch state := p.GetState(); {
+	case latest != nil && latest.GetEnd() == nil:
+		host.State, host.Text = activity.Running, inputText(latest.GetText())
+	case p.GetFailure() != "":
+		host.State, host.Text, host.Reason = activity.Failed, inputText(p.GetFailedText()), safeText(p.GetFailure())
+		host.NextRun = timeOf(p.GetNextRun())
+	case valueID == "" || hasValue && (state == reconcile.StateDone || p.GetOvertaken()):
+	case hasValue && (state == reconcile.StateFailed || state == reconcile.StateNotRun):
+		host.State, host.Reason = activity.NotRun, safeText(p.GetReason())
+	default:
+		host.State = activity.Waiting
+	}
+	return host
+}
