@@ -47,6 +47,7 @@ func (c *cluster) start(ctx context.Context) error {
 		node.Flags = []string{
 			"--event-handler", c.Program("handler.sh"),
 			"--event-handler", "user=" + c.Program("tell.sh"),
+			"--event-handler", "set:deploy,user:deploy=" + c.Program("deploy.sh"),
 			"--handler-writable", c.writableDir,
 			"--handler-writable", c.Output(node.Name),
 		}

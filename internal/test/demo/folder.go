@@ -50,6 +50,7 @@ func newFolder(bin, granted string) (f *folder, err error) {
 	}
 	err = errors.Join(
 		f.WriteProgram("handler.sh", handlerScript),
+		f.WriteProgram("deploy.sh", deployScript),
 		f.WriteProgram("tell.sh", fmt.Sprintf(reportScript, f.PathOf("output"))),
 	)
 	if err != nil {

@@ -1,5 +1,6 @@
 // Command demo demonstrates secgossip on one host. It starts a cluster of three agents, fires an event that
-// runs a handler on each, shows rejected traffic and calls, and rotates the gossip key.
+// runs a handler on each, shows rejected traffic and calls, and rotates the gossip key. It then deploys a broken
+// release, and rolls it back.
 //
 // It drives the secgossip program as an operator would and verifies each result. It exits with 1 if a result
 // is wrong. It removes all its files, even after a failure or an interrupt.
@@ -84,7 +85,7 @@ func runDemo(ctx context.Context, bin string, stdout, stderr io.Writer) (err err
 func runSteps(ctx context.Context, n *narrator, c *cluster) error {
 	n.printLine("Three agents run on this host. All their files are in %s.", c.Path)
 	steps := []func(context.Context, *narrator, *cluster) error{
-		startCluster, fireFirst, sendUnauthenticatedTraffic, callWithoutRights, fireUngranted, rotate, fireAgain,
+		startCluster, fireFirst, sendUnauthenticatedTraffic, callWithoutRights, fireUngranted, rotate, fireAgain, deploy,
 	}
 	for _, step := range steps {
 		if err := step(ctx, n, c); err != nil {
