@@ -66,7 +66,7 @@ help: ## Show this list
 		/^[a-z]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
 .PHONY: demo
-demo: build ## Watch three agents, one event, five refusals and a rotation
+demo: build ## Watch three agents: events, refusals, a broken deploy and its rollback
 	$(GO) run ./internal/test/demo -bin bin/secgossip
 
 .PHONY: build
@@ -176,6 +176,11 @@ fuzz: ## Fuzz every parser for FUZZTIME each (default 10s)
 .PHONY: defences
 defences: ## Remove each defence from a copy, and show that a test fails
 	$(GO) test -count 1 -timeout 2h -v -run '^TestEachRemoval' ./internal/test/defences -ids '$(or $(IDS),all)'
+
+# It needs Chromium. The page uses the font Inter if it is installed: apt-get install chromium fonts-inter
+.PHONY: picture
+picture: build ## Take the picture docs/ui.png of real agents again
+	$(GO) run ./internal/test/picture -bin bin/secgossip -out docs/ui.png
 
 .PHONY: generate
 generate: ## Generate the RPC code from api/ again
