@@ -21,6 +21,9 @@ func (d dispatcher) NoteRecord(before, after *guard.Peer) {
 		d.members.ForgetMember(before)
 		d.transport.PeerForgotten(before)
 		d.failureReports.Forget(before.Name)
+		if before.IsTemporary() && !d.roster.IsRevoked(before) {
+			d.firstSeen.ForgetNode(before.Credential)
+		}
 		return
 	}
 	d.firstSeen.AddNode(after.Credential, after.Record)

@@ -59,6 +59,10 @@ const (
 	StateAway   = members.StateAway   // the agent was stopped, as for a reboot, and is expected back
 	StateUnseen = members.StateUnseen // known from an earlier run of this node, but not seen in this run
 	StateGone   = members.StateGone   // left for good, or was removed
+
+	// StateVanished is the state of a temporary host that has been absent for 10 minutes. Its status is StatusLeft.
+	// A host is temporary if its tag "secgossip.temporary" is "yes", unless it is a keeper.
+	StateVanished = members.StateVanished
 )
 
 // Path is the route by which packets travel from this node to a member. It is empty for this node, for

@@ -45,7 +45,9 @@ func (n *Node) loadState() (err error) {
 	}
 	err = n.rejoin.Load()
 	n.members.ExpectKnownNodes()
-	return errors.Join(err, n.members.LoadAbsent(), n.health.LoadReplacement(), n.tags.Load(), n.clocks.Load())
+	err = errors.Join(err, n.members.LoadAbsent(), n.health.LoadReplacement(), n.tags.Load(), n.clocks.Load())
+	n.localRecord.FollowTags(n.tags)
+	return err
 }
 
 // runParts starts the goroutines of all parts. They stop when the node's context ends.

@@ -21,6 +21,7 @@ func (n *Node) UpdateTags(set map[string]string, deleted []string) (map[string]s
 	if n.isClosed() {
 		return nil, ErrClosed
 	}
+	defer n.localRecord.FollowTags(n.tags)
 	return n.tags.Update(set, deleted)
 }
 
@@ -31,5 +32,6 @@ func (n *Node) SetTags(all map[string]string) error {
 	if n.isClosed() {
 		return ErrClosed
 	}
+	defer n.localRecord.FollowTags(n.tags)
 	return n.tags.SetSettings(maps.Clone(all))
 }

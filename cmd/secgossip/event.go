@@ -189,6 +189,9 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 	}); printed != nil {
 		return printed
 	}
+	if err == nil && len(req.Nodes) == 0 {
+		e.noteVanishedHosts(ctx, s, req.Name)
+	}
 	if err == nil && len(confirmed)+len(missing) == 0 {
 		return noTargetError()
 	}

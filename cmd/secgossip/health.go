@@ -30,6 +30,8 @@ type healthView struct {
 	Advice       []doctor.Finding `json:"advice"`    // recommended actions while nothing is broken
 	HeldBack     []doctor.Finding `json:"held_back"` // features that wait for an upgrade of some members
 
+	VanishedNodes []string `json:"vanished,omitempty"` // temporary hosts that are no longer expected
+
 	evictedNames []string
 	crashedCount int               // failed members whose hosts are reachable
 	release      string            // version of the agent's program; empty for older agents
@@ -130,6 +132,9 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 		}
 		if m.GetFlapping() {
 			v.Flapping = append(v.Flapping, m.GetName())
+		}
+		if m.GetState() == "vanished" {
+			v.VanishedNodes = append(v.VanishedNodes, m.GetName())
 		}
 		if m.GetStatus() == "evicted" {
 			v.evictedNames = append(v.evictedNames, m.GetName())

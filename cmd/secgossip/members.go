@@ -181,6 +181,8 @@ func statusText(v memberView) string {
 			return safeText(v.Status) + " (did not come back from a restart)"
 		}
 		return safeText(v.Status) + " (expected back)"
+	case "vanished":
+		return safeText(v.Status) + " (vanished)"
 	case "unseen":
 		return safeText(v.Status) + " (not seen since this agent started)"
 	}

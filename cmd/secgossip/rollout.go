@@ -106,6 +106,9 @@ func (e *env) fireRolling(ctx context.Context, s *session, req rpcauth.EventRequ
 	if err := e.printResult(view, func(w io.Writer) { writeTable(w, resultRows(results)) }); err != nil {
 		return err
 	}
+	if len(req.Nodes) == 0 {
+		e.noteVanishedHosts(ctx, s, req.Name)
+	}
 	off := namesWhere(results, func(h client.HostResult) (string, bool) { return h.Node, h.State == client.StateOff })
 	switch {
 	case errors.Is(err, client.ErrRolloutStopped):

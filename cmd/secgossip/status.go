@@ -276,6 +276,9 @@ func describeHealth(w io.Writer, v healthView) {
 	for _, advice := range v.Advice {
 		fmt.Fprintf(w, "\nTO DO: %s.\n  next: %s\n", safeText(advice.Description), safeText(advice.NextStep))
 	}
+	if len(v.VanishedNodes) > 0 {
+		fmt.Fprintf(w, "\nNote: %s.\n", vanishedText(v.VanishedNodes))
+	}
 	// Group the features by hint, because one upgrade enables several features.
 	byNext := make(map[string]string)
 	for _, feature := range v.HeldBack {

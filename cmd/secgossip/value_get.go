@@ -105,6 +105,7 @@ func (e *env) showValue(ctx context.Context, s *session, name string) error {
 	}
 	view := newValueView(value)
 	view.addHosts(hosts)
+	defer e.noteVanishedHosts(ctx, s, name)
 	if view.IsRevoked {
 		e.warn(fmt.Sprintf("client %s was evicted, so no host starts this value any more. If it is right, set it again",
 			safeText(view.SetBy)))

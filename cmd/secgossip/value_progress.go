@@ -35,6 +35,7 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 	if err := e.printResult(view, func(w io.Writer) { writeTable(w, view.hostRows()) }); err != nil {
 		return err
 	}
+	e.noteVanishedHosts(ctx, s, view.Name)
 	hasNoHandler := func(h client.HostProgress) (string, bool) { return h.Node, h.State == reconcile.StateNoHandler }
 	isExplained := s.operator != nil && // the explanation needs a query
 		e.explainMissingHandlers(ctx, s, view.Name, len(hosts), namesWhere(hosts, hasNoHandler))

@@ -153,7 +153,8 @@ func (c *memberCoalescer) emitPending() {
 	byKind := make(map[string][]secgossip.Member)
 	for key, ch := range pending {
 		if key.extraKind == "" {
-			if c.lastKinds[key.member] == ch.kind && ch.kind != kindUpdate {
+			// A temporary host that has stopped leaves a second time when it vanishes, so that lists drop it.
+			if c.lastKinds[key.member] == ch.kind && ch.kind != kindUpdate && ch.member.State != secgossip.StateVanished {
 				if !ch.hasUpdate {
 					continue
 				}

@@ -61,6 +61,19 @@ func TestMemberEventsAreGroupedByKind(t *testing.T) {
 	wantDelivered(t, got, "1s member-failed d", "1s member-join a b")
 }
 
+func TestStoppedHostLeavesAgainWhenItVanishes(t *testing.T) {
+	var got []secgossip.State
+	c := newMemberCoalescer(func(_ string, members []secgossip.Member) { got = append(got, members[0].State) })
+	c.stopBatching()
+	want := []secgossip.State{secgossip.StateAway, secgossip.StateVanished}
+	for _, state := range want {
+		c.addMemberEvent("member-leave", secgossip.Member{Name: "a", State: state})
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the delivered states are %q, want %q", got, want)
+	}
+}
+
 func TestContinuousMemberEventsAreDeliveredInTime(t *testing.T) {
 	got, _ := runMemberCoalescer(t, func(add func(string, ...string)) {
 		for i := range 8 {

@@ -109,7 +109,9 @@ func (a *agent) collectMetrics() []metrics.Metric {
 		members[string(status)] = float64(f.Members[status])
 	}
 	states := map[string]float64{}
-	for _, state := range []secgossip.State{secgossip.StateAway, secgossip.StateUnseen, secgossip.StateGone} {
+	for _, state := range []secgossip.State{
+		secgossip.StateAway, secgossip.StateUnseen, secgossip.StateGone, secgossip.StateVanished,
+	} {
 		states[string(state)] = float64(f.States[state])
 	}
 	problems := map[string]float64{}
@@ -118,7 +120,7 @@ func (a *agent) collectMetrics() []metrics.Metric {
 	}
 	problemsByCode := map[string]float64{problem.Unknown.Code: 0} // the metric exists without problems, too
 	for _, p := range a.node.ListProblems() {
-		if p.Severity != problem.Advice {
+		if p.Severity != problem.Advice && p.Code != problem.TemporaryNoAnswer.Code { // these need no operator
 			problems[string(p.Kind)]++
 			problemsByCode[problem.DeclarationOf(p.Code).Code]++ // other hosts cannot add label values
 		}
@@ -136,7 +138,7 @@ func (a *agent) collectMetrics() []metrics.Metric {
 	all := []metrics.Metric{
 		{Name: "secgossip_build_info", Help: "The version of the agent.", Kind: metrics.Gauge, Label: "version", Values: map[string]float64{a.options.release: 1}},
 		{Name: "secgossip_members", Help: "Members by status.", Kind: metrics.Gauge, Label: "status", Values: members},
-		{Name: "secgossip_members_absent", Help: "Members that are not there: away after a stop, unseen since this agent started, or gone for good.", Kind: metrics.Gauge, Label: "state", Values: states},
+		{Name: "secgossip_members_absent", Help: "Members that are not there: away after a stop, unseen since this agent started, gone for good, or temporary and vanished.", Kind: metrics.Gauge, Label: "state", Values: states},
 		{Name: "secgossip_problems", Help: "Problems that need an operator, by kind, on all hosts of the cluster: see secgossip status.", Kind: metrics.Gauge, Label: "kind", Values: problems},
 		{
 			Name: "secgossip_problems_by_code", Help: "Problems that need an operator, by code, on all hosts.",

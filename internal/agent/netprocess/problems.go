@@ -68,6 +68,7 @@ func (a *agent) localProblems() []problem.Problem {
 		all = append(all, problem.EventLate.New(run.Name, run.EventID))
 	}
 	all = append(all, valueProblems(status)...)
+	all = append(all, a.closedInvitationProblems()...)
 	switch {
 	case status.HasRoot:
 		all = append(all, problem.RootOnHost.New())

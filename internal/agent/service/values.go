@@ -81,6 +81,8 @@ func (s *service) ListValues(ctx context.Context, req *secgossipv1.ListValuesReq
 	for _, m := range s.Node.Members() {
 		if m.Status == secgossip.StatusFailed || m.State == secgossip.StateAway {
 			answer.AbsentNodes = append(answer.AbsentNodes, m.Name)
+		} else if m.State == secgossip.StateVanished {
+			answer.VanishedNodes = append(answer.VanishedNodes, m.Name)
 		}
 	}
 	return answer, nil

@@ -130,6 +130,15 @@ func (s *Store) AddNode(credential *pki.Credential, record wire.Record) {
 	s.addIdentity(one)
 }
 
+// ForgetNode removes the record of a node. Call it for a temporary host that is no longer a member, because such hosts
+// would fill the store and each trust list. If the host returns, it counts as new.
+func (s *Store) ForgetNode(credential *pki.Credential) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.identities, identityKey{pki.KindNode, credential.Name, [32]byte(credential.SigningKey)})
+	s.isChanged = true
+}
+
 // AddClient records a client whose token was verified.
 func (s *Store) AddClient(client pki.VerifiedClient) {
 	s.addIdentity(Identity{Kind: pki.KindClient, Name: client.Name, Key: [32]byte(client.Key), Signer: client.Signer, End: client.End})

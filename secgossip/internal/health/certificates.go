@@ -36,13 +36,14 @@ func (m *Monitor) OverdueCount() int {
 }
 
 // overdueOthers returns the credentials of other members that are overdue for renewal. It omits members that have
-// left.
+// left, and absent temporary hosts.
 func (m *Monitor) overdueOthers(now time.Time) (all []*pki.Credential) {
 	for _, p := range m.config.Roster.ValidPeers() {
 		if p.Name == m.config.Name || !isRenewalOverdue(p.Credential, now) {
 			continue
 		}
-		if status := m.config.Members.Status(p.Name); status != "" && status != members.StatusLeft {
+		status := m.config.Members.Status(p.Name)
+		if status == members.StatusAlive || status != "" && status != members.StatusLeft && !p.IsTemporary() {
 			all = append(all, p.Credential)
 		}
 	}

@@ -111,7 +111,7 @@ func isSettling(member members.Member) bool {
 // memberProblems returns problems for members that have failed, are unreachable, are flapping or use
 // another epoch.
 func (m *Monitor) memberProblems(epoch uint64) (all []problem.Problem) {
-	var silent, behind, flapping []string
+	var silent, temporary, behind, flapping []string
 	isNewEpoch := time.Since(m.config.Epochs.UsedSince()) < settleTime
 	for _, member := range m.config.Members.All() {
 		if member.Flapping && member.Status.IsLive() {
@@ -119,6 +119,8 @@ func (m *Monitor) memberProblems(epoch uint64) (all []problem.Problem) {
 		}
 		switch {
 		case member.Name == string(m.config.Name):
+		case m.isAbsentTemporary(member):
+			temporary = append(temporary, member.Name)
 		case member.Status == members.StatusFailed:
 			silent = append(silent, member.Name)
 		case !member.Status.IsLive(), isSettling(member):
@@ -131,6 +133,9 @@ func (m *Monitor) memberProblems(epoch uint64) (all []problem.Problem) {
 	if len(silent) > 0 {
 		all = append(all, problem.NoAnswer.New(strings.Join(silent, ", ")))
 	}
+	if len(temporary) > 0 {
+		all = append(all, problem.TemporaryNoAnswer.New(joinTruncated(temporary)))
+	}
 	if len(flapping) > 0 {
 		all = append(all, problem.Flapping.New(strings.Join(flapping, ", ")))
 	}
@@ -138,4 +143,13 @@ func (m *Monitor) memberProblems(epoch uint64) (all []problem.Problem) {
 		all = append(all, problem.EpochBehind.New(epoch, strings.Join(behind, ", ")))
 	}
 	return all
+}
+
+// isAbsentTemporary reports whether a member is a temporary host that does not answer, and has not vanished yet.
+func (m *Monitor) isAbsentTemporary(member members.Member) bool {
+	if member.Status != members.StatusFailed && (member.State != members.StateUnseen || isSettling(member)) {
+		return false
+	}
+	p := m.config.Roster.Get(pki.Name(member.Name))
+	return p != nil && p.IsTemporary()
 }

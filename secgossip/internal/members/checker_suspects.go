@@ -178,7 +178,8 @@ func (c *Checker) askToRefute(p *guard.Peer) {
 func (c *Checker) notifySomeMembers(m guard.Message) {
 	all, count := c.config.Roster.ValidPeers(), 0
 	for _, i := range rand.Perm(len(all)) {
-		if p := all[i]; p.Name != c.config.Name && string(p.Name) != m.Node && count < suspicionFanout {
+		p := all[i]
+		if p.Name != c.config.Name && string(p.Name) != m.Node && count < suspicionFanout && !c.members.isGone(p.Name) {
 			c.sendMessage(p, m)
 			count++
 		}

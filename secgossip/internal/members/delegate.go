@@ -18,7 +18,12 @@ var _ interface {
 } = (*List)(nil)
 
 // NotifyJoin implements memberlist.EventDelegate.
-func (l *List) NotifyJoin(m *memberlist.Node) { l.recordStatus("member-join", StatusAlive, m) }
+func (l *List) NotifyJoin(m *memberlist.Node) {
+	l.recordStatus("member-join", StatusAlive, m)
+	if p := l.config.Roster.Get(pki.Name(m.Name)); p != nil && p.IsTemporary() {
+		pace.WakeLoop(l.reapRequests) // its record may be withheld
+	}
+}
 
 // NotifyUpdate implements memberlist.EventDelegate.
 func (l *List) NotifyUpdate(m *memberlist.Node) { l.recordStatus("member-update", StatusAlive, m) }

@@ -29,6 +29,8 @@ type Roster interface {
 	// Forget removes a node, and must cause a call of List.ForgetMember. So must the replacement of a node in
 	// a full roster.
 	Forget(name pki.Name, now time.Time)
+	// Withhold sets the records that this node does not send in a sync.
+	Withhold(peers []*guard.Peer)
 }
 
 // Verifier verifies the removals that clients sign.

@@ -243,6 +243,9 @@ func (w *fakeNode) Refute(above uint64) {
 	w.refutations = append(w.refutations, above)
 }
 
+// Withhold implements Roster.
+func (w *fakeNode) Withhold([]*guard.Peer) {}
+
 // Overtake implements LocalNode.
 func (w *fakeNode) Overtake(uint64) {
 	w.mu.Lock()

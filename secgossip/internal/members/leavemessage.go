@@ -61,6 +61,9 @@ func (l *List) Removals() (digest [sha256.Size]byte, items [][]byte) {
 	defer l.removals.mu.Unlock()
 	sum := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(l.removals.byNode)) {
+		if l.isLongAbsent(l.config.Roster.Get(pki.Name(name))) {
+			continue // new members lack its record, so their digests would always differ
+		}
 		raw := l.removals.byNode[name].raw
 		sum.Write(raw)
 		items = append(items, raw)

@@ -42,6 +42,7 @@ type LocalRecord struct {
 	boot          [wire.BootSize]byte // boot nonce for the next record; new in each run and after RequestNewBootNonce
 	credential    []byte              // credential for the next record
 	endpoints     []netip.AddrPort    // endpoints for the next record
+	isTemporary   bool                // mark for the next record; see FollowTags
 	sequenceFloor uint64              // the next record must have a higher sequence
 	record        wire.Record         // record in force, which the roster has accepted
 	raw           []byte              // signed encoding of the record in force
@@ -269,7 +270,7 @@ func (r *LocalRecord) signNextRecord(above uint64, now time.Time) (wire.Record, 
 		Name: string(r.config.Name),
 		// The argument `above` applies only to this record, so that an excessive value cannot block all later
 		// records. sequenceFloor cannot be excessive, because it comes from records that the roster has accepted.
-		Sequence:   max(r.record.Sequence+1, r.sequenceFloor+1, above+1, millis),
+		Sequence:   wire.MarkSequence(max(r.record.Sequence+1, r.sequenceFloor+1, above+1, millis), r.isTemporary),
 		Boot:       r.boot,
 		Endpoints:  r.endpoints,
 		Credential: r.credential,

@@ -16,6 +16,8 @@ const (
 	StateAway   State = "away"   // the agent was stopped, as for a reboot, and is expected back
 	StateUnseen State = "unseen" // known from an earlier run or from other members, but not seen in this run
 	StateGone   State = "gone"   // left for good, or was removed
+
+	StateVanished State = "vanished" // a temporary host that has been absent for vanishTimeout
 )
 
 const (
@@ -55,14 +57,14 @@ func (l *List) ExpectAbsentNodes() {
 
 // expectAbsentLocked lists a node as a member unless it has left for good, was removed or was evicted. It does
 // nothing if the node or any member runs a version without leave messages. In that case, this node cannot know
-// whether the absent node has left.
+// whether the absent node has left. It also skips a temporary host, whose time of absence is unknown.
 func (l *List) expectAbsentLocked(p *guard.Peer) {
 	_, isRemoved := l.removals.byNode[string(p.Name)]
 	one := l.states.copyState(string(p.Name))
 	if one.isMember() || isRemoved || p.Name == l.config.Name || l.config.Roster.IsRevoked(p) {
 		return
 	}
-	if p.Record.Version().HasFeature(wire.LeaveMessages) && l.Understand(wire.LeaveMessages) {
+	if !p.IsTemporary() && p.Record.Version().HasFeature(wire.LeaveMessages) && l.Understand(wire.LeaveMessages) {
 		l.states.expectMember(string(p.Name))
 	}
 }
@@ -84,6 +86,8 @@ func (l *List) presence(p *guard.Peer) (status Status, state State, since time.T
 		status = StatusAlive
 	case one.isGone:
 		return StatusLeft, StateGone, one.changedAt
+	case l.hasVanished(p):
+		return StatusLeft, StateVanished, one.vanishedAt()
 	case p.Record.IsLeaving, one.status == StatusLeft: // StatusLeft here means a new record, but no rejoin yet
 		if since = one.changedAt; one.status == "" {
 			since = l.signedAt(p.Record, one.changedAt)
@@ -116,23 +120,26 @@ func (l *List) signedAt(r wire.Record, started time.Time) time.Time {
 }
 
 // reportLongAbsence reports member-failed once for a member that has been away or unseen for too long. memberlist
-// does not report such members as failed.
+// does not report such members as failed. For a member that has vanished, it reports member-leave once.
 func (l *List) reportLongAbsence(p *guard.Peer) {
 	status, state, _ := l.presence(p)
+	if state == StateVanished && l.states.markVanishingReported(string(p.Name)) {
+		l.queueMemberEvent("member-leave", StatusLeft, string(p.Name))
+	}
 	if status == StatusFailed && (state == StateAway || state == StateUnseen) && l.states.markFailureReported(string(p.Name)) {
 		l.queueMemberEvent("member-failed", StatusFailed, string(p.Name))
 	}
 }
 
-// isGone reports whether a node has left for good or was removed. A node that left before this node saw it
-// also counts as gone, because only its record is known here.
+// isGone reports whether a node has left for good, was removed or has vanished. A node that left before this node
+// saw it also counts as gone, because only its record is known here.
 func (l *List) isGone(name pki.Name) bool {
 	one, p := l.states.copyState(string(name)), l.config.Roster.Get(name)
-	return one.isGone || !one.isMember() && p != nil && p.Record.IsLeaving
+	return one.isGone || !one.isMember() && p != nil && p.Record.IsLeaving || l.hasVanished(p)
 }
 
 // isExpected reports whether a node is a member that has neither left for good nor been removed. The member
-// may have failed or be away.
+// may have failed, be away or have vanished.
 func (l *List) isExpected(name pki.Name) bool {
 	one := l.states.copyState(string(name))
 	return one.isMember() && !one.isGone

@@ -191,6 +191,7 @@ func (f *Finder) shouldTryNow(absent int) bool {
 // absentNodes returns, in random order, the failed nodes and the nodes of an earlier run that were not met in
 // this run. If this node is alone, it appends the unmet nodes that had left, because the whole cluster may
 // have been shut down. The node that left first has saved the other nodes as alive and tries them anyway.
+// Temporary hosts that have vanished come last too, so that they do not delay the attempts on other nodes.
 func (f *Finder) absentNodes() []*guard.Peer {
 	var absent, left []*guard.Peer
 	live := f.members.Peers()
@@ -202,6 +203,8 @@ func (f *Finder) absentNodes() []*guard.Peer {
 		status := f.members.Status(p.Name)
 		switch {
 		case p.Name == f.config.Name, status == StatusAlive, status == StatusLeft:
+		case !p.Record.IsLeaving && f.members.hasVanished(p):
+			left = append(left, p)
 		case !p.Record.IsLeaving:
 			absent = append(absent, p)
 		case status == "" && f.isAlone():

@@ -37,7 +37,7 @@ func (t *Transport) membershipDigest() [32]byte {
 
 func (t *Transport) sendMembership(conn net.Conn) error {
 	var records [][]byte
-	for _, p := range t.config.Roster.ValidPeers() {
+	for _, p := range t.config.Roster.SharedPeers() {
 		records = append(records, p.Raw)
 	}
 	return writeMembership(conn, t.config.Trust.Issuers(), t.parts.Revocations.Revocations(), records)

@@ -1,0 +1,28 @@
+package guard
+
+import (
+	"maps"
+
+	"github.com/secgossip/secgossip/pki"
+)
+
+// IsTemporary reports whether a node has marked itself as a temporary host. The mark of a keeper does not count.
+func (p *Peer) IsTemporary() bool {
+	return p.Record.IsTemporary() && !p.Credential.HasRole(pki.RoleKeeper)
+}
+
+// Withhold sets the records that SharedPeers and Digest omit. A newer record of such a node is shared again.
+func (r *Roster) Withhold(peers []*Peer) {
+	digests := make(map[[32]byte]bool, len(peers))
+	for _, p := range peers {
+		digests[p.Digest] = true
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !maps.Equal(digests, r.withheld) {
+		r.withheld, r.validPeers = digests, nil
+	}
+}
+
+// SharedPeers returns the nodes whose records are sent to other members. The caller must not modify the slice.
+func (r *Roster) SharedPeers() []*Peer { return r.getValidPeers().shared }
