@@ -1,17 +1,45 @@
 #cloud-config
-# Makes each host that starts with this user data a member, under its host name. The image has
-# the package of secgossip.
+# Makes each host that starts with this user data a temporary member. The image has the package of
+# secgossip, and the handler for the value `deploy`. docs/autoscaling.md explains each part.
 #
-# Put in the line that this prints on a keeper, for as many hosts as you start:
-#   secgossip invite --hosts 20 --valid 1d
+# Put in the line that this prints on a keeper:
+#   secgossip invite --hosts 1000 --valid 30d 'web-*'
 # Every program on such a host may read its user data, and so can add a host too until the line is
-# used up or ends. When your hosts are there: `secgossip invite --list`, `secgossip evict ID`.
+# used up or ends. `secgossip invite --list` shows its state, and `secgossip evict ID` closes it.
 write_files:
   - path: /etc/secgossip.invitation
     permissions: "0600"
     content: |
       sgi_PUT-YOUR-LINE-HERE
+  # The cluster stops waiting for this host after it has been absent for 10 minutes.
+  # For permanent hosts, remove this file and the service secgossip-leave.
+  - path: /etc/secgossip/config.d/temporary.yaml
+    permissions: "0644"
+    content: |
+      tag: {secgossip.temporary: "yes"}
+  - path: /etc/systemd/system/secgossip-leave.service
+    permissions: "0644"
+    content: |
+      [Unit]
+      Description=Leave the secgossip cluster at power-off
+      # systemd stops units in reverse order, so the agent and the network still work.
+      After=secgossip.service network.target
+
+      [Service]
+      Type=oneshot
+      RemainAfterExit=yes
+      Environment=SECGOSSIP_HOME=/etc/secgossip
+      # At a reboot, the host stays a member.
+      ExecStop=/bin/sh -c 'if systemctl list-jobs | grep -Eq "(poweroff|halt)[.]target +start"; then secgossip leave --timeout 80s; fi'
+
+      [Install]
+      WantedBy=multi-user.target
 runcmd:
+  # An invitation gives out each name once, and clouds reuse host names.
+  - name=web-$(tr A-Z a-z </var/lib/cloud/data/instance-id)
   # The keeper may be away just now.
-  - for try in 1 2 3 4 5 6 7 8 9 10; do secgossip enroll --start </etc/secgossip.invitation && break; sleep 30; done
+  - for try in 1 2 3 4 5 6 7 8 9 10; do secgossip enroll --start --node "$name" </etc/secgossip.invitation && break; sleep 30; done
   - rm /etc/secgossip.invitation
+  - systemctl enable --now secgossip-leave
+  # Wait until the release runs. To join a load balancer afterwards, append `&& COMMAND`.
+  - secgossip get --wait deploy

@@ -1,10 +1,9 @@
 package manual
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -12,11 +11,12 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// The test enrolls hosts with the examples in packaging/, and then runs the recipes on that cluster.
+// The test enrolls hosts with an invitation and with cloud-init.yaml, and then runs the recipes on that cluster.
 func TestProvisioningExamplesAndRecipesWork(t *testing.T) {
 	h := newHosts(t, "web-1", "web-2", "web-3")
 	h["web-1"].MustRun("sh", "-c", "echo 'only a test' | secgossip init --start --cluster demo --node web-1 --advertise "+addresses["web-1"]+" --passphrase-file -")
-	t.Run("ansible", func(t *testing.T) { h.playAnsible(t) })
+	h["web-1"].MustRun("sh", "-c",
+		"secgossip invite web-2 | ssh root@198.51.100.9 secgossip enroll --start --advertise 198.51.100.9")
 	t.Run("cloud-init", func(t *testing.T) { h.bootCloud(t, "web-3") })
 	if t.Failed() {
 		t.FailNow()
@@ -71,36 +71,6 @@ func (h hosts) runWorkflow(t *testing.T) {
 	}
 }
 
-// playAnsible enrolls web-2 with the example playbook. A script replaces ssh.
-func (h hosts) playAnsible(t *testing.T) {
-	ansible, err := exec.LookPath("ansible-playbook")
-	if err != nil {
-		t.Skip(err)
-	}
-	folder := t.TempDir()
-	ssh := "#!/bin/bash\n# ssh OPTION... HOST COMMAND\ncase ${*: -2:1} in\n"
-	for _, name := range []string{"web-1", "web-2"} {
-		ssh += fmt.Sprintf("%s) exec %s /bin/sh -c \"${*: -1}\" ;;\n", name, strings.Join(h[name].EnterCommand(), " "))
-	}
-	inventory := "[all:vars]\nansible_become=false\nansible_python_interpreter=/usr/bin/python3\n[all]\nweb-1\nweb-2 advertise=" + addresses["web-2"] + "\n"
-	for name, content := range map[string]string{"ssh": ssh + "esac\n", "hosts": inventory} {
-		if err := os.WriteFile(filepath.Join(folder, name), []byte(content), 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, want := range []string{"changed=2", "changed=0"} { // the second run must change nothing
-		play := exec.CommandContext(t.Context(), ansible, "-i", filepath.Join(folder, "hosts"), "-e", "keeper=web-1", "../../../packaging/ansible.yaml")
-		play.Env = []string{
-			"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=" + folder, "LANG=C.UTF-8", "ANSIBLE_PIPELINING=1", "ANSIBLE_SSH_EXECUTABLE=" + filepath.Join(folder, "ssh"),
-		}
-		out, err := play.CombinedOutput()
-		if _, result, _ := strings.Cut(string(out), "PLAY RECAP"); err != nil || !strings.Contains(result, want) {
-			h.showLogs(t)
-			t.Fatalf("%v: want %s:\n%s", err, want, out)
-		}
-	}
-}
-
 // bootCloud applies the example user data to a host, as cloud-init would at the first boot.
 func (h hosts) bootCloud(t *testing.T, name string) {
 	const file = "../../../packaging/cloud-init.yaml"
@@ -122,19 +92,37 @@ func (h hosts) bootCloud(t *testing.T, name string) {
 		t.Fatal(err)
 	}
 	m := h[name]
-	m.MustRun("hostname", name+".example.com")
+	m.MustRun("mkdir", "-p", "/var/lib/cloud/data", "/etc/secgossip/config.d")
+	m.Write("var/lib/cloud/data/instance-id", strings.TrimPrefix(name, "web-")+"\n", 0o644)
+	m.Write("etc/secgossip/config.d/image.yaml", "handlers: [{on: 'set:deploy', run: cat}]\n", 0o644)
+	h["web-1"].MustRun("secgossip", "set", "deploy", "v1")
 	for _, f := range data.Files {
 		m.Write(strings.TrimPrefix(f.Path, "/"), f.Content, 0o644)
 		m.MustRun("chmod", f.Permissions, f.Path)
 	}
 	m.Write("srv/runcmd", "#!/bin/sh\n"+strings.Join(data.Run, "\n")+"\n", 0o700) // cloud-init also runs the commands as one script
-	t.Log(m.MustRun("/srv/runcmd"))
+	if out := m.MustRun("/srv/runcmd"); !regexp.MustCompile(name + ` +v1 +done`).MatchString(out) {
+		t.Errorf("the boot has not waited for the release:\n%s", out)
+	}
+	h["web-1"].MustRun("secgossip", "event", "--wait", "--tag", "secgossip.temporary=yes", "probe")
 	if list := h["web-1"].MustRun("secgossip", "invite", "--list"); !strings.Contains(list, " 2      1 ") {
 		t.Errorf("one host of two has come:\n%s", list)
 	}
 	if out, err := m.Run("ls", data.Files[0].Path); err == nil {
 		t.Errorf("the line stays on the host: %s", out)
 	}
+	m.Reboot()
+	h.awaitMembers("web-1", "web-1", "web-2", name)
+	if log := m.MustRun("secgossip", "audit"); strings.Contains(log, "Leave") {
+		t.Errorf("the host has left at a reboot:\n%s", log)
+	}
+	_, _ = m.Run("systemctl", "poweroff") // the shutdown may end the command
+	h["web-1"].Await("the leave", func() (string, bool) {
+		out, err := h["web-1"].Run("secgossip", "members", "--line", "{name}")
+		return out, err == nil && !strings.Contains(out, name)
+	})
+	m.CutPower()
+	m.Boot()
 }
 
 // blockAfter returns the first code block after text in docs/recipes.md.
