@@ -86,3 +86,34 @@ func TestEachCommandOfAFixHasItsPlace(t *testing.T) {
 		}
 	})
 }
+
+func TestEachCallPassesTheArgumentsOfItsDeclaration(t *testing.T) {
+	needed := make(map[string]int) // by the name of the variable
+	paths, _ := filepath.Glob("of_*.go")
+	for _, path := range paths {
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		name := ""
+		ast.Inspect(file, func(node ast.Node) bool {
+			switch node := node.(type) {
+			case *ast.ValueSpec:
+				name = node.Names[0].Name
+			case *ast.BasicLit:
+				for _, placeholder := range regexp.MustCompile(`\{\d\}`).FindAllString(node.Value, -1) {
+					needed[name] = max(needed[name], int(placeholder[1]-'0'))
+				}
+			}
+			return true
+		})
+	}
+	if needed["NoAnswer"] != 1 {
+		t.Fatalf("got %v, want the declarations", needed)
+	}
+	inspectProduct(t, func(place, name string, call *ast.CallExpr) {
+		if declared, ok := strings.CutSuffix(name, ".New"); ok && len(call.Args) < needed[declared] {
+			t.Errorf("%s: got %d arguments, want %d", place, len(call.Args), needed[declared])
+		}
+	})
+}
