@@ -51,6 +51,7 @@ func (e *env) connect() (*session, error) {
 	if err != nil {
 		return nil, e.explainMissingClient(at, err)
 	}
+	e.warnOfClientEnd(operator, time.Now())
 	addr, from, err := e.agentAddress(at, operator.RPCAddr)
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -26,8 +27,9 @@ type identityView struct {
 	Token       string          `json:"token_id,omitempty"`
 	SignedAt    time.Time       `json:"signed"`
 	ExpiresAt   time.Time       `json:"until"`
-	SecondsLeft int64           `json:"left_s"`  // remaining lifetime in seconds
-	IsOverdue   bool            `json:"overdue"` // the renewal is overdue
+	SecondsLeft int64           `json:"left_s"`              // remaining lifetime in seconds
+	IsOverdue   bool            `json:"overdue"`             // the renewal is overdue
+	EndsSoon    bool            `json:"ends_soon,omitempty"` // a client that expires within 30 days
 	Status      string          `json:"status,omitempty"`
 	Fingerprint string          `json:"principal_key"`
 }
@@ -94,7 +96,7 @@ func identitiesOf(members *secgossipv1.ListMembersResponse, tokens []*rpcauth.To
 	for _, t := range tokens {
 		v := tokenView(t, now)
 		if isRevoked(t, v.Fingerprint, revoked) {
-			v.Status, v.IsOverdue = "evicted", false
+			v.Status, v.IsOverdue, v.EndsSoon = "evicted", false, false
 		}
 		views = append(views, v)
 	}
@@ -113,13 +115,10 @@ func markRevokedKeys(views []identityView, ended []ed25519.PublicKey) {
 // tokenView returns the client identity that a token describes.
 func tokenView(t *rpcauth.Token, now time.Time) identityView {
 	signed := t.NotBefore.Add(pki.Backdate)
-	// A renewal keeps NotBefore, so the period of a renewed token is longer than its lifetime.
-	term := pki.Term{Signed: signed, Life: min(t.NotAfter.Sub(signed), pki.ClientLife)}
-	overdue := !t.IsFinal() && term.Overdue(t.NotAfter, now)
 	return identityView{
 		Kind: "client", Name: string(t.Subject), Grants: t.Grants, Token: t.IDText(), SignedAt: signed, ExpiresAt: t.NotAfter,
-		SecondsLeft: int64(t.NotAfter.Sub(now).Seconds()), IsOverdue: overdue,
-		Fingerprint: fingerprint(t.Key),
+		SecondsLeft: int64(t.NotAfter.Sub(now).Seconds()), IsOverdue: homedir.IsTokenOverdue(t, now),
+		EndsSoon: homedir.IsTokenEnding(t, now), Fingerprint: fingerprint(t.Key),
 	}
 }
 
@@ -160,7 +159,7 @@ func (v identityView) rights() string {
 }
 
 // remainingText formats the remaining lifetime in days, hours or minutes. It appends "(!)" if the renewal is
-// overdue.
+// overdue, or if a client ends soon.
 func remainingText(v identityView) string {
 	left := time.Duration(v.SecondsLeft) * time.Second
 	text := "ended"
@@ -172,7 +171,7 @@ func remainingText(v identityView) string {
 	case left > 0:
 		text = fmt.Sprintf("%d minutes", left/time.Minute)
 	}
-	if v.IsOverdue {
+	if v.IsOverdue || v.EndsSoon {
 		text += " (!)"
 	}
 	return text

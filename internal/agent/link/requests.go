@@ -25,7 +25,16 @@ type Report struct {
 	Restart       []string // changed settings that need a restart
 	NestedHome    string   // name of a home that was copied into this home; usually empty
 
-	UnusedFiles []UnusedFile
+	UnusedFiles   []UnusedFile
+	EndingClients []EndingClient // empty unless the node is a keeper
+}
+
+// EndingClient is a client that expires soon.
+type EndingClient struct {
+	Name     string
+	End      int64 // in seconds since 1970
+	IsStored bool  // use does not extend the client
+	IsUrgent bool  // the end would probably surprise the operator
 }
 
 // UnusedFile is a program or a settings file that has no effect.

@@ -76,6 +76,7 @@ func (a *agent) localProblems() []problem.Problem {
 		all = append(all, problem.RootBackupOnHost.New())
 	}
 	all = append(all, unusedFileProblems(status)...)
+	all = append(all, endingClientProblems(status)...)
 	if status.NestedHome != "" {
 		all = append(all, problem.NestedHome.New(status.NestedHome))
 	}

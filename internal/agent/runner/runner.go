@@ -52,6 +52,7 @@ type Runner struct {
 	beginOnce  sync.Once
 	progress   progress
 	issuer     *issuerService
+	ending     endingClients
 
 	// Only the goroutine of Serve may use the following fields.
 	tags           map[string]string

@@ -36,6 +36,7 @@ func (r *Runner) reportStatus(_ context.Context, request *link.StatusRequest) (l
 		report.Handlers = append(report.Handlers, encodeHandlerStatus(s))
 	}
 	report.LateRuns = r.reportLateRuns()
+	report.EndingClients = r.reportEndingClients(time.Now())
 	return report, nil
 }
 

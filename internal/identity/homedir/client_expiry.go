@@ -1,28 +1,151 @@
 package homedir
 
 import (
+	"cmp"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
+	"github.com/secgossip/secgossip/internal/identity/tokenlist"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
-// ApplyRenewals sets NotAfter of each token that another keeper has renewed. Keepers exchange the expiry times in their
-// lists of enrollments, but not the tokens. ApplyRenewals changes nothing if this host has no readable list.
-func (h Home) ApplyRenewals(dir StateDir, tokens []*rpcauth.Token) {
-	trust, err := h.loadTrust()
+const (
+	// noticeTime is how long before its end a client that is never renewed gets a warning.
+	noticeTime = 30 * 24 * time.Hour
+	// urgentTime is how long before its end an unused client needs the attention of an operator.
+	urgentTime = 7 * 24 * time.Hour
+	// briefLife is the longest lifetime of a client that gets no warning, because its end is expected.
+	briefLife = 24 * time.Hour
+)
+
+// termOfToken returns the term of a token. A renewal keeps NotBefore, so the period of a renewed token is longer than
+// its lifetime.
+func termOfToken(t *rpcauth.Token) pki.Term {
+	signed := t.NotBefore.Add(pki.Backdate)
+	return pki.Term{Signed: signed, Life: min(t.NotAfter.Sub(signed), pki.ClientLife)}
+}
+
+// IsTokenOverdue reports whether a renewable token should have been renewed by now.
+func IsTokenOverdue(t *rpcauth.Token, now time.Time) bool {
+	return !t.IsFinal() && termOfToken(t).Overdue(t.NotAfter, now)
+}
+
+// IsTokenEnding reports whether a token is still valid, but expires so soon that its owner should get a warning.
+func IsTokenEnding(t *rpcauth.Token, now time.Time) bool {
+	left := t.NotAfter.Sub(now)
+	return left > 0 && termOfToken(t).Life > briefLife && (t.IsFinal() && left <= noticeTime || IsTokenOverdue(t, now))
+}
+
+// IsClientEnding is like IsTokenEnding for a loaded client, whose certificate contains the exact lifetime. isRenewable
+// reports whether use extends the client.
+func IsClientEnding(c *Client, now time.Time) (isEnding, isRenewable bool) {
+	token, err := inspectToken(c.Token)
 	if err != nil {
-		return
+		return false, false
 	}
-	book, _ := enrollments.Open(filepath.Join(dir.Runner(), "enrollments"), trust.Cluster()) // empty after an error
-	all := book.All()
+	if ClientRenewAt(c, 0).IsZero() || token.IsFinal() {
+		return IsTokenEnding(token, now), false
+	}
+	_, isOverdue := ClientExpiry(c, now)
+	return isOverdue && pki.TermOf(c.Certificate.Leaf).Life > briefLife, true
+}
+
+// ApplyRenewals sets NotAfter of each token to the expiry of the version that its client uses. That is later if another
+// keeper has renewed the token. It is earlier if the client does not store its renewals.
+func (h Home) ApplyRenewals(dir StateDir, tokens []*rpcauth.Token) {
+	if trust, err := h.loadTrust(); err == nil {
+		applyRenewals(tokens, readEnrollments(dir, trust), readReusedTokens(dir))
+	}
+}
+
+// applyRenewals implements ApplyRenewals. Keepers exchange the expiry times in their lists of enrollments, but not the
+// tokens.
+func applyRenewals(tokens []*rpcauth.Token, all enrollments.List, reused map[[16]byte]time.Time) {
+	ends := make(map[[32]byte]int64)
+	for _, known := range all {
+		ends[known.Key] = max(ends[known.Key], known.End)
+	}
 	for _, token := range tokens {
-		own := enrollments.FromToken(token)
-		for _, known := range all.FindByName(own.Kind, own.Name) {
-			if known.Key == own.Key && known.End > own.End && !token.IsFinal() {
-				token.NotAfter = time.Unix(known.End, 0).UTC()
-			}
+		if end := ends[[32]byte(token.Key)]; end > token.NotAfter.Unix() && !token.IsFinal() {
+			token.NotAfter = time.Unix(end, 0).UTC()
+		}
+		// A renewal after the end of the reused version proves that the client has stored a newer version.
+		if end, ok := reused[token.ID]; ok && token.NotAfter.Sub(end) <= pki.ClientLife+pki.Tolerance {
+			token.NotAfter = end
 		}
 	}
+}
+
+// readEnrollments returns the enrollments that this keeper has stored. The list is empty after an error.
+func readEnrollments(dir StateDir, trust *pki.Trust) enrollments.List {
+	book, _ := enrollments.Open(filepath.Join(dir.Runner(), "enrollments"), trust.Cluster())
+	return book.All()
+}
+
+// readReusedTokens returns the expiry of each token that a client has presented again after a renewal, by token id. It
+// includes expired tokens.
+func readReusedTokens(dir StateDir) map[[16]byte]time.Time {
+	tokens, _ := tokenlist.Folder(filepath.Join(dir.Runner(), dirIssued)).Reused().List(time.Time{}) // best effort
+	ends := make(map[[16]byte]time.Time)
+	for _, token := range tokens {
+		ends[token.ID] = token.NotAfter // the list is sorted by expiry
+	}
+	return ends
+}
+
+// EndingClient describes a client that expires soon.
+type EndingClient struct {
+	Name     pki.Name
+	End      time.Time
+	IsStored bool // use does not extend the client, because it is never renewed or does not store its renewals
+	IsUrgent bool // the end would probably surprise the operator
+}
+
+// FindEndingClients returns the clients that expire soon, the urgent clients first. tokens is the result of
+// IssuedTokens. It omits revoked clients, clients that a newer client of the same name has replaced, and clients that
+// an agent renews.
+func (h Home) FindEndingClients(dir StateDir, tokens []*rpcauth.Token, trust *pki.Trust, now time.Time) []EndingClient {
+	reused := readReusedTokens(dir)
+	if !slices.ContainsFunc(tokens, func(t *rpcauth.Token) bool { return IsTokenEnding(t, now) }) && len(reused) == 0 {
+		return nil // the usual case, which needs no further files
+	}
+	all := readEnrollments(dir, trust)
+	tokens = slices.DeleteFunc(slices.Clone(tokens), func(t *rpcauth.Token) bool { return t.CheckRevoked(trust) != nil })
+	applyRenewals(tokens, all, reused)
+	var ownID [16]byte
+	if text, err := h.readToken(); err == nil {
+		if own, err := inspectToken(text); err == nil {
+			ownID = own.ID
+		}
+	}
+	var found []EndingClient
+	for _, token := range tokens {
+		if !IsTokenEnding(token, now) || isReplaced(token, tokens) {
+			continue
+		}
+		isStored := token.IsFinal() || token.NotAfter.Equal(reused[token.ID])
+		// `pki issue node` gives a client the name and the lifetime of its node.
+		if !isStored && (token.ID == ownID || len(all.FindByName(pki.KindNode, token.Subject)) > 0) {
+			continue
+		}
+		isUrgent := termOfToken(token).Life > noticeTime && (isStored || token.NotAfter.Sub(now) <= urgentTime)
+		found = append(found, EndingClient{token.Subject, token.NotAfter, isStored, isUrgent})
+	}
+	slices.SortStableFunc(found, compareUrgency)
+	return found
+}
+
+// isReplaced reports whether all contains a token for the same name that was issued later and expires later.
+func isReplaced(token *rpcauth.Token, all []*rpcauth.Token) bool {
+	return slices.ContainsFunc(all, func(other *rpcauth.Token) bool {
+		return other.Subject == token.Subject && !other.NotBefore.Before(token.NotBefore) && other.NotAfter.After(token.NotAfter)
+	})
+}
+
+func compareUrgency(a, b EndingClient) int {
+	rank := map[bool]int{true: 0, false: 1}
+	return cmp.Or(rank[a.IsUrgent]-rank[b.IsUrgent], a.End.Compare(b.End))
 }

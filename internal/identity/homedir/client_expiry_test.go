@@ -1,12 +1,16 @@
 package homedir
 
 import (
+	"crypto/ed25519"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/secgossip/secgossip/internal/identity/enrollments"
+	"github.com/secgossip/secgossip/internal/identity/tokenlist"
+	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
 )
 
@@ -43,5 +47,121 @@ func TestTokenGetsTheExpiryOfARenewalByAnotherKeeper(t *testing.T) {
 		if got := token.NotAfter.Sub(now); got != want {
 			t.Errorf("token %s ends in %v, want %v", token.IDText(), got, want)
 		}
+	}
+}
+
+const oneDay = 24 * time.Hour
+
+// newKeeperWithClients returns a keeper that has issued the clients at the time now, and the loaded clients.
+func newKeeperWithClients(t *testing.T, now time.Time, orders ...ClientOrder) (Home, []*Client) {
+	t.Helper()
+	keeper := Home(filepath.Join(t.TempDir(), "keeper"))
+	if err := keeper.Init(background(), request("demo", "web-1"), now); err != nil {
+		t.Fatal(err)
+	}
+	var clients []*Client
+	for _, order := range orders {
+		at := Home(filepath.Join(t.TempDir(), "client"))
+		order.Grants = []rpcauth.Grant{"event:deploy"}
+		if err := keeper.IssueClient(background(), at, order, refuseToAsk, now); err != nil {
+			t.Fatal(err)
+		}
+		c, err := at.LoadClient(now)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Key.Destroy)
+		clients = append(clients, c)
+	}
+	return keeper, clients
+}
+
+// endingNames returns the names of the ending clients. An urgent client has the suffix "!".
+func endingNames(t *testing.T, keeper Home, trust *pki.Trust, now time.Time) (names []string) {
+	t.Helper()
+	tokens, err := keeper.IssuedTokens(keeper.DefaultStateDir(), now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, one := range keeper.FindEndingClients(keeper.DefaultStateDir(), tokens, trust, now) {
+		names = append(names, string(one.Name)+map[bool]string{true: "!"}[one.IsUrgent])
+	}
+	return names
+}
+
+func TestKeeperAndClientWarnThirtyDaysBeforeTheEnd(t *testing.T) {
+	start := time.Now()
+	keeper, clients := newKeeperWithClients(t, start,
+		ClientOrder{Name: "brief", Life: 8 * time.Hour, IsFinal: true},
+		ClientOrder{Name: "guest", Life: 7 * oneDay, IsFinal: true},
+		ClientOrder{Name: "ci", Life: 50 * oneDay, IsFinal: true},
+		ClientOrder{Name: "unused"},
+	)
+	wants := map[time.Duration][]string{0: {"guest"}, 19: nil, 21: {"ci!"}, 59: nil, 61: {"unused"}, 84: {"unused!"}}
+	for days, want := range wants {
+		now := start.Add(days * oneDay)
+		if got := endingNames(t, keeper, clients[0].Trust, now); !slices.Equal(got, want) {
+			t.Errorf("day %d: the keeper warns of %q, want %q", days, got, want)
+		}
+		for _, c := range clients {
+			isWanted := slices.Contains(want, string(c.Name)) || slices.Contains(want, string(c.Name)+"!")
+			if isEnding, _ := IsClientEnding(c, now); isEnding != isWanted {
+				t.Errorf("day %d: client %s warns: %v, want %v", days, c.Name, isEnding, isWanted)
+			}
+		}
+	}
+}
+
+func TestReplacedOrEvictedClientNeedsNoWarning(t *testing.T) {
+	now := time.Now()
+	keeper, clients := newKeeperWithClients(t, now,
+		ClientOrder{Name: "replaced", Life: 7 * oneDay, IsFinal: true},
+		ClientOrder{Name: "replaced", Life: 100 * oneDay, IsFinal: true},
+		ClientOrder{Name: "evicted", Life: 7 * oneDay, IsFinal: true},
+		ClientOrder{Name: "ci", Life: 7 * oneDay, IsFinal: true},
+	)
+	trust := clients[0].Trust
+	trust.SetRevoked(func(_ pki.Kind, name pki.Name, _ ed25519.PublicKey, _ time.Time) bool { return name == "evicted" })
+	if got, want := endingNames(t, keeper, trust, now), []string{"ci"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestClientThatDiscardsRenewalsKeepsItsEnd(t *testing.T) {
+	start := time.Now()
+	keeper, clients := newKeeperWithClients(t, start, ClientOrder{Name: "ci"})
+	dir, trust := keeper.DefaultStateDir(), clients[0].Trust
+	raw, _ := rpcauth.ParseTokenText(clients[0].Token)
+	stored, err := rpcauth.InspectToken(raw)
+	if err != nil {
+		t.Fatal(err)
+	}
+	renewOnDay := func(days time.Duration) (end time.Time) {
+		renewed := *stored
+		renewed.NotAfter = stored.NotAfter.Add(days * oneDay)
+		book, _ := enrollments.Open(filepath.Join(dir.Runner(), "enrollments"), trust.Cluster())
+		book.Add(start, enrollments.FromToken(&renewed))
+		if err := book.Save(); err != nil {
+			t.Fatal(err)
+		}
+		shown := *stored
+		keeper.ApplyRenewals(dir, []*rpcauth.Token{&shown})
+		return shown.NotAfter
+	}
+	renewOnDay(50)
+	if got := endingNames(t, keeper, trust, start.Add(70*oneDay)); got != nil {
+		t.Errorf("after one renewal: got %q, want no warning", got)
+	}
+	if err := tokenlist.Folder(filepath.Join(dir.Runner(), dirIssued)).Reused().Add(raw); err != nil {
+		t.Fatal(err)
+	}
+	if got := renewOnDay(70); !got.Equal(stored.NotAfter) {
+		t.Errorf("got the end %s, want %s of the stored token", got, stored.NotAfter)
+	}
+	if got, want := endingNames(t, keeper, trust, start.Add(70*oneDay)), []string{"ci!"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got, want := renewOnDay(100), stored.NotAfter.Add(100*oneDay); !got.Equal(want) {
+		t.Errorf("after a renewal of a newer token: got the end %s, want %s", got, want)
 	}
 }

@@ -114,15 +114,28 @@ func (i *Issuer) verifyClientRenewal(request *enroll.Renewal, now time.Time) (*r
 	if err != nil {
 		return nil, err
 	}
-	return &renewalApplicant{order.Token.Subject, order.Token.Key, time.Time{}, func() (*enroll.Answer, error) { return i.renewClient(order, now) }}, nil
+	renew := func() (*enroll.Answer, error) { return i.renewClient(order, request.Token, now) }
+	return &renewalApplicant{order.Token.Subject, order.Token.Key, time.Time{}, renew}, nil
 }
 
-func (i *Issuer) renewClient(order authority.ClientRenewal, now time.Time) (*enroll.Answer, error) {
+// renewClient answers the renewal of a client. presented is the encoding of order.Token.
+func (i *Issuer) renewClient(order authority.ClientRenewal, presented []byte, now time.Time) (*enroll.Answer, error) {
 	answer, err := i.answerOrder(order, now)
 	if err == nil {
 		token := order.Token
+		if i.wasRenewed(order) {
+			_ = i.issuedTokens.Reused().Add(presented) // the next renewal tries again
+		}
 		_ = i.issuedTokens.Add(answer.Token) // a full disk must not lock the client out
 		i.recordEnrollment(enrollments.Enrollment{Kind: pki.KindClient, Name: token.Subject, Key: [32]byte(token.Key), Grants: token.Grants}, answer.Chain, nil, now)
 	}
 	return answer, err
+}
+
+// wasRenewed reports whether a keeper has already extended the certificate and the token that a client presents.
+func (i *Issuer) wasRenewed(order authority.ClientRenewal) bool {
+	own := enrollments.FromToken(order.Token)
+	end := max(own.End, order.Certificate.NotAfter.Unix())
+	isLater := func(known enrollments.Enrollment) bool { return known.Key == own.Key && known.End > end }
+	return !order.Token.IsFinal() && slices.ContainsFunc(i.enrollmentBook.All(), isLater)
 }

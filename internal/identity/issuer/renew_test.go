@@ -157,6 +157,34 @@ func (l *lab) client(key ed25519.PrivateKey, name pki.Name, life, tokenLife time
 	return issued.Chain[0], token
 }
 
+func TestOnlyATokenThatWasAlreadyRenewedIsRecordedAsReused(t *testing.T) {
+	l := newLab(t, "admin")
+	i, laptopKey, jobKey := l.start(), newKey(t), newKey(t)
+	laptopCert, laptopToken := l.client(laptopKey, "alice", time.Hour, time.Hour)
+	jobCert, jobToken := l.client(jobKey, "ci", time.Hour, time.Hour)
+	end := l.now.Add(time.Hour)
+	for round := range 2 {
+		l.now = l.now.Add(20 * time.Minute)
+		stored, err := i.Renew(l.clientRenewal(laptopKey, laptopCert, laptopToken))
+		if err != nil {
+			t.Fatal(err)
+		}
+		laptopCert, laptopToken = stored.Chain[0], stored.Token
+		if _, err := i.Renew(l.clientRenewal(jobKey, jobCert, jobToken)); err != nil {
+			t.Fatal(err)
+		}
+		reused, err := i.issuedTokens.Reused().List(l.now)
+		if err != nil || len(reused) != round {
+			t.Fatalf("round %d: got %d reused tokens (%v), want %d", round, len(reused), err, round)
+		}
+		for _, token := range reused {
+			if token.Subject != "ci" || token.NotAfter.Sub(end).Abs() > time.Second {
+				t.Errorf("got %s until %s, want ci until %s", token.Subject, token.NotAfter, end)
+			}
+		}
+	}
+}
+
 // Threat K15: a renewed client keeps its grants and its time of issue.
 func TestClientRenewalChangesOnlyTheExpiry(t *testing.T) {
 	l := newLab(t, "admin")

@@ -23,6 +23,10 @@ import (
 // without reading them.
 type Folder string
 
+// Reused returns the folder for the tokens that clients have presented again after a renewal. Such a client does not
+// store its renewals, for example because each CI job unpacks it from a secret.
+func (f Folder) Reused() Folder { return f + ".reused" }
+
 // MaxTokens is the maximum number of tokens in a folder. Add removes the tokens that expire first.
 const MaxTokens = 10_000
 

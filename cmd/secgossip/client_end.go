@@ -1,0 +1,27 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/identity/homedir"
+)
+
+// warnOfClientEnd prints a warning if the client expires soon, at most once for each command. The log of a CI job then
+// shows the end of its secret. A command cannot distinguish a laptop from a job that discards the renewal, so the
+// warning also appears if the client is about to be renewed.
+func (e *env) warnOfClientEnd(c *homedir.Client, now time.Time) {
+	isEnding, isRenewable := homedir.IsClientEnding(c, now)
+	if !isEnding || e.hasWarnedOfEnd {
+		return
+	}
+	e.hasWarnedOfEnd = true
+	end, _ := homedir.ClientExpiry(c, now)
+	advice := "It is never renewed, so replace it"
+	if isRenewable {
+		advice = "Use renews its folder, but not a stored copy such as a CI secret. Replace such a copy"
+	}
+	left := remainingText(identityView{SecondsLeft: int64(end.Sub(now).Seconds())})
+	e.warn(fmt.Sprintf("client %s expires in %s, at %s. %s: run `keeper: secgossip pki issue client NAME "+
+		"--life 180d --grant GRANT --out DIR` on a keeper", c.Name, left, formatDate(end), advice))
+}

@@ -1,0 +1,46 @@
+package runner
+
+import (
+	"sync"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/agent/link"
+)
+
+const (
+	// maxEndingClients is the maximum number of clients in a report.
+	maxEndingClients = 8
+	// pausePerToken is the pause between two searches for ending clients, for each token that was read. It keeps the
+	// load low on a keeper with thousands of clients.
+	pausePerToken = 20 * time.Millisecond
+)
+
+// endingClients holds the result of the latest search for clients that expire soon.
+type endingClients struct {
+	mu         sync.Mutex
+	found      []link.EndingClient
+	nextSearch time.Time
+}
+
+// reportEndingClients returns the clients of this keeper that expire soon. After an error it returns the previous
+// result, and `pki list` shows the error.
+func (r *Runner) reportEndingClients(now time.Time) []link.EndingClient {
+	e := &r.ending
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if r.issuer.issuer.Load() == nil || now.Before(e.nextSearch) {
+		return e.found
+	}
+	tokens, err := r.home.IssuedTokens(r.stateDir, now)
+	if err != nil {
+		return e.found
+	}
+	e.found, e.nextSearch = nil, now.Add(time.Duration(len(tokens))*pausePerToken)
+	all := r.home.FindEndingClients(r.stateDir, tokens, r.issuer.trust, now)
+	for _, one := range all[:min(len(all), maxEndingClients)] {
+		e.found = append(e.found, link.EndingClient{
+			Name: string(one.Name), End: one.End.Unix(), IsStored: one.IsStored, IsUrgent: one.IsUrgent,
+		})
+	}
+	return e.found
+}
