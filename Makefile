@@ -76,12 +76,19 @@ build: ## Build bin/secgossip, a static binary
 # The processors that packages are made for, and that of this machine.
 ARCHITECTURES := amd64 arm64
 OWN = $(shell $(GO) env GOARCH)
+# The platforms that get an archive with the client.
+CLIENTS := darwin/arm64 darwin/amd64 windows/amd64
+
+# Builds the program without the shim, as in $(call client,windows/amd64,FILE). The platform may be a shell variable.
+client = GOOS=$$(dirname $(1)) GOARCH=$$(basename $(1)) \
+	$(GO) build -ldflags '-s -w -buildid= -X main.version=$(VERSION)' -o "$(2)" ./cmd/secgossip
 
 .PHONY: package
-package: build ## Make deb, rpm, tar and image for amd64 and arm64, in bin/packages
+package: build ## Make Linux packages and clients for macOS and Windows, in bin/packages
 	@set -e; rm -rf bin/packages; for arch in $(ARCHITECTURES); do (export GOOS=linux GOARCH=$$arch; $(call build,bin/$$arch)); done
+	@set -e; for platform in $(CLIENTS); do $(call client,$$platform,bin/$$platform/secgossip); done
 	@cd tools/package && $(GO) run . -version $(VERSION) -date $(DATE) -out ../../bin/packages \
-		-runs ../../bin/secgossip $(ARCHITECTURES:%=../../bin/%/secgossip)
+		-runs ../../bin/secgossip $(patsubst %,../../bin/%/secgossip,$(ARCHITECTURES) $(CLIENTS))
 
 .PHONY: version
 version: ## Print the version of this commit, for builds without git
@@ -228,7 +235,7 @@ privileged: ## Run the tests that need root
 	@$(MAKE) --no-print-directory installed
 
 .PHONY: release-check
-release-check: platforms reproducible secretmemory races ## Run the slow checks, before a release
+release-check: platforms wine reproducible secretmemory races ## Run the slow checks, before a release
 	@$(MAKE) --no-print-directory simulate SIM='-seeds 1-100 -replay'
 	bin/sim/simulator -new 1000
 	@echo "release-check passed"
@@ -331,6 +338,13 @@ platforms: ## The program compiles on every platform
 		GOOS=$${platform%/*} GOARCH=$${platform#*/} $(GO) build -gcflags 'all=-N -l -dwarf=false' -o /dev/null ./cmd/...; \
 	done
 
+.PHONY: wine
+wine: ## The Windows client works under Wine, with real agents
+	@set -e; if ! command -v wine >/dev/null; then echo "make wine: skipped, because Wine is not installed"; exit; fi; \
+	$(call client,windows/amd64,bin/wine/secgossip.exe); \
+	GOOS=windows GOARCH=amd64 $(GO) test -c -o bin/wine/disk.test.exe ./internal/host/disk; \
+	$(GO) test -count 1 $(TESTFLAGS) ./internal/test/wine -programs "$(CURDIR)/bin/wine"
+
 # The second build has its own copy of the tree and its own, empty, build cache:
 # with a shared one it would mostly compare the first build with itself.
 .PHONY: reproducible
@@ -342,12 +356,12 @@ reproducible: ## Two builds from two folders are the same bytes, and so are pack
 	(cd "$$there/copy" && export GOCACHE="$$there/cache" && $(call build,$$there/two)); \
 	sha256sum "$$there"/one/* "$$there"/two/*; \
 	diff -r "$$there/one" "$$there/two"; \
-	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN); \
-	(cd "$$there/copy" && umask 077 && $(MAKE) --no-print-directory package VERSION=$(VERSION) ARCHITECTURES=$(OWN)) >"$$there/log"; \
+	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN) CLIENTS=; \
+	(cd "$$there/copy" && umask 077 && $(MAKE) --no-print-directory package VERSION=$(VERSION) ARCHITECTURES=$(OWN) CLIENTS=) >"$$there/log"; \
 	cmp bin/packages/SHA256SUMS "$$there/copy/bin/packages/SHA256SUMS" && echo "two builds, one hash"
 
 # It makes each host from packages that are installed here, without a download.
 .PHONY: installed
 installed: ## Packages make a bare host a member, in a minute
-	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN)
+	$(MAKE) --no-print-directory package ARCHITECTURES=$(OWN) CLIENTS=
 	$(GO) test -count 1 $(TESTFLAGS) ./internal/test/packaging -packages $(CURDIR)/bin/packages

@@ -1,10 +1,16 @@
 // Package shell quotes the arguments of commands that operators paste into a shell.
 package shell
 
-import "strings"
+import (
+	"runtime"
+	"strings"
+)
 
-// Quote returns word as one shell argument. It adds single quotes only if they are needed.
+// Quote returns word as one shell argument. It adds quotes only if they are needed.
 func Quote(word string) string {
+	if runtime.GOOS == "windows" {
+		return quoteForWindows(word)
+	}
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+,:@%=", r)
 	}

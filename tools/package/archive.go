@@ -2,6 +2,7 @@ package main
 
 import (
 	"archive/tar"
+	"archive/zip"
 	"cmp"
 	"compress/gzip"
 	"io"
@@ -21,6 +22,29 @@ func (r release) writeArchive(dir, _, path string) error {
 			return err
 		}
 		return cmp.Or(archive.Close(), packed.Close())
+	})
+}
+
+// writeZip writes a zip archive for Windows. It has no top folder, because Windows creates a folder when it extracts
+// an archive.
+func (r release) writeZip(dir, _, path string) error {
+	return create(path, func(out io.Writer) error {
+		archive := zip.NewWriter(out)
+		err := fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+			if err != nil || entry.IsDir() {
+				return err
+			}
+			content, err := os.ReadFile(filepath.Join(dir, name))
+			if err != nil {
+				return err
+			}
+			file, err := archive.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Deflate, Modified: r.date})
+			if err == nil {
+				_, err = file.Write(content)
+			}
+			return err
+		})
+		return cmp.Or(err, archive.Close())
 	})
 }
 

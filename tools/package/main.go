@@ -1,5 +1,6 @@
-// Command package builds the packages of a release. For each given program it writes a deb, an rpm, a tar
-// archive and a container image. All formats contain the same files, and the output is reproducible.
+// Command package builds the packages of a release. For each Linux program it writes a deb, an rpm, a tar
+// archive and a container image, which contain the same files. For a program of another system it writes an archive
+// with the client. The output is reproducible.
 package main
 
 import (
@@ -75,20 +76,36 @@ func (r release) pack(program, out string) (made []string, err error) {
 	if err := r.layOut(files, program, parts); err != nil {
 		return nil, err
 	}
-	for _, format := range []struct {
-		suffix string
-		write  func(r release, files, arch, path string) error
-	}{
-		{".deb", release.writeDeb},
-		{".rpm", release.writeRPM},
-		{".tar.gz", release.writeArchive},
-		{".oci.tar", release.writeImage},
-	} {
-		path := filepath.Join(out, fmt.Sprintf("secgossip_%s_linux_%s%s", r.version, parts.arch, format.suffix))
+	name, formats := formatsFor(parts.os)
+	for _, format := range formats {
+		path := filepath.Join(out, fmt.Sprintf("%s_%s_%s_%s%s", name, r.version, parts.os, parts.arch, format.suffix))
 		if err := format.write(r, files, parts.arch, path); err != nil {
 			return nil, fmt.Errorf("%s: %w", filepath.Base(path), err)
 		}
 		made = append(made, path)
 	}
 	return made, nil
+}
+
+// format is a kind of package file.
+type format struct {
+	suffix string
+	write  func(r release, files, arch, path string) error
+}
+
+// formatsFor returns the package name and the formats for a system. Clients have another name, so that a pattern such
+// as secgossip_*_amd64.tar.gz matches only the package for hosts.
+func formatsFor(system string) (name string, formats []format) {
+	switch system {
+	case "linux":
+		return "secgossip", []format{
+			{".deb", release.writeDeb},
+			{".rpm", release.writeRPM},
+			{".tar.gz", release.writeArchive},
+			{".oci.tar", release.writeImage},
+		}
+	case "windows":
+		return "secgossip-client", []format{{".zip", release.writeZip}}
+	}
+	return "secgossip-client", []format{{".tar.gz", release.writeArchive}}
 }

@@ -13,10 +13,10 @@ import (
 	cyclonedx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// programInfo holds the architecture and the modules of a program, from its build information.
+// programInfo holds the platform and the modules of a program, from its build information.
 type programInfo struct {
-	arch    string
-	modules []module // the main module, the standard library, and then the dependencies
+	os, arch string
+	modules  []module // the main module, the standard library, and then the dependencies
 }
 
 type module struct {
@@ -33,11 +33,11 @@ func readProgramInfo(source, program string) (*programInfo, error) {
 	}
 	p := new(programInfo)
 	for _, setting := range info.Settings {
-		switch {
-		case setting.Key == "GOARCH":
+		switch setting.Key {
+		case "GOARCH":
 			p.arch = setting.Value
-		case setting.Key == "GOOS" && setting.Value != "linux":
-			return nil, fmt.Errorf("the program is for %s: build it with GOOS=linux", setting.Value)
+		case "GOOS":
+			p.os = setting.Value
 		}
 	}
 	p.modules = []module{{path: info.Main.Path}, {path: "stdlib", version: strings.TrimPrefix(info.GoVersion, "go")}}

@@ -14,8 +14,22 @@ import (
 // isWindows reports whether the tests run without Unix modes and symbolic links.
 const isWindows = runtime.GOOS == "windows"
 
+// newTempDir is like t.TempDir. On Windows it ignores errors of the cleanup, because os.RemoveAll fails under Wine 8.
+func newTempDir(t *testing.T) string {
+	t.Helper()
+	if !isWindows {
+		return t.TempDir()
+	}
+	folder, err := os.MkdirTemp("", "disk")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(folder) })
+	return folder
+}
+
 func TestReplacedFileIsTheOneThatIsOpen(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "file")
+	path := filepath.Join(newTempDir(t), "file")
 	// A temporary file from a crash must not block the write.
 	if err := os.WriteFile(path+".new", []byte("half of a"), 0o644); err != nil {
 		t.Fatal(err)
@@ -44,7 +58,7 @@ func TestReplacedFileIsTheOneThatIsOpen(t *testing.T) {
 }
 
 func TestFileThatCannotBeReplacedStaysAsItWas(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "file")
+	path := filepath.Join(newTempDir(t), "file")
 	// Renaming a file over a folder fails.
 	if err := os.Mkdir(path, 0o700); err != nil {
 		t.Fatal(err)
@@ -70,7 +84,7 @@ func TestFullDiskKeepsTheOldFile(t *testing.T) {
 		"sync":   func(s *fileOps) { s.sync = func(f *os.File) error { return full(f.Name()) } },
 		"rename": func(s *fileOps) { s.rename = func(from, _ string) error { return full(from) } },
 	} {
-		path := filepath.Join(t.TempDir(), "kept")
+		path := filepath.Join(newTempDir(t), "kept")
 		if err := Write(path, []byte("before")); err != nil {
 			t.Fatal(err)
 		}
@@ -105,7 +119,7 @@ func TestStagedFileTakesOnlyAFreeName(t *testing.T) {
 }
 
 func checkCreatesOnce(t *testing.T, create func(StagedFile) error) {
-	path := filepath.Join(t.TempDir(), "file")
+	path := filepath.Join(newTempDir(t), "file")
 	for i, want := range []error{nil, fs.ErrExist} {
 		staged, err := Stage(path, path+".tmp", []byte{byte('1' + i)})
 		if err != nil {
@@ -129,7 +143,7 @@ func TestFileIsOnDiskBeforeItsNameAndThenItsFolder(t *testing.T) {
 	if isWindows {
 		t.Skip("Windows cannot sync a folder")
 	}
-	folder := filepath.Join(t.TempDir(), "folder")
+	folder := filepath.Join(newTempDir(t), "folder")
 	if err := os.Mkdir(folder, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +173,7 @@ func TestWriteNewDoesNotOverwrite(t *testing.T) {
 	if isWindows {
 		t.Skip("a symbolic link needs a privilege on Windows")
 	}
-	folder := t.TempDir()
+	folder := newTempDir(t)
 	precious, link := filepath.Join(folder, "precious"), filepath.Join(folder, "link")
 	if err := errors.Join(os.WriteFile(precious, []byte("precious"), 0o644), os.Symlink(precious, link)); err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"unsafe"
 
 	"golang.org/x/sys/windows"
 )
@@ -40,7 +41,7 @@ func openToEveryone(t *testing.T, path string) {
 }
 
 func TestSecretsInAPublicFolderArePrivate(t *testing.T) {
-	folder := t.TempDir()
+	folder := newTempDir(t)
 	openToEveryone(t, folder)
 	for name, create := range map[string]func(path string) error{
 		"folder": MakePrivateFolder,
@@ -64,8 +65,26 @@ func TestSecretsInAPublicFolderArePrivate(t *testing.T) {
 	}
 }
 
+func TestPrivateAccessListHasOnlyTheUserAndInheritsNothing(t *testing.T) {
+	access, err := privateAccess("")
+	user, userErr := currentUser()
+	if err = errors.Join(err, userErr); err != nil {
+		t.Fatal(err)
+	}
+	list, _, _ := access.SecurityDescriptor.DACL()
+	control, _, _ := access.SecurityDescriptor.Control()
+	var entry *windows.ACCESS_ALLOWED_ACE
+	if err := windows.GetAce(list, 0, &entry); err != nil {
+		t.Fatal(err)
+	}
+	isUser := user.Equals((*windows.SID)(unsafe.Pointer(&entry.SidStart)))
+	if list.AceCount != 1 || !isUser || control&windows.SE_DACL_PROTECTED == 0 {
+		t.Errorf("got %s, want a protected list with only %s", access.SecurityDescriptor, user)
+	}
+}
+
 func TestWriteWaitsForAReader(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "file")
+	path := filepath.Join(newTempDir(t), "file")
 	if err := Write(path, []byte("old")); err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +111,7 @@ func TestWriteWaitsForAReader(t *testing.T) {
 }
 
 func TestFolderHasOneLockAtATime(t *testing.T) {
-	folder := t.TempDir()
+	folder := newTempDir(t)
 	for range 2 {
 		lock, err := LockFolder(folder)
 		if err != nil {

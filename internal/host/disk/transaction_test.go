@@ -43,7 +43,7 @@ var (
 
 func newFolder(t *testing.T) string {
 	t.Helper()
-	folder := t.TempDir()
+	folder := newTempDir(t)
 	if err := os.Mkdir(filepath.Join(folder, "ca"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func readViaLocate(folder string) map[string]string {
 func crashSnapshots(t *testing.T, run func() error, folder string) (steps, killed []string) {
 	t.Helper()
 	stop := SetStepHook(func(step string) error {
-		to := filepath.Join(t.TempDir(), "killed")
+		to := filepath.Join(newTempDir(t), "killed")
 		steps, killed = append(steps, step), append(killed, to)
 		return os.CopyFS(to, os.DirFS(folder))
 	})
@@ -215,7 +215,7 @@ func TestTransactionKeepsAccessAndLinks(t *testing.T) {
 	if isWindows {
 		t.Skip("Windows has no modes, and a symbolic link needs a privilege")
 	}
-	folder, elsewhere := newFolder(t), filepath.Join(t.TempDir(), "bundle")
+	folder, elsewhere := newFolder(t), filepath.Join(newTempDir(t), "bundle")
 	if err := errors.Join(os.Rename(filepath.Join(folder, "bundle"), elsewhere), os.Symlink(elsewhere, filepath.Join(folder, "bundle"))); err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +234,7 @@ func TestTransactionKeepsAccessAndLinks(t *testing.T) {
 
 // Concurrent transactions in one folder are serialized, and each reads the result of the previous one.
 func TestTransactionsTakeTurns(t *testing.T) {
-	folder := t.TempDir()
+	folder := newTempDir(t)
 	count := filepath.Join(folder, "count")
 	if err := os.WriteFile(count, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -9,9 +9,9 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"syscall"
 	"time"
 
+	"github.com/secgossip/secgossip/internal/host/errno"
 	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/pki"
 	"github.com/secgossip/secgossip/rpcauth"
@@ -275,7 +275,7 @@ func notKeeperError(at netip.AddrPort, err error) error {
 func noConnectionError(at netip.AddrPort, err error) error {
 	var late net.Error
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(err, errno.ConnRefused):
 		return &problem.Problem{
 			Err:  fmt.Errorf("%w: %s refuses the connection", ErrUnreachable, at),
 			Next: withPrivateAddressHint(at, "is the keeper's agent running? If the keeper has another address now, correct `advertise` in its config.yaml, restart it and invite again"),
@@ -285,7 +285,7 @@ func noConnectionError(at netip.AddrPort, err error) error {
 			Err:  fmt.Errorf("%w: no answer from %s", ErrUnreachable, at),
 			Next: withPrivateAddressHint(at, fmt.Sprintf("is port %d of the keeper open, TCP and UDP?", at.Port())),
 		}
-	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EADDRNOTAVAIL):
+	case errors.Is(err, errno.HostUnreachable), errors.Is(err, errno.NetUnreachable), errors.Is(err, errno.AddrNotAvailable):
 		next := "is this host connected to the network?"
 		if at.Addr().Is6() {
 			next = "does this host have an IPv6 address? Without one it needs an IPv4 address of the keeper: add that to `advertise` in its config.yaml, restart it and invite again"
@@ -326,7 +326,7 @@ func (e *Enrollee) explainSilence(ctx context.Context, at netip.AddrPort, err er
 }
 
 func isConnectionClosed(err error) bool {
-	for _, end := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.EPIPE, net.ErrClosed} {
+	for _, end := range []error{io.EOF, io.ErrUnexpectedEOF, errno.ConnReset, errno.BrokenPipe, net.ErrClosed} {
 		if errors.Is(err, end) {
 			return true
 		}

@@ -63,7 +63,7 @@ func find(t *testing.T, suffix string) string {
 	if *folder == "" {
 		t.Skip("needs packages: make installed runs it")
 	}
-	found, err := filepath.Glob(filepath.Join(*folder, "*_"+runtime.GOARCH+suffix))
+	found, err := filepath.Glob(filepath.Join(*folder, "*_linux_"+runtime.GOARCH+suffix))
 	if err != nil || len(found) != 1 {
 		t.Fatalf("%s: %q, %v: want one package", suffix, found, err)
 	}
