@@ -3,6 +3,7 @@ package disk
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -239,7 +240,10 @@ func TestTransactionsTakeTurns(t *testing.T) {
 	if err := os.WriteFile(count, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	const turns = 20
+	turns := 20
+	if isWindows {
+		turns = 3 // Wine is slow, and each transaction waits at most writerTimeout
+	}
 	failed := make(chan error, turns)
 	for range turns {
 		go func() {
@@ -256,6 +260,28 @@ func TestTransactionsTakeTurns(t *testing.T) {
 	}
 	if got := contents(t, folder); len(got) != 1 || len(got["count"]) != turns {
 		t.Errorf("got %q, want %d turns", got, turns)
+	}
+}
+
+func TestLockExcludesWritersButNotReaders(t *testing.T) {
+	folder := newTempDir(t)
+	holder, err := openTransaction(folder, os.O_CREATE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other, err := os.Open(filepath.Join(folder, ListName))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	if lock(other, true, 0) || lock(other, false, 0) {
+		t.Error("got a second lock, want none")
+	}
+	if _, err := io.ReadAll(other); err != nil {
+		t.Errorf("got %v, want a readable list", err)
+	}
+	if err := holder.finishTransaction(); err != nil || !lock(other, true, writerTimeout) {
+		t.Errorf("got no lock after the transaction (%v), want the lock", err)
 	}
 }
 

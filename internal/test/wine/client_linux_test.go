@@ -125,7 +125,6 @@ func (c *cluster) testRenewal() {
 	if out, want := c.onKeeper("pki", "list"), `client +old +\S+ +89 days +20`; !regexp.MustCompile(want).MatchString(out) {
 		c.t.Errorf("got\n%s\nwant %q", out, want)
 	}
-	c.expectNoLeftovers("old")
 }
 
 func (c *cluster) expectNoLeftovers(home string) {
@@ -148,6 +147,7 @@ func (c *cluster) testSecretOfAJob() {
 	for _, job := range []string{"job-1", "job-2"} {
 		c.copyHome("ci", job)
 		c.expect(0, `client ci expires in 19 days`, "", job, "members")
+		c.expectNoLeftovers(job)
 	}
 	if out, want := c.onKeeper("pki", "list"), `client +ci +\S+ +19 days \(!\)`; !regexp.MustCompile(want).MatchString(out) {
 		c.t.Errorf("got\n%s\nwant %q", out, want)

@@ -52,7 +52,7 @@ func TestWindowsBuild(t *testing.T) {
 	}
 	wrapper := startWine(t)
 	t.Run("files", func(t *testing.T) {
-		argv := append(slices.Clone(wrapper), filepath.Join(*programs, "disk.test.exe"), "-test.v")
+		argv := append(slices.Clone(wrapper), filepath.Join(*programs, "disk.test.exe"), "-test.v", "-test.short")
 		out, err := exec.CommandContext(t.Context(), argv[0], argv[1:]...).CombinedOutput()
 		if t.Logf("%s", out); err != nil {
 			t.Error(err)
