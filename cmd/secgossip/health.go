@@ -155,6 +155,7 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 	for _, p := range a.problems {
 		v.addProblem(p)
 	}
+	v.Advice = append(v.Advice, keeperAdvice(a.members.GetMembers())...)
 	return v
 }
 
