@@ -75,7 +75,7 @@ func (f format) try(t *testing.T) {
 		t.Skip("a bare host has what is installed here: ", err)
 	}
 	file := find(t, f.suffix)
-	m := newHost(t)
+	m := newHosts(t, 1, "rpm")[0]
 	m.Install(file, "root/"+filepath.Base(file))
 	run := func(command string) string {
 		t.Helper()
@@ -155,8 +155,8 @@ func (f format) try(t *testing.T) {
 	}
 }
 
-// newHost boots a minimal Debian.
-func newHost(t *testing.T) *machine.Machine {
+// newHosts boots minimal Debian systems that have the named packages. Their addresses begin at 10.9.0.1.
+func newHosts(t *testing.T, count int, packages ...string) (hosts []*machine.Machine) {
 	t.Helper()
 	if why := lab.WhyNoNetworks(t.Context()); why != "" {
 		t.Skip(why)
@@ -166,15 +166,18 @@ func newHost(t *testing.T) *machine.Machine {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { network.Remove() })
-	at, err := network.Add(t.Context(), netip.MustParsePrefix("10.9.0.1/24"))
-	if err != nil {
-		t.Fatal(err)
+	for i := range count {
+		at, err := network.Add(t.Context(), netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 9, 0, byte(1 + i)}), 24))
+		if err != nil {
+			t.Fatal(err)
+		}
+		root := t.TempDir()
+		begin := time.Now()
+		machine.InstallBareDebian(t, root, append([]string{"apt", "systemd"}, packages...)...)
+		t.Logf("a bare Debian after %v", time.Since(begin))
+		m := machine.New(t, root, at, t.TempDir())
+		m.Boot()
+		hosts = append(hosts, m)
 	}
-	root := t.TempDir()
-	begin := time.Now()
-	machine.InstallBareDebian(t, root, "apt", "systemd", "rpm")
-	t.Logf("a bare Debian after %v", time.Since(begin))
-	m := machine.New(t, root, at, t.TempDir())
-	m.Boot()
-	return m
+	return hosts
 }
