@@ -69,7 +69,6 @@
       ansible.builtin.stat: {path: /etc/secgossip/node/issuer.crt, get_checksum: false}
       loop: "{{ keeper_names }}"
       delegate_to: "{{ item }}"
-      run_once: true
       ignore_unreachable: true
       register: keeper_keys
 
