@@ -120,19 +120,19 @@
           block:
             - name: Move the root key into a backup
               ansible.builtin.command:
-                cmd: secgossip pki move-root /root/secgossip-root.backup --passphrase-file -
+                cmd: secgossip pki move-root /etc/secgossip-root.backup --passphrase-file -
                 stdin: "{{ lookup('ansible.builtin.file', root_path + '/root.pass') }}"
                 removes: /etc/secgossip/ca/root.key.age
               no_log: true
             - name: Fetch the backup
               ansible.builtin.fetch:
-                src: /root/secgossip-root.backup
+                src: /etc/secgossip-root.backup
                 dest: "{{ root_path }}/root.backup"
                 flat: true
                 fail_on_missing: false
 
         - name: Delete the backup on the keeper
-          ansible.builtin.file: {path: /root/secgossip-root.backup, state: absent}
+          ansible.builtin.file: {path: /etc/secgossip-root.backup, state: absent}
           when: inventory_hostname == issuer and (root_path + '/root.backup') is exists
 
         - name: Issue a keeper
