@@ -301,7 +301,7 @@ func TestProceduresOfTheManual(t *testing.T) {
 			return got, err == nil
 		})
 	}
-	h.run(t, "docs/query.md", nil)
+	h.runSections(t, "docs/handlers.md", nil, "Queries")
 	h.run(t, "docs/api.md", nil)
 
 	h.run(t, "docs/add-host.md", nil)
