@@ -44,7 +44,7 @@ const (
 	packedBegin  = "-----BEGIN " + packedBlock + "-----"
 	packedEnd    = "-----END " + packedBlock + "-----"
 
-	// MaxPacked limits the text form in bytes. A usual home has 20 KiB. The limit leaves room for the largest trust
+	// MaxPacked limits the text form in bytes. A keeper has about 37 KB. The limit leaves room for the largest trust
 	// lists, for a node and a client.
 	MaxPacked = 4 << 20
 
