@@ -82,8 +82,14 @@ func (p *Progress) selectValue(v Value) {
 
 // noteFailure counts a failed attempt for the current value, and schedules the next run.
 func (p *Progress) noteFailure(failure string, now time.Time) {
-	pause := min(firstPause<<min(p.failures, 16), maxPause)
-	p.failures, p.Failure, p.NextRun = p.failures+1, failure, now.Add(pause-rand.N(pause/2))
+	p.failures++
+	pause := p.longestPause()
+	p.Failure, p.NextRun = failure, now.Add(pause-rand.N(pause/2))
+}
+
+// longestPause returns the limit of the pause after the latest failure.
+func (p *Progress) longestPause() time.Duration {
+	return min(firstPause<<min(max(p.failures-1, 0), 16), maxPause)
 }
 
 // HasCompleted reports whether the program of v has succeeded for v. It ignores the number, which a keeper may raise

@@ -61,6 +61,17 @@ func TestPauseAfterAFailureSurvivesARestart(t *testing.T) {
 	}
 }
 
+func TestPauseDoesNotGrowIfTheClockWasAheadBeforeARestart(t *testing.T) {
+	tracker, now, v := new(Tracker), time.Unix(1e9, 0), release(1)
+	ahead := now.Add(49 * time.Hour)
+	tracker.ClaimRun(v, ahead)
+	tracker.NoteFailedRun(v.Name, nil, "exit code 1")
+	tracker.EndRun(v, nil, "exit code 1", ahead)
+	tracker = restartTracker(t, tracker, now)
+	wantClaim(t, tracker, v, now, false)
+	wantClaim(t, tracker, v, now.Add(firstPause), true)
+}
+
 func TestHistoryKeepsTheLastRunsAndMergesRepeatedFailures(t *testing.T) {
 	tracker, now := new(Tracker), time.Unix(1e9, 0)
 	run := func(text, failure string) {

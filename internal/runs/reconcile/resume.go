@@ -36,8 +36,9 @@ func (t *Tracker) Resume(now time.Time) (hasChanged bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.byName {
-		if latest := now.Add(maxPauseAfterStart); p.NextRun.After(latest) {
-			p.NextRun = latest
+		// The clock may have been ahead when the time was stored, or be ahead now. The result has a monotonic reading.
+		if !p.NextRun.IsZero() {
+			p.NextRun = now.Add(min(p.NextRun.Sub(now), p.longestPause(), maxPauseAfterStart))
 		}
 	}
 	return hasChanged
