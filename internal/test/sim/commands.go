@@ -18,8 +18,9 @@ const home = "/etc/secgossip"
 
 // Exit codes of commands.
 const (
-	exitFailed = 1
-	exitSilent = 5
+	exitFailed  = 1
+	exitRefused = 4
+	exitSilent  = 5
 )
 
 // result holds the output of a command.
@@ -112,7 +113,18 @@ func (s *step) callAgent(c *client, at *host, args ...string) (r result) {
 	if mustWork && r.code != 0 && r.code != kernel.Killed && r.stdout == "" {
 		s.failf("commands work without faults", "%q at %s ended with %v", args, at.name, r)
 	}
+	if r.code == exitRefused && at.mustAccept(c, r.begunAt) {
+		s.failf("honest clients stay accepted", "%q of %s at %s ended with %v", args, c.name, at.name, r)
+	}
 	return r
+}
+
+// mustAccept reports whether an agent must have accepted a client since a time. A new agent refuses a token until a
+// member has sent it the certificate of the token's issuer. The issuer changes while weeks pass.
+func (h *host) mustAccept(c *client, since time.Time) bool {
+	w := h.world
+	hasIssuer := h.mustKnow(w.members[0], since) && !w.hadTrouble(wrongClock|weeksPass, w.recoveredAt)
+	return c.eviction == nil && h.isMember() && hasIssuer
 }
 
 // pickClient returns a client that may fire events and set values.

@@ -56,6 +56,30 @@ func (s *step) stopRandomAgent() {
 	s.injectFault(h, runGroup, func() { s.stopFor(h, s.pickDuration()) })
 }
 
+// restartAgent stops an agent and starts it at once, like an upgrade.
+func (s *step) restartAgent() {
+	h := s.pickAgent()
+	s.injectFault(h, runGroup, func() { s.stopFor(h, 0) })
+}
+
+// keepHostAway turns one host off until the end of the round, so that it misses many steps. It spares the keepers and
+// the usual agent.
+func (s *step) keepHostAway() {
+	usual := s.usualAgent()
+	others := s.membersWhere(func(h *host) bool { return !h.isKeeper && h != usual })
+	if len(others) == 0 {
+		return
+	}
+	h := pick(s, others...)
+	s.injectFault(s.hosts[0], "absence", func() {
+		s.injectFault(h, runGroup, func() {
+			s.sayf("FAULT on %s until the end of the round: %s", h.name, powerCut)
+			h.cutPower()
+			s.keepDownFor(h, day)
+		})
+	})
+}
+
 func (s *step) stopFor(h *host, d time.Duration) {
 	signal := pick(s, syscall.SIGTERM, syscall.SIGTERM, syscall.SIGINT)
 	s.sayf("FAULT on %s for %v: the signal %q", h.name, d, signal)

@@ -7,7 +7,32 @@ import (
 	"time"
 )
 
-// This file makes the choices of a seed that last for the whole run.
+// generator chooses the kind and the time of each step.
+type generator struct {
+	*step
+	lots, userLots []kind // each kind as often as its weight
+	pace           time.Duration
+	isAimed        bool // the next step is a user's step, which meets the fault before it
+}
+
+func (w *world) newGenerator() *generator {
+	s := w.newStep(-1)
+	g := &generator{step: s, lots: s.pickKinds(), pace: pick[time.Duration](s, 1, 2, 4) * time.Second}
+	g.userLots = slices.DeleteFunc(slices.Clone(g.lots), func(k kind) bool { return k.class != byUser })
+	return g
+}
+
+// pickNextStep returns a kind, and the time until the step after it. A user often acts just after a fault has begun,
+// so that short faults have an effect too.
+func (g *generator) pickNextStep() (k kind, pause time.Duration) {
+	if k, pause = pick(g.step, g.lots...), g.upTo(g.pace); g.isAimed {
+		k = pick(g.step, g.userLots...)
+	}
+	if g.isAimed = k.class == fault && g.oneIn(2); g.isAimed {
+		pause /= 8
+	}
+	return k, pause
+}
 
 // traits describes a cluster and its users.
 type traits struct {
@@ -56,12 +81,13 @@ func (s *step) pickKinds() (lots []kind) {
 	return lots
 }
 
-// pickFewKinds returns events, values, one kind of outage and a few further kinds. Rare kinds are as likely as others.
+// pickFewKinds returns events, values, outages and a few further kinds. Rare kinds are as likely as other kinds.
 func (s *step) pickFewKinds() (lots []kind) {
 	add := func(k kind, weight int) { lots = append(lots, slices.Repeat([]kind{k}, weight)...) }
 	add(*findKind("event"), pick(s, 2, 12))
 	add(*findKind("set"), pick(s, 2, 8))
-	add(*findKind(pick(s, "stop", "kill", "power-cut")), pick(s, 3, 6))
+	add(*findKind(pick(s, "restart", "restart", "stop", "kill", "power-cut")), pick(s, 2, 4))
+	add(*findKind("absence"), pick(s, 0, 3))
 	all := listKinds()
 	for _, i := range s.Perm(len(all))[:2+s.IntN(6)] {
 		if all[i].class == exclusive {

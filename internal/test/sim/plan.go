@@ -49,6 +49,8 @@ func listKinds() []kind {
 
 		{"restore", fault, 2, (*step).restoreHost},
 		{"stop", fault, 5, (*step).stopRandomAgent},
+		{"restart", fault, 4, (*step).restartAgent},
+		{"absence", fault, 3, (*step).keepHostAway},
 		{"kill", fault, 5, (*step).killRandomAgent},
 		{"power-cut", fault, 6, (*step).cutPower},
 		{"blackout", fault, 1, (*step).cutAllPower},
@@ -86,19 +88,18 @@ const (
 
 // takeRandomSteps creates a cluster and takes rounds of random steps. The cluster must recover after each round.
 func (w *world) takeRandomSteps(only scenario) {
-	planner, operator := w.newStep(-1), w.newStep(0)
-	traits, lots, pace := planner.pickTraits(), planner.pickKinds(), pick[time.Duration](planner, 1, 2, 4)*time.Second
+	g, operator := w.newGenerator(), w.newStep(0)
 	wanted, _ := parseNumbers(only.steps) // Main has checked the list
-	operator.foundCluster(traits)
-	for range pick(planner, 1, 1, 1, 1, 1, 2, 2, maxRounds) {
-		for range maxStepsPerRound - planner.IntN(maxStepsPerRound/2) {
+	operator.foundCluster(g.pickTraits())
+	for range pick(g.step, 1, 1, 1, 1, 1, 2, 2, maxRounds) {
+		for range maxStepsPerRound - g.IntN(maxStepsPerRound/2) {
 			w.lastStep++
-			k := pick(planner, lots...)
+			k, pause := g.pickNextStep()
 			isOmitted := only.steps != "" && !slices.Contains(wanted, w.lastStep)
 			if !isOmitted && !slices.Contains(strings.Split(only.without, ","), k.name) {
 				w.newStep(w.lastStep).beginStep(k)
 			}
-			w.advancePlan(planner.upTo(pace))
+			w.advancePlan(pause)
 		}
 		operator.recoverCluster()
 	}

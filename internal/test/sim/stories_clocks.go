@@ -23,22 +23,55 @@ func (s *step) setWithWrongClock() {
 	s.recoverCluster()
 }
 
-// startWithClockAhead starts a host whose clock is days ahead, after it has run events that are still valid.
+// startWithClockAhead starts a host whose clock is days ahead, after it has run an event that is still valid. When the
+// clock is right again, the other hosts return, fetch the event and send it back.
 func (s *step) startWithClockAhead() {
 	s.foundCluster(plainTraits(3, 1))
-	h := s.members[1]
+	h, others := s.members[0], s.members[1:]
 	for _, lead := range []time.Duration{49 * time.Hour, 20 * day} {
-		s.fireWork(s.members[0], filter{}, waitDone)
+		for _, other := range others {
+			other.killAgent()
+		}
+		s.fireWork(h, filter{}, waitNone)
+		time.Sleep(3 * time.Second)
 		h.cutPower()
 		p := s.beginPeriod(wrongClock, nil)
 		h.ClockOffset = lead
 		h.startAgent()
-		time.Sleep(detectionTime)
-		h.killAgent()
+		time.Sleep(1500 * time.Millisecond)
 		h.ClockOffset = 0
 		p.endPeriod()
-		h.startAgent()
+		for _, other := range others {
+			other.startAgent()
+		}
 		time.Sleep(detectionTime)
 	}
 	s.recoverCluster()
+}
+
+// interruptValueWithClockAhead kills a host during a run for a value, and starts it with a clock that is ahead. The
+// clock is corrected while the agent runs, or before another start. The host must then repeat the run soon.
+func (s *step) interruptValueWithClockAhead() {
+	s.foundCluster(plainTraits(3, 1))
+	h := s.members[1]
+	for _, isRestarted := range []bool{true, false} {
+		before := len(h.started)
+		s.users.Go(func() { s.changeValue(s.admin, s.members[0], s.values[1], "set") })
+		for tries := 0; len(h.started) == before && tries < 5000; tries++ {
+			time.Sleep(time.Millisecond)
+		}
+		p := s.beginPeriod(wrongClock, nil)
+		h.ClockOffset = 49 * time.Hour
+		for range 2 {
+			h.killAgent()
+			h.startAgent()
+			time.Sleep(time.Second)
+		}
+		h.ClockOffset = 0
+		if p.endPeriod(); isRestarted {
+			h.killAgent()
+			h.startAgent()
+		}
+		s.recoverCluster()
+	}
 }
