@@ -322,6 +322,7 @@ func TestProceduresOfTheManual(t *testing.T) {
 			loseDisk(h["web-1"])
 		},
 	})
+	h.awaitMembers("web-1", "web-1", "web-2", "web-3")
 	h.run(t, "docs/root.md", map[string]func(){
 		"Replace a lost root key": func() { h.awaitMembers("web-1", "web-1", "web-2", "web-3") },
 	})
