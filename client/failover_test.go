@@ -109,7 +109,8 @@ func (c *cluster) openScene(scene *crashScene) *client.Client {
 		addresses = append(addresses, name+"@"+listener.Addr().String())
 	}
 	home := homedir.Home(filepath.Join(c.t.TempDir(), "ci"))
-	order := homedir.ClientOrder{Name: "ci", Grants: []rpcauth.Grant{"event:deploy"}, RPCAddr: strings.Join(addresses, ",")}
+	order := homedir.ClientOrder{Name: "ci", Grants: []rpcauth.Grant{"event:deploy"}}
+	order.RPCAddr = strings.Join(addresses, ",")
 	c.check(c.keeper.IssueClient(c.t.Context(), home, order, nil, time.Now()))
 	agent := openClient(c.t, string(home))
 	agent.Timeout = time.Minute
@@ -165,7 +166,8 @@ func TestWaitContinuesAtAnotherAgent(t *testing.T) {
 	agent := newCluster(t).openScene(new(crashScene))
 	event := client.Event{ID: strings.Repeat("00", 16), Signed: []byte("event")}
 	hosts, err := agent.WaitWith(t.Context(), event, client.WaitOptions{SkipHandlers: true})
-	if want := []client.HostResult{{Node: "web-3", State: client.StateUnknown}}; err != nil || !slices.Equal(hosts, want) {
+	want := []client.HostResult{{Node: "web-3", State: client.StateUnknown}}
+	if err != nil || !slices.Equal(hosts, want) {
 		t.Errorf("got %v, %v; want %v", hosts, err, want)
 	}
 }
@@ -175,8 +177,9 @@ func TestClientLearnsOfAnEvictionFromItsOtherAgent(t *testing.T) {
 	c := newCluster(t)
 	evicted, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-2"})
 	defer stop()
-	trust := &fakeAgent{node: "web-3", state: "1", trust: secgossipv1.FetchTrustResponse{Revocations: c.evictByRoot("web-2")}}
-	honest, stop := c.serve("127.0.0.1:0", trust)
+	informed := &fakeAgent{node: "web-3", state: "1"}
+	informed.trust.Revocations = c.evictByRoot("web-2")
+	honest, stop := c.serve("127.0.0.1:0", informed)
 	defer stop()
 	for range 10 { // on a busy machine, the other agent may answer too late for one command
 		if node, _ := c.call(evicted + ",web-3@" + honest); node == "web-3" {

@@ -53,7 +53,8 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 		err = w.atAnyAgent(ctx, func(isResumed bool) error {
 			if isResumed {
 				// The lost agent may not have forwarded the event. If it has, the next agent refuses the copy.
-				_, _ = rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, &secgossipv1.FireEventRequest{Event: event.Signed})
+				again := &secgossipv1.FireEventRequest{Event: event.Signed}
+				_, _ = rpc.CallWithTimeout(ctx, c.timeout(), c.FireEvent, again)
 				limit = max(time.Until(w.deadline), minResumedWait)
 			}
 			return w.awaitReceipts(ctx, event.Signed, limit)

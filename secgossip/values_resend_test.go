@@ -23,7 +23,8 @@ func TestForwardedValueIsUnconfirmedAfterASilentKeeper(t *testing.T) {
 		alice.setValue(k, "deploy", "v1")
 		c.net.Block(a.addr.Addr(), k.addr.Addr()) // each keeper waits for the other before it answers
 		time.AfterFunc(200*time.Millisecond, func() { c.isolate(a) })
-		if result, err := b.node.SetValue(t.Context(), request, alice.publicKey()); !errors.Is(err, ErrValueUnconfirmed) {
+		result, err := b.node.SetValue(t.Context(), request, alice.publicKey())
+		if !errors.Is(err, ErrValueUnconfirmed) {
 			t.Errorf("got %+v, %v; want ErrValueUnconfirmed", result, err)
 		}
 	})

@@ -216,47 +216,48 @@ func (s *session) explainCallError(err error) error {
 		}
 		return err
 	}
+	addr := s.agentLabel()
 	var transport *url.Error
 	var broken *net.OpError // error of an open stream
 	switch {
 	case isRefusedHandshake(err):
-		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w", errForbidden, s.agentLabel(), rootCause(err))
+		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w", errForbidden, addr, rootCause(err))
 	case errors.Is(err, client.ErrOtherNode):
 		return fmt.Errorf("%w: %w", errUnreachable, rootCause(err)) // the cause already includes a hint
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
 		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, s.agentLabel(), rootCause(err)),
+			Err:  fmt.Errorf("%w: %s: do not believe what answers there: %w", errUnreachable, addr, rootCause(err)),
 			Next: "call another agent with --rpc-addr. If you control the host again, enroll it again: `keeper: secgossip invite NAME` on a keeper",
 		}
 	case errors.Is(err, pki.ErrExpired), errors.Is(err, pki.ErrNotYetValid):
 		return &homedir.Problem{
-			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w", errUnreachable, s.agentLabel(), rootCause(err)),
+			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w", errUnreachable, addr, rootCause(err)),
 			Next: "a keeper renews its certificate until 30 days after the expiry: see that agent's log for the obstacle. After that, " +
 				"enroll that host again: `keeper: secgossip invite NAME` on a keeper, and `other: secgossip enroll` there once its home is moved away. If the date here is wrong, set the clock",
 		}
 	case errors.Is(err, pki.ErrRootReplaced):
 		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.agentLabel(), rootCause(err)),
+			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, addr, rootCause(err)),
 			Next: "its agent does not know the new root yet. Reload it: `systemctl reload secgossip` on that host, or SIGHUP",
 		}
 	case errors.Is(err, pki.ErrSignerRevoked):
 		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, s.agentLabel(), rootCause(err)),
+			Err:  fmt.Errorf("%w: %s: %w", errUnreachable, addr, rootCause(err)),
 			Next: "another keeper gives it a new certificate within a minute: try again then",
 		}
 	case isAnyOf(err, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch): // the client rejected the agent's certificate
 		return &homedir.Problem{
-			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, s.agentLabel(), rootCause(err)),
+			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, addr, rootCause(err)),
 			Next: "another cluster's agent may listen there, or bundle.pem in your home is another cluster's; " +
 				"select the right agent with --rpc-addr",
 		}
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return s.stoppedError()
 	case errors.Is(err, context.DeadlineExceeded):
-		err = fmt.Errorf("%w: no answer from %s within %s", errUnreachable, s.agentLabel(), s.timeout)
+		err = fmt.Errorf("%w: no answer from %s within %s", errUnreachable, addr, s.timeout)
 	case errors.As(err, &transport), errors.As(err, &broken), errors.Is(err, rpc.ErrConnectionLost),
 		answer.Code() == connect.CodeUnavailable:
-		err = fmt.Errorf("%w: %s: %w", errUnreachable, s.agentLabel(), rootCause(err))
+		err = fmt.Errorf("%w: %s: %w", errUnreachable, addr, rootCause(err))
 	default:
 		return err
 	}

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,8 +30,11 @@ var (
 	// ErrNoAgent is returned, together with a cause, if a Failover has reached no agent. The call was not sent.
 	ErrNoAgent = errors.New("no agent is reachable")
 
-	errSilent   = errors.New("no answer")
-	errStopping = connect.NewError(connect.CodeUnavailable, "the agent is stopping").WithRemote()
+	errSilent = errors.New("no answer")
+
+	// An agent with one of these errors is used only if no other agent answers.
+	errStopping = errors.New("it is stopping")
+	errIsolated = errors.New("it reaches no other member")
 )
 
 // Agent is one of the agents of a Failover.
@@ -133,17 +137,22 @@ func (f *Failover) chooseAgent(ctx context.Context, objection func(*agentState) 
 	awaitProbes(ctx, probes)
 	reasons := make([]error, len(probes))
 	for {
+		if errors.Is(ctx.Err(), context.Canceled) { // the caller has given up, which is no fault of an agent
+			return nil, connect.NewError(connect.CodeCanceled, ctx.Err().Error()).WithCause(ctx.Err())
+		}
 		for i, a := range f.agents {
-			if reasons[i] = probes[i].result(); reasons[i] == nil {
-				_, reasons[i] = a.Verify()
+			if reasons[i] = probes[i].result(); reasons[i] == nil || isLastResort(reasons[i]) {
+				_, err := a.Verify()
+				reasons[i] = cmp.Or(err, objection(a), reasons[i])
 			}
-			if reasons[i] == nil {
-				reasons[i] = objection(a)
-			}
-			if reasons[i] == nil {
-				f.noteChoice(a, reasons[:i])
-				return a, nil
-			}
+		}
+		best := slices.Index(reasons, nil)
+		if best < 0 {
+			best = slices.IndexFunc(reasons, isLastResort)
+		}
+		if best >= 0 {
+			f.noteChoice(f.agents[best], reasons[:best])
+			return f.agents[best], nil
 		}
 		if !slices.Contains(reasons, errSilent) || ctx.Err() != nil {
 			f.noteChoice(nil, reasons)
@@ -152,6 +161,8 @@ func (f *Failover) chooseAgent(ctx context.Context, objection func(*agentState) 
 		time.Sleep(probePollInterval)
 	}
 }
+
+func isLastResort(reason error) bool { return reason == errStopping || reason == errIsolated }
 
 // startProbes returns the current agent if it can serve a call. Otherwise it returns a recent probe of each agent.
 func (f *Failover) startProbes(objection func(*agentState) error) (current *agentState, probes []*probe) {
@@ -202,6 +213,8 @@ func (f *Failover) probeAgent(a *agentState) error {
 	switch {
 	case trust.GetStopping():
 		return errStopping
+	case trust.GetIsolated():
+		return errIsolated
 	case IsConnectionLost(err):
 		return err
 	}
@@ -251,9 +264,7 @@ func (f *Failover) noteFailure(a *agentState) {
 // noAgentError returns ErrNoAgent in the form of the error that a call to the first agent would return.
 func noAgentError(ctx context.Context, reason error) error {
 	code := connect.CodeUnavailable
-	if errors.Is(ctx.Err(), context.Canceled) {
-		code, reason = connect.CodeCanceled, ctx.Err()
-	} else if reason == errSilent {
+	if reason == errSilent {
 		code, reason = connect.CodeDeadlineExceeded, ctx.Err()
 	}
 	if _, hasCode := errors.AsType[*connect.Error](reason); !hasCode {

@@ -32,6 +32,7 @@ type stubAgent struct {
 	delay                time.Duration    // before each answer
 	failures             map[string]error // by procedure; the key "" matches all procedures
 	isKeeper, isStopping bool
+	isIsolated           bool
 	evicts               string // node whose eviction the client learns from this agent
 }
 
@@ -127,7 +128,7 @@ func (s stubCall) Receive(response any) error {
 		return err
 	}
 	if trust, ok := response.(*secgossipv1.FetchTrustResponse); ok {
-		proto.Merge(trust, &secgossipv1.FetchTrustResponse{Stopping: stub.isStopping})
+		proto.Merge(trust, &secgossipv1.FetchTrustResponse{Stopping: stub.isStopping, Isolated: stub.isIsolated})
 		if stub.isKeeper {
 			trust.Keepers = map[string]string{s.node: "192.0.2.1"}
 		}
@@ -160,10 +161,15 @@ func TestCallGoesToTheFirstAgentThatAnswers(t *testing.T) {
 		"first is slower":   {stubAgent{delay: time.Second}, stubAgent{}, time.Minute, "a", 2 * time.Second},
 		"first refuses":     {failing("", errRefused), stubAgent{}, time.Minute, "b", 0},
 		"first stops":       {stubAgent{isStopping: true}, stubAgent{}, time.Minute, "b", 0},
+		"first is isolated": {stubAgent{isIsolated: true}, stubAgent{}, time.Minute, "b", 0},
+		"last survivor":     {stubAgent{delay: time.Hour}, stubAgent{isIsolated: true}, time.Minute, "b", probeWait},
 		"first is silent":   {stubAgent{delay: time.Hour}, stubAgent{}, time.Minute, "b", probeWait},
 		"second is silent":  {stubAgent{}, stubAgent{delay: time.Hour}, time.Minute, "a", probeWait},
 		"timeout is short":  {stubAgent{delay: time.Hour}, stubAgent{}, time.Second, "b", time.Second / 2},
-		"only a slow agent": {failing("", errRefused), stubAgent{delay: 3010 * time.Millisecond}, time.Minute, "b", 6030 * time.Millisecond},
+		"only a slow agent": {
+			failing("", errRefused), stubAgent{delay: 3010 * time.Millisecond},
+			time.Minute, "b", 6030 * time.Millisecond,
+		},
 	} {
 		withStubs(t, []stubAgent{test.first, test.second}, func(t *testing.T, c *stubCluster) {
 			ctx, cancel := context.WithTimeout(t.Context(), test.timeout)
@@ -190,6 +196,16 @@ func TestCallFailsWithTheErrorOfTheFirstAgentIfNoneAnswers(t *testing.T) {
 		c.expectCalls(t)
 		if want := []string{"a", "b"}; !slices.Equal(c.skipped, want) {
 			t.Errorf("%q were reported as skipped, want %q", c.skipped, want)
+		}
+	})
+}
+
+func TestCanceledCallBlamesNoAgent(t *testing.T) {
+	withStubs(t, []stubAgent{{delay: time.Second}, {}}, func(t *testing.T, c *stubCluster) {
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second/2, cancel)
+		if err := c.fire(ctx); !errors.Is(err, context.Canceled) || len(c.skipped) > 0 {
+			t.Errorf("got %v and the skipped agents %q, want only %v", err, c.skipped, context.Canceled)
 		}
 	})
 }
@@ -252,7 +268,8 @@ func TestCallForAKeeperSkipsOtherAgentsUntilAKeeperDecides(t *testing.T) {
 		}
 		c.expectCalls(t, "a Invite", "b Invite")
 	})
-	withStubs(t, []stubAgent{failing("", errRefused), failing("Invite", errNoKeeper)}, func(t *testing.T, c *stubCluster) {
+	withoutKeeper := []stubAgent{failing("", errRefused), failing("Invite", errNoKeeper)}
+	withStubs(t, withoutKeeper, func(t *testing.T, c *stubCluster) {
 		if _, err := c.Invite(t.Context(), new(secgossipv1.InviteRequest)); !errors.Is(err, errNoKeeper) {
 			t.Errorf("got %v, want %v", err, errNoKeeper)
 		}

@@ -6252,7 +6252,9 @@ type FetchTrustResponse struct {
 	// The IP address of each keeper that is a member, by name. Older agents omit this field.
 	Keepers map[string]string `protobuf:"bytes,4,rep,name=keepers,proto3" json:"keepers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// True if the agent is about to stop. A client then prefers its other agents.
-	Stopping      bool `protobuf:"varint,5,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Stopping bool `protobuf:"varint,5,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	// True if other members exist, and the agent reaches none of them. A client then prefers its other agents.
+	Isolated      bool `protobuf:"varint,6,opt,name=isolated,proto3" json:"isolated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6318,6 +6320,13 @@ func (x *FetchTrustResponse) GetKeepers() map[string]string {
 func (x *FetchTrustResponse) GetStopping() bool {
 	if x != nil {
 		return x.Stopping
+	}
+	return false
+}
+
+func (x *FetchTrustResponse) GetIsolated() bool {
+	if x != nil {
+		return x.Isolated
 	}
 	return false
 }
@@ -7934,13 +7943,14 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\rCommandsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x13\n" +
-	"\x11FetchTrustRequest\"\x8f\x02\n" +
+	"\x11FetchTrustRequest\"\xab\x02\n" +
 	"\x12FetchTrustResponse\x12 \n" +
 	"\vrevocations\x18\x01 \x03(\fR\vrevocations\x12\x18\n" +
 	"\aissuers\x18\x02 \x03(\fR\aissuers\x12\x1c\n" +
 	"\taddresses\x18\x03 \x03(\tR\taddresses\x12G\n" +
 	"\akeepers\x18\x04 \x03(\v2-.secgossip.v1.FetchTrustResponse.KeepersEntryR\akeepers\x12\x1a\n" +
-	"\bstopping\x18\x05 \x01(\bR\bstopping\x1a:\n" +
+	"\bstopping\x18\x05 \x01(\bR\bstopping\x12\x1a\n" +
+	"\bisolated\x18\x06 \x01(\bR\bisolated\x1a:\n" +
 	"\fKeepersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"g\n" +

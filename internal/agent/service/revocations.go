@@ -91,16 +91,23 @@ func (s *service) FetchTrust(context.Context, *secgossipv1.FetchTrustRequest) (*
 		answer.Addresses = append(answer.Addresses, at.String())
 	}
 	answer.Keepers = make(map[string]string)
+	var hasLivePeer, hasLostPeer bool
 	for _, m := range s.Node.Members() {
 		hasLeft := m.Status == secgossip.StatusLeaving || m.Status == secgossip.StatusLeft
-		if m.Name == string(s.Node.Name()) {
+		switch {
+		case m.Name == string(s.Node.Name()):
 			answer.Stopping = hasLeft
+		case m.Status == secgossip.StatusFailed, m.State == secgossip.StateUnseen:
+			hasLostPeer = true
+		case m.Status == secgossip.StatusAlive:
+			hasLivePeer = true
 		}
 		isGone := m.Status == secgossip.StatusEvicted || hasLeft && m.State != secgossip.StateAway
 		if m.Keeper && !isGone && m.Endpoint.IsValid() {
 			answer.Keepers[m.Name] = m.Endpoint.Addr().String()
 		}
 	}
+	answer.Isolated = hasLostPeer && !hasLivePeer
 	return answer, nil
 }
 

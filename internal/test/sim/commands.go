@@ -91,6 +91,9 @@ type client struct {
 }
 
 func addressTo(at *host, args []string) []string {
+	if at == anyAgent {
+		return append([]string{"--json"}, args...)
+	}
 	return append([]string{"--json", "--rpc-addr", fmt.Sprintf("%s@%s:%d", at.name, at.Addr, kernel.RPCPort)}, args...)
 }
 

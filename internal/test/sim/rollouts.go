@@ -85,11 +85,11 @@ func (r *release) isStep(run *releaseRun) bool {
 func (s *step) rollOutRandomly() {
 	r := s.newRelease(pick(s, byRollingSet, byRollingSet, byRollingEvent), pick(s, 1, 1, 2))
 	r.failingHost, r.duration = pick(s, nil, s.pickHost()), s.upTo(3*time.Second)
-	s.deployRelease(s.pickClient(), s.pickAgent(), r)
+	s.deployRandomly(r)
 }
 
 func (s *step) rollBackRandomly() {
-	s.deployRelease(s.pickClient(), s.pickAgent(), s.newRelease(pick(s, bySet, byEvent, byRollingSet), 1))
+	s.deployRandomly(s.newRelease(pick(s, bySet, byEvent, byRollingSet), 1))
 }
 
 // deployRelease runs the command for a release. It checks the result of a rollout that nothing has disturbed.

@@ -28,6 +28,9 @@ var stories = map[string]func(*step){
 	"blackout-after-rotation": (*step).cutPowerAfterRotation,
 	"two-years":               (*step).passTwoYears,
 
+	"each-host-is-off":            (*step).switchOffEachHost,
+	"first-agent-is-cut-off":      (*step).cutOffFirstAgent,
+	"agent-is-lost-in-a-call":     (*step).loseAgentAtEachMoment,
 	"rollback-in-a-rollout":       (*step).rollBackDuringRollout,
 	"rollback-of-a-failing-value": (*step).rollBackFailingValue,
 	"rollback-with-skewed-clocks": (*step).rollBackWithSkewedClocks,

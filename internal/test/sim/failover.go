@@ -1,0 +1,156 @@
+//go:build linux
+
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/secgossip/secgossip/internal/test/sim/kernel"
+)
+
+// This file has the steps and stories for clients with several agents.
+
+// anyAgent stands for the agents that the home of a client lists.
+var anyAgent = &host{machine: machine{name: "any agent"}}
+
+// deployRandomly deploys a release through one agent, or through the first three hosts in turn.
+func (s *step) deployRandomly(r *release) {
+	c, at := s.pickClient(), s.pickAgent()
+	if s.oneIn(2) {
+		args := []string{"agents", "add"}
+		for _, h := range s.hosts[1:3] {
+			args = append(args, fmt.Sprintf("%s@%s:%d", h.name, h.Addr, kernel.RPCPort))
+		}
+		c.runCommand("", args...) // with a wrong clock this fails, and the client keeps its agents
+		at = anyAgent
+	}
+	s.checkSignedOnce(s.deployRelease(c, at, r))
+}
+
+// checkSignedOnce checks that no host has run a release for two events or for two values.
+func (s *step) checkSignedOnce(r *release) {
+	for _, run := range r.runs {
+		isOther := func(other *releaseRun) bool {
+			return other.host == run.host && other.eventID != run.eventID && r.isStep(other) == r.isStep(run)
+		}
+		if slices.ContainsFunc(r.runs, isOther) {
+			s.failf("events run at most once", "%s ran release %d with two ids: %v", run.host.name, r.number, r.result)
+		}
+	}
+}
+
+// foundWithLaptop creates three hosts with two keepers, and then an administrator's client that must find both keepers.
+func (s *step) foundWithLaptop() *client {
+	s.foundCluster(plainTraits(3, 2))
+	c := &client{machine: s.addMachine("laptop")}
+	c.mustRun(s.members[0].mustRun("", "invite", "client", c.name, "--grant", "admin"), "enroll")
+	return c
+}
+
+// switchOff is a way in which a host goes off. It returns the function that brings the host back.
+type switchOff func(h *host) (switchOn func())
+
+func (s *step) switchOffByKill(h *host) func() {
+	s.sayf("FAULT on %s: a kill", h.name)
+	h.killAgent()
+	return h.startAgent
+}
+
+func (s *step) switchOffByStop(h *host) func() {
+	s.sayf("FAULT on %s: a stop", h.name)
+	h.stopAgent(syscall.SIGTERM)
+	return h.startAgent
+}
+
+func (s *step) switchOffBySilence(h *host) func() {
+	s.sayf("FAULT on %s: no packet reaches or leaves it, not even that of a client", h.name)
+	p := s.beginPeriod(isolated, h)
+	end := s.network.Silence(h.Machine)
+	return func() {
+		end()
+		p.endPeriod()
+	}
+}
+
+// deployDuringOutage deploys a release, and switches a host off after a delay. All other hosts must run it once.
+func (s *step) deployDuringOutage(c *client, r *release, h *host, delay time.Duration, off switchOff) (on func()) {
+	s.users.Go(func() { s.deployRelease(c, anyAgent, r) })
+	time.Sleep(delay)
+	on = off(h)
+	s.users.Wait()
+	s.wantOnOtherHosts(r, h)
+	return on
+}
+
+// wantOnOtherHosts checks that a command has reported a release as done on all hosts but one, and that this is true.
+func (s *step) wantOnOtherHosts(r *release, off *host) {
+	s.checkSignedOnce(r)
+	done := 0
+	for _, shown := range r.report.Hosts {
+		if shown.Node != off.name && shown.State == stateDone && r.countRuns(s.findHost(shown.Node)) == 1 {
+			done++
+		}
+	}
+	if code := r.result.code; done != len(s.members)-1 || code != 0 && code != exitSilent {
+		s.failf("no host is indispensable", "release %d while %s is off: %v", r.number, off.name, r.result)
+	}
+}
+
+// switchOffEachHost switches each host off during a rollout. The client must finish it, and must then do all tasks.
+func (s *step) switchOffEachHost() {
+	c := s.foundWithLaptop()
+	for i, h := range []*host{s.members[0], s.members[0], s.members[0], s.members[1], s.members[2]} {
+		off := []switchOff{s.switchOffByKill, s.switchOffByStop, s.switchOffBySilence}[min(i, 2)]
+		r, delay := s.newRelease(byRollingSet, 1), 3*time.Second
+		if r.duration = 6 * time.Second; h == s.members[0] {
+			delay += r.duration // after its own step
+		}
+		on := s.deployDuringOutage(c, r, h, delay, off)
+		for _, way := range []deployWay{byEvent, byRollingEvent, bySet} {
+			s.wantOnOtherHosts(s.deployRelease(c, anyAgent, s.newRelease(way, 1)), h)
+		}
+		if r := s.callAgent(c, anyAgent, "status"); !strings.Contains(r.stdout, h.name) {
+			s.failf("no host is indispensable", "status does not name %s: %v", h.name, r)
+		}
+		guest := fmt.Sprint("guest-", i)
+		for _, args := range [][]string{{"invite", guest}, {"evict", "client", guest}} {
+			if r := s.callAgent(c, anyAgent, args...); r.stdout == "" || r.code != 0 && r.code != exitSilent {
+				s.failf("no host is indispensable", "%q while %s is off: %v", args, h.name, r)
+			}
+		}
+		on()
+		time.Sleep(recoveryTime)
+	}
+	s.settleReleases()
+}
+
+// cutOffFirstAgent separates the first agent from the other hosts, but not from the client.
+func (s *step) cutOffFirstAgent() {
+	c, h := s.foundWithLaptop(), s.members[0]
+	p := s.beginPeriod(isolated, h)
+	h.isCutOff = true
+	s.applyNetworkRules()
+	time.Sleep(2 * detectionTime)
+	s.wantOnOtherHosts(s.deployRelease(c, anyAgent, s.newRelease(bySet, 0)), h)
+	h.isCutOff = false
+	s.applyNetworkRules()
+	p.endPeriod()
+	s.recoverCluster()
+}
+
+// loseAgentAtEachMoment switches the client's agent off before, during and after the call that deploys.
+func (s *step) loseAgentAtEachMoment() {
+	c := s.foundWithLaptop()
+	for i := range 16 {
+		way := []deployWay{byEvent, bySet}[i%2]
+		off := []switchOff{s.switchOffByKill, s.switchOffBySilence}[i/2%2]
+		delay := []time.Duration{1, 5, 25, 125}[i/4] * time.Millisecond
+		s.deployDuringOutage(c, s.newRelease(way, 0), s.members[0], delay, off)()
+		time.Sleep(detectionTime)
+	}
+	s.recoverCluster()
+}
