@@ -119,6 +119,9 @@ func (c *cluster) openScene(scene *crashScene) *client.Client {
 
 // Threat C05: a second signature would run an event twice, or undo the rollback of a value.
 func TestRequestOfALostAgentIsResentAndNeverSignedAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes more than half a second")
+	}
 	c, ctx := newCluster(t), t.Context()
 	fire := func(agent *client.Client) error {
 		event, err := agent.Fire(ctx, rpcauth.EventRequest{Name: "deploy"})
@@ -174,6 +177,9 @@ func TestWaitContinuesAtAnotherAgent(t *testing.T) {
 
 // Threat K19: the first agent hides its eviction, and the client has never needed its other agent.
 func TestClientLearnsOfAnEvictionFromItsOtherAgent(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes more than half a second")
+	}
 	c := newCluster(t)
 	evicted, stop := c.serve("127.0.0.1:0", &fakeAgent{node: "web-2"})
 	defer stop()

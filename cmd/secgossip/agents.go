@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -164,7 +163,7 @@ func (e *env) removeAgent(_ context.Context, list *agentList, args []string) (er
 	kept := slices.DeleteFunc(slices.Clone(list.agents), isNamed)
 	switch {
 	case len(kept) == len(list.agents):
-		listed := strings.Join(convertAll(list.agents, homedir.Agent.String), ", ")
+		listed := joinAgents(list.agents, ", ")
 		return fmt.Errorf("%w: %.64q is no agent of this client, which has %s", errUsage, args[0], safeText(listed))
 	case len(kept) == 0:
 		return &homedir.Problem{

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	secgossipv1 "github.com/secgossip/secgossip/api/secgossip/v1"
+	"github.com/secgossip/secgossip/api/secgossip/v1/secgossipv1connect"
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
 	"github.com/secgossip/secgossip/internal/rpc"
@@ -53,8 +54,7 @@ func (e *env) addKeepersToNewClient(ctx context.Context, at homedir.Home, isIssu
 		own.warn(fmt.Sprintf("this client knows only one agent: %s. Later, run `secgossip agents add` as this client",
 			safeText(rpc.ErrorText(err))))
 	} else if len(list.agents) > 1 {
-		further := strings.Join(convertAll(list.agents[1:], homedir.Agent.String), ", ")
-		own.warn("if its first agent fails, this client calls " + safeText(further))
+		own.warn("if its first agent fails, this client calls " + safeText(joinAgents(list.agents[1:], ", ")))
 	}
 }
 
@@ -74,7 +74,12 @@ func (e *env) listLocalKeepers(ctx context.Context) keeperHosts {
 
 // fetchKeepers returns the keepers that one of agents knows.
 func (e *env) fetchKeepers(ctx context.Context, at homedir.Home, agents []homedir.Agent) (keeperHosts, error) {
-	trust, err := e.fetchTrust(ctx, at, strings.Join(convertAll(agents, homedir.Agent.String), ","))
+	agent, err := client.Open(string(at), joinAgents(agents, ","))
+	if err != nil {
+		return nil, err
+	}
+	defer agent.Close()
+	trust, err := e.fetchTrust(ctx, agent)
 	if err != nil {
 		first := &session{addr: agents[0].String(), timeout: min(e.timeout, agentCheckTimeout)}
 		return nil, first.explainCallError(err)
@@ -98,7 +103,7 @@ func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHos
 		isListed := func(a homedir.Agent) bool { return a.Node == name || a.Addr == keeper.Addr }
 		isOnlyNode := len(keepers) == 1 && list.agents[0].Node == "" // probably the first agent, by another address
 		hasRoom := len(list.agents)+len(candidates) < homedir.MaxClientAgents
-		if err == nil && hasRoom && !isOnlyNode && !slices.ContainsFunc(list.agents, isListed) {
+		if err == nil && hasRoom && !isOnlyNode && !slices.ContainsFunc(slices.Concat(list.agents, candidates), isListed) {
 			candidates = append(candidates, keeper)
 		}
 	}
@@ -117,13 +122,26 @@ func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHos
 	return e.storeAddedAgents(list, added)
 }
 
-// checkAgents calls all agents at once as the client of a home, and returns the error of each call.
+// checkAgents calls all agents at once as the client of a home, and returns the error of each call. It uses one client,
+// because several clients would overwrite each other's revocations.
 func (e *env) checkAgents(ctx context.Context, at homedir.Home, agents []homedir.Agent) []error {
+	if len(agents) == 0 {
+		return nil
+	}
+	all, err := client.Open(string(at), joinAgents(agents, ","))
+	if err != nil {
+		return slices.Repeat([]error{err}, len(agents))
+	}
+	defer all.Close()
 	results := make([]error, len(agents))
 	var checks sync.WaitGroup
-	for i, agent := range agents {
+	for i := range agents {
+		one := all.AgentServiceClient
+		if several, ok := one.(*rpc.Failover); ok {
+			one = several.Clients()[i]
+		}
 		checks.Go(func() {
-			if _, results[i] = e.fetchTrust(ctx, at, agent.String()); errors.Is(results[i], context.DeadlineExceeded) {
+			if _, results[i] = e.fetchTrust(ctx, one); errors.Is(results[i], context.DeadlineExceeded) {
 				results[i] = errors.New("no answer")
 			}
 		})
@@ -133,12 +151,13 @@ func (e *env) checkAgents(ctx context.Context, at homedir.Home, agents []homedir
 }
 
 // fetchTrust makes the only harmless call that every client may make.
-func (e *env) fetchTrust(ctx context.Context, at homedir.Home, addr string) (*secgossipv1.FetchTrustResponse, error) {
-	agent, err := client.Open(string(at), addr)
-	if err != nil {
-		return nil, err
-	}
-	defer agent.Close()
+func (e *env) fetchTrust(ctx context.Context, agent secgossipv1connect.AgentServiceClient) (
+	*secgossipv1.FetchTrustResponse, error,
+) {
 	limit := min(e.timeout, agentCheckTimeout)
 	return rpc.CallWithTimeout(ctx, limit, agent.FetchTrust, new(secgossipv1.FetchTrustRequest))
+}
+
+func joinAgents(agents []homedir.Agent, separator string) string {
+	return strings.Join(convertAll(agents, homedir.Agent.String), separator)
 }

@@ -116,6 +116,14 @@ func (f *Failover) Label() string {
 	return f.latest.Label
 }
 
+// Clients returns the client of each agent, for calls that must not change their agent.
+func (f *Failover) Clients() (clients []*Client) {
+	for _, a := range f.agents {
+		clients = append(clients, a.Client)
+	}
+	return clients
+}
+
 // Close closes the clients of all agents, and waits for the probes.
 func (f *Failover) Close() {
 	for _, a := range f.agents {

@@ -64,7 +64,9 @@ func (h Home) unpackIdentity(p *Packed, order InstallOptions, now time.Time) (go
 		return got, err
 	}
 	if !p.HasNode() && order.RPCAddr != "" {
-		_, _ = os.Remove(h.filePath(fileClientRPC)), os.Remove(h.filePath(fileClientAgents)) // both are optional
+		for _, name := range []string{fileClientRPC, fileClientAgents, fileFurtherAgents} {
+			_ = os.Remove(h.filePath(name)) // each is optional
+		}
 		if err := h.writeAgentAddress(order.RPCAddr); err != nil {
 			return got, err
 		}
