@@ -29,24 +29,49 @@ type valueAnswers map[string]*secgossipv1.ValueProgress
 // answer, it waits for them. A stored value would otherwise start on all of them at once.
 func (r *rollout) awaitTargets(ctx context.Context) (answers valueAnswers, err error) {
 	for deadline := r.deadline(); ; {
+		begun := time.Now()
 		err = r.connection.repeat(ctx, deadline, func() (_ bool, err error) {
 			answers, err = r.survey(ctx)
 			return len(r.listHosts(StateNotStarted)) == 0 && len(r.listHosts(StateOff)) > 0, err
 		})
 		isSilent := len(r.listHosts(StateNotStarted)) == 0 && len(r.listHosts(StateNoAnswer)) > 0
+		if err == nil && time.Since(begun) > maxSurveyAge && r.hasLostNextHost(ctx) {
+			isSilent = true
+		}
 		if err != nil || !isSilent || !time.Now().Before(deadline) || !retry.Sleep(ctx, reconnectPause) {
 			return answers, cmp.Or(err, ctx.Err())
 		}
 	}
 }
 
-// survey updates the present value and the states of the targets that have had no step.
-func (r *rollout) survey(ctx context.Context) (valueAnswers, error) {
-	// The grant for an event allows this query in all versions.
-	query := rpcauth.QueryRequest{
+// maxSurveyAge is the duration of a survey above which its first answers may be outdated. A survey takes seconds while
+// a host has crashed and still counts as alive.
+const maxSurveyAge = 250 * time.Millisecond
+
+// hasLostNextHost reports whether a host of the next step no longer answers. A step on that host would stop the
+// rollout, although the host has ended before it received the event.
+func (r *rollout) hasLostNextHost(ctx context.Context) bool {
+	next := r.listHosts(StateNotStarted)
+	if len(next) == 0 {
+		return false
+	}
+	query := r.presenceQuery()
+	query.Nodes = next[:min(len(next), max(1, r.options.Hosts), rpcauth.MaxQueryNodes)]
+	missing, err := r.client.Ask(ctx, query, QueryCallbacks{})
+	return err == nil && len(missing) > 0
+}
+
+// presenceQuery returns a query that each live target acknowledges. The grant for an event allows it in all versions.
+func (r *rollout) presenceQuery() rpcauth.QueryRequest {
+	return rpcauth.QueryRequest{
 		Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion([]outcome.ID{outcome.StorageID()}), Ack: true,
 		Tags: r.request.Tags, Timeout: min(r.client.timeout(), progressTimeout),
 	}
+}
+
+// survey updates the present value and the states of the targets that have had no step.
+func (r *rollout) survey(ctx context.Context) (valueAnswers, error) {
+	query := r.presenceQuery()
 	isLive := make(map[string]bool)
 	missing, err := r.client.Ask(ctx, query, QueryCallbacks{Replied: func(reply Reply) { isLive[reply.Node] = true }})
 	if err != nil {
