@@ -42,4 +42,5 @@ runcmd:
   - rm /etc/secgossip.invitation
   - systemctl enable --now secgossip-leave
   # Wait until the release runs. To join a load balancer afterwards, append `&& COMMAND`.
-  - secgossip get --wait deploy
+  # The wait fails while a handler fails, or while a rollout is ahead of the value.
+  - timeout 30m sh -c 'until secgossip get --wait deploy; do sleep 10; done'

@@ -19,7 +19,17 @@ import (
 func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Value, view *valueView, limit time.Duration) error {
 	output := e.newRunPrinter(s, view.Name)
 	stopOutput := output.follow(ctx, view.ID)
+	deadline := time.Now().Add(limit)
 	hosts, err := s.WaitValue(ctx, value, limit)
+	// A host that waits for itself needs the current value, also if a deploy happens during its boot.
+	for s.operator == nil && errors.Is(err, client.ErrValueReplaced) && time.Now().Before(deadline) {
+		if value, _ = s.Get(ctx, view.Name); value == nil {
+			break
+		}
+		*view = *newValueView(value)
+		e.printText("%s is now %s.", safeText(view.Name), view.describe())
+		hosts, err = s.WaitValue(ctx, value, time.Until(deadline))
+	}
 	stopOutput()
 	isReplaced := errors.Is(err, client.ErrValueReplaced)
 	if err != nil && !isReplaced {
