@@ -154,7 +154,8 @@ func (c *memberCoalescer) emitPending() {
 	for key, ch := range pending {
 		if key.extraKind == "" {
 			// A temporary host that has stopped leaves a second time when it vanishes, so that lists drop it.
-			if c.lastKinds[key.member] == ch.kind && ch.kind != kindUpdate && ch.member.State != secgossip.StateVanished {
+			hasVanished := ch.member.State == secgossip.StateVanished
+			if c.lastKinds[key.member] == ch.kind && ch.kind != kindUpdate && !hasVanished {
 				if !ch.hasUpdate {
 					continue
 				}

@@ -74,6 +74,21 @@ func TestStoppedHostLeavesAgainWhenItVanishes(t *testing.T) {
 	}
 }
 
+func TestLeaveIsDeliveredWithTheLeaveMessageThatFollowedIt(t *testing.T) {
+	states := map[string]secgossip.State{"left": secgossip.StateGone, "stopped": secgossip.StateAway}
+	members := []secgossip.Member{
+		{Name: "left", State: secgossip.StateAway}, {Name: "stopped", State: secgossip.StateAway},
+	}
+	markGoneMembers(members, func(name string) (secgossip.Member, bool) {
+		return secgossip.Member{State: states[name]}, true
+	})
+	for _, m := range members {
+		if m.State != states[m.Name] {
+			t.Errorf("%s has the state %q, want %q", m.Name, m.State, states[m.Name])
+		}
+	}
+}
+
 func TestContinuousMemberEventsAreDeliveredInTime(t *testing.T) {
 	got, _ := runMemberCoalescer(t, func(add func(string, ...string)) {
 		for i := range 8 {

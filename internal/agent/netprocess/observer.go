@@ -29,6 +29,8 @@ type observer struct {
 	events        *eventCoalescer                                                       // if nil, user events are delivered immediately
 
 	coalescedEvents atomic.Uint64 // number of user events superseded by a later event
+
+	node atomic.Pointer[secgossip.Node] // nil until the node has started
 }
 
 // startCoalescing enables the coalescing of member events and user events.
@@ -62,8 +64,24 @@ func (o *observer) MemberEvent(kind string, m secgossip.Member) {
 
 // deliverMemberEvent sends one event for all the given members to the runner and to streams.
 func (o *observer) deliverMemberEvent(kind string, members []secgossip.Member) {
+	if node := o.node.Load(); node != nil {
+		markGoneMembers(members, node.Member)
+	}
 	o.logDeliveryError(o.runner.sendMembers(kind, members))
 	o.hub.PublishMemberEvent(o.nowFunc(), kind, members)
+}
+
+// markGoneMembers corrects the state of the members that have left for good. The node may report a leave just before it
+// applies the member's leave message. Handlers would then keep the member in their lists, because no event follows.
+func markGoneMembers(members []secgossip.Member, find func(name string) (secgossip.Member, bool)) {
+	for i, m := range members {
+		if m.State != secgossip.StateAway {
+			continue
+		}
+		if now, _ := find(m.Name); now.State == secgossip.StateGone {
+			members[i].State = now.State
+		}
+	}
 }
 
 // EpochEvent implements secgossip.Observer.

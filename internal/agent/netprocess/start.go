@@ -160,6 +160,7 @@ func (a *agent) startNode() error {
 	if err != nil {
 		return explainListenError("bind", a.settings.Bind.Addr, a.stateDir.Explain(err))
 	}
+	a.observer.node.Store(a.node)
 	return nil
 }
 
