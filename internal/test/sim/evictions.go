@@ -124,7 +124,7 @@ func (s *step) evictIdentity(e *eviction, keeper *host) bool {
 	s.checkTargets("evict", keeper, filter{}, r, report.Confirmed, report.Missing, stopped)
 	s.checkReachable("evict", keeper, r, report.Confirmed)
 	s.checkExitCode("evict", r, silentIf(len(report.Missing)))
-	return r.code == 0
+	return !slices.ContainsFunc(report.Missing, s.isPermanent) // evict also lists the hosts that have vanished
 }
 
 // banNames bans identities that were stolen before their first use.

@@ -47,6 +47,7 @@ func listKinds() []kind {
 		{"ban", byUser, 1, (*step).banNames},
 		{"backup", byUser, 2, (*step).backUpRandomHost},
 
+		{"temporary-host", fault, 2, (*step).runTemporaryHost},
 		{"restore", fault, 2, (*step).restoreHost},
 		{"stop", fault, 5, (*step).stopRandomAgent},
 		{"restart", fault, 4, (*step).restartAgent},

@@ -47,6 +47,7 @@ func (s *step) recoverCluster() {
 	s.logf("all faults end")
 	s.endFaults()
 	s.logf("all steps have ended")
+	s.awaitTemporaryHosts()
 	begun := time.Now()
 	rest := func() time.Duration { return max(time.Until(begun.Add(recoveryTime)), 15*time.Second) }
 	if s.hasOpenEviction() {

@@ -40,6 +40,11 @@ var stories = map[string]func(*step){
 	"same-text-twice":             (*step).setSameTextTwice,
 	"rollback-of-a-hanging-run":   (*step).rollBackHangingRelease,
 	"release-crashes-its-host":    (*step).deployCrashingRelease,
+
+	"scale-in-and-out":   (*step).scaleInAndOut,
+	"return-after-leave": (*step).returnAfterLeave,
+	"leave-before-step":  (*step).leaveBeforeStep,
+	"deploy-during-boot": (*step).deployDuringBoot,
 }
 
 // fixedSeeds lists the seeds of the fixed suite. Each of them has failed at some time.

@@ -137,6 +137,9 @@ var prologues = []prologue{
 	// No command prints the digest of revocations in an epoch.
 	{"secgossip", "Node.runParts", "n.simExposeEpoch()"},
 
+	// All processes of a machine have the same user.
+	{"internal/rpc", "peerUID", "return 1000"},
+
 	// A packet arrives even if its sender is killed.
 	{"internal/test/memnet", "Network.startTimerLocked", "defer runtime.SimSwitch(runtime.SimSwitch(nil))"},
 }
