@@ -5,8 +5,8 @@ import (
 	"unicode"
 )
 
-// quoteForWindows returns word as one argument for PowerShell. It prefers double quotes, which also work in cmd.exe and,
-// for a command that must run on another host, in a Unix shell. See about_Quoting_Rules in the manual of PowerShell.
+// quoteForWindows returns word as one argument for PowerShell. It prefers double quotes, which also work in cmd.exe
+// and in the Unix shell of another host. See about_Quoting_Rules in the manual of PowerShell.
 func quoteForWindows(word string) string {
 	consistsOf := func(marks string) bool {
 		return !strings.ContainsFunc(word, func(r rune) bool {

@@ -285,7 +285,8 @@ func noConnectionError(at netip.AddrPort, err error) error {
 			Err:  fmt.Errorf("%w: no answer from %s", ErrUnreachable, at),
 			Next: withPrivateAddressHint(at, fmt.Sprintf("is port %d of the keeper open, TCP and UDP?", at.Port())),
 		}
-	case errors.Is(err, errno.HostUnreachable), errors.Is(err, errno.NetUnreachable), errors.Is(err, errno.AddrNotAvailable):
+	case errors.Is(err, errno.HostUnreachable), errors.Is(err, errno.NetUnreachable),
+		errors.Is(err, errno.AddrNotAvailable):
 		next := "is this host connected to the network?"
 		if at.Addr().Is6() {
 			next = "does this host have an IPv6 address? Without one it needs an IPv4 address of the keeper: add that to `advertise` in its config.yaml, restart it and invite again"

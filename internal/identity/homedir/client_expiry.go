@@ -141,7 +141,8 @@ func (h Home) FindEndingClients(dir StateDir, tokens []*rpcauth.Token, trust *pk
 // isReplaced reports whether all contains a token for the same name that was issued later and expires later.
 func isReplaced(token *rpcauth.Token, all []*rpcauth.Token) bool {
 	return slices.ContainsFunc(all, func(other *rpcauth.Token) bool {
-		return other.Subject == token.Subject && !other.NotBefore.Before(token.NotBefore) && other.NotAfter.After(token.NotAfter)
+		isNewer := !other.NotBefore.Before(token.NotBefore) && other.NotAfter.After(token.NotAfter)
+		return isNewer && other.Subject == token.Subject
 	})
 }
 

@@ -122,8 +122,13 @@ func (c *cluster) testRenewal() {
 		c.t.Error("got the old token, want a renewed token")
 	}
 	c.expect(0, `\Aone `, "", "old", "members")
-	if out, want := c.onKeeper("pki", "list"), `client +old +\S+ +89 days +20`; !regexp.MustCompile(want).MatchString(out) {
-		c.t.Errorf("got\n%s\nwant %q", out, want)
+	c.expectListed(`client +old +\S+ +89 days +20`)
+}
+
+func (c *cluster) expectListed(pattern string) {
+	c.t.Helper()
+	if out := c.onKeeper("pki", "list"); !regexp.MustCompile(pattern).MatchString(out) {
+		c.t.Errorf("got\n%s\nwant %q", out, pattern)
 	}
 }
 
@@ -149,9 +154,7 @@ func (c *cluster) testSecretOfAJob() {
 		c.expect(0, `client ci expires in 19 days`, "", job, "members")
 		c.expectNoLeftovers(job)
 	}
-	if out, want := c.onKeeper("pki", "list"), `client +ci +\S+ +19 days \(!\)`; !regexp.MustCompile(want).MatchString(out) {
-		c.t.Errorf("got\n%s\nwant %q", out, want)
-	}
+	c.expectListed(`client +ci +\S+ +19 days \(!\)`)
 	c.must(lab.Await(c.t.Context(), func(ctx context.Context) error {
 		out, _ := c.Ask(ctx, "one", c.two, "status")
 		if !regexp.MustCompile(`WARNING: .*client ci expires`).MatchString(out) {
@@ -177,9 +180,9 @@ func (c *cluster) testHints() {
 		c.expect(0, `Reachability`, "", "alice", "doctor"),
 		c.expect(3, `refused`, "", "alice", "--rpc-addr", c.closedAddress(), "members"),
 	}
+	ofLinux := regexp.MustCompile(`\b(sudo|systemctl|chmod|chown|dmesg|agent\.sock)\b`)
 	for _, out := range outputs {
-		c.t.Log(out)
-		if found := regexp.MustCompile(`\b(sudo|systemctl|chmod|chown|dmesg|agent\.sock)\b`).FindString(out); found != "" {
+		if found := ofLinux.FindString(out); found != "" {
 			c.t.Errorf("got %q, which Windows lacks, in:\n%s", found, out)
 		}
 	}
