@@ -155,19 +155,24 @@ func (e *env) printInvitations(ctx context.Context, order rpcauth.Invitation, na
 	}), refused.asError())
 }
 
-// printInvitationUsage explains on stderr how to use an invitation and when it expires.
+// printInvitationUsage explains on stderr how to use an invitation and when it expires. A line in a pipe
+// needs no pasting.
 func (e *env) printInvitationUsage(view invitationView) {
 	ends := view.ExpiresAt.Local().Format("15:04 MST")
 	if time.Until(view.ExpiresAt) > 12*time.Hour {
 		ends = view.ExpiresAt.Local().Format("2006-01-02 15:04 MST")
 	}
+	if _, isTerminal := terminalOf(e.stdout); isTerminal && view.Hosts <= 1 {
+		fmt.Fprint(e.stderr, "Run `secgossip enroll` there and paste the line. ")
+	}
 	switch {
 	case view.Hosts > 1:
 		fmt.Fprintf(e.stderr, "Run `secgossip enroll` on each host and give it the line. Until %s it serves %d new hosts, and anyone who reads it can add a host. To close it earlier: `secgossip evict %s`\n", ends, view.Hosts, view.ID)
 	case time.Until(view.ExpiresAt) > enroll.Life:
-		fmt.Fprintf(e.stderr, "Run `secgossip enroll` there and paste the line, before %s. It works once, for anyone who reads it. To close it earlier: `secgossip evict %s`\n", ends, view.ID)
+		fmt.Fprintf(e.stderr, "The invitation ends at %s. It works once, for anyone who reads it. "+
+			"To close it earlier: `secgossip evict %s`\n", ends, view.ID)
 	default:
-		fmt.Fprintf(e.stderr, "Run `secgossip enroll` there and paste the line, before %s. It works once.\n", ends)
+		fmt.Fprintf(e.stderr, "The invitation ends at %s. It works once.\n", ends)
 	}
 }
 

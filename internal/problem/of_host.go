@@ -146,7 +146,7 @@ var (
 	})
 	RootBackupOnHost = RootOnHost.variant(Declaration{
 		Text: "a backup with the cluster's root, or its passphrase, is still on this host",
-		Fix:  Do("copy them to two places elsewhere, and delete them here: ca/copies in the home names these files"),
+		Fix:  Do("store the backup and its passphrase file offline in different places, and delete both from this host"),
 	})
 	InvitationReused = declare(Declaration{
 		Code: "invitation-reused", Severity: Warning,
