@@ -42,6 +42,9 @@ func (p page) valueLines() []string {
 	if more := len(values) - maxValueLines; p.height > 0 && more > 1 {
 		lines = append(lines[:1+maxValueLines], fmt.Sprintf("... %d more: secgossip get", more))
 	}
+	if p.view.valuesNote != "" {
+		lines = append(lines, "Note: "+p.view.valuesNote)
+	}
 	return append([]string{""}, lines...)
 }
 

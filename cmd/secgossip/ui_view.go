@@ -21,8 +21,7 @@ func pageOf(now clusterView, canFire bool) ui.View {
 		SeenAt: now.SeenAt, Failure: now.Problem, CanFire: canFire,
 		Hosts:  convertAll(now.Members, pageHostOf),
 		Values: now.listValues(), HasValues: now.hasValues, ValuesNote: now.valuesNote,
-		ChangesNote: now.MissingEventsReason,
-		Epoch:       h.Epoch, EpochSince: now.SeenAt.Add(-time.Duration(h.AgeSeconds) * time.Second),
+		Epoch: h.Epoch, EpochSince: now.SeenAt.Add(-time.Duration(h.AgeSeconds) * time.Second),
 		Keeper: safeText(h.Keeper), Log: now.warningLines,
 		Authorities: convertAll(now.authorities, func(a *secgossipv1.Authority) ui.Authority {
 			return ui.Authority{
@@ -30,6 +29,9 @@ func pageOf(now clusterView, canFire bool) ui.View {
 				ExpiresAt: timeOf(a.GetCertificate().GetUntil()), IsOverdue: a.GetCertificate().GetOverdue(),
 			}
 		}),
+	}
+	if now.MissingEventsReason != "" {
+		view.ChangesNote = "some events are missing: " + now.MissingEventsReason
 	}
 	ui.PlaceHosts(view.Hosts)
 	for i, p := range slices.Concat(h.Warnings, h.Advice) {

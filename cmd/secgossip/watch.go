@@ -207,7 +207,7 @@ func (w *watcher) askOnce(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, w.session.timeout)
 	defer cancel()
 	w.askValues(ctx)
-	if w.session.operator != nil && !w.session.isGranted(rpcauth.Monitor) {
+	if !w.session.isGranted(rpcauth.Monitor) {
 		w.updateView(func(now *clusterView) { now.MissingEventsReason = needsMonitorText })
 		return // the agent would refuse and audit the call
 	}

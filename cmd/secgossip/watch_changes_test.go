@@ -57,6 +57,7 @@ func TestEachHostShowsItsLatestRunDuringARollout(t *testing.T) {
 		"a": progressAfter(v1, pastRun("2", "v2\n", 3, "")),
 		"b": progressAfter(v1, pastRun("3", "v2", 2, "exit code 1")),
 		"c": progressAfter(v1, active), "d": progressAfter(v1), "db": {Id: "1", State: "no handler"}, "new": {},
+		"e": {Id: "1", State: "failed", Reason: "exit code 1"}, // of the release before histories
 	},
 		&secgossipv1.Member{Name: "off", Status: "failed"}, &secgossipv1.Member{Name: "old", Status: "alive"},
 		&secgossipv1.Member{Name: "silent", Status: "alive"}, &secgossipv1.Member{Name: "left", Status: "left"})
@@ -64,15 +65,15 @@ func TestEachHostShowsItsLatestRunDuringARollout(t *testing.T) {
 		return fmt.Sprintf("%s %s %s", g.State, g.Text, g.Nodes)
 	})
 	want := []string{
-		"failed v2 [b]", "running v2 [c]", "out of sync v2 [a]", "waiting  [new]", "no answer  [silent]", "off  [off]",
-		"too old  [old]", "in sync v1 [d]",
+		"failed v1 [e]", "failed v2 [b]", "running v2 [c]", "out of sync v2 [a]", "waiting  [new]",
+		"no answer  [silent]", "off  [off]", "too old  [old]", "in sync v1 [d]",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	text := strings.Join(strings.Fields(strings.Join(p.lines(), " ")), " ")
 	for _, want := range []string{
-		"deploy v1 1/8 v2 FAILED on b; v2 in progress on c; v2 on a;", "NODE STATUS DEPLOY", "b alive v2 (failed)",
+		"deploy v1 1/9 v1 FAILED on e; v2 FAILED on b; v2 in progress on c; v2 on a;", "NODE STATUS DEPLOY", "b alive v2 (failed)",
 		"[FAILED on b, running on 1, ran on 1] deploy v2 by ci",
 	} {
 		if !strings.Contains(text, want) {
@@ -129,5 +130,20 @@ func TestWrongAnswerOfOneHostDoesNotBreakThePage(t *testing.T) {
 		if safeText(line) != line {
 			t.Errorf("got %q, want an escaped line", line)
 		}
+	}
+}
+
+func TestVanishedHostIsNoFailure(t *testing.T) {
+	p := deployPage(progressByHost{"a": progressAfter(pastRun("2", "v2", 30, "exit code 1"))})
+	p.view.Events = []recordView{{Type: "member-failed", SeenAt: p.now, Members: []memberView{{Name: "a"}}}}
+	p.view.Members[0].Status, p.view.Members[0].State = "left", "vanished"
+	p.view.values[0].applyAnswers(nil, nil, nil, p.view.Members)
+	view := pageOf(p.view, false)
+	got := convertAll(view.Changes, func(c activity.Change) string { return c.Title() + ": " + string(c.State) })
+	if want := []string{"a left the cluster: gone", "deploy v2: gone"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if view.Hosts[0].IsExpected || len(view.Values) > 0 {
+		t.Errorf("got %+v and %+v, want a host that is not expected and has no value", view.Hosts, view.Values)
 	}
 }

@@ -88,7 +88,7 @@ func (w *watcher) askValues(ctx context.Context) bool {
 	asking.Wait()
 	w.updateView(func(now *clusterView) {
 		if now.values, now.hasValues = values, true; s.operator == nil {
-			now.valuesNote = "only this host is shown, because this home has no client"
+			now.valuesNote = "the progress of other hosts needs a client"
 		}
 	})
 	return true
@@ -164,7 +164,7 @@ func (v *watchedValue) applyAnswers(
 			answer = earlier[m.Name]
 		}
 		v.answers[m.Name] = answer
-		host := hostValueOf(safeText(m.Name), answer, v.id)
+		host := hostValueOf(safeText(m.Name), answer, stored)
 		switch {
 		case !m.isExpected() || answer.GetState() == reconcile.StateNoHandler:
 			continue
@@ -183,22 +183,26 @@ func (v *watchedValue) applyAnswers(
 }
 
 // hostValueOf returns the state of a host by its answer. The latest run counts, also if it was for an event.
-func hostValueOf(node string, p *secgossipv1.ValueProgress, valueID string) activity.HostValue {
+func hostValueOf(node string, p *secgossipv1.ValueProgress, stored *secgossipv1.Value) activity.HostValue {
 	host := activity.HostValue{Node: node, State: activity.Done, Text: inputText(p.GetCompletedText())}
 	var latest *secgossipv1.PastRun
 	if history := p.GetHistory(); len(history) > 0 {
 		latest = history[len(history)-1]
 		host.Since = pastRunOf(node, latest).Begin
 	}
-	hasValue := valueID != "" && p.GetId() == valueID
+	hasValue := stored != nil && p.GetId() == stored.GetId()
 	switch state := p.GetState(); {
 	case latest != nil && latest.GetEnd() == nil:
 		host.State, host.Text = activity.Running, inputText(latest.GetText())
 	case p.GetFailure() != "":
 		host.State, host.Text, host.Reason = activity.Failed, inputText(p.GetFailedText()), safeText(p.GetFailure())
 		host.NextRun = timeOf(p.GetNextRun())
-	case valueID == "" || hasValue && (state == reconcile.StateDone || p.GetOvertaken()):
-	case hasValue && (state == reconcile.StateFailed || state == reconcile.StateNotRun):
+	case stored == nil || hasValue && (state == reconcile.StateDone || p.GetOvertaken()):
+	case hasValue && state == reconcile.StateFailed: // the handler cannot run, or the agent keeps no history
+		host.State, host.Text, host.Reason = activity.Failed, inputText(stored.GetText()), safeText(p.GetReason())
+	case hasValue && state == reconcile.StateRunning && p.GetRollout() == nil: // the agent keeps no history
+		host.State, host.Text = activity.Running, inputText(stored.GetText())
+	case hasValue && state == reconcile.StateNotRun:
 		host.State, host.Reason = activity.NotRun, safeText(p.GetReason())
 	default:
 		host.State = activity.Waiting

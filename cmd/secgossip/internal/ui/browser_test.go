@@ -82,16 +82,22 @@ func (c *console) awaitCount(selector string, count int) {
 	c.Await(fmt.Sprintf("document.querySelectorAll(%q).length === %d", selector, count))
 }
 
-// follow uses the keyboard to activate an element.
-func (c *console) follow(selector, text string) {
+// activate uses the keyboard to activate an element.
+func (c *console) activate(selector, text string) {
 	c.TabTo(selector, text)
 	c.PressEnter()
+}
+
+// followLink activates a link, and waits until the new view has the focus.
+func (c *console) followLink(selector, text string) {
+	c.activate(selector, text)
+	c.Await("document.activeElement.id === 'main'")
 }
 
 // openTab uses the keyboard to open a view, beginning at the top of the page.
 func (c *console) openTab(title string) {
 	c.Evaluate("document.getElementById('skip').focus()")
-	c.follow("nav a", title)
+	c.followLink("nav a", title)
 }
 
 // visitAllViews checks a JavaScript condition in each view, including those of one host, one value and one change.
@@ -160,9 +166,9 @@ func followFailureAndRollback(c *console) {
 	c.awaitText(".groups", "v2Failedweb-2v1In syncweb-1web-3")
 	c.Await("!document.body.textContent.includes('level=WARN')")
 
-	c.follow("a", "Show output")
+	c.followLink("a", "Show output")
 	c.awaitText("pre", "written on web-2")
-	c.follow("main a", "web-2")
+	c.followLink("main a", "web-2")
 	c.awaitText("h1", "web-2")
 	c.Evaluate("(window.isOld = true, location.reload())")
 	c.Await("!window.isOld && document.title === '(1) web-2 · shop'")
@@ -176,7 +182,7 @@ func followFailureAndRollback(c *console) {
 	c.view.Store(new(rolloutView("shop", 3, true)))
 	c.awaitText("h1", "All is well")
 	c.Await("document.activeElement.closest('li').textContent.includes('Failed on web-2, repaired after 4 min')")
-	c.awaitText(".repair", "deploy v2 failed on web-2 9 h ago")
+	c.awaitText(".repairs", "deploy v2 failed on web-2, 9 h ago")
 	c.Await("document.querySelector('.band.bad').offsetWidth > 5")
 
 	brightness := `getComputedStyle(document.body).%s.match(/\d+/g).reduce((sum, part) => sum + Number(part), 0)`
@@ -195,7 +201,7 @@ func searchManyHostsOnAPhone(c *console) {
 
 	c.openTab("Cluster")
 	c.awaitText("h1", "Cluster")
-	c.follow("g", "web-1 and 249 more")
+	c.activate("g", "web-1 and 249 more")
 	c.awaitText(".map .note", "web-2 and 249 more 50.0 ms")
 
 	c.openTab("Hosts")
@@ -203,10 +209,10 @@ func searchManyHostsOnAPhone(c *console) {
 	c.awaitText("tbody tr", "web-2alivev2Failed")
 	c.Type("/WEB-40 v1")
 	c.awaitText("[role=status]", "11 of 500 hosts")
-	c.follow("th button", "Host")
+	c.activate("th button", "Host")
 	c.PressEnter()
 	c.awaitText("tbody tr", "web-409")
-	c.follow("tbody a", "web-409")
+	c.followLink("tbody a", "web-409")
 	c.awaitText("h1", "web-409")
 	c.Evaluate("history.back()")
 	c.awaitText("tbody tr", "web-409")
@@ -238,7 +244,7 @@ func showHostileTexts(c *console) {
 
 	c.openTab("Changes")
 	c.awaitText("h1", "Changes")
-	c.follow("summary", "Fire an event")
+	c.activate("summary", "Fire an event")
 	c.TabTo("[name=name]", "")
 	c.Type("x")
 	c.TabTo("[name=payload]", "")

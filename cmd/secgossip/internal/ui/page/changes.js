@@ -64,7 +64,7 @@ function changeRow(change) {
       'p.what',
       h(change.kind === 'other' ? 'span' : 'a', {href: change.kind !== 'other' && href}, title),
       change.client && h('span.soft', `by ${change.client}`),
-      change.state === 'repaired' && badge('repaired'),
+      change.state === 'repaired' && change.kind !== 'host' && badge('repaired'),
     ),
     h('p.when', age(change.time)),
     h('p.result', describeResult(change)),

@@ -193,7 +193,7 @@ export function hostView(view, name) {
                 ['Name', 'Latest run', 'State'],
                 values.map(([value, entry]) => [value, valueLink(value), release(entry.value), stateOfHost(entry)]),
               )
-            : empty('This host runs no value.'),
+            : !view.values_note && empty('This host runs no value.'),
           note(view.values_note),
         ),
         card('runs', 'Latest runs and their output', null, runList(view, name)),

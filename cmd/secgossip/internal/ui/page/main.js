@@ -75,6 +75,7 @@ async function poll() {
     failure = fresh.node ? '' : fresh.failure;
   } catch (error) {
     failure = error.message;
+    if (view) view.failure = failure;
   }
   try {
     show();

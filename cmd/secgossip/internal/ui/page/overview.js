@@ -88,21 +88,19 @@ const warningRow = problem =>
     h('p.hosts', (problem.nodes ?? []).slice(0, 3).map(hostLink)),
   );
 
-// lastRepair describes the latest failure of the last day that is over.
-function lastRepair(view) {
-  const c = view.changes.find(c => c.state === 'repaired' && Date.now() - new Date(c.end) < day);
-  if (!c) return null;
-  const link = h('a', {href: c.runs ? addressOf('changes', c.id) : addressOf('hosts', c.name)}, titleOf(c));
-  return h(
-    'p.repair',
-    icon('repaired'),
-    h(
-      'span',
-      link,
-      c.runs && ` failed on ${listNames(nodesOf(c, 'repaired'))}`,
-      ` ${formatAge(c.time)}. ${c.runs ? 'Repaired' : 'Back'} after ${formatPeriod(c.time, c.end)}.`,
-    ),
-  );
+// repairList shows the failures of the last day that are over. Failed runs come before absent hosts.
+function repairList(view) {
+  const repairs = view.changes.filter(c => c.state === 'repaired' && Date.now() - new Date(c.end) < day);
+  repairs.sort((a, b) => (a.kind === 'host') - (b.kind === 'host'));
+  return repairs.length > 0 && h('ul.repairs', repairs.slice(0, maxRepairs).map(repairRow));
+}
+
+function repairRow(change) {
+  const href = change.runs ? addressOf('changes', change.id) : addressOf('hosts', change.name);
+  const where = change.runs ? ` failed on ${listNames(nodesOf(change, 'repaired'))}` : '';
+  const result = `${change.runs ? 'Repaired' : 'Back'} after ${formatPeriod(change.time, change.end)}.`;
+  const text = h('span', h('a', {href}, titleOf(change)), `${where}, ${formatAge(change.time)}. ${result}`);
+  return h('li', {key: change.id}, icon('repaired'), text);
 }
 
 // headline returns the state and the words of the answer to "is anything wrong?".
@@ -126,13 +124,14 @@ function healthCard(view) {
     h(
       'div.head',
       h('h1', {'aria-live': 'polite'}, icon(state), h('span', words)),
-      h(
-        'a',
-        {href: addressOf('hosts')},
-        `${count(expected.filter(isLive).length)} of ${plural(expected.length, 'host')} up`,
-      ),
+      !view.failure &&
+        h(
+          'a',
+          {href: addressOf('hosts')},
+          `${count(expected.filter(isLive).length)} of ${plural(expected.length, 'host')} up`,
+        ),
     ),
-    problems.length ? problemList(view, problems) : lastRepair(view),
+    problems.length ? problemList(view, problems) : repairList(view),
   );
 }
 
@@ -149,7 +148,9 @@ function adviceCard(view) {
 }
 
 const maxValues = 4,
-  maxChanges = 5;
+  maxChanges = 5,
+  maxRepairs = 2,
+  minTimelineChanges = 3;
 
 export function overview(view) {
   const changes = view.changes.filter(c => c.kind !== 'other');
@@ -157,7 +158,11 @@ export function overview(view) {
   const lastChange = value => Date.parse(changes.find(c => c.kind === 'value' && c.name === value.name)?.time) || 0;
   const isSettled = value => value.hosts.every(isFinished);
   const values = view.values.toSorted((a, b) => isSettled(a) - isSettled(b) || lastChange(b) - lastChange(a));
-  const showValue = (value, i) => (i > 0 && isSettled(value) ? valueLine(value) : valueSummary(value));
+  const showValue = (value, i) => (i > 0 && isSettled(value) ? valueLine(value) : valueSummary(view, value));
+  // The timeline shows the last day, and at least the latest changes of the first value.
+  const name = values[0]?.name;
+  const latest = changes.filter(c => c.kind === 'value' && c.name === name).slice(0, minTimelineChanges);
+  const since = Math.min(Date.now() - day, ...latest.map(c => Date.parse(c.time)));
   const seeAll = (tab, text) => h('a', {href: addressOf(tab)}, text);
   return [
     healthCard(view),
@@ -179,7 +184,7 @@ export function overview(view) {
         note(view.changes_note),
       ),
     ),
-    timelineCard(view, {name: values[0]?.name, maxAge: day}),
+    timelineCard(view, {name, since}),
     adviceCard(view),
   ];
 }

@@ -2,31 +2,11 @@
 
 import {titleOf} from './changes.js';
 import {h} from './dom.js';
-import {compareText, day, formatClock, hour, minute, second} from './format.js';
+import {compareText, formatClock, second} from './format.js';
 import {card, firstOf, hostLink, icon, labelOf, toneOf} from './parts.js';
 
-const steps = [
-  2 * second,
-  5 * second,
-  10 * second,
-  30 * second,
-  minute,
-  2 * minute,
-  5 * minute,
-  10 * minute,
-  30 * minute,
-  hour,
-  2 * hour,
-  6 * hour,
-  12 * hour,
-  day,
-  2 * day,
-  7 * day,
-  30 * day,
-  180 * day,
-];
-const maxTicks = 8,
-  maxRows = 10;
+const maxRows = 10;
+const tickDistance = 14; // in percent of the axis
 
 const isFailure = state => state === 'failed' || state === 'repaired';
 
@@ -79,24 +59,82 @@ function listRows(view, {name, node, isAboutValue}) {
   );
 }
 
+const itemsOf = row => [...row.bands, ...row.marks, ...row.absences];
+
 // choosePeriod returns the time of a change until its repair, or else the time from the oldest item until now.
-function choosePeriod(rows, {maxAge = Infinity, change}) {
-  let begin = Infinity,
-    end = Date.now();
-  for (const item of rows.flatMap(row => [...row.bands, ...row.marks, ...row.absences])) {
-    if (end - item.begin < maxAge) begin = Math.min(begin, item.begin);
-  }
+function choosePeriod(rows, {since = 0, change}) {
+  const now = Date.now(),
+    margin = 2 * second;
   if (change) {
-    begin = Date.parse(change.time);
-    if (change.state !== 'failed' && change.state !== 'running') {
-      end = change.runs.reduce(
-        (latest, run) => Math.max(latest, Date.parse(run.repaired_at ?? run.end ?? run.begin)),
-        begin,
-      );
-    }
-  } else if (begin === Infinity) begin = end - day;
-  const margin = Math.max(end - begin, 5 * second) * (change ? 0.2 : 0.02);
-  return [Math.min(begin, end) - margin, Math.min(Date.now(), end + margin)];
+    const isOver = change.state !== 'failed' && change.state !== 'running';
+    const ends = change.runs.map(run => Date.parse(run.repaired_at ?? run.end ?? run.begin));
+    return [Date.parse(change.time) - 5 * margin, isOver ? Math.min(now, Math.max(...ends) + 5 * margin) : now];
+  }
+  const times = rows.flatMap(itemsOf).map(item => item.begin);
+  const oldest = times.filter(time => time >= since).reduce((a, b) => Math.min(a, b), Infinity);
+  // The clock of a host may be ahead of the clock of the browser.
+  return [oldest < Infinity ? oldest : since, times.reduce((a, b) => Math.max(a, b + margin), now)];
+}
+
+// newAxis returns the position of each time in percent, and the times that get a label. The distance between two
+// neighbours is the logarithm of their pause. An outage of minutes thus stays readable after a quiet night.
+function newAxis(times) {
+  const points = [...new Set(times)].sort((a, b) => a - b).map(time => ({time, pause: Infinity, x: 0}));
+  for (let i = 1; i < points.length; i++) {
+    points[i].pause = points[i].time - points[i - 1].time;
+    points[i].x = points[i - 1].x + Math.log1p(points[i].pause / second);
+  }
+  const positions = new Map(points.map(p => [p.time, Math.round((p.x / points.at(-1).x) * 1000) / 10]));
+  const ticks = [points[0].time, points.at(-1).time];
+  for (const {time} of points.toSorted((a, b) => b.pause - a.pause)) {
+    const isEdge = tick => positions.get(tick) % 100 === 0; // these labels are not centered
+    const isFar = tick =>
+      Math.abs(positions.get(tick) - positions.get(time)) >= tickDistance * (isEdge(tick) ? 1.4 : 1);
+    if (ticks.every(isFar)) ticks.push(time);
+  }
+  return {positions, ticks: ticks.sort((a, b) => a - b)};
+}
+
+function drawRows(rows, begin, end) {
+  const clamp = time => Math.max(begin, Math.min(end, time));
+  const times = rows
+    .flatMap(itemsOf)
+    .flatMap(item => [item.begin, item.end ?? item.begin])
+    .map(clamp);
+  const {positions, ticks} = newAxis([begin, end, ...times]);
+  const percent = time => positions.get(clamp(time));
+  const titleOfItem = item => `${formatClock(item.begin)} ${item.title}`;
+  const place = item => ({
+    title: titleOfItem(item),
+    style: {left: percent(item.begin) + '%', right: item.end ? 100 - percent(item.end) + '%' : ''},
+  });
+  const drawBand = band =>
+    h(
+      'span.band',
+      {class: band.tone + (band.state === 'repaired' ? ' over' : ''), ...place(band)},
+      h('span', band.text, isFailure(band.state) && ' failed', band.state === 'repaired' && ', repaired'),
+    );
+  const drawAbsence = absence =>
+    h('span.absence', {class: isFailure(absence.state) ? 'bad' : 'soft', ...place(absence)}, h('span', 'down'));
+  const drawRow = row => {
+    // Marks at the same position cover each other, so only the latest mark is drawn.
+    const marks = new Map(row.marks.map(mark => [Math.round(percent(mark.begin)), mark]));
+    const label = itemsOf(row).slice(-5).map(titleOfItem).join('; ');
+    return h(
+      'li',
+      {key: row.name},
+      hostLink(row.name),
+      h(
+        'div.track',
+        {role: 'img', 'aria-label': label},
+        row.bands.map(drawBand),
+        row.absences.map(drawAbsence),
+        [...marks.values()].map(mark => h('span.mark', place(mark), icon(mark.state))),
+      ),
+    );
+  };
+  const drawTick = time => h('span', {style: {left: percent(time) + '%'}}, formatClock(time).replace(/^\d{4}-/, ''));
+  return [h('ol', rows.map(drawRow)), h('div.axis', {'aria-hidden': 'true'}, ticks.map(drawTick))];
 }
 
 // timelineCard returns the timeline, or null if nothing has happened. options.name selects the value for the bands.
@@ -104,71 +142,19 @@ export function timelineCard(view, options) {
   const rows = listRows(view, options);
   if (!rows.length) return null;
   const [begin, end] = choosePeriod(rows, options);
-  const percent = time => Math.round(Math.max(0, Math.min(1, (time - begin) / (end - begin))) * 1000) / 10;
-  const isShown = item => item.begin <= end && (item.end ?? item.begin) >= begin;
-  const extent = item => ({left: percent(item.begin) + '%', right: 100 - percent(item.end) + '%'});
-  const titleAt = item => `${formatClock(item.begin)} ${item.title}`;
-
-  const drawRow = row => {
-    // Marks at the same position cover each other, so only the latest mark is drawn.
-    const marks = new Map(row.marks.filter(isShown).map(mark => [Math.round(percent(mark.begin)), mark]));
-    const label = [...row.bands, ...row.absences, ...marks.values()].filter(isShown).slice(-5).map(titleAt).join('; ');
-    return h(
-      'li',
-      {key: row.name},
-      hostLink(row.name),
-      h(
-        'div.track',
-        {role: 'img', 'aria-label': label || 'no changes'},
-        row.bands
-          .filter(isShown)
-          .map(band =>
-            h(
-              'span.band',
-              {class: band.tone, style: extent(band), title: titleAt(band)},
-              h('span', band.text, isFailure(band.state) && ' failed', band.state === 'repaired' && ', repaired'),
-            ),
-          ),
-        row.absences
-          .filter(isShown)
-          .map(absence =>
-            h(
-              'span.absence',
-              {class: isFailure(absence.state) ? 'bad' : 'soft', style: extent(absence), title: titleAt(absence)},
-              h('span', 'down'),
-            ),
-          ),
-        [...marks].map(([x, mark]) => h('span.mark', {style: {left: x + '%'}, title: titleAt(mark)}, icon(mark.state))),
-      ),
-    );
-  };
-
-  const step = steps.find(step => (end - begin) / step < maxTicks) ?? (end - begin) / maxTicks,
-    ticks = [];
-  for (let time = Math.ceil(begin / step) * step; percent(time) < 96; time += step) {
-    const text = new Date(time).toISOString(),
-      isMidnight = time % day === 0;
-    ticks.push(
-      h(
-        'span',
-        {style: {left: percent(time) + '%'}},
-        isMidnight ? text.slice(5, 10) : text.slice(11, step < minute ? 19 : 16),
-      ),
-    );
+  for (const row of rows) {
+    for (const list of ['bands', 'marks', 'absences']) {
+      row[list] = row[list].filter(item => item.begin <= end && (item.end ?? item.begin + 1) > begin);
+    }
+    // In a large cluster, the hosts with trouble come first.
+    row.isFirst = rows.length > maxRows && itemsOf(row).some(item => isFailure(item.state));
   }
-  // In a large cluster, the hosts with trouble come first.
-  const hasTrouble = row =>
-    rows.length > maxRows &&
-    [...row.bands, ...row.marks, ...row.absences].some(item => isShown(item) && isFailure(item.state));
-  const troubled = new Set(rows.filter(hasTrouble));
-  rows.sort((a, b) => troubled.has(b) - troubled.has(a) || compareText(a.name, b.name));
+  rows.sort((a, b) => b.isFirst - a.isFirst || compareText(a.name, b.name));
+  const aside = h('span.soft', options.name && `${options.name} · `, 'long pauses are shortened');
   return card(
     'timeline',
     'Timeline',
-    h('span.soft', options.name && `${options.name}, `, 'until ', formatClock(end)),
-    firstOf('timeline', rows, maxRows, some => [
-      h('ol', some.map(drawRow)),
-      h('div.axis', {'aria-hidden': 'true'}, ticks),
-    ]),
+    aside,
+    firstOf('timeline', rows, maxRows, some => drawRows(some, begin, end)),
   );
 }

@@ -27,7 +27,8 @@ import {timelineCard} from './timeline.js';
 
 const maxGroups = 5,
   maxNamedHosts = 8,
-  maxOutputs = 3;
+  maxOutputs = 3,
+  maxEarlier = 3;
 
 const origin = value =>
   value.value
@@ -74,8 +75,32 @@ function progress(value) {
 const valueTitle = value =>
   h('div.title', h('h3', valueLink(value.name), value.value && release(value.value)), progress(value));
 
-export const valueSummary = value =>
-  h('article.value', {key: value.name}, valueTitle(value), h('p.soft', origin(value)), groupList(value));
+// earlierTexts shows the texts that no host runs any more, each with the result of its latest change.
+function earlierTexts(view, value) {
+  const shown = new Set([value.value, ...value.groups.map(g => g.value)]);
+  const earlier = view.changes.filter(
+    c => c.kind === 'value' && c.name === value.name && c.runs && !shown.has(c.text) && shown.add(c.text),
+  );
+  const link = c =>
+    h(
+      'a',
+      {key: c.id, href: addressOf('changes', c.id)},
+      icon(c.state),
+      release(c.text),
+      c.state === 'repaired' && '(failed)',
+    );
+  return earlier.length > 0 && h('p.earlier.soft', 'Earlier:', earlier.slice(0, maxEarlier).map(link));
+}
+
+export const valueSummary = (view, value) =>
+  h(
+    'article.value',
+    {key: value.name},
+    valueTitle(value),
+    h('p.soft', origin(value)),
+    groupList(value),
+    earlierTexts(view, value),
+  );
 
 export const valueLine = value => h('article.value.short', {key: value.name}, valueTitle(value));
 
@@ -83,7 +108,7 @@ export const valuesView = view => [
   heading('Values', h('p.soft', 'A value is a text, such as a release, that each host passes to its handler.')),
   h(
     'div.tiles',
-    view.values.map(value => h('section.card', {key: value.name}, valueSummary(value))),
+    view.values.map(value => h('section.card', {key: value.name}, valueSummary(view, value))),
   ),
   noValues(view),
   note(view.values_note),
