@@ -113,7 +113,7 @@ func (h hosts) bootCloud(t *testing.T, name string) {
 	}
 	m.Reboot()
 	h.awaitMembers("web-1", "web-1", "web-2", name)
-	if log := m.MustRun("secgossip", "audit"); strings.Contains(log, "Leave") {
+	if log := m.MustRun("secgossip", "audit", "show"); strings.Contains(log, "Leave") {
 		t.Errorf("the host has left at a reboot:\n%s", log)
 	}
 	_, _ = m.Run("systemctl", "poweroff") // the shutdown may end the command
