@@ -103,7 +103,8 @@ func (e *env) addKeepers(ctx context.Context, list *agentList, keepers keeperHos
 		isListed := func(a homedir.Agent) bool { return a.Node == name || a.Addr == keeper.Addr }
 		isOnlyNode := len(keepers) == 1 && list.agents[0].Node == "" // probably the first agent, by another address
 		hasRoom := len(list.agents)+len(candidates) < homedir.MaxClientAgents
-		if err == nil && hasRoom && !isOnlyNode && !slices.ContainsFunc(slices.Concat(list.agents, candidates), isListed) {
+		isNew := !isOnlyNode && !slices.ContainsFunc(slices.Concat(list.agents, candidates), isListed)
+		if err == nil && hasRoom && isNew {
 			candidates = append(candidates, keeper)
 		}
 	}
