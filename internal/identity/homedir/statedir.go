@@ -137,7 +137,7 @@ func (d StateDir) Explain(err error) error {
 // Make creates a separate state directory with node/ and state/, all with mode 0700. It returns an error if
 // an existing directory is writable by other users.
 func (d StateDir) Make() error {
-	err := os.MkdirAll(string(d), 0o700)
+	err := disk.MakeFolder(string(d))
 	if err == nil {
 		var info fs.FileInfo
 		if info, err = os.Stat(string(d)); err == nil {
@@ -146,7 +146,7 @@ func (d StateDir) Make() error {
 	}
 	for _, folder := range []string{d.statePath("node"), d.State()} {
 		if err == nil {
-			err = os.MkdirAll(folder, 0o700)
+			err = disk.MakeFolder(folder)
 		}
 	}
 	if err != nil {
@@ -161,10 +161,13 @@ func (d StateDir) Make() error {
 // MakeRunner creates the runner's folder if necessary. An existing folder must be private to the current
 // user, because its content decides which handlers run again.
 func (d StateDir) MakeRunner() error {
-	if err := os.Mkdir(d.Runner(), 0o700); err == nil || !errors.Is(err, fs.ErrExist) {
+	switch err := os.Mkdir(d.Runner(), 0o700); {
+	case errors.Is(err, fs.ErrExist):
+		return d.checkRunner()
+	case err != nil:
 		return err
 	}
-	return d.checkRunner()
+	return disk.MakeFolder(d.Runner()) // makes the new folder durable
 }
 
 func (d StateDir) checkRunner() error {

@@ -40,7 +40,7 @@ func (f Folder) Add(raw []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(string(f), 0o700); err != nil {
+	if err := disk.MakeFolder(string(f)); err != nil {
 		return err
 	}
 	names, err := f.listNames()
