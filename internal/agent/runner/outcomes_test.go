@@ -60,6 +60,9 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 		p.noteDispatched(eventNumber(n), 2)
 		p.noteRunEnded(done(eventNumber(n)))
 	}
+	begun := eventNumber(isCutShort)
+	begun.Name = "deploy" // a line without a name has no field for this state
+	p.noteBegun(begun)
 	file, err := os.OpenFile(path, os.O_APPEND|os.O_WRONLY, 0)
 	check(t, err)
 	_, err = file.WriteString("0000000000") // a line that a power cut has truncated
@@ -74,6 +77,9 @@ func TestOutcomesAreKnownAfterTheAgentWasKilled(t *testing.T) {
 		t.Errorf("the handler that waits: got %+v, want %+v", got, want)
 	}
 	p.noteCutShort(eventNumber(isCutShort))
+	p.noteCutShort(eventNumber(isCutShort)) // a power cut has restored the trace files of the finished runs
+	p.noteCutShort(eventNumber(waits))
+	p.endLostRuns()
 	p.noteDispatched(eventNumber(waits), 2) // the event is delivered again
 	p.noteRunEnded(handler.Result{Event: eventNumber(waits), Err: handler.ErrRepeated})
 	p.noteRunEnded(done(eventNumber(waits)))

@@ -246,10 +246,13 @@ func (p *progress) noteDispatched(e handler.Event, handlers int) {
 }
 
 // noteCutShort records a run that the last stop or crash interrupted and that is not repeated.
+//
+// A power cut can restore the trace file of a run that has a result. So noteCutShort ignores an event with a result.
+// endLostRuns, the next delivery or expireInterrupted counts the other handlers of that event.
 func (p *progress) noteCutShort(e handler.Event) {
 	p.changeOutcome(e, func(id outcome.ID, o *outcome.Outcome) {
-		if o.WaitingCount == 0 && o.Runs > 0 && o.MissedCount == 0 {
-			return // all runs have a result, and a power cut has restored the trace file
+		if p.interruptions[id].line.value.Runs > 0 || o.WaitingCount == 0 && o.Runs > 0 && o.MissedCount == 0 {
+			return
 		}
 		o.WaitingCount -= min(o.WaitingCount, p.takeInterrupted(id, 1))
 		o.Runs++
