@@ -134,3 +134,10 @@ func (h *host) runProgram(ctx context.Context, p kernel.Program, begin func() er
 	}
 	return 0, fmt.Appendln(nil, number, h.name), nil
 }
+
+// awaitNextRun returns within a millisecond after the host has started another run, or after 5 s.
+func (h *host) awaitNextRun() {
+	for before, tries := len(h.started), 0; len(h.started) == before && tries < 5000; tries++ {
+		time.Sleep(time.Millisecond)
+	}
+}

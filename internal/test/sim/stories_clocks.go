@@ -55,11 +55,8 @@ func (s *step) interruptValueWithClockAhead() {
 	s.foundCluster(plainTraits(3, 1))
 	h := s.members[1]
 	for _, isRestarted := range []bool{true, false} {
-		before := len(h.started)
 		s.users.Go(func() { s.changeValue(s.admin, s.members[0], s.values[1], "set") })
-		for tries := 0; len(h.started) == before && tries < 5000; tries++ {
-			time.Sleep(time.Millisecond)
-		}
+		h.awaitNextRun()
 		p := s.beginPeriod(wrongClock, nil)
 		h.ClockOffset = 49 * time.Hour
 		for range 2 {

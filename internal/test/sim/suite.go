@@ -19,6 +19,7 @@ var stories = map[string]func(*step){
 	"crash-in-a-run":         (*step).crashInRuns,
 	"start-with-clock-ahead": (*step).startWithClockAhead,
 	"value-with-clock-ahead": (*step).interruptValueWithClockAhead,
+	"power-cut-in-first-run": (*step).cutPowerInFirstRun,
 	"replaced-event":         (*step).replaceEvent,
 
 	"five-weeks-isolated":     (*step).isolateForFiveWeeks,
@@ -48,4 +49,4 @@ var stories = map[string]func(*step){
 }
 
 // fixedSeeds lists the seeds of the fixed suite. Each of them has failed at some time.
-const fixedSeeds = "5-9,11,12,19,20,22,23,39,47,50,57,59,94,113,2017"
+const fixedSeeds = "5-9,11,12,19,20,22,23,39,47,50,57,59,94,113,2017,3016,3022"
