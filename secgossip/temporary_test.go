@@ -144,8 +144,13 @@ func TestAbsentTemporaryHostsLeaveNoRecords(t *testing.T) {
 		if _, removals := a.node.members.Removals(); len(removals) > 0 {
 			t.Errorf("after the tombstone timeout, a has %d removals, want none", len(removals))
 		}
-		if a.node.firstSeen.HasRenewableIdentity(pki.KindNode, "crashed") {
-			t.Error("the next trust list would still name the host")
+		for _, one := range a.node.firstSeen.Records().Identities {
+			if one.Name == "crashed" && len(one.Credential) > 0 {
+				t.Error("the next trust list would still name the host")
+			}
+		}
+		if !a.node.firstSeen.HasRenewableIdentity(pki.KindNode, "crashed") {
+			t.Error("an eviction of the host could be dropped, although its certificate is valid")
 		}
 	})
 }

@@ -8,6 +8,7 @@ package firstseen
 import (
 	"bytes"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,10 +28,12 @@ type Identity struct {
 	Signer cose.KeyID // the issuing key or root key that signed its first credential or token
 	End    time.Time  // expiry of the latest credential or token
 
-	Credential []byte         // the latest credential of a node; empty for a client
+	Credential []byte         // the latest credential of a node; empty for a client, and after ForgetNode
 	Address    netip.AddrPort // the latest address of a node
 	observation
 }
+
+func (i *Identity) isForgotten() bool { return i.Kind == pki.KindNode && len(i.Credential) == 0 }
 
 // Revocation is the record of a revocation that this host has verified.
 type Revocation struct {
@@ -56,6 +59,9 @@ func (r *Revocation) RevokesIdentity(one *Identity, issued time.Time) bool {
 const (
 	// MaxIdentities is the maximum number of identities: 4,096 nodes, as many clients, and as many former identities.
 	MaxIdentities = 3 * wire.MaxRecords
+
+	// maxForgotten is the maximum number of identities that stay after ForgetNode, so that members always have room.
+	maxForgotten = wire.MaxRecords
 
 	// MaxRevocations is the maximum number of revocations, four times the number that a cluster can have in force.
 	MaxRevocations = 4 * wire.MaxRevocations
@@ -130,13 +136,26 @@ func (s *Store) AddNode(credential *pki.Credential, record wire.Record) {
 	s.addIdentity(one)
 }
 
-// ForgetNode removes the record of a node. Call it for a temporary host that is no longer a member, because such hosts
-// would fill the store and each trust list. If the host returns, it counts as new.
+// ForgetNode removes the credential and the address of a node. Call it for a temporary host that is no longer a member,
+// because such hosts would fill each trust list. If the host returns, it counts as new.
+//
+// The name and the expiry stay for HasRenewableIdentity. Above maxForgotten nodes, the earliest expiry is removed.
 func (s *Store) ForgetNode(credential *pki.Credential) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.identities, identityKey{pki.KindNode, credential.Name, [32]byte(credential.SigningKey)})
-	s.isChanged = true
+	if one := s.identities[identityKey{pki.KindNode, credential.Name, [32]byte(credential.SigningKey)}]; one != nil {
+		one.Credential, one.Address, s.isChanged = nil, netip.AddrPort{}, true
+	}
+	var forgotten []*Identity
+	for _, one := range s.identities {
+		if one.isForgotten() {
+			forgotten = append(forgotten, one)
+		}
+	}
+	if len(forgotten) > maxForgotten {
+		first := slices.MinFunc(forgotten, func(a, b *Identity) int { return a.End.Compare(b.End) })
+		delete(s.identities, identityKey{first.Kind, first.Name, first.Key})
+	}
 }
 
 // AddClient records a client whose token was verified.
@@ -148,7 +167,7 @@ func (s *Store) addIdentity(one Identity) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := identityKey{one.Kind, one.Name, one.Key}
-	if known := s.identities[key]; known != nil {
+	if known := s.identities[key]; known != nil && !known.isForgotten() {
 		if one.End.After(known.End) {
 			known.End, s.isChanged = one.End, true
 		}

@@ -238,3 +238,35 @@ func TestFullStoreCanBeReadAgain(t *testing.T) {
 		}
 	})
 }
+
+func TestForgottenNodesStayRenewableUpToALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHost(t)
+		s, record := h.start(), wire.Record{Credential: []byte("credential")}
+		s.AddNode(node("member", 0), record)
+		s.AddNode(node("first", 0), record)
+		s.ForgetNode(node("first", 0))
+		s.Save()
+		if s = h.start(); !s.HasRenewableIdentity(pki.KindNode, "first") {
+			t.Error("the eviction of a forgotten node may be dropped, want it kept")
+		}
+		time.Sleep(time.Second)
+		for i := range uint32(maxForgotten - 1) {
+			one := node("other", 0)
+			binary.BigEndian.PutUint32(one.SigningKey, i)
+			s.AddNode(one, wire.Record{}) // like ForgetNode, but faster
+		}
+		s.AddNode(node("last", 0), record)
+		s.ForgetNode(node("last", 0))
+		for name, want := range map[pki.Name]bool{"member": true, "first": false, "last": true} {
+			if got := s.HasRenewableIdentity(pki.KindNode, name); got != want {
+				t.Errorf("%s is known: %t, want %t", name, got, want)
+			}
+		}
+		time.Sleep(time.Second)
+		s.AddNode(node("last", 0), record)
+		if got := s.Records().firstSeenAt(t, "last"); !got.Equal(time.Now()) {
+			t.Errorf("a node that returns was first seen at %v, want %v", got, time.Now())
+		}
+	})
+}
