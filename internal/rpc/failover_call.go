@@ -74,7 +74,12 @@ func (f *Failover) NewClientStream(ctx context.Context, spec connect.Spec) (conn
 		rule = repeatAfterLoss
 	}
 	if rule == readsHost || rule == changesHost {
-		return f.agents[0].Client.startCall(ctx, spec)
+		first := f.agents[0]
+		// Threat K19: only a new connection checks the agent again, and another agent may have reported its eviction.
+		if _, err := first.Verify(); err != nil && first.Client.connections.hasConnection() {
+			return nil, connect.NewError(connect.CodeUnavailable, err.Error()).WithCause(err)
+		}
+		return first.Client.startCall(ctx, spec)
 	}
 	return &routedCall{failover: f, ctx: ctx, spec: spec, rule: rule, refusals: make(map[*agentState]error)}, nil
 }

@@ -305,3 +305,14 @@ func TestEvictionAvoidsTheAgentOfTheEvictedNode(t *testing.T) {
 		c.expectCalls(t, "b RevokeName")
 	})
 }
+
+// Threat K19: the connection to the first agent is older than its eviction.
+func TestCallForOneHostRefusesAnEvictedAgent(t *testing.T) {
+	withStubs(t, []stubAgent{{}, {evicts: "a"}}, func(t *testing.T, c *stubCluster) {
+		_ = c.fire(t.Context())
+		if _, err := c.GetInfo(t.Context(), new(secgossipv1.GetInfoRequest)); !errors.Is(err, errEvicted) {
+			t.Errorf("got %v, want %v", err, errEvicted)
+		}
+		c.expectCalls(t, "b FireEvent")
+	})
+}
