@@ -58,7 +58,11 @@ func ListenHost(path string, gid int) (net.Listener, error) {
 		listener.Close()
 		return nil, err
 	}
-	return netutil.LimitListener(peerUserListener{listener}, maxHostConnections), nil
+	users := peerUserListener{listener, unknownUser}
+	if gid >= 0 { // otherwise only the owner and root can connect
+		users.sharedUID = findOverflowUID(os.ReadFile)
+	}
+	return netutil.LimitListener(users, maxHostConnections), nil
 }
 
 // localHostAddr is the remote address in the audit log for a local caller whose user is unknown.
@@ -68,14 +72,21 @@ const localHostAddr = "this host"
 const unknownUser = -1
 
 // peerUserListener is a listener whose connections know the peer's Unix user.
-type peerUserListener struct{ net.Listener }
+type peerUserListener struct {
+	net.Listener
+	sharedUID int // user ID that the system reports for several users, or unknownUser
+}
 
 func (l peerUserListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return peerUserConn{conn, peerUser(peerUID(conn))}, nil
+	uid := peerUID(conn)
+	if uid == l.sharedUID {
+		uid = unknownUser
+	}
+	return peerUserConn{conn, peerUser(uid)}, nil
 }
 
 // peerUserConn is a connection whose addresses are the peer's user. The remote address appears in the audit log. The

@@ -2,8 +2,27 @@ package rpc
 
 import (
 	"net"
+	"strconv"
+	"strings"
 	"syscall"
 )
+
+// defaultOverflowUID is the kernel's default for /proc/sys/kernel/overflowuid.
+const defaultOverflowUID = 65534
+
+// findOverflowUID returns the user ID that Linux reports for each peer that the user namespace of this process does not
+// map. It returns unknownUser if the namespace maps all users. See user_namespaces(7).
+func findOverflowUID(readFile func(string) ([]byte, error)) int {
+	mapping, err := readFile("/proc/self/uid_map")
+	if err != nil || strings.Join(strings.Fields(string(mapping)), " ") == "0 0 4294967295" {
+		return unknownUser
+	}
+	text, _ := readFile("/proc/sys/kernel/overflowuid") // a service manager may hide this file
+	if uid, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
+		return uid
+	}
+	return defaultOverflowUID
+}
 
 // peerUID returns the Unix user at the other end of conn, or unknownUser.
 func peerUID(conn net.Conn) int {
