@@ -48,6 +48,10 @@ func (s *step) recoverCluster() {
 	s.endFaults()
 	s.logf("all steps have ended")
 	s.awaitTemporaryHosts()
+	if s.traits.hasNAT && s.hadTrouble(wiped, s.recoveredAt) {
+		// A restored host may need a sync that only a host behind NAT can open. That host picks its peers at random.
+		s.awaitPromise("members are alive", patience, s.verifyAllMembers)
+	}
 	begun := time.Now()
 	rest := func() time.Duration { return max(time.Until(begun.Add(recoveryTime)), 15*time.Second) }
 	if s.hasOpenEviction() {
