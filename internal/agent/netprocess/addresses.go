@@ -33,7 +33,7 @@ func isPortInUse(err error) bool { return errors.Is(err, syscall.EADDRINUSE) }
 // awaitAddress retries listen while the address is missing or the port is in use, and notifies the runner of
 // the wait. It gives up if the port stays in use for options.portTimeout. It returns link.ErrStartCanceled if
 // startup is cancelled.
-func (a *agent) awaitAddress(options startOptions, setting, address string, listen func() error) error {
+func (p *process) awaitAddress(options startOptions, setting, address string, listen func() error) error {
 	wait := &link.WaitNotice{Setting: setting, Address: address}
 	said := false
 	var since time.Time // when the port was first found in use
@@ -42,8 +42,8 @@ func (a *agent) awaitAddress(options startOptions, setting, address string, list
 		taken := isPortInUse(err)
 		if !taken && !isAddressMissing(err) {
 			if said && err == nil {
-				a.dispatcher.setWaitReason("")
-				a.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
+				p.dispatcher.setWaitReason("")
+				p.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
 			}
 			return err
 		}
@@ -56,8 +56,8 @@ func (a *agent) awaitAddress(options startOptions, setting, address string, list
 		}
 		if !said || wait.IsInUse != taken {
 			said, wait.IsInUse = true, taken
-			a.dispatcher.setWaitReason(waitText(wait))
-			a.runner.reportWait(wait)
+			p.dispatcher.setWaitReason(waitText(wait))
+			p.runner.reportWait(wait)
 		}
 		select {
 		case <-options.ctx.Done():
@@ -77,11 +77,11 @@ func waitText(w *link.WaitNotice) string {
 
 // listenOrWait opens the RPC or metrics listener. If the address is not on this host yet, it returns a
 // deferredListener, so that the node can join the cluster in the meantime.
-func (a *agent) listenOrWait(options startOptions, setting, address string, listen func() (net.Listener, error)) (net.Listener, error) {
+func (p *process) listenOrWait(options startOptions, setting, address string, listen func() (net.Listener, error)) (net.Listener, error) {
 	var listener net.Listener
-	err := a.awaitAddress(options, setting, address, func() (err error) {
+	err := p.awaitAddress(options, setting, address, func() (err error) {
 		if listener, err = listen(); isAddressMissing(err) {
-			listener, err = a.listenLater(setting, address, listen, err), nil
+			listener, err = p.listenLater(setting, address, listen, err), nil
 		}
 		return err
 	})
@@ -108,17 +108,17 @@ func (deferredAddr) Network() string  { return "tcp" }
 func (a deferredAddr) String() string { return string(a) }
 
 // listenLater returns a listener that retries listen until it succeeds. reason is the error of the first attempt.
-func (a *agent) listenLater(setting, address string, listen func() (net.Listener, error), reason error) net.Listener {
-	a.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsInUse: isPortInUse(reason)})
+func (p *process) listenLater(setting, address string, listen func() (net.Listener, error), reason error) net.Listener {
+	p.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsInUse: isPortInUse(reason)})
 	failed := func(err error) {
 		switch {
 		case err == nil:
-			a.problems.Clear(setting)
-			a.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
+			p.problems.Clear(setting)
+			p.runner.reportWait(&link.WaitNotice{Setting: setting, Address: address, IsOver: true})
 		case isAddressMissing(err):
-			a.problems.Set(setting, problem.AddressMissing.New(address, setting))
+			p.problems.Set(setting, problem.AddressMissing.New(address, setting))
 		default: // usually the port is in use
-			a.problems.Set(setting, problem.CannotListen.New(address, setting, err))
+			p.problems.Set(setting, problem.CannotListen.New(address, setting, err))
 		}
 	}
 	failed(reason)

@@ -18,7 +18,7 @@ import (
 )
 
 // waitingAgent returns an agent that has not started, and a channel with its Waiting messages to the runner.
-func waitingAgent(t *testing.T) (*agent, <-chan *link.WaitNotice) {
+func waitingAgent(t *testing.T) (*process, <-chan *link.WaitNotice) {
 	ours, theirs := net.Pipe()
 	runner, network := link.New(ours, link.Runner), link.New(theirs, link.Network)
 	told := make(chan *link.WaitNotice, 8)
@@ -32,7 +32,7 @@ func waitingAgent(t *testing.T) (*agent, <-chan *link.WaitNotice) {
 		check(t, runner.Close())
 		<-done
 	})
-	a := &agent{runner: newRunnerClient(network)}
+	a := &process{runner: newRunnerClient(network)}
 	a.runner.onWait = func() {}
 	return a, told
 }

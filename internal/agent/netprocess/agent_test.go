@@ -147,7 +147,7 @@ func TestFailedStartLeavesNothingRunning(t *testing.T) {
 
 // Imported settings may repeat an address that config.yaml already contains.
 func TestAnAddressThatIsNamedTwiceIsAdvertisedOnce(t *testing.T) {
-	a := &agent{settings: loopback.Settings("bind=127.0.0.1:7946", "advertise=192.0.2.1, 192.0.2.1:7946, 192.0.2.1:7947, 192.0.2.1")}
+	a := &process{settings: loopback.Settings("bind=127.0.0.1:7946", "advertise=192.0.2.1, 192.0.2.1:7946, 192.0.2.1:7947, 192.0.2.1")}
 	if got := fmt.Sprint(a.settings.AdvertisedAddresses()); got != "[192.0.2.1:7946 192.0.2.1:7947]" {
 		t.Errorf("got %s", got)
 	}
@@ -178,7 +178,7 @@ func TestNetworkProcessReceivesHandlerStatus(t *testing.T) {
 	a, err := Start(at, settings, io.Discard)
 	check(t, err)
 	defer a.Close()
-	answer, err := a.agent.runner.Status()
+	answer, err := a.process.runner.Status()
 	check(t, err)
 	if len(answer.Handlers) != len(settings.Handlers) {
 		t.Errorf("got %+v", answer)

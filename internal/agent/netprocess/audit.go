@@ -53,26 +53,26 @@ type recordCount struct {
 
 // openAudit opens the audit log for appending. If the log cannot be written, the agent keeps running and
 // reports a problem.
-func (a *agent) openAudit() {
-	signing := a.identity.Identity.Signing
-	a.audits = &auditor{dir: a.stateDir.State(), counts: make(map[caller]recordCount), lastWitnessed: make(map[string]time.Time)}
+func (p *process) openAudit() {
+	signing := p.identity.Identity.Signing
+	p.audits = &auditor{dir: p.stateDir.State(), counts: make(map[caller]recordCount), lastWitnessed: make(map[string]time.Time)}
 	noted := func(err error) {
 		if err != nil {
-			a.problems.Set("audit", problem.AuditUnwritable.New(err, disk.SuggestWriteFix(err)))
+			p.problems.Set("audit", problem.AuditUnwritable.New(err, disk.SuggestWriteFix(err)))
 			return
 		}
-		a.problems.Clear("audit")
+		p.problems.Clear("audit")
 	}
 	log, err := audit.Open(audit.Config{
-		Dir:        a.audits.dir,
+		Dir:        p.audits.dir,
 		SigningKey: signing,
-		Cluster:    a.identity.Trust.Cluster(),
+		Cluster:    p.identity.Trust.Cluster(),
 		OnWrite:    noted,
 	})
 	noted(err)
-	a.audits.log = log
-	a.audits.addRecord(audit.Record{Action: "start", Actor: string(a.identity.Identity.Name)})
-	a.goroutines.Go(func() { log.Run(a.ctx) })
+	p.audits.log = log
+	p.audits.addRecord(audit.Record{Action: "start", Actor: string(p.identity.Identity.Name)})
+	p.goroutines.Go(func() { log.Run(p.ctx) })
 }
 
 func (a *auditor) close() error {

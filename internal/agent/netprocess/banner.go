@@ -7,23 +7,23 @@ import (
 )
 
 // banner returns the startup message that describes the agent, in the format of Serf.
-func (a *agent) banner() string {
+func (p *process) banner() string {
 	rows := [][2]string{
-		{"Cluster", fmt.Sprintf("'%s' (%s)", a.identity.Trust.ClusterName(), a.identity.Trust.Cluster())},
-		{"Node name", fmt.Sprintf("'%s'", a.identity.Identity.Name)},
-		{"Bind addr", fmt.Sprintf("'%s'", netip.AddrPortFrom(a.settings.Bind.Addr.Addr(), a.node.Port()))},
-		{"Advertise addr", fmt.Sprintf("'%s'", a.node.Endpoint())},
-		{"RPC addr", fmt.Sprintf("'%s'", a.rpc.Addr())},
-		{"Encrypted", a.encryptionText()},
-		{"Handlers", a.options.handlers},
-		{"Profile", string(a.node.Profile())},
-		{"Certificate", "until " + a.credential.Load().Credential.NotAfter.UTC().Format(time.RFC3339)},
+		{"Cluster", fmt.Sprintf("'%s' (%s)", p.identity.Trust.ClusterName(), p.identity.Trust.Cluster())},
+		{"Node name", fmt.Sprintf("'%s'", p.identity.Identity.Name)},
+		{"Bind addr", fmt.Sprintf("'%s'", netip.AddrPortFrom(p.settings.Bind.Addr.Addr(), p.node.Port()))},
+		{"Advertise addr", fmt.Sprintf("'%s'", p.node.Endpoint())},
+		{"RPC addr", fmt.Sprintf("'%s'", p.rpc.Addr())},
+		{"Encrypted", p.encryptionText()},
+		{"Handlers", p.options.handlers},
+		{"Profile", string(p.node.Profile())},
+		{"Certificate", "until " + p.credential.Load().Credential.NotAfter.UTC().Format(time.RFC3339)},
 	}
 	text := "==> secgossip agent running!\n"
 	for _, row := range rows {
 		text += fmt.Sprintf("    %15s: %s\n", row[0], row[1])
 	}
-	if out := a.node.ShutOut(); out != nil { // stored by an earlier run
+	if out := p.node.ShutOut(); out != nil { // stored by an earlier run
 		text += fmt.Sprintf("\n==> WARNING: %s.\n    Next: %s\n", out.Error(), out.Hint())
 	}
 	return text + "\n==> Log data will now stream in as it occurs:\n\n"
@@ -31,9 +31,9 @@ func (a *agent) banner() string {
 
 // encryptionText returns the packet cipher and the epoch at startup. The node may have received a newer epoch
 // since then, which appears in the log.
-func (a *agent) encryptionText() string {
-	if a.epoch == 0 {
+func (p *process) encryptionText() string {
+	if p.epoch == 0 {
 		return "AES-256-GCM, no epoch yet"
 	}
-	return fmt.Sprintf("AES-256-GCM, epoch %d", a.epoch)
+	return fmt.Sprintf("AES-256-GCM, epoch %d", p.epoch)
 }

@@ -98,10 +98,10 @@ func tryAddress(at netip.AddrPort, packets bool) (open []io.Closer, err error) {
 // isOwnAgentListening reports whether the running agent of the home listens on addr. If an agent is running
 // and the listening process cannot be determined, it returns true.
 func isOwnAgentListening(at homedir.Home, addr netip.AddrPort) bool {
-	agent := at.LockedBy()
-	if agent == "" {
+	process := at.LockedBy()
+	if process == "" {
 		return false
 	}
 	pid := ports.Listener(addr.String())
-	return pid == "" || pid == agent || ports.Parent(pid) == agent
+	return pid == "" || pid == process || ports.Parent(pid) == process
 }

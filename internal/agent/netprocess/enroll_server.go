@@ -22,7 +22,7 @@ import (
 // enrollServer serves enrolling hosts, which connect to the gossip port of a keeper with an invitation. It
 // forwards their requests to the runner, because only the runner has the issuing key.
 type enrollServer struct {
-	agent   *agent
+	process *process
 	isReady atomic.Bool // false until the node runs; no host is served before that
 
 	mu            sync.Mutex
@@ -37,7 +37,7 @@ func (g *enrollServer) matchPreamble(knock [enroll.PreambleSize]byte) secgossip.
 		return nil
 	}
 	now := time.Now().Unix()
-	for _, one := range g.agent.runner.Invitations() {
+	for _, one := range g.process.runner.Invitations() {
 		v := enroll.Verifier{PreambleKey: one.PreambleKey, KeeperKey: one.Keeper, HostKey: one.Host}
 		if now < one.Ends && v.IsPreamble(knock) && g.recordPreamble(knock) {
 			return func(conn *tls.Conn) error { return g.serveEnrollee(conn, one, v) }
@@ -59,7 +59,7 @@ func (g *enrollServer) recordPreamble(knock [enroll.PreambleSize]byte) bool {
 
 func (g *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Invitation, v enroll.Verifier) error {
 	source, local := conn.RemoteAddr(), conn.LocalAddr()
-	return enroll.Serve(conn, v, g.agent.identity.Trust, time.Now(), func(request *enroll.Request) (*enroll.Answer, error) {
+	return enroll.Serve(conn, v, g.process.identity.Trust, time.Now(), func(request *enroll.Request) (*enroll.Answer, error) {
 		return g.answerRequest(request, guest, source, local)
 	}, g.preambleSecret)
 }
@@ -68,14 +68,14 @@ func (g *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Invitation, v en
 // members.
 func (g *enrollServer) preambleSecret() ([]byte, error) {
 	secret := bytes.NewBuffer(make([]byte, 0, 32))
-	_, err := g.agent.identity.Keyring.Keyring().Knock().WriteTo(secret)
+	_, err := g.process.identity.Keyring.Keyring().Knock().WriteTo(secret)
 	return secret.Bytes(), err
 }
 
 // answerRequest forwards an enrollment request to the runner and records the result in the audit log. If the
 // request is granted, it adds the addresses that the enrollee should contact.
 func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitation, source, local net.Addr) (*enroll.Answer, error) {
-	a := g.agent
+	a := g.process
 	inUse := ""
 	if guest.Hosts > 0 {
 		guest.Name = string(request.Name)
@@ -124,8 +124,8 @@ func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 
 // rpcAddressesFor returns the RPC address for an enrolling client that reached the gossip port at the address
 // local. It returns nil if that RPC address would be reachable only from this host.
-func (a *agent) rpcAddressesFor(local net.Addr) []string {
-	at := a.settings.RPC
+func (p *process) rpcAddressesFor(local net.Addr) []string {
+	at := p.settings.RPC
 	if tcp, ok := local.(*net.TCPAddr); ok && at.Addr().IsUnspecified() {
 		at = netip.AddrPortFrom(tcp.AddrPort().Addr().Unmap(), at.Port())
 	}
@@ -137,23 +137,23 @@ func (a *agent) rpcAddressesFor(local net.Addr) []string {
 
 // warnInvitationExhausted reports that more hosts have presented an invitation than it allows. One of the
 // enrolled hosts may belong to an attacker.
-func (a *agent) warnInvitationExhausted(guest link.Invitation, source net.Addr) {
+func (p *process) warnInvitationExhausted(guest link.Invitation, source net.Addr) {
 	id := rpcauth.InvitationName(guest.Host)
 	// The host chooses its name, so a name that a member already has must not end the warning.
-	_, isTaken := a.node.Member(guest.Name)
+	_, isTaken := p.node.Member(guest.Name)
 	hasJoined := func() bool {
-		_, isMember := a.node.Member(guest.Name)
+		_, isMember := p.node.Member(guest.Name)
 		return isMember && !isTaken
 	}
-	a.warnOfInvitation(string(id), hasJoined, problem.InvitationExhausted.New(id, guest.Hosts, guest.Name, source))
+	p.warnOfInvitation(string(id), hasJoined, problem.InvitationExhausted.New(id, guest.Hosts, guest.Name, source))
 }
 
 // warnInvitationReused reports that a second host has presented a single-use invitation, which means that the
 // invitation has leaked. The warning ends with a new revocation of the name.
-func (a *agent) warnInvitationReused(name string, source net.Addr, revocations func() []secgossip.Revocation) {
+func (p *process) warnInvitationReused(name string, source net.Addr, revocations func() []secgossip.Revocation) {
 	earlier := latestRevocationOf(name, revocations())
 	isRevoked := func() bool { return latestRevocationOf(name, revocations()).After(earlier) }
-	a.warnOfInvitation(name, isRevoked, problem.InvitationReused.New(name, source))
+	p.warnOfInvitation(name, isRevoked, problem.InvitationReused.New(name, source))
 }
 
 // latestRevocationOf returns when a keeper last revoked the name, or the zero time.
@@ -167,9 +167,9 @@ func latestRevocationOf(name string, all []secgossip.Revocation) (latest time.Ti
 }
 
 // warnOfInvitation reports a problem until isSolved returns true, but at most for a day.
-func (a *agent) warnOfInvitation(name string, isSolved func() bool, p problem.Problem) {
+func (p *process) warnOfInvitation(name string, isSolved func() bool, found problem.Problem) {
 	const saidFor = 24 * time.Hour
-	a.logger.Error(p.What, "next", p.Hint())
+	p.logger.Error(found.What, "next", found.Hint())
 	end := time.Now().Add(saidFor)
-	a.problems.SetWhile(func() bool { return time.Now().Before(end) && !isSolved() }, "invitation "+name, p)
+	p.problems.SetWhile(func() bool { return time.Now().Before(end) && !isSolved() }, "invitation "+name, found)
 }

@@ -27,7 +27,7 @@ func TestInvitedClientReceivesReachableRPCAddress(t *testing.T) {
 		{"[::]:7373", "[::ffff:10.0.0.7]:7946", []string{"10.0.0.7:7373"}},
 		{"0.0.0.0:7373", "127.0.0.1:7946", nil},
 	} {
-		a := &agent{settings: settings.Settings{RPC: netip.MustParseAddrPort(test.rpc)}}
+		a := &process{settings: settings.Settings{RPC: netip.MustParseAddrPort(test.rpc)}}
 		if got := a.rpcAddressesFor(net.TCPAddrFromAddrPort(netip.MustParseAddrPort(test.came))); !slices.Equal(got, test.want) {
 			t.Errorf("rpc-addr %s, reached at %s: got %q, want %q", test.rpc, test.came, got, test.want)
 		}
@@ -37,7 +37,7 @@ func TestInvitedClientReceivesReachableRPCAddress(t *testing.T) {
 // Each reuse of an invitation restarts the 24-hour warning. An eviction ends the warning.
 func TestWarningOfASecondHostLastsADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &agent{logger: slog.New(slog.DiscardHandler)}
+		a := &process{logger: slog.New(slog.DiscardHandler)}
 		warned := func() bool { return len(a.problems.listActive()) > 0 }
 		revoked := []secgossip.Revocation{{Name: "web-2", Issued: time.Now().Add(-time.Hour)}} // an earlier host
 		revocations := func() []secgossip.Revocation { return revoked }
@@ -61,7 +61,7 @@ func TestWarningOfASecondHostLastsADay(t *testing.T) {
 // The server rejects a replayed preamble, and the preamble of an expired invitation.
 func TestEnrollmentPreambleIsAcceptedOnce(t *testing.T) {
 	runner := newRunnerClient(nil)
-	g := &enrollServer{agent: &agent{runner: runner}}
+	g := &enrollServer{process: &process{runner: runner}}
 	g.isReady.Store(true)
 	keys := enroll.New([32]byte{1}, time.Now().Add(enroll.Life)).Keys()
 	guest := link.Invitation{PreambleKey: keys.PreambleKey, Keeper: keys.KeeperKey, Host: keys.HostKey, Ends: time.Now().Add(time.Hour).Unix()}

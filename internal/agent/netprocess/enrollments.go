@@ -27,20 +27,20 @@ const (
 
 // syncEnrollments merges the enrollment lists of the other keepers into the local list. It returns the merged
 // list and the names of the keepers that did not answer.
-func (a *agent) syncEnrollments(ctx context.Context) (enrollments.List, []string, error) {
-	return a.syncEnrollmentsWithin(ctx, exchangeTimeout)
+func (p *process) syncEnrollments(ctx context.Context) (enrollments.List, []string, error) {
+	return p.syncEnrollmentsWithin(ctx, exchangeTimeout)
 }
 
-func (a *agent) syncEnrollmentsWithin(ctx context.Context, limit time.Duration) (enrollments.List, []string, error) {
-	own, err := callIssuer(ctx, a.runner, new(link.EnrollmentList))
+func (p *process) syncEnrollmentsWithin(ctx context.Context, limit time.Duration) (enrollments.List, []string, error) {
+	own, err := callIssuer(ctx, p.runner, new(link.EnrollmentList))
 	if err != nil {
 		return nil, nil, err
 	}
 	asking, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	lists, silent := a.node.AskEnrollments(asking, sha256.Sum256(own))
+	lists, silent := p.node.AskEnrollments(asking, sha256.Sum256(own))
 	for _, list := range lists {
-		if own, err = callIssuer(ctx, a.runner, &link.EnrollmentList{All: list}); err != nil {
+		if own, err = callIssuer(ctx, p.runner, &link.EnrollmentList{All: list}); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -50,8 +50,8 @@ func (a *agent) syncEnrollmentsWithin(ctx context.Context, limit time.Duration) 
 
 // enrollmentListIfDifferent returns the local enrollment list for another keeper. It returns nil if the list has the
 // given digest, because that keeper then has the same list.
-func (a *agent) enrollmentListIfDifferent(digest [32]byte) ([]byte, error) {
-	own, err := callIssuer(a.ctx, a.runner, new(link.EnrollmentList))
+func (p *process) enrollmentListIfDifferent(digest [32]byte) ([]byte, error) {
+	own, err := callIssuer(p.ctx, p.runner, new(link.EnrollmentList))
 	if err != nil || sha256.Sum256(own) == digest {
 		return nil, err
 	}
@@ -59,13 +59,13 @@ func (a *agent) enrollmentListIfDifferent(digest [32]byte) ([]byte, error) {
 }
 
 // syncEnrollmentsLoop periodically calls syncEnrollments on a keeper, until the agent stops.
-func (a *agent) syncEnrollmentsLoop() {
-	for pause := firstExchangeDelay; retry.Sleep(a.ctx, pause); pause = exchangeInterval {
-		if !a.mayHaveIssuer() {
+func (p *process) syncEnrollmentsLoop() {
+	for pause := firstExchangeDelay; retry.Sleep(p.ctx, pause); pause = exchangeInterval {
+		if !p.mayHaveIssuer() {
 			continue // a reload can make this host a keeper
 		}
-		if _, _, err := a.syncEnrollmentsWithin(a.ctx, backgroundExchangeTimeout); err != nil && a.ctx.Err() == nil {
-			a.logger.Warn("cannot update the enrollment list from other keepers", "error", err)
+		if _, _, err := p.syncEnrollmentsWithin(p.ctx, backgroundExchangeTimeout); err != nil && p.ctx.Err() == nil {
+			p.logger.Warn("cannot update the enrollment list from other keepers", "error", err)
 		}
 	}
 }

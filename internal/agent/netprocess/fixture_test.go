@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 // testAgent runs the runner and the network part of an agent in the test process, so that tests can inspect
 // both.
 type testAgent struct {
-	*agent
+	*process
 	runner    *runner.Runner
 	link      *link.Link // the network process's end of the link
 	serveDone chan struct{}
@@ -53,13 +53,13 @@ func Start(at homedir.Home, settings settings.Settings, log io.Writer) (_ *testA
 		_ = runnerEnd.Close()
 	}()
 	remote := serveRunner(w.link, func() {}).runner
-	if w.agent, err = startAgent(at, settings, remote, startOptions{ctx: context.Background(), handlers: settings.HandlersText()}, log); err != nil {
+	if w.process, err = startProcess(at, settings, remote, startOptions{ctx: context.Background(), handlers: settings.HandlersText()}, log); err != nil {
 		return nil, errors.Join(err, w.stopRunner())
 	}
 	return w, nil
 }
 
-func (w *testAgent) Close() error { return errors.Join(w.agent.Close(), w.stopRunner()) }
+func (w *testAgent) Close() error { return errors.Join(w.process.Close(), w.stopRunner()) }
 
 func (w *testAgent) stopRunner() error {
 	_ = w.link.Close() // also closes the runner's end

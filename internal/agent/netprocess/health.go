@@ -16,11 +16,11 @@ const (
 
 // reportHealth sends the number of live members and the current problems to the runner, until the agent
 // stops.
-func (a *agent) reportHealth(l *link.Link) {
+func (p *process) reportHealth(l *link.Link) {
 	var last *link.Health
 	var told time.Time
-	for range pace.TickFromNow(a.ctx, healthCheckInterval) {
-		if now := a.healthReport(); last == nil || now.AliveCount != last.AliveCount || !slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthReportInterval {
+	for range pace.TickFromNow(p.ctx, healthCheckInterval) {
+		if now := p.healthReport(); last == nil || now.AliveCount != last.AliveCount || !slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthReportInterval {
 			if l.Send(now) != nil {
 				return // the runner is gone, and this process is about to end
 			}
@@ -29,16 +29,16 @@ func (a *agent) reportHealth(l *link.Link) {
 	}
 }
 
-func (a *agent) healthReport() *link.Health {
+func (p *process) healthReport() *link.Health {
 	m := new(link.Health)
-	for _, member := range a.node.Members() {
+	for _, member := range p.node.Members() {
 		if member.Status.IsLive() {
 			m.AliveCount++
 		}
 	}
-	for _, problem := range a.node.ListProblems() {
+	for _, problem := range p.node.ListProblems() {
 		if problem.Severity != secgossip.SeverityAdvice {
-			m.Problems = append(m.Problems, a.options.paths.rewrite(problem.String()))
+			m.Problems = append(m.Problems, p.options.paths.rewrite(problem.String()))
 		}
 	}
 	m.Problems = link.TruncateNames(m.Problems)

@@ -15,8 +15,8 @@ import (
 
 // holdAnswer waits until the answer to a built-in query is due. It returns false if the query or the agent ends first.
 // Only a held query waits: see package await.
-func (a *agent) holdAnswer(q secgossip.Query) bool {
-	node := a.runner.answers.Load().Node.Load()
+func (p *process) holdAnswer(q secgossip.Query) bool {
+	node := p.runner.answers.Load().Node.Load()
 	if node == nil || !outcome.IsHeldQuery(q.Name, q.Timeout) {
 		return true
 	}
@@ -24,13 +24,13 @@ func (a *agent) holdAnswer(q secgossip.Query) bool {
 	var state func() reply.Kind
 	switch q.Name {
 	case rpcauth.OutcomeQuery:
-		holder, state = a.runner.heldOutcomes, func() reply.Kind { return a.runner.outcomeState(q.Payload) }
+		holder, state = p.runner.heldOutcomes, func() reply.Kind { return p.runner.outcomeState(q.Payload) }
 	case rpcauth.ValueQuery:
-		holder, state = a.runner.heldValues, func() reply.Kind { return a.runner.valueState(node, q) }
+		holder, state = p.runner.heldValues, func() reply.Kind { return p.runner.valueState(node, q) }
 	default:
 		return true
 	}
-	ctx, cancel := context.WithDeadline(a.ctx, q.Deadline)
+	ctx, cancel := context.WithDeadline(p.ctx, q.Deadline)
 	defer cancel()
 	return holder.Hold(ctx, q.ClientKey, state, func(kind reply.Kind) {
 		_ = node.DelayQuery(q.ID, kind == reply.Busy) // fails only if the query has ended

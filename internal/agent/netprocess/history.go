@@ -20,19 +20,19 @@ const historyInterval = time.Minute
 
 // persistEventHistory restores the event history of hub from historyFile. If the history has changed, a goroutine stores it
 // every historyInterval and when the agent stops. The history is only displayed, so errors do not stop the agent.
-func (a *agent) persistEventHistory(hub *service.Hub) {
-	path := filepath.Join(a.stateDir.State(), historyFile)
+func (p *process) persistEventHistory(hub *service.Hub) {
+	path := filepath.Join(p.stateDir.State(), historyFile)
 	encoded, err := os.ReadFile(path)
 	if err == nil {
 		err = hub.RestoreHistory(encoded)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		a.logger.Warn("cannot read the events of the last day", "file", historyFile, "error", err)
+		p.logger.Warn("cannot read the events of the last day", "file", historyFile, "error", err)
 	}
 	stored := hub.HistoryChangeCount()
-	a.goroutines.Go(func() {
+	p.goroutines.Go(func() {
 		for isRunning := true; isRunning; {
-			isRunning = retry.Sleep(a.ctx, historyInterval)
+			isRunning = retry.Sleep(p.ctx, historyInterval)
 			changes := hub.HistoryChangeCount()
 			if changes == stored {
 				continue
@@ -43,7 +43,7 @@ func (a *agent) persistEventHistory(hub *service.Hub) {
 			}
 			if err != nil {
 				// The node reports a full or broken disk as a problem.
-				a.logger.Debug("cannot store the events of the last day", "file", historyFile, "error", err)
+				p.logger.Debug("cannot store the events of the last day", "file", historyFile, "error", err)
 				continue
 			}
 			stored = changes

@@ -14,22 +14,22 @@ import (
 
 // listenHostSocket opens the Unix socket through which local commands call the agent. Call it while the process may
 // still write to the socket's folder. A failure is only logged, because the node works without the socket.
-func (a *agent) listenHostSocket() {
+func (p *process) listenHostSocket() {
 	const key = "socket"
-	gid, err := groupID(a.settings.LocalGroup)
+	gid, err := groupID(p.settings.LocalGroup)
 	if err != nil {
-		a.logger.Warn("local-group has no access to this agent", "error", err)
-		isMissing := func() bool { return !a.runner.isGroupAdmitted.Load() }
-		a.problems.SetWhile(isMissing, key, problem.LocalGroupMissing.New(err))
+		p.logger.Warn("local-group has no access to this agent", "error", err)
+		isMissing := func() bool { return !p.runner.isGroupAdmitted.Load() }
+		p.problems.SetWhile(isMissing, key, problem.LocalGroupMissing.New(err))
 	}
-	a.hostPort.Listener, err = rpc.ListenHost(a.stateDir.Socket(), gid)
+	p.hostPort.Listener, err = rpc.ListenHost(p.stateDir.Socket(), gid)
 	if gid >= 0 && errors.Is(err, syscall.EPERM) { // an ordinary user can give a file only to its own groups
-		a.logger.Warn("local-group has no access to this agent", "error", err)
-		a.problems.Set(key, problem.NotInLocalGroup.New())
-		a.hostPort.Listener, err = rpc.ListenHost(a.stateDir.Socket(), -1)
+		p.logger.Warn("local-group has no access to this agent", "error", err)
+		p.problems.Set(key, problem.NotInLocalGroup.New())
+		p.hostPort.Listener, err = rpc.ListenHost(p.stateDir.Socket(), -1)
 	}
 	if err != nil {
-		a.logger.Warn("commands on this host need a client: the socket for them cannot be opened", "error", err)
+		p.logger.Warn("commands on this host need a client: the socket for them cannot be opened", "error", err)
 	}
 }
 
@@ -51,12 +51,12 @@ func groupID(name string) (int, error) {
 }
 
 // serveHostSocket serves RPC calls on the local Unix socket, if it is open.
-func (a *agent) serveHostSocket() {
-	if a.hostPort.Listener == nil {
+func (p *process) serveHostSocket() {
+	if p.hostPort.Listener == nil {
 		return
 	}
-	server := rpc.NewServer(rpc.NewHostSocketHandler(&a.dispatcher, func(r *http.Request) {
-		a.logCallDecision(rpcauth.AuditRecord{Verdict: rpcauth.Allowed, What: r.URL.Path, Source: r.RemoteAddr})
+	server := rpc.NewServer(rpc.NewHostSocketHandler(&p.dispatcher, func(r *http.Request) {
+		p.logCallDecision(rpcauth.AuditRecord{Verdict: rpcauth.Allowed, What: r.URL.Path, Source: r.RemoteAddr})
 	}))
-	a.hostPort.serve(a, server, "host socket stopped")
+	p.hostPort.serve(p, server, "host socket stopped")
 }

@@ -12,8 +12,8 @@ import (
 
 // closedInvitationProblems returns advice for each shared invitation that an eviction has closed, until the keeper has
 // an open invitation for the same names. An eviction at another keeper cannot report the invitation.
-func (a *agent) closedInvitationProblems() (all []problem.Problem) {
-	pending := service.PendingInvitations(a.runner.Invitations(), a.identity.Trust, time.Now())
+func (p *process) closedInvitationProblems() (all []problem.Problem) {
+	pending := service.PendingInvitations(p.runner.Invitations(), p.identity.Trust, time.Now())
 	for _, one := range pending {
 		isOpen := func(other link.Invitation) bool { return other.Name == one.Name && other.ClosedReason == "" }
 		if one.Hosts > 0 && !slices.ContainsFunc(pending, isOpen) {

@@ -23,44 +23,44 @@ import (
 // program that is not a member is only a warning. Then it tries the retry-join addresses until a member answers or
 // retry-max is reached. The channel receives the result of each of these steps. Unless a step has failed, Join then
 // keeps looking for missing members until the agent stops.
-func (a *agent) Join() <-chan error {
+func (p *process) Join() <-chan error {
 	joined := make(chan error, 2)
-	a.goroutines.Go(func() {
-		err := a.joinConfigured()
+	p.goroutines.Go(func() {
+		err := p.joinConfigured()
 		joined <- err
-		if err == nil && len(a.settings.RetryJoin) > 0 {
-			err = a.retryJoin()
+		if err == nil && len(p.settings.RetryJoin) > 0 {
+			err = p.retryJoin()
 			joined <- err
 		}
 		if err == nil {
-			a.rejoinLoop(slices.Concat(a.settings.Join, a.settings.RetryJoin))
+			p.rejoinLoop(slices.Concat(p.settings.Join, p.settings.RetryJoin))
 		}
 	})
 	return joined
 }
 
-func (a *agent) joinConfigured() error {
-	if len(a.settings.Join) == 0 {
+func (p *process) joinConfigured() error {
+	if len(p.settings.Join) == 0 {
 		return nil
 	}
-	n, err := a.joinTargets(a.settings.Join)
-	if errors.Is(err, secgossip.ErrNotNode) && a.node.ShutOut() == nil {
+	n, err := p.joinTargets(p.settings.Join)
+	if errors.Is(err, secgossip.ErrNotNode) && p.node.ShutOut() == nil {
 		// During a migration, Serf may still use that port. Keep running, because other members may contact
 		// this node.
-		a.logger.Warn("no cluster member at the join addresses", "error", err, "next", "another cluster or another program, such as Serf, has that port: correct `join` in the settings of this host, or leave it out")
+		p.logger.Warn("no cluster member at the join addresses", "error", err, "next", "another cluster or another program, such as Serf, has that port: correct `join` in the settings of this host, or leave it out")
 		return nil
 	}
 	if err != nil {
-		return a.explainJoinError(err, "is that agent running, and reachable by UDP and TCP? --retry-join keeps trying instead of giving up")
+		return p.explainJoinError(err, "is that agent running, and reachable by UDP and TCP? --retry-join keeps trying instead of giving up")
 	}
-	a.logger.Info("joined", "answered", n)
+	p.logger.Info("joined", "answered", n)
 	return nil
 }
 
 // explainJoinError adds hint to a join error. If a member has reported that this node was revoked or replaced, the
 // hint for that case is used instead.
-func (a *agent) explainJoinError(err error, hint string) error {
-	if out := a.node.ShutOut(); out != nil {
+func (p *process) explainJoinError(err error, hint string) error {
+	if out := p.node.ShutOut(); out != nil {
 		return &homedir.Problem{Err: fmt.Errorf("%w (%w)", out, err), Next: out.Step()}
 	}
 	return &homedir.Problem{Err: err, Next: hint}
@@ -68,12 +68,12 @@ func (a *agent) explainJoinError(err error, hint string) error {
 
 // joinTargets resolves addresses, DNS names and discovery providers, and joins the resulting addresses. It
 // returns the number of nodes that answered. Lookup errors are returned only if the join fails.
-func (a *agent) joinTargets(places []string) (int, error) {
-	addresses, notFound := discover.Finder{Run: a.askProvider}.Find(a.ctx, places)
+func (p *process) joinTargets(places []string) (int, error) {
+	addresses, notFound := discover.Finder{Run: p.askProvider}.Find(p.ctx, places)
 	if len(addresses) == 0 {
 		return 0, notFound
 	}
-	n, err := a.node.Join(a.ctx, addresses)
+	n, err := p.node.Join(p.ctx, addresses)
 	if err != nil {
 		err = errors.Join(notFound, err)
 	}
@@ -126,23 +126,23 @@ const joinProblemKey = "join"
 
 // isAlone reports whether no other member is alive. It returns false if the cluster has rejected this node,
 // because that is reported as a separate problem.
-func (a *agent) isAlone() bool {
-	return a.node.ShutOut() == nil && !slices.ContainsFunc(a.node.Members(), func(m secgossip.Member) bool {
-		return m.Status.IsLive() && m.Name != a.node.Name()
+func (p *process) isAlone() bool {
+	return p.node.ShutOut() == nil && !slices.ContainsFunc(p.node.Members(), func(m secgossip.Member) bool {
+		return m.Status.IsLive() && m.Name != p.node.Name()
 	})
 }
 
 // hasMetNoMember reports whether this node is alone and has not seen another member since startup. Members
 // that failed later are reported as a separate problem.
-func (a *agent) hasMetNoMember() bool {
-	return a.isAlone() && !slices.ContainsFunc(a.node.Members(), func(m secgossip.Member) bool {
-		return m.Name != a.node.Name() && m.State != secgossip.StateUnseen
+func (p *process) hasMetNoMember() bool {
+	return p.isAlone() && !slices.ContainsFunc(p.node.Members(), func(m secgossip.Member) bool {
+		return m.Name != p.node.Name() && m.State != secgossip.StateUnseen
 	})
 }
 
 // joiner makes repeated attempts to join through a fixed list of targets.
 type joiner struct {
-	*agent
+	*process
 	targets  []string
 	reminder retry.Reminder
 }
@@ -173,24 +173,24 @@ func (j *joiner) tryToJoin() (answered int, err error) {
 }
 
 // retryJoin tries the retry-join targets until a member answers, retry-max is reached or the agent stops.
-func (a *agent) retryJoin() error {
-	series := joiner{agent: a, targets: a.settings.RetryJoin}
-	attempts, counts := newJoinSchedule(a.settings.RetryInterval, time.Now()), true
+func (p *process) retryJoin() error {
+	series := joiner{process: p, targets: p.settings.RetryJoin}
+	attempts, counts := newJoinSchedule(p.settings.RetryInterval, time.Now()), true
 	for {
 		answered, err := series.tryToJoin()
 		if err == nil {
-			a.logger.Info("joined", "answered", answered)
+			p.logger.Info("joined", "answered", answered)
 			return nil
 		}
-		if a.ctx.Err() != nil {
+		if p.ctx.Err() != nil {
 			return nil
 		}
-		if counts && attempts.count == a.settings.RetryMax {
-			return a.explainJoinError(fmt.Errorf("no member answered in %d attempts: %w", attempts.count, err),
+		if counts && attempts.count == p.settings.RetryMax {
+			return p.explainJoinError(fmt.Errorf("no member answered in %d attempts: %w", attempts.count, err),
 				"are those agents running, and reachable by UDP and TCP? without --retry-max the agent keeps trying")
 		}
 		var pause time.Duration
-		if pause, counts = attempts.nextPause(time.Now()); !retry.Sleep(a.ctx, pause) {
+		if pause, counts = attempts.nextPause(time.Now()); !retry.Sleep(p.ctx, pause) {
 			return nil
 		}
 	}
@@ -199,27 +199,27 @@ func (a *agent) retryJoin() error {
 // rejoinLoop periodically joins the targets again while this node is alone or members are missing. The stored addresses
 // of these members may be outdated, so that only a new lookup finds them. A node that the cluster has rejected makes no
 // attempt.
-func (a *agent) rejoinLoop(places []string) {
-	series := joiner{agent: a, targets: places}
-	for len(places) > 0 && retry.Sleep(a.ctx, withJitter(a.settings.RetryInterval)) {
-		live, missing := a.countMembers()
+func (p *process) rejoinLoop(places []string) {
+	series := joiner{process: p, targets: places}
+	for len(places) > 0 && retry.Sleep(p.ctx, withJitter(p.settings.RetryInterval)) {
+		live, missing := p.countMembers()
 		// Each live member tries with probability 1/(live+1), so that the cluster makes about one attempt per
 		// interval.
-		if a.node.ShutOut() != nil || live > 0 && (missing == 0 || rand.N(live+1) > 0) {
+		if p.node.ShutOut() != nil || live > 0 && (missing == 0 || rand.N(live+1) > 0) {
 			continue
 		}
 		if answered, err := series.tryToJoin(); err == nil && live == 0 {
-			a.logger.Info("joined again", "answered", answered)
+			p.logger.Info("joined again", "answered", answered)
 		}
 	}
 }
 
 // countMembers returns the number of other live members and of missing members. A member is missing if it has
 // failed, or if it is known only from an earlier run and may have a new address.
-func (a *agent) countMembers() (live, missing int) {
-	for _, m := range a.node.Members() {
+func (p *process) countMembers() (live, missing int) {
+	for _, m := range p.node.Members() {
 		switch {
-		case m.Name == a.node.Name():
+		case m.Name == p.node.Name():
 		case m.Status == secgossip.StatusFailed || m.State == secgossip.StateUnseen:
 			missing++
 		case m.Status.IsLive():
@@ -231,21 +231,21 @@ func (a *agent) countMembers() (live, missing int) {
 
 // askProvider asks the runner to run a discovery provider and returns the addresses. It returns
 // discover.ErrProviderNotAllowed if the provider is not in the settings.
-func (a *agent) askProvider(ctx context.Context, place string) ([]string, error) {
-	number := slices.Index(a.settings.Providers(), place)
+func (p *process) askProvider(ctx context.Context, place string) ([]string, error) {
+	number := slices.Index(p.settings.Providers(), place)
 	if number < 0 {
 		return nil, discover.ErrProviderNotAllowed
 	}
-	return a.runner.runProvider(ctx, number)
+	return p.runner.runProvider(ctx, number)
 }
 
 // providerStatus returns the status of each discovery provider, keyed by its index and program path. The
 // arguments are omitted because they may contain secrets.
-func (a *agent) providerStatus() map[string]string {
+func (p *process) providerStatus() map[string]string {
 	all := make(map[string]string)
-	for number, place := range a.settings.Providers() {
+	for number, place := range p.settings.Providers() {
 		path, _, _ := discover.ParseProviderTarget(place)
-		m := a.runner.providerResult(number)
+		m := p.runner.providerResult(number)
 		text := fmt.Sprintf("%d runs, %d failures, %d addresses", m.Runs, m.Failures, len(m.Addresses))
 		if m.Problem != "" {
 			text += ", failed: " + m.Problem

@@ -110,7 +110,7 @@ func TestANodeThatOnlyReachesItselfHasNotJoined(t *testing.T) {
 	again, err := Start(second, loopback.Settings("retry-max=1"), io.Discard)
 	check(t, err)
 	defer again.Close()
-	again.agent.settings.RetryJoin = own(again)
+	again.process.settings.RetryJoin = own(again)
 	joined := again.Join()
 	check(t, <-joined)
 	if err := <-joined; err == nil || !strings.Contains(err.Error(), "only this node answered") {

@@ -18,17 +18,17 @@ import (
 // listenMetrics opens the metrics listener if metrics-addr is set. While the port is in use, or if the folder of the
 // socket is missing, the agent runs without metrics and reports a problem. Missing metrics should not keep a node out
 // of the cluster.
-func (a *agent) listenMetrics(options startOptions) error {
-	if a.settings.Metrics.Network == "" {
+func (p *process) listenMetrics(options startOptions) error {
+	if p.settings.Metrics.Network == "" {
 		return nil
 	}
 	open := func() (net.Listener, error) {
-		return metrics.Listen(a.settings.Metrics.Network, a.settings.Metrics.Addr)
+		return metrics.Listen(p.settings.Metrics.Network, p.settings.Metrics.Addr)
 	}
-	listener, err := a.listenOrWait(options, metricsAddrSetting, a.settings.Metrics.Addr, func() (net.Listener, error) {
+	listener, err := p.listenOrWait(options, metricsAddrSetting, p.settings.Metrics.Addr, func() (net.Listener, error) {
 		listener, err := open()
 		if isPortInUse(err) {
-			return a.listenLater(metricsAddrSetting, a.settings.Metrics.Addr, open, err), nil
+			return p.listenLater(metricsAddrSetting, p.settings.Metrics.Addr, open, err), nil
 		}
 		return listener, err
 	})
@@ -37,15 +37,15 @@ func (a *agent) listenMetrics(options startOptions) error {
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		// A later attempt would fail, because the confined process has no access to a new folder.
-		p := problem.MetricsFolderMissing.New(a.settings.Metrics.Addr, metricsAddrSetting)
-		a.logger.Warn("cannot serve metrics", "error", err, "next", p.Hint())
-		a.problems.Set(metricsAddrSetting, p)
+		found := problem.MetricsFolderMissing.New(p.settings.Metrics.Addr, metricsAddrSetting)
+		p.logger.Warn("cannot serve metrics", "error", err, "next", found.Hint())
+		p.problems.Set(metricsAddrSetting, found)
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", link.ErrSetup, explainMetricsError(err))
 	}
-	a.metricsPort.Listener = listener
+	p.metricsPort.Listener = listener
 	return nil
 }
 
@@ -61,28 +61,28 @@ func explainMetricsError(err error) error {
 
 // metricsSocketFolder returns the folder of the metrics socket, or "" if there is no such socket. The agent
 // needs access to that folder to remove the socket at exit.
-func (a *agent) metricsSocketFolder() string {
-	if a.settings.Metrics.Network != "unix" || a.metricsPort.Listener == nil {
+func (p *process) metricsSocketFolder() string {
+	if p.settings.Metrics.Network != "unix" || p.metricsPort.Listener == nil {
 		return ""
 	}
-	return filepath.Dir(a.settings.Metrics.Addr)
+	return filepath.Dir(p.settings.Metrics.Addr)
 }
 
 // serveMetrics serves the metrics without authentication, if their listener is open.
-func (a *agent) serveMetrics() {
-	if a.metricsPort.Listener != nil {
-		a.metricsPort.serve(a, metrics.NewServer(a.collectMetrics, a.unhealthyReason), "metrics stopped")
+func (p *process) serveMetrics() {
+	if p.metricsPort.Listener != nil {
+		p.metricsPort.serve(p, metrics.NewServer(p.collectMetrics, p.unhealthyReason), "metrics stopped")
 	}
 }
 
 // unhealthyReason returns why this agent is not a working member, or "" if it is healthy. A single node is
 // healthy unless it has join addresses or failed members.
-func (a *agent) unhealthyReason() string {
-	if a.node.ShutOut() != nil {
+func (p *process) unhealthyReason() string {
+	if p.node.ShutOut() != nil {
 		return "not accepted by the other members"
 	}
-	expected := len(a.settings.Join)+len(a.settings.RetryJoin) > 0 || a.node.Figures().Members[secgossip.StatusFailed] > 0
-	if expected && a.isAlone() {
+	expected := len(p.settings.Join)+len(p.settings.RetryJoin) > 0 || p.node.Figures().Members[secgossip.StatusFailed] > 0
+	if expected && p.isAlone() {
 		return "no other member is alive"
 	}
 	return ""
@@ -92,14 +92,14 @@ func (a *agent) unhealthyReason() string {
 //
 // Threat L10: metrics are numbers with fixed labels. They contain no names of nodes, clients, events or
 // handlers, and the number of series does not depend on the cluster.
-func (a *agent) collectMetrics() []metrics.Metric {
-	f := a.node.Figures()
+func (p *process) collectMetrics() []metrics.Metric {
+	f := p.node.Figures()
 	var asked, unanswered uint64
-	for number := range a.settings.Providers() {
-		m := a.runner.providerResult(number)
+	for number := range p.settings.Providers() {
+		m := p.runner.providerResult(number)
 		asked, unanswered = asked+m.Runs, unanswered+m.Failures
 	}
-	status, _ := a.runner.Status() // after an error, the previous status
+	status, _ := p.runner.Status() // after an error, the previous status
 	waiting := 0
 	for _, s := range status.Handlers {
 		waiting += int(s.Record.GetWaiting())
@@ -119,24 +119,24 @@ func (a *agent) collectMetrics() []metrics.Metric {
 		problems[string(kind)] = 0
 	}
 	problemsByCode := map[string]float64{problem.Unknown.Code: 0} // the metric exists without problems, too
-	for _, p := range a.node.ListProblems() {
-		if p.Severity != problem.Advice && p.Code != problem.TemporaryNoAnswer.Code { // these need no operator
-			problems[string(p.Kind)]++
-			problemsByCode[problem.DeclarationOf(p.Code).Code]++ // other hosts cannot add label values
+	for _, found := range p.node.ListProblems() {
+		if found.Severity != problem.Advice && found.Code != problem.TemporaryNoAnswer.Code { // these need no operator
+			problems[string(found.Kind)]++
+			problemsByCode[problem.DeclarationOf(found.Code).Code]++ // other hosts cannot add label values
 		}
 	}
 	ends := map[string]float64{"node": float64(f.Until.Unix())}
-	for _, one := range a.node.Authorities() { // keep the earliest expiry of each class
+	for _, one := range p.node.Authorities() { // keep the earliest expiry of each class
 		if end := float64(one.NotAfter.Unix()); ends[one.Class] == 0 || end < ends[one.Class] {
 			ends[one.Class] = end
 		}
 	}
-	gossip, rpc := countsToFloats(f.Counters), countsToFloats(a.rpcCounters())
-	dropped := status.DroppedCount + a.runner.droppedQueries.Load() // includes events that never reached a handler's queue
+	gossip, rpc := countsToFloats(f.Counters), countsToFloats(p.rpcCounters())
+	dropped := status.DroppedCount + p.runner.droppedQueries.Load() // includes events that never reached a handler's queue
 	handlers := map[string]float64{"runs": float64(status.Runs), "failures": float64(status.Failures), "events_dropped": float64(dropped)}
 	providers := map[string]float64{"runs": float64(asked), "failures": float64(unanswered)}
 	all := []metrics.Metric{
-		{Name: "secgossip_build_info", Help: "The version of the agent.", Kind: metrics.Gauge, Label: "version", Values: map[string]float64{a.options.release: 1}},
+		{Name: "secgossip_build_info", Help: "The version of the agent.", Kind: metrics.Gauge, Label: "version", Values: map[string]float64{p.options.release: 1}},
 		{Name: "secgossip_members", Help: "Members by status.", Kind: metrics.Gauge, Label: "status", Values: members},
 		{Name: "secgossip_members_absent", Help: "Members that are not there: away after a stop, unseen since this agent started, gone for good, or temporary and vanished.", Kind: metrics.Gauge, Label: "state", Values: states},
 		{Name: "secgossip_problems", Help: "Problems that need an operator, by kind, on all hosts of the cluster: see secgossip status.", Kind: metrics.Gauge, Label: "kind", Values: problems},
@@ -172,8 +172,8 @@ func (a *agent) collectMetrics() []metrics.Metric {
 }
 
 // rpcCounters returns the counters of the RPC that only increase.
-func (a *agent) rpcCounters() map[string]uint64 {
-	all := a.rpc.Counters()
+func (p *process) rpcCounters() map[string]uint64 {
+	all := p.rpc.Counters()
 	delete(all, "connections")
 	return all
 }

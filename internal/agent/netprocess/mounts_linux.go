@@ -59,16 +59,16 @@ func mountFiles(policy confine.Policy, order *link.StartConfig, socketFolder str
 
 // enterTree makes the tree the root directory of this process.
 func enterTree(tree confine.Tree) error {
-	agent, err := unix.Open(tree.Path("agent"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	process, err := unix.Open(tree.Path("agent"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
-	defer unix.Close(agent)
+	defer unix.Close(process)
 	// Replace the inherited folder descriptors, because they lead outside the new root. This drops the
 	// references of this process to the locks. That is safe because the runner still holds the locks and
 	// outlives this process.
 	for _, fd := range []int{HomeFD, DirFD} {
-		if err := unix.Dup3(agent, fd, unix.O_CLOEXEC); err != nil {
+		if err := unix.Dup3(process, fd, unix.O_CLOEXEC); err != nil {
 			return err
 		}
 	}

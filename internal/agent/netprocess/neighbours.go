@@ -23,7 +23,7 @@ const (
 
 // mdnsDiscovery announces this node and finds other nodes on the local network by multicast DNS.
 type mdnsDiscovery struct {
-	*agent
+	*process
 	announcement   io.Closer // nil while this node is not announced
 	announcedAddrs string    // node and interface addresses at the last announcement
 
@@ -31,13 +31,13 @@ type mdnsDiscovery struct {
 }
 
 // discoverNeighbours announces this node by multicast DNS and joins newly found nodes, until the agent stops.
-func (a *agent) discoverNeighbours() {
-	local := mdnsDiscovery{agent: a}
+func (p *process) discoverNeighbours() {
+	local := mdnsDiscovery{process: p}
 	defer local.stopAnnouncement()
-	for pause := time.Duration(0); retry.Sleep(a.ctx, pause); {
-		neighbours := discover.Neighbours{Name: a.settings.Discover}
+	for pause := time.Duration(0); retry.Sleep(p.ctx, pause); {
+		neighbours := discover.Neighbours{Name: p.settings.Discover}
 		var err error
-		if name := a.settings.MDNSIface; name != "" {
+		if name := p.settings.MDNSIface; name != "" {
 			if neighbours.Iface, err = net.InterfaceByName(name); err != nil {
 				err = fmt.Errorf("interface %q: %w", name, err)
 			}
@@ -46,9 +46,9 @@ func (a *agent) discoverNeighbours() {
 			err = local.announceNode(neighbours)
 		}
 		if local.announceReminder.IsDue(err, time.Now()) {
-			a.logger.Error("cannot announce this node by mDNS yet", "error", err)
+			p.logger.Error("cannot announce this node by mDNS yet", "error", err)
 		}
-		if pause = mdnsQueryInterval; neighbours.Iface == nil && a.settings.MDNSIface != "" {
+		if pause = mdnsQueryInterval; neighbours.Iface == nil && p.settings.MDNSIface != "" {
 			pause = ifaceRetryInterval
 			continue
 		}
@@ -118,9 +118,9 @@ func (n *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
 }
 
 // liveAddresses returns the addresses of this node, followed by the addresses of the other live members.
-func (a *agent) liveAddresses() (addresses []string) {
-	all := a.node.Endpoints()
-	for _, m := range a.node.Members() {
+func (p *process) liveAddresses() (addresses []string) {
+	all := p.node.Endpoints()
+	for _, m := range p.node.Members() {
 		if m.Status.IsLive() && m.Endpoint.IsValid() && !slices.Contains(all, m.Endpoint) {
 			all = append(all, m.Endpoint)
 		}

@@ -25,7 +25,7 @@ type controller struct {
 	cancelStartup context.CancelFunc
 
 	reloadMu   sync.Mutex // held during a reload
-	reloadable *agent     // nil unless the agent is running
+	reloadable *process   // nil unless the agent is running
 }
 
 // Run is the main function of the network process. It runs an agent with the settings from the runner until
@@ -77,10 +77,10 @@ func offerCommand[M any](queue chan<- M, command M) {
 }
 
 // setReloadable waits for a reload in progress, and sets the agent that further reloads change. nil refuses them.
-func (c *controller) setReloadable(a *agent) {
+func (c *controller) setReloadable(p *process) {
 	c.reloadMu.Lock()
 	defer c.reloadMu.Unlock()
-	c.reloadable = a
+	c.reloadable = p
 }
 
 func (c *controller) reloadAgent(_ context.Context, m *link.Reconfigure) (link.SettingKeys, error) {
@@ -132,7 +132,7 @@ func (c *controller) runAgent(order *link.StartConfig, paths pathRewriter, log i
 	if order.SendsNameServers {
 		net.DefaultResolver = &net.Resolver{Dial: c.servers.dialNameServer}
 	}
-	a, err := startAgent(at, settings, c.runner, startOptions{
+	p, err := startProcess(at, settings, c.runner, startOptions{
 		ctx:         c.startup,
 		portTimeout: link.InUseTimeout,
 		confine:     newConfineFunc(order),
@@ -147,52 +147,52 @@ func (c *controller) runAgent(order *link.StartConfig, paths pathRewriter, log i
 	if err != nil {
 		return err
 	}
-	self := a.node.Endpoint()
+	self := p.node.Endpoint()
 	// Send the members from the previous run, so that handlers that write member lists include members that
 	// have not answered yet.
-	if err := c.runner.sendMembers(link.EventRememberedMembers, a.node.Members()); err != nil {
-		a.logger.Warn("cannot send the members of the previous run to handlers", "error", err)
+	if err := c.runner.sendMembers(link.EventRememberedMembers, p.node.Members()); err != nil {
+		p.logger.Warn("cannot send the members of the previous run to handlers", "error", err)
 	}
-	c.setReloadable(a)
+	c.setReloadable(p)
 	err = c.runner.link.Send(&link.ReadyNotice{Addr: self.Addr().AsSlice(), Port: self.Port()})
 	var leave func() error
 	if err == nil {
-		a.goroutines.Go(func() { a.reportHealth(c.runner.link) })
-		leave, err = c.awaitStop(a, log)
+		p.goroutines.Go(func() { p.reportHealth(c.runner.link) })
+		leave, err = c.awaitStop(p, log)
 	}
 	c.setReloadable(nil)
 	if leave != nil {
-		err = c.leaveCluster(a, leave, log)
+		err = c.leaveCluster(p, leave, log)
 	}
-	return errors.Join(err, a.Close())
+	return errors.Join(err, p.Close())
 }
 
 // awaitStop joins the cluster and waits for a reason to stop. If the node must leave the cluster first, awaitStop
 // returns the function for that.
-func (c *controller) awaitStop(a *agent, log io.Writer) (leave func() error, err error) {
-	for joined := a.Join(); err == nil; {
+func (c *controller) awaitStop(p *process, log io.Writer) (leave func() error, err error) {
+	for joined := p.Join(); err == nil; {
 		select {
 		case err = <-joined:
 		case stop := <-c.stops:
 			if stop != nil && stop.Leave {
-				leave = a.LeaveToReturn
+				leave = p.LeaveToReturn
 			}
 			return leave, nil
-		case <-a.LeaveRequested():
+		case <-p.LeaveRequested():
 			fmt.Fprintln(log, "==> Asked to leave the cluster...")
-			return a.Leave, nil
+			return p.Leave, nil
 		}
 	}
 	return nil, err
 }
 
 // leaveCluster waits until the node has left the cluster. A second signal ends the wait.
-func (c *controller) leaveCluster(a *agent, leave func() error, log io.Writer) error {
+func (c *controller) leaveCluster(p *process, leave func() error, log io.Writer) error {
 	left := make(chan error, 1)
 	go func() { left <- leave() }()
 	select {
 	case err := <-left:
-		close(a.leaveDone)
+		close(p.leaveDone)
 		return err
 	case stop := <-c.stops:
 		if stop != nil {

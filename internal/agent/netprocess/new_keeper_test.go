@@ -53,7 +53,7 @@ func stealOnlyKeeper(t *testing.T) (homes []homedir.Home, root *pki.Authority) {
 }
 
 // startReloadable runs an agent in this process until the test ends. Unlike Start, it serves reloads.
-func startReloadable(t *testing.T, at homedir.Home) *agent {
+func startReloadable(t *testing.T, at homedir.Home) *process {
 	ours, theirs := net.Pipe()
 	exited, stopped := make(chan error, 1), make(chan error, 1)
 	host := runner.Host{
@@ -68,7 +68,7 @@ func startReloadable(t *testing.T, at homedir.Home) *agent {
 	}()
 	l := link.New(theirs, link.Network)
 	p := serveRunner(l, func() { close(exited) })
-	a, err := startAgent(at, loopback.Settings(), p.runner, startOptions{ctx: context.Background()}, io.Discard)
+	a, err := startProcess(at, loopback.Settings(), p.runner, startOptions{ctx: context.Background()}, io.Discard)
 	check(t, err)
 	p.setReloadable(a)
 	check(t, l.Send(new(link.ReadyNotice)))
@@ -80,19 +80,19 @@ func startReloadable(t *testing.T, at homedir.Home) *agent {
 }
 
 // inviteNode invites a node with the client of a home, enrolls the node over the network, and returns its home.
-func (a *agent) inviteNode(t *testing.T, at homedir.Home, name pki.Name) homedir.Home {
+func (p *process) inviteNode(t *testing.T, at homedir.Home, name pki.Name) homedir.Home {
 	client, err := at.LoadClient(time.Now())
 	check(t, err)
 	token, err := homedir.SigningToken(client, time.Now())
 	check(t, err)
 	invitation := enroll.New(client.Trust.Cluster(), time.Now().Add(enroll.Life))
-	invitation.Addresses = a.node.Endpoints()
+	invitation.Addresses = p.node.Endpoints()
 	keys := invitation.Keys()
 	order, err := rpcauth.SignInvitation(client.Key, token, client.Trust.Cluster(), rpcauth.Invitation{
 		Kind: pki.KindNode, Name: name, Ends: invitation.Ends, Knock: keys.PreambleKey, Keeper: keys.KeeperKey, Host: keys.HostKey,
 	})
 	check(t, err)
-	check(t, a.runner.Invite(t.Context(), order))
+	check(t, p.runner.Invite(t.Context(), order))
 	guest := enroll.Enrollee{Invitation: invitation, Now: time.Now, Dial: func(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", to.String())
 	}}

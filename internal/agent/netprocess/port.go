@@ -15,11 +15,11 @@ type port struct {
 
 // serve runs server in the background until close is called. If the server fails earlier, serve logs
 // failureMessage and the error.
-func (p *port) serve(a *agent, server *http.Server, failureMessage string) {
+func (p *port) serve(owner *process, server *http.Server, failureMessage string) {
 	p.server = server
-	a.goroutines.Go(func() {
+	owner.goroutines.Go(func() {
 		if err := server.Serve(p.Listener); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			a.logger.Error(failureMessage, "error", err)
+			owner.logger.Error(failureMessage, "error", err)
 		}
 	})
 }

@@ -58,9 +58,9 @@ func (f *problemSet) listActive() (all []problem.Problem) {
 
 // localProblems returns the problems of this host, including those of its handlers. The node adds them to the
 // cluster's problem list.
-func (a *agent) localProblems() []problem.Problem {
-	all := a.problems.listActive()
-	status, _ := a.runner.Status() // after an error, the previous status
+func (p *process) localProblems() []problem.Problem {
+	all := p.problems.listActive()
+	status, _ := p.runner.Status() // after an error, the previous status
 	for _, h := range status.Handlers {
 		all = append(all, handlerProblems(h, time.Now())...)
 	}
@@ -68,7 +68,7 @@ func (a *agent) localProblems() []problem.Problem {
 		all = append(all, problem.EventLate.New(run.Name, run.EventID))
 	}
 	all = append(all, valueProblems(status)...)
-	all = append(all, a.closedInvitationProblems()...)
+	all = append(all, p.closedInvitationProblems()...)
 	switch {
 	case status.HasRoot:
 		all = append(all, problem.RootOnHost.New())
@@ -83,8 +83,8 @@ func (a *agent) localProblems() []problem.Problem {
 	if len(status.Restart) > 0 {
 		all = append(all, problem.RestartNeeded.New(strings.Join(status.Restart, ", ")))
 	}
-	for i, p := range all {
-		all[i].What, all[i].Next = a.options.paths.rewrite(p.What), a.options.paths.rewrite(p.Next)
+	for i, found := range all {
+		all[i].What, all[i].Next = p.options.paths.rewrite(found.What), p.options.paths.rewrite(found.Next)
 	}
 	return all
 }

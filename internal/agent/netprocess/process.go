@@ -3,8 +3,8 @@
 // other process, the runner, starts it, runs the handlers and holds the issuing key. They communicate through
 // package link.
 //
-// [Run] is the entry point. It receives the settings from the runner and starts an agent, the main type of
-// this package. The agent loads the keys, drops its privileges, and then opens the gossip and RPC ports. An
+// [Run] is the entry point. It receives the settings from the runner and starts a process, the main type of
+// this package. The process loads the keys, drops its privileges, and then opens the gossip and RPC ports. An
 // observer forwards cluster events to the runner and to client streams. Package service answers the RPC
 // calls. Background goroutines join the cluster, renew certificates and write the audit log.
 //
@@ -28,9 +28,9 @@ import (
 	"github.com/secgossip/secgossip/secgossip"
 )
 
-// agent holds the state of the network process. Handlers and discovery providers belong to the runner
+// process holds the state of the network process. Handlers and discovery providers belong to the runner
 // instead.
-type agent struct {
+type process struct {
 	settings   settings.Settings // settings at startup, without the handler settings
 	stateDir   homedir.StateDir
 	identity   *homedir.Node
@@ -68,53 +68,53 @@ type agent struct {
 	closeMu        sync.Mutex // prevents runInBackground from starting a goroutine while Close cancels ctx
 }
 
-// runInBackground runs f in a goroutine that Close waits for. f must return soon after a.ctx is cancelled. If
+// runInBackground runs f in a goroutine that Close waits for. f must return soon after p.ctx is cancelled. If
 // Close has begun, runInBackground returns false and does not run f.
-func (a *agent) runInBackground(f func()) bool {
-	a.closeMu.Lock()
-	defer a.closeMu.Unlock()
-	if a.ctx.Err() != nil {
+func (p *process) runInBackground(f func()) bool {
+	p.closeMu.Lock()
+	defer p.closeMu.Unlock()
+	if p.ctx.Err() != nil {
 		return false
 	}
-	a.goroutines.Go(f)
+	p.goroutines.Go(f)
 	return true
 }
 
 // LeaveRequested returns a channel that is closed when a client asks the agent to leave the cluster.
-func (a *agent) LeaveRequested() <-chan struct{} { return a.leaveRequested }
+func (p *process) LeaveRequested() <-chan struct{} { return p.leaveRequested }
 
 // Leave leaves the cluster permanently. The caller must call Close afterwards.
-func (a *agent) Leave() error { return a.node.Leave() }
+func (p *process) Leave() error { return p.node.Leave() }
 
 // LeaveToReturn is like Leave, but the other members expect the agent to come back, as after a reboot.
-func (a *agent) LeaveToReturn() error { return a.node.LeaveToReturn() }
+func (p *process) LeaveToReturn() error { return p.node.LeaveToReturn() }
 
 // Close delivers the events that wait for coalescing, stops all servers and goroutines, waits for them, and
 // erases the secrets.
-func (a *agent) Close() error {
-	if a.observer != nil {
-		a.observer.stopCoalescing()
+func (p *process) Close() error {
+	if p.observer != nil {
+		p.observer.stopCoalescing()
 	}
-	a.closeMu.Lock()
-	a.cancel()
-	a.closeMu.Unlock()
+	p.closeMu.Lock()
+	p.cancel()
+	p.closeMu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), link.CloseTimeout)
 	defer cancel()
 	problems := []error{
-		a.metricsPort.close(a.ctx), // a.ctx is cancelled, so scrapes are not waited for
-		a.hostPort.close(ctx),
-		a.rpcPort.close(ctx), // lets a pending Leave call receive its response
+		p.metricsPort.close(p.ctx), // p.ctx is cancelled, so scrapes are not waited for
+		p.hostPort.close(ctx),
+		p.rpcPort.close(ctx), // lets a pending Leave call receive its response
 	}
-	if a.node != nil {
-		problems = append(problems, a.node.Close())
+	if p.node != nil {
+		problems = append(problems, p.node.Close())
 	}
-	a.goroutines.Wait()
-	if a.audits != nil {
-		problems = append(problems, a.audits.close())
+	p.goroutines.Wait()
+	if p.audits != nil {
+		problems = append(problems, p.audits.close())
 	}
-	if a.identity != nil {
+	if p.identity != nil {
 		// A call that is still running after link.CloseTimeout gets an error from the destroyed keys.
-		a.identity.Destroy()
+		p.identity.Destroy()
 	}
 	return errors.Join(problems...)
 }

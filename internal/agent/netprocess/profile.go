@@ -13,13 +13,13 @@ import (
 
 // chooseProfile returns the profile for the node. If the result is empty, the node derives the profile from its
 // present and previous addresses. At a first boot with late DHCP it has neither, so the join targets decide.
-func (a *agent) chooseProfile() secgossip.Profile {
-	s := a.settings
+func (p *process) chooseProfile() secgossip.Profile {
+	s := p.settings
 	if s.Profile != "" || len(s.Advertise) > 0 || !s.Bind.Addr.Addr().IsUnspecified() || hasNetworkAddress() {
 		return s.Profile
 	}
-	saved := secgossip.ReadSavedState(a.stateDir.State(), a.identity.Trust, time.Now())
-	if at, _, ok := saved.Holder(a.identity.Identity.Name); ok && !at.Addr().IsLoopback() {
+	saved := secgossip.ReadSavedState(p.stateDir.State(), p.identity.Trust, time.Now())
+	if at, _, ok := saved.Holder(p.identity.Identity.Name); ok && !at.Addr().IsLoopback() {
 		return ""
 	}
 	return profileOfTargets(slices.Concat(s.Join, s.RetryJoin))

@@ -12,61 +12,61 @@ import (
 
 // reconfigure verifies the settings and identity files of a reload. Unless the request is a dry run, it then applies
 // them and returns the keys of the changed settings.
-func (a *agent) reconfigure(c *link.Reconfigure) (changed []string, err error) {
+func (p *process) reconfigure(c *link.Reconfigure) (changed []string, err error) {
 	settings, err := settings.DecodeFromRunner(c.Settings)
 	if err != nil {
 		return nil, err
 	}
 	files := homedir.Files{Bundle: c.Bundle, Certificate: c.Certificate, Credential: c.Credential}
-	identity, err := a.identity.Reread(files, time.Now())
+	identity, err := p.identity.Reread(files, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	if own := a.credential.Load(); identity.Credential.Term().Signed.Before(own.Credential.Term().Signed) {
+	if own := p.credential.Load(); identity.Credential.Term().Signed.Before(own.Credential.Term().Signed) {
 		// The credential on disk is older than the one in use, because a write failed or an old file was
 		// restored. Prefer the credential in use, which expires later.
-		certificate, err := a.identity.Identity.Certificate()
+		certificate, err := p.identity.Identity.Certificate()
 		if err != nil {
 			return nil, err
 		}
 		files.Certificate, files.Credential = pki.EncodeCertificates(certificate.Certificate), own.Raw
-		if newer, err := a.identity.Reread(files, time.Now()); err == nil {
+		if newer, err := p.identity.Reread(files, time.Now()); err == nil {
 			identity = newer
 		}
 	}
 	if c.IsDryRun {
 		return nil, nil
 	}
-	if err := a.applyReloadedIdentity(identity); err != nil {
+	if err := p.applyReloadedIdentity(identity); err != nil {
 		return nil, err
 	}
-	a.logger.Info("identity reloaded", "until", identity.Credential.NotAfter)
-	changed, err = a.applySettings(settings)
-	if renewErr := a.node.Renew(identity.Raw); renewErr != nil {
-		a.logger.Error("cannot announce the new certificate to the cluster: reload again", "error", renewErr)
+	p.logger.Info("identity reloaded", "until", identity.Credential.NotAfter)
+	changed, err = p.applySettings(settings)
+	if renewErr := p.node.Renew(identity.Raw); renewErr != nil {
+		p.logger.Error("cannot announce the new certificate to the cluster: reload again", "error", renewErr)
 		err = errors.Join(err, renewErr)
 	}
 	return changed, err
 }
 
-func (a *agent) applyReloadedIdentity(identity *homedir.VerifiedIdentity) error {
-	a.identityStore.mu.Lock()
-	defer a.identityStore.mu.Unlock()
+func (p *process) applyReloadedIdentity(identity *homedir.VerifiedIdentity) error {
+	p.identityStore.mu.Lock()
+	defer p.identityStore.mu.Unlock()
 	if err := identity.Use(); err != nil {
 		return err
 	}
-	a.credential.Store(identity)
+	p.credential.Store(identity)
 	return nil
 }
 
 // applySettings applies the log level and the tags, which can change without a restart. It returns the names
 // of the changed settings.
-func (a *agent) applySettings(settings settings.Settings) (changed []string, err error) {
-	if settings.LogLevel != a.level.Level() {
-		a.level.Set(settings.LogLevel)
+func (p *process) applySettings(settings settings.Settings) (changed []string, err error) {
+	if settings.LogLevel != p.level.Level() {
+		p.level.Set(settings.LogLevel)
 		changed = append(changed, "log-level")
 	}
-	retagged, err := a.tags.reloadTags(a.node, settings.Tags)
+	retagged, err := p.tags.reloadTags(p.node, settings.Tags)
 	if retagged && err == nil {
 		changed = append(changed, "tag")
 	}

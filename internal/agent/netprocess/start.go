@@ -32,7 +32,7 @@ const maxLockedBuffers = 16
 // metrics socket from that folder.
 type confineFunc func(socketFolder string) ([]handler.Layer, error)
 
-// startOptions holds the parameters of startAgent that are not settings.
+// startOptions holds the parameters of startProcess that are not settings.
 type startOptions struct {
 	ctx         context.Context  // cancelling it aborts the startup
 	portTimeout time.Duration    // how long to wait for a port in use
@@ -43,15 +43,15 @@ type startOptions struct {
 	paths       pathRewriter     // replaces /proc/self/fd paths in messages
 }
 
-// startAgent loads the home and starts the node and its servers. It writes a banner and then the log to log.
+// startProcess loads the home and starts the node and its servers. It writes a banner and then the log to log.
 // The caller must hold the lock of the home. An error wraps link.ErrSetup if a restart with the same settings
 // and home would fail again.
-func startAgent(at homedir.Home, settings settings.Settings, runner *runnerClient, options startOptions, log io.Writer) (*agent, error) {
+func startProcess(at homedir.Home, settings settings.Settings, runner *runnerClient, options startOptions, log io.Writer) (*process, error) {
 	if err := keyring.Harden(maxLockedBuffers); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return nil, fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
 	gate := &logs.Gate{Output: log}
-	a := &agent{
+	p := &process{
 		settings:       settings,
 		stateDir:       cmp.Or(options.stateDir, at.DefaultStateDir()),
 		options:        options,
@@ -63,187 +63,187 @@ func startAgent(at homedir.Home, settings settings.Settings, runner *runnerClien
 		leaveRequested: make(chan struct{}),
 		leaveDone:      make(chan struct{}),
 	}
-	a.enrollServer.agent = a
-	a.level.Set(settings.LogLevel)
-	textLog := slog.NewTextHandler(gate, &slog.HandlerOptions{Level: &a.level})
-	a.logger = slog.New(slog.NewMultiHandler(textLog, a.logs.Handler()))
-	a.ctx, a.cancel = context.WithCancel(context.Background())
-	a.runner.onWait = func() { gate.Release("") }
-	if err := a.startParts(at); err != nil {
+	p.enrollServer.process = p
+	p.level.Set(settings.LogLevel)
+	textLog := slog.NewTextHandler(gate, &slog.HandlerOptions{Level: &p.level})
+	p.logger = slog.New(slog.NewMultiHandler(textLog, p.logs.Handler()))
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	p.runner.onWait = func() { gate.Release("") }
+	if err := p.startParts(at); err != nil {
 		gate.Release("")
-		a.Close()
+		p.Close()
 		return nil, err
 	}
-	gate.Release(a.banner())
-	return a, nil
+	gate.Release(p.banner())
+	return p, nil
 }
 
 // startParts starts the parts of the process, each after the parts that it uses.
-func (a *agent) startParts(at homedir.Home) error {
-	if err := a.loadHome(at, a.options); err != nil {
+func (p *process) startParts(at homedir.Home) error {
+	if err := p.loadHome(at, p.options); err != nil {
 		return err
 	}
-	if a.identity.Keyring.Recovered() {
-		a.logger.Warn("keyring was damaged, its previous version is in use; newer epochs are fetched from other members")
+	if p.identity.Keyring.Recovered() {
+		p.logger.Warn("keyring was damaged, its previous version is in use; newer epochs are fetched from other members")
 	}
-	a.openAudit()
-	a.identityStore.bundle = a.identity.Trust.Bundle()
-	a.runner.trust.trust = a.identity.Trust
+	p.openAudit()
+	p.identityStore.bundle = p.identity.Trust.Bundle()
+	p.runner.trust.trust = p.identity.Trust
 	events := service.NewHub()
-	a.persistEventHistory(events)
-	answers := &service.AnswerForwarder{Streams: events, Logger: a.logger}
-	a.runner.answers.Store(answers)
-	if err := a.serveRPC(); err != nil {
+	p.persistEventHistory(events)
+	answers := &service.AnswerForwarder{Streams: events, Logger: p.logger}
+	p.runner.answers.Store(answers)
+	if err := p.serveRPC(); err != nil {
 		return err
 	}
-	a.startObserver(events, answers)
-	if err := a.startNode(); err != nil {
+	p.startObserver(events, answers)
+	if err := p.startNode(); err != nil {
 		return err
 	}
-	answers.Node.Store(a.node)
-	a.goroutines.Go(func() { a.audits.announceHeadLoop(a.ctx, a.node) })
-	a.enrollServer.isReady.Store(true)
-	a.goroutines.Go(func() { a.newRenewer(a.requestRenewal).Run(a.ctx) })
-	a.goroutines.Go(a.renewClientLoop)
-	a.goroutines.Go(a.syncEnrollmentsLoop)
-	a.goroutines.Go(a.storeIdentityLoop)
-	a.runner.setAcknowledger(a.node.Acknowledge)
-	a.runner.setRevocationSource(a.node.SignedRevocations)
+	answers.Node.Store(p.node)
+	p.goroutines.Go(func() { p.audits.announceHeadLoop(p.ctx, p.node) })
+	p.enrollServer.isReady.Store(true)
+	p.goroutines.Go(func() { p.newRenewer(p.requestRenewal).Run(p.ctx) })
+	p.goroutines.Go(p.renewClientLoop)
+	p.goroutines.Go(p.syncEnrollmentsLoop)
+	p.goroutines.Go(p.storeIdentityLoop)
+	p.runner.setAcknowledger(p.node.Acknowledge)
+	p.runner.setRevocationSource(p.node.SignedRevocations)
 	// The runner needs the trust lists before it repeats interrupted runs.
-	if err := errors.Join(a.runner.sendTrust(), a.tags.storeAndSend(a.node.Tags())); err != nil {
+	if err := errors.Join(p.runner.sendTrust(), p.tags.storeAndSend(p.node.Tags())); err != nil {
 		return err
 	}
-	a.goroutines.Go(a.forwardValues)
-	a.serveMetrics()
-	a.serveHostSocket()
-	if a.settings.Discover != "" {
-		a.goroutines.Go(a.discoverNeighbours)
+	p.goroutines.Go(p.forwardValues)
+	p.serveMetrics()
+	p.serveHostSocket()
+	if p.settings.Discover != "" {
+		p.goroutines.Go(p.discoverNeighbours)
 	}
-	a.startService(events)
+	p.startService(events)
 	return nil
 }
 
 // startObserver starts to forward the events of the cluster to the runner and to the streams of clients.
-func (a *agent) startObserver(events *service.Hub, answers *service.AnswerForwarder) {
+func (p *process) startObserver(events *service.Hub, answers *service.AnswerForwarder) {
 	observer := &observer{
-		runner:    a.runner,
+		runner:    p.runner,
 		hub:       events,
-		logger:    a.logger,
+		logger:    p.logger,
 		nowFunc:   time.Now,
-		audits:    a.audits,
-		rootState: a.answerRootQuery,
+		audits:    p.audits,
+		rootState: p.answerRootQuery,
 		answerBuiltin: func(q secgossip.Query, answer func([]byte) ([]byte, error)) {
-			a.runInBackground(func() {
-				if a.holdAnswer(q) {
+			p.runInBackground(func() {
+				if p.holdAnswer(q) {
 					answers.AnswerBuiltin(q, answer)
 				}
 			})
 		},
 	}
 	observer.startCoalescing()
-	a.observer = observer
-	a.goroutines.Go(func() { observer.members.deliverBatches(a.ctx) })
-	a.goroutines.Go(func() { observer.events.deliverBatches(a.ctx) })
+	p.observer = observer
+	p.goroutines.Go(func() { observer.members.deliverBatches(p.ctx) })
+	p.goroutines.Go(func() { observer.events.deliverBatches(p.ctx) })
 }
 
 // startNode starts the gossip node. It waits for the renewal of an expired certificate, and for the bind address.
-func (a *agent) startNode() error {
-	a.epoch = a.identity.Keyring.Keyring().Primary().Number
-	if err := a.awaitRenewalIfExpired(a.options.ctx); err != nil {
+func (p *process) startNode() error {
+	p.epoch = p.identity.Keyring.Keyring().Primary().Number
+	if err := p.awaitRenewalIfExpired(p.options.ctx); err != nil {
 		return err
 	}
-	config := a.nodeConfig()
-	err := a.awaitAddress(a.options, "bind", a.settings.Bind.Addr.String(), func() (err error) {
-		a.node, err = secgossip.New(config)
+	config := p.nodeConfig()
+	err := p.awaitAddress(p.options, "bind", p.settings.Bind.Addr.String(), func() (err error) {
+		p.node, err = secgossip.New(config)
 		return err
 	})
 	if err != nil {
-		return explainListenError("bind", a.settings.Bind.Addr, a.stateDir.Explain(err))
+		return explainListenError("bind", p.settings.Bind.Addr, p.stateDir.Explain(err))
 	}
-	a.observer.node.Store(a.node)
+	p.observer.node.Store(p.node)
 	return nil
 }
 
 // nodeConfig returns the configuration of the gossip node.
-func (a *agent) nodeConfig() secgossip.Config {
-	identity := a.identity.Identity
-	identity.Credential = a.credential.Load().Raw
+func (p *process) nodeConfig() secgossip.Config {
+	identity := p.identity.Identity
+	identity.Credential = p.credential.Load().Raw
 	return secgossip.Config{
 		Identity:  identity,
-		Trust:     a.identity.Trust,
-		Keyring:   a.identity.Keyring,
-		Observer:  a.observer,
-		Bind:      a.settings.Bind.Addr,
-		IPv4First: a.settings.Bind.IPv4First,
-		Advertise: a.settings.AdvertisedAddresses(),
-		Tags:      a.settings.Tags,
-		Profile:   a.chooseProfile(),
-		StateDir:  a.stateDir.State(),
-		Rejoin:    a.settings.Rejoin,
-		Release:   a.options.release,
-		Replay:    a.settings.Replay,
+		Trust:     p.identity.Trust,
+		Keyring:   p.identity.Keyring,
+		Observer:  p.observer,
+		Bind:      p.settings.Bind.Addr,
+		IPv4First: p.settings.Bind.IPv4First,
+		Advertise: p.settings.AdvertisedAddresses(),
+		Tags:      p.settings.Tags,
+		Profile:   p.chooseProfile(),
+		StateDir:  p.stateDir.State(),
+		Rejoin:    p.settings.Rejoin,
+		Release:   p.options.release,
+		Replay:    p.settings.Replay,
 
 		ObservedBuiltins: []string{
 			rpcauth.OutcomeQuery, rpcauth.WitnessQuery, rpcauth.RootQuery, rpcauth.ValueQuery, rpcauth.RunsQuery,
 		},
 		Acknowledged:      true,
-		SignedReportsOnly: a.settings.SignedOnly,
+		SignedReportsOnly: p.settings.SignedOnly,
 
-		ReconnectTimeout: a.settings.ReconnectTimeout,
-		TombstoneTimeout: a.settings.TombstoneTimeout,
+		ReconnectTimeout: p.settings.ReconnectTimeout,
+		TombstoneTimeout: p.settings.TombstoneTimeout,
 
-		Accepted:    func(e secgossip.Event) { a.runner.outcomes.MarkPending(e.Key(), e.ID) },
-		Missed:      a.runner.noteMissed,
-		HasHandler:  a.runner.wantsEvent,
-		Invited:     a.enrollServer.matchPreamble,
-		Witness:     a.audits.storeWitnessedHead,
-		Renew:       a.renewAtIssuer,
-		Enrollments: a.enrollmentListIfDifferent,
-		OnTrustList: a.handleNewTrustList,
-		OnValues:    a.auditValueChanges,
-		RotateEvery: a.settings.RotateEvery,
+		Accepted:    func(e secgossip.Event) { p.runner.outcomes.MarkPending(e.Key(), e.ID) },
+		Missed:      p.runner.noteMissed,
+		HasHandler:  p.runner.wantsEvent,
+		Invited:     p.enrollServer.matchPreamble,
+		Witness:     p.audits.storeWitnessedHead,
+		Renew:       p.renewAtIssuer,
+		Enrollments: p.enrollmentListIfDifferent,
+		OnTrustList: p.handleNewTrustList,
+		OnValues:    p.auditValueChanges,
+		RotateEvery: p.settings.RotateEvery,
 		UnauthenticatedCounts: func() map[string]uint64 {
-			return map[string]uint64{"rpc_strangers_dropped": a.rpc.Counters()["strangers_dropped"]}
+			return map[string]uint64{"rpc_strangers_dropped": p.rpc.Counters()["strangers_dropped"]}
 		},
-		OnRevocations:    a.handleRevocations,
-		ApplyRevocations: a.runner.applyRevocations,
+		OnRevocations:    p.handleRevocations,
+		ApplyRevocations: p.runner.applyRevocations,
 
-		Problems: a.localProblems,
-		Logger:   a.logger,
+		Problems: p.localProblems,
+		Logger:   p.logger,
 	}
 }
 
 // loadHome loads the keys and certificates from the home. It drops the privileges of the process as soon as
 // the keys are loaded.
-func (a *agent) loadHome(at homedir.Home, options startOptions) error {
-	if err := at.Sweep(a.stateDir); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func (p *process) loadHome(at homedir.Home, options startOptions) error {
+	if err := at.Sweep(p.stateDir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		// Leftover files are encrypted and never read, so this is not fatal. The next startup tries again.
-		a.logger.Warn("cannot remove temporary files", "error", err)
+		p.logger.Warn("cannot remove temporary files", "error", err)
 	}
 	if inner := at.NestedHome(); inner != "" {
-		a.logger.Warn("another home was copied into this one, and is not used", "file", filepath.Base(string(inner)))
+		p.logger.Warn("another home was copied into this one, and is not used", "file", filepath.Base(string(inner)))
 	}
 	var listening error // wraps link.ErrSetup only if a restart would fail again
 	var err error
-	a.identity, err = at.LoadNodeAndConfine(a.stateDir, a.settings.Unlock, a.settings.Keyring == settings.KeyringMemory, func() error {
+	p.identity, err = at.LoadNodeAndConfine(p.stateDir, p.settings.Unlock, p.settings.Keyring == settings.KeyringMemory, func() error {
 		// Unix sockets must be created while the process may still write to their folders.
-		if listening = a.listenMetrics(options); listening != nil {
+		if listening = p.listenMetrics(options); listening != nil {
 			return listening
 		}
-		a.listenHostSocket()
+		p.listenHostSocket()
 		if options.confine == nil {
 			return nil
 		}
 		var err error
-		a.layers, err = options.confine(a.metricsSocketFolder())
+		p.layers, err = options.confine(p.metricsSocketFolder())
 		return err
-	}, at.CertificateValidationTime(a.stateDir, time.Now()))
+	}, at.CertificateValidationTime(p.stateDir, time.Now()))
 	if listening != nil {
 		return listening
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
-	a.credential.Store(a.identity.CurrentIdentity())
+	p.credential.Store(p.identity.CurrentIdentity())
 	return nil
 }

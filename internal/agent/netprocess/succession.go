@@ -38,32 +38,32 @@ type storedIdentity struct {
 const storeInterval = 10 * time.Second
 
 // storeIdentityLoop calls storeIdentity every storeInterval until the agent stops.
-func (a *agent) storeIdentityLoop() {
-	for range pace.TickFromNow(a.ctx, storeInterval) {
-		a.storeIdentity(a.ctx)
+func (p *process) storeIdentityLoop() {
+	for range pace.TickFromNow(p.ctx, storeInterval) {
+		p.storeIdentity(p.ctx)
 	}
 }
 
 // storeIdentity writes this node's certificate and the trust bundle, if the files on disk are outdated. It
 // returns the current certificate chain and, if writing failed, the error text. The chain is nil unless there
 // is a root key replacement or an unsaved renewal.
-func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, reason string) {
-	a.identityStore.mu.Lock()
-	defer a.identityStore.mu.Unlock()
-	trust, issued := a.identity.Trust, a.credential.Load()
-	own, err := a.identity.Identity.Certificate()
-	if err != nil || !trust.IsRootChanging() && !trust.IsRootReplaced() && !a.identityStore.hasUnsavedRenewal {
+func (p *process) storeIdentity(ctx context.Context) (chain [][]byte, reason string) {
+	p.identityStore.mu.Lock()
+	defer p.identityStore.mu.Unlock()
+	trust, issued := p.identity.Trust, p.credential.Load()
+	own, err := p.identity.Identity.Certificate()
+	if err != nil || !trust.IsRootChanging() && !trust.IsRootReplaced() && !p.identityStore.hasUnsavedRenewal {
 		return nil, ""
 	}
 	chain = trust.Rechained(own.Certificate)
 	bundle, certificate := trust.Bundle(), pki.EncodeCertificates(chain)
 	state := sha256.Sum256(slices.Concat(bundle, certificate, issued.Raw))
-	if state == a.identityStore.digest && !a.identityStore.hasUnsavedRenewal {
+	if state == p.identityStore.digest && !p.identityStore.hasUnsavedRenewal {
 		return chain, ""
 	}
-	fresh, err := a.identity.VerifyRenewal(certificate, issued.Raw, time.Now())
+	fresh, err := p.identity.VerifyRenewal(certificate, issued.Raw, time.Now())
 	if err == nil {
-		_, err = callIssuer(ctx, a.runner, &link.StoreIdentity{Certificate: certificate, Credential: issued.Raw, Bundle: bundle})
+		_, err = callIssuer(ctx, p.runner, &link.StoreIdentity{Certificate: certificate, Credential: issued.Raw, Bundle: bundle})
 	}
 	if err == nil {
 		err = fresh.Use()
@@ -71,50 +71,50 @@ func (a *agent) storeIdentity(ctx context.Context) (chain [][]byte, reason strin
 	if err != nil {
 		// Do not report the first failure. The issuer certificate that the new root key has signed may not
 		// have arrived yet.
-		if a.identityStore.failures++; a.identityStore.failures > 1 && ctx.Err() == nil {
-			a.problems.Set("identity", problem.CertificateUnwritable.New(err, disk.SuggestWriteFix(err)))
-			if a.identityStore.reminder.IsDue(err, time.Now()) {
-				a.logger.Error("cannot store the certificate of this node: the agent retries", "error", err)
+		if p.identityStore.failures++; p.identityStore.failures > 1 && ctx.Err() == nil {
+			p.problems.Set("identity", problem.CertificateUnwritable.New(err, disk.SuggestWriteFix(err)))
+			if p.identityStore.reminder.IsDue(err, time.Now()) {
+				p.logger.Error("cannot store the certificate of this node: the agent retries", "error", err)
 			}
 		}
 		return chain, err.Error()
 	}
-	a.problems.Clear("identity")
-	a.identityStore.reminder.IsDue(nil, time.Now())
-	a.credential.Store(fresh)
-	if a.identityStore.hasUnsavedRenewal {
-		a.logger.Info("the renewed certificate is on disk now")
+	p.problems.Clear("identity")
+	p.identityStore.reminder.IsDue(nil, time.Now())
+	p.credential.Store(fresh)
+	if p.identityStore.hasUnsavedRenewal {
+		p.logger.Info("the renewed certificate is on disk now")
 	}
-	a.identityStore.digest, a.identityStore.failures, a.identityStore.hasUnsavedRenewal = state, 0, false
-	if !bytes.Equal(bundle, a.identityStore.bundle) {
-		a.identityStore.bundle = bundle
+	p.identityStore.digest, p.identityStore.failures, p.identityStore.hasUnsavedRenewal = state, 0, false
+	if !bytes.Equal(bundle, p.identityStore.bundle) {
+		p.identityStore.bundle = bundle
 		message := "the new root of the cluster has replaced the old one"
 		if trust.IsRootChanging() {
 			message = "the root of the cluster is being replaced: this host trusts both"
 		}
-		a.logger.Info(message)
+		p.logger.Info(message)
 	}
 	return chain, ""
 }
 
 // issuingKeyID returns the id of this keeper's issuing key, or zeros on other nodes.
-func (a *agent) issuingKeyID() (id [16]byte) {
-	if a.identity.Issuer != id || !a.mayHaveIssuer() {
-		return a.identity.Issuer
+func (p *process) issuingKeyID() (id [16]byte) {
+	if p.identity.Issuer != id || !p.mayHaveIssuer() {
+		return p.identity.Issuer
 	}
 	// A reload has turned this node into a keeper, and the new issuing key has signed its certificate.
-	if own, err := a.identity.Identity.Certificate(); err == nil {
+	if own, err := p.identity.Identity.Certificate(); err == nil {
 		copy(id[:], own.Leaf.AuthorityKeyId)
 	}
 	return id
 }
 
 // answerRootQuery returns the progress of this node in the replacement of the root key.
-func (a *agent) answerRootQuery([]byte) ([]byte, error) {
-	chain, reason := a.storeIdentity(a.ctx)
-	trust := a.identity.Trust
+func (p *process) answerRootQuery([]byte) ([]byte, error) {
+	chain, reason := p.storeIdentity(p.ctx)
+	trust := p.identity.Trust
 	id, _ := trust.NewestRoot()
-	s := succession.State{Root: id, Issuer: a.issuingKeyID(), Problem: reason}
+	s := succession.State{Root: id, Issuer: p.issuingKeyID(), Problem: reason}
 	if reason == "" && chain != nil {
 		var certs []*x509.Certificate
 		for _, raw := range chain {

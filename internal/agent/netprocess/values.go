@@ -15,7 +15,7 @@ import (
 )
 
 // auditValueChanges records in the audit log that clients have set or unset these values, and wakes forwardValues.
-func (a *agent) auditValueChanges(news []secgossip.Value) {
+func (p *process) auditValueChanges(news []secgossip.Value) {
 	for _, v := range news {
 		record := audit.Record{
 			Action: "set", Actor: v.Principal, Token: hex.EncodeToString(v.TokenID[:]), Name: v.Name,
@@ -24,23 +24,23 @@ func (a *agent) auditValueChanges(news []secgossip.Value) {
 		if len(v.Text) == 0 {
 			record.Action = "unset"
 		}
-		a.audits.addRecord(record)
+		p.audits.addRecord(record)
 	}
-	pace.WakeLoop(a.valuesChanged)
+	pace.WakeLoop(p.valuesChanged)
 }
 
 // forwardValues sends the values to the runner after each change, until the agent stops.
-func (a *agent) forwardValues() {
+func (p *process) forwardValues() {
 	for hadValues := false; ; {
 		// IsCurrent is read first, so that it never describes values that were read before the comparison.
-		values := &link.Values{IsCurrent: a.node.HasCurrentValues()}
-		if values.Items = a.node.SignedValues(); hadValues || len(values.Items) > 0 {
-			err := a.runner.sendTrust() // the runner needs it to verify the values
+		values := &link.Values{IsCurrent: p.node.HasCurrentValues()}
+		if values.Items = p.node.SignedValues(); hadValues || len(values.Items) > 0 {
+			err := p.runner.sendTrust() // the runner needs it to verify the values
 			if err == nil {
-				err = a.runner.link.Send(values)
+				err = p.runner.link.Send(values)
 			}
 			if err != nil {
-				if errors.Is(err, link.ErrClosed) || !retry.Sleep(a.ctx, time.Second) {
+				if errors.Is(err, link.ErrClosed) || !retry.Sleep(p.ctx, time.Second) {
 					return
 				}
 				continue
@@ -48,9 +48,9 @@ func (a *agent) forwardValues() {
 		}
 		hadValues = len(values.Items) > 0
 		select {
-		case <-a.ctx.Done():
+		case <-p.ctx.Done():
 			return
-		case <-a.valuesChanged:
+		case <-p.valuesChanged:
 		}
 	}
 }
