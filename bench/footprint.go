@@ -18,15 +18,15 @@ const footprintEvents = 12_000
 // clusters run at the same time, so that a change of the machine's speed affects them equally.
 func measureFootprint(ctx context.Context, subjects []subject) (result table, err error) {
 	var running []system
-	for _, one := range subjects {
-		fmt.Fprintf(os.Stderr, "starting %d agents of %s\n", one.setup.agents, one.name)
-		s, startErr := one.start(one.setup)
+	for _, subject := range subjects {
+		fmt.Fprintf(os.Stderr, "starting %d agents of %s\n", subject.setup.agents, subject.name)
+		s, startErr := subject.start(subject.setup)
 		if startErr != nil {
-			return result, fmt.Errorf("%s: %w", one.name, startErr)
+			return result, fmt.Errorf("%s: %w", subject.name, startErr)
 		}
 		defer func() { err = errors.Join(err, s.stop()) }()
 		if err := awaitAll(ctx, s); err != nil {
-			return result, fmt.Errorf("%s: %w", one.name, err)
+			return result, fmt.Errorf("%s: %w", subject.name, err)
 		}
 		running = append(running, s)
 	}
@@ -37,8 +37,8 @@ func measureFootprint(ctx context.Context, subjects []subject) (result table, er
 	}
 	measuring.Wait()
 	result.addRow("program", "idle processor time", "ratio", "anonymous memory after 12,000 events", "ratio")
-	for i, one := range subjects {
-		result.addRow(one.name, fmt.Sprintf("%.2f ms/s", busy[i]), ratio(busy[0], busy[i]),
+	for i, subject := range subjects {
+		result.addRow(subject.name, fmt.Sprintf("%.2f ms/s", busy[i]), ratio(busy[0], busy[i]),
 			fmt.Sprintf("%.1f MiB", memory[i]), ratio(memory[0], memory[i]))
 	}
 	return result, errors.Join(problems...)

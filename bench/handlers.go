@@ -113,16 +113,16 @@ func watchOutputs(s system) (*outputWatcher, error) {
 
 // await waits until all files contain payload or the deadline passes. It returns the time at which the wait
 // ended, and the number of files without the payload.
-func (n *outputWatcher) await(payload string, deadline time.Time) (last time.Time, missing int, err error) {
-	if err := n.file.SetReadDeadline(deadline); err != nil {
+func (w *outputWatcher) await(payload string, deadline time.Time) (last time.Time, missing int, err error) {
+	if err := w.file.SetReadDeadline(deadline); err != nil {
 		return last, 0, err
 	}
 	buffer := make([]byte, 4096)
-	for had := make(map[int32]bool); len(had) < len(n.paths); {
-		size, err := n.file.Read(buffer)
+	for had := make(map[int32]bool); len(had) < len(w.paths); {
+		size, err := w.file.Read(buffer)
 		last = time.Now()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return last, len(n.paths) - len(had), nil
+			return last, len(w.paths) - len(had), nil
 		}
 		if err != nil {
 			return last, 0, err
@@ -132,12 +132,12 @@ func (n *outputWatcher) await(payload string, deadline time.Time) (last time.Tim
 		for rest := buffer[:size]; len(rest) >= syscall.SizeofInotifyEvent; {
 			watch := int32(binary.NativeEndian.Uint32(rest))
 			rest = rest[syscall.SizeofInotifyEvent+binary.NativeEndian.Uint32(rest[12:]):]
-			content, err := os.ReadFile(n.paths[watch])
+			content, err := os.ReadFile(w.paths[watch])
 			if err != nil {
 				return last, 0, err
 			}
-			news := string(content[n.read[watch]:])
-			n.read[watch] = len(content)
+			news := string(content[w.read[watch]:])
+			w.read[watch] = len(content)
 			if strings.Contains(news, payload+"\n") {
 				had[watch] = true
 			}

@@ -207,11 +207,11 @@ func run(ctx context.Context, bin, former string, chosen, systems []string) (err
 				startFormer := func(want setup) (system, error) { return startSecgossip(ctx, former, want) }
 				subjects = append(subjects, subject{"former build", want, startFormer, nil})
 			}
-			one, err := measureFootprint(ctx, subjects)
+			footprint, err := measureFootprint(ctx, subjects)
 			if err != nil {
 				return err
 			}
-			tables = append(tables, one)
+			tables = append(tables, footprint)
 		}
 	}
 	fmt.Printf("%s; load before %s, after %s\n\n", hardware(), before, load())

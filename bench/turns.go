@@ -20,8 +20,8 @@ func measureSubjects(ctx context.Context, t trial, subjects []subject) error {
 	if t.turns > 0 {
 		return measureInTurns(ctx, subjects, t.measurements, t.turns)
 	}
-	for _, one := range subjects {
-		if err := measureInTurns(ctx, []subject{one}, t.measurements, 1); err != nil {
+	for _, measured := range subjects {
+		if err := measureInTurns(ctx, []subject{measured}, t.measurements, 1); err != nil {
 			return err
 		}
 	}
@@ -37,18 +37,18 @@ func measureInTurns(ctx context.Context, subjects []subject, measurements []meas
 			err = errors.Join(err, s.stop())
 		}
 	}()
-	for _, one := range subjects {
-		fmt.Fprintf(os.Stderr, "starting %d agents of %s\n", one.setup.agents, one.name)
-		s, err := one.start(one.setup)
+	for _, subject := range subjects {
+		fmt.Fprintf(os.Stderr, "starting %d agents of %s\n", subject.setup.agents, subject.name)
+		s, err := subject.start(subject.setup)
 		if err == nil {
 			running = append(running, s)
 			err = awaitAll(ctx, s)
 		}
-		if err == nil && one.setup.hasStoredEvents {
+		if err == nil && subject.setup.hasStoredEvents {
 			err = storeEvents(ctx, s)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", one.name, err)
+			return fmt.Errorf("%s: %w", subject.name, err)
 		}
 	}
 	for _, m := range measurements {
@@ -63,12 +63,12 @@ func measureInTurns(ctx context.Context, subjects []subject, measurements []meas
 				results[i] = append(results[i], figures)
 			}
 		}
-		for i, one := range subjects {
+		for i, subject := range subjects {
 			for _, f := range medianFigures(results[i]) {
-				if one.setup.hasStoredEvents {
+				if subject.setup.hasStoredEvents {
 					f.what += storedEventsLabel
 				}
-				*one.figures = append(*one.figures, f)
+				*subject.figures = append(*subject.figures, f)
 			}
 		}
 	}

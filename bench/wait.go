@@ -149,12 +149,12 @@ func timeInTurns(ctx context.Context, all []contender) (medians []time.Duration,
 			if c.isSlow && turn%slowTurn != 0 {
 				continue
 			}
-			one, err := c.timeOnce(ctx, turn)
+			sample, err := c.timeOnce(ctx, turn)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", c.name, err)
 			}
 			if turn > 0 {
-				took[i] = append(took[i], one)
+				took[i] = append(took[i], sample)
 			}
 		}
 	}

@@ -56,35 +56,35 @@ func newAgentPin(operator *home.Client, agent homedir.Agent, storeMu *sync.Mutex
 }
 
 // checkCertificate returns ErrOtherNode if the verified chain does not belong to the expected node.
-func (c *agentPin) checkCertificate(chain []*x509.Certificate) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (p *agentPin) checkCertificate(chain []*x509.Certificate) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	got := chain[0].Subject.CommonName
-	if c.expectedAgent.MatchesNode(got) {
-		c.chain = chain
+	if p.expectedAgent.MatchesNode(got) {
+		p.chain = chain
 		return nil
 	}
 	return &home.Problem{
-		Err: fmt.Errorf("%w: the node at %s is %q, but this client expects %q", ErrOtherNode, c.expectedAgent.Addr, got, c.expectedAgent.Node),
+		Err: fmt.Errorf("%w: the node at %s is %q, but this client expects %q", ErrOtherNode, p.expectedAgent.Addr, got, p.expectedAgent.Node),
 		Next: fmt.Sprintf("to accept %s, run the command once with `--rpc-addr %s@%s`. If the address leads to several nodes: `--rpc-addr '*@%s'`",
-			got, got, c.expectedAgent.Addr, c.expectedAgent.Addr),
+			got, got, p.expectedAgent.Addr, p.expectedAgent.Addr),
 	}
 }
 
 // verifyNode returns the name of the node that has answered last, and an error if that node is known to be evicted.
-func (c *agentPin) verifyNode() (node string, err error) {
-	c.mu.Lock()
-	chain := c.chain
-	c.mu.Unlock()
+func (p *agentPin) verifyNode() (node string, err error) {
+	p.mu.Lock()
+	chain := p.chain
+	p.mu.Unlock()
 	if chain == nil {
 		return "", nil
 	}
-	return chain[0].Subject.CommonName, c.checkEviction(chain)
+	return chain[0].Subject.CommonName, p.checkEviction(chain)
 }
 
 // checkEviction returns an error if a revocation or a trust list excludes the node of chain.
-func (c *agentPin) checkEviction(chain []*x509.Certificate) error {
-	_, err := c.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode)
+func (p *agentPin) checkEviction(chain []*x509.Certificate) error {
+	_, err := p.operator.Trust.VerifyChain(chain, time.Now(), pki.KindNode)
 	if errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
 		return err
 	}
@@ -96,52 +96,52 @@ type fetchKey struct{}
 
 // checkAnsweringNode pins the node that has answered, and fetches and stores its revocations and trust lists
 // if they have changed. It returns an error if they revoke that node itself.
-func (c *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response) error {
+func (p *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response) error {
 	shown := answer.Header.Get(rpc.RevocationsHeader) // older agents omit this header
 	if shown == "" || answer.StatusCode != http.StatusOK || answer.TLS == nil ||
-		call.Context().Value(fetchKey{}) != nil || !c.needsFetch(shown) {
+		call.Context().Value(fetchKey{}) != nil || !p.needsFetch(shown) {
 		return nil
 	}
-	c.fetchMu.Lock()
-	defer c.fetchMu.Unlock()
-	if !c.needsFetch(shown) {
+	p.fetchMu.Lock()
+	defer p.fetchMu.Unlock()
+	if !p.needsFetch(shown) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithValue(call.Context(), fetchKey{}, true), trustFetchTimeout)
 	defer cancel()
-	trust, err := c.fetch(ctx, new(secgossipv1.FetchTrustRequest))
+	trust, err := p.fetch(ctx, new(secgossipv1.FetchTrustRequest))
 	if err != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.pausedUntil = time.Now().Add(trustRetryPause)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.pausedUntil = time.Now().Add(trustRetryPause)
 		return nil
 	}
 	chain := answer.TLS.PeerCertificates
-	c.storeMu.Lock()
-	c.operator.Trust.AcceptChain(chain, time.Now())
-	_ = homedir.StoreRevocations(c.operator, trust.GetIssuers(), trust.GetRevocations()) // in a read-only home, they apply only to this process
-	c.storeMu.Unlock()
-	if err := c.checkEviction(chain); err != nil {
+	p.storeMu.Lock()
+	p.operator.Trust.AcceptChain(chain, time.Now())
+	_ = homedir.StoreRevocations(p.operator, trust.GetIssuers(), trust.GetRevocations()) // in a read-only home, they apply only to this process
+	p.storeMu.Unlock()
+	if err := p.checkEviction(chain); err != nil {
 		return err
 	}
-	known := homedir.Agent{Addr: c.expectedAgent.Addr, Node: c.expectedAgent.Node, Revocations: shown} // safe without mu, because writers also hold fetchMu
+	known := homedir.Agent{Addr: p.expectedAgent.Addr, Node: p.expectedAgent.Node, Revocations: shown} // safe without mu, because writers also hold fetchMu
 	if known.Node == "" {
-		known.Node = c.choosePinPattern(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
+		known.Node = p.choosePinPattern(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
 	}
-	_ = homedir.StoreAgent(c.operator, known) // the home may be read-only
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.expectedAgent, c.isOverridden = known, false
+	_ = homedir.StoreAgent(p.operator, known) // the home may be read-only
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.expectedAgent, p.isOverridden = known, false
 	return nil
 }
 
 // needsFetch reports whether the client should fetch the agent's trust data now. shown is the agent's summary
 // of its revocations.
-func (c *agentPin) needsFetch(shown string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	isKnown := shown == rpc.NoRevocations || shown == c.expectedAgent.Revocations
-	return (c.expectedAgent.Node == "" || c.isOverridden || !isKnown) && time.Now().After(c.pausedUntil)
+func (p *agentPin) needsFetch(shown string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	isKnown := shown == rpc.NoRevocations || shown == p.expectedAgent.Revocations
+	return (p.expectedAgent.Node == "" || p.isOverridden || !isKnown) && time.Now().After(p.pausedUntil)
 }
 
 // anyNode is the pattern that accepts every node at an address.
@@ -150,8 +150,8 @@ const anyNode = "*"
 // choosePinPattern returns the node pattern to pin after node has answered. If the dialed address belongs to node,
 // the pattern is its name. Otherwise it is anyNode, because a load balancer or tunnel may lead to another
 // node next time.
-func (c *agentPin) choosePinPattern(ctx context.Context, node string, addresses []string) string {
-	host, _, err := net.SplitHostPort(c.expectedAgent.Addr)
+func (p *agentPin) choosePinPattern(ctx context.Context, node string, addresses []string) string {
+	host, _, err := net.SplitHostPort(p.expectedAgent.Addr)
 	if err != nil {
 		return anyNode
 	}
@@ -161,7 +161,7 @@ func (c *agentPin) choosePinPattern(ctx context.Context, node string, addresses 
 	}
 	var own, others []netip.Addr
 	for _, at := range all {
-		isOwn := at.IsLoopback() && homedir.LocalNodeName(c.operator) == node || slices.ContainsFunc(addresses, func(text string) bool {
+		isOwn := at.IsLoopback() && homedir.LocalNodeName(p.operator) == node || slices.ContainsFunc(addresses, func(text string) bool {
 			address, err := netip.ParseAddrPort(text)
 			return err == nil && address.Addr().Unmap() == at.Unmap()
 		})
@@ -183,14 +183,14 @@ func (c *agentPin) choosePinPattern(ctx context.Context, node string, addresses 
 }
 
 // tlsConfig returns a TLS configuration that accepts only the expected node.
-func (c *agentPin) tlsConfig(own func() (*tls.Certificate, error)) *tls.Config {
-	config := c.operator.Trust.ClientTLS(own, "", time.Now)
+func (p *agentPin) tlsConfig(own func() (*tls.Certificate, error)) *tls.Config {
+	config := p.operator.Trust.ClientTLS(own, "", time.Now)
 	verify := config.VerifyConnection
 	config.VerifyConnection = func(state tls.ConnectionState) error {
 		if err := verify(state); err != nil {
 			return err
 		}
-		return c.checkCertificate(state.PeerCertificates)
+		return p.checkCertificate(state.PeerCertificates)
 	}
 	return config
 }

@@ -35,77 +35,77 @@ type clockRequest struct {
 
 // fetchTime fetches the agent's Lamport time, unless the last result is still fresh. It reports whether the
 // agent accepts one signature for several events.
-func (k *eventClock) fetchTime(ctx context.Context, c *Client) (together bool, err error) {
-	k.mu.Lock()
-	if time.Since(k.fetchedAt) < clockRefreshInterval {
-		defer k.mu.Unlock()
-		return k.canBatch, nil
+func (e *eventClock) fetchTime(ctx context.Context, c *Client) (together bool, err error) {
+	e.mu.Lock()
+	if time.Since(e.fetchedAt) < clockRefreshInterval {
+		defer e.mu.Unlock()
+		return e.canBatch, nil
 	}
-	request := k.request
+	request := e.request
 	if request == nil {
 		request = &clockRequest{doneCh: make(chan struct{})}
-		if !c.sendTasks.runTask(func() { k.requestTime(request, c) }) {
-			k.mu.Unlock()
+		if !c.sendTasks.runTask(func() { e.requestTime(request, c) }) {
+			e.mu.Unlock()
 			return false, ErrClosed
 		}
-		k.request = request
+		e.request = request
 	}
-	k.mu.Unlock()
+	e.mu.Unlock()
 	select {
 	case <-request.doneCh:
 	case <-ctx.Done():
 		return false, ctx.Err()
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.canBatch, request.err
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.canBatch, request.err
 }
 
 // requestTime performs a clockRequest. It uses the client's context, so that the request continues if one
 // caller gives up.
-func (k *eventClock) requestTime(request *clockRequest, c *Client) {
+func (e *eventClock) requestTime(request *clockRequest, c *Client) {
 	var answer *secgossipv1.PrepareEventResponse
 	// Report an invalid token before calling the agent.
 	_, err := c.signingToken(c.ctx, time.Now())
 	if err == nil {
 		answer, err = rpc.CallWithTimeout(c.ctx, c.timeout(), c.PrepareEvent, new(secgossipv1.PrepareEventRequest))
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	if err == nil {
-		k.fetchedAt, k.nextTime, k.canBatch = time.Now(), max(k.nextTime, answer.GetLtime()), answer.GetTogether()
+		e.fetchedAt, e.nextTime, e.canBatch = time.Now(), max(e.nextTime, answer.GetLtime()), answer.GetTogether()
 	}
-	request.err, k.request = err, nil
+	request.err, e.request = err, nil
 	close(request.doneCh)
 }
 
 // issueTime returns the time at which to sign the next event, usually the present time. A Lamport time may exceed the
 // issue time only by rpcauth.MaxLamportAhead. After a client with a fast clock, a client with a slow clock therefore
 // needs a later issue time. Otherwise hosts would skip its event as older.
-func (k *eventClock) issueTime() time.Time {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (e *eventClock) issueTime() time.Time {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	now := time.Now()
 	highest := uint64(now.UnixMilli()) + rpcauth.MaxLamportAhead
-	if k.nextTime <= highest || k.nextTime-highest > uint64(maxIssueLead.Milliseconds()) {
+	if e.nextTime <= highest || e.nextTime-highest > uint64(maxIssueLead.Milliseconds()) {
 		return now
 	}
-	return now.Add(time.Duration(k.nextTime-highest) * time.Millisecond)
+	return now.Add(time.Duration(e.nextTime-highest) * time.Millisecond)
 }
 
 // latestTime returns the highest Lamport time that the agent or this client is known to have used.
-func (k *eventClock) latestTime() uint64 {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return max(k.nextTime, 1) - 1
+func (e *eventClock) latestTime() uint64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return max(e.nextTime, 1) - 1
 }
 
 // reserveTimes reserves count consecutive Lamport times and returns the first. They are later than the
 // agent's last known time and than all earlier events of this client.
-func (k *eventClock) reserveTimes(now time.Time, count int) uint64 {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	ltime := rpcauth.LamportTime(now, k.nextTime)
-	k.nextTime = ltime + uint64(count)
+func (e *eventClock) reserveTimes(now time.Time, count int) uint64 {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	ltime := rpcauth.LamportTime(now, e.nextTime)
+	e.nextTime = ltime + uint64(count)
 	return ltime
 }

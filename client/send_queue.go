@@ -40,13 +40,13 @@ type pendingEvent struct {
 
 // tryBecomeSender makes the caller the sender and returns true, unless a request is in progress. The sender must
 // call sendPending when it has finished.
-func (v *sendQueue) tryBecomeSender() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.isSending {
+func (q *sendQueue) tryBecomeSender() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.isSending {
 		return false
 	}
-	v.isSending = true
+	q.isSending = true
 	return true
 }
 
@@ -79,9 +79,9 @@ func (c *Client) fireQueued(ctx context.Context, reqs []rpcauth.EventRequest) []
 }
 
 // isFinished reports whether the result of the event is final.
-func (s *pendingEvent) isFinished() bool {
+func (e *pendingEvent) isFinished() bool {
 	select {
-	case <-s.doneCh:
+	case <-e.doneCh:
 		return true
 	default:
 		return false
@@ -89,9 +89,9 @@ func (s *pendingEvent) isFinished() bool {
 }
 
 // finishEvents sets the result of events and wakes their callers.
-func (v *sendQueue) finishEvents(events []*pendingEvent, err error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (q *sendQueue) finishEvents(events []*pendingEvent, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	finishEventsLocked(events, err)
 }
 

@@ -59,31 +59,31 @@ func newSharedAction(a action.Action) *sharedAction {
 // awaitFreshOutcome requests the action and returns the outcome of a run that begins after the call. An
 // earlier run might miss the changes that the handler has just made. asker holds log attributes that identify
 // the requesting handler.
-func (c *sharedAction) awaitFreshOutcome(
+func (a *sharedAction) awaitFreshOutcome(
 	ctx context.Context, r *Runner, by *actionRequests, limit time.Duration, asker []any,
 ) action.Outcome {
 	if err := by.checkClient(); err != nil {
 		return action.NotCompleted(err.Error())
 	}
-	c.mu.Lock()
+	a.mu.Lock()
 	if context.Cause(by.run.ctx) == errCancelled { // checked under the lock, so that withdrawRequests misses no request
-		c.mu.Unlock()
+		a.mu.Unlock()
 		return action.NotCompleted(errCancelled.Error())
 	}
-	run := c.nextRun
+	run := a.nextRun
 	if run == nil {
 		runCtx, cancel := context.WithCancelCause(r.ctx)
-		run = &actionRun{name: c.Name, doneCh: make(chan struct{}), cancel: func() { cancel(action.ErrCancelled) }}
-		c.nextRun = run
+		run = &actionRun{name: a.Name, doneCh: make(chan struct{}), cancel: func() { cancel(action.ErrCancelled) }}
+		a.nextRun = run
 		// Adding to r.workers is safe here, because the handler's run is part of r.workers and waits for this
 		// call.
-		r.workers.Go(func() { c.runAction(runCtx, r, run, asker) })
+		r.workers.Go(func() { a.runAction(runCtx, r, run, asker) })
 	}
 	run.limit = max(run.limit, limit)
 	if !slices.Contains(run.requesters, by) {
 		run.requesters = append(run.requesters, by)
 	}
-	c.mu.Unlock()
+	a.mu.Unlock()
 	by.actionRuns = append(by.actionRuns[max(0, len(by.actionRuns)+1-maxActionNotes):], run)
 	select {
 	case <-run.doneCh:
@@ -95,11 +95,11 @@ func (c *sharedAction) awaitFreshOutcome(
 
 // runAction waits for the slot and executes the action. The action runs even if all requesters have stopped
 // waiting, because their changes still need it. It does not run if all their clients were revoked meanwhile.
-func (c *sharedAction) runAction(ctx context.Context, r *Runner, run *actionRun, asker []any) {
+func (a *sharedAction) runAction(ctx context.Context, r *Runner, run *actionRun, asker []any) {
 	defer close(run.doneCh)
 	defer run.cancel() // releases ctx
 	select {
-	case <-c.slot:
+	case <-a.slot:
 	case <-ctx.Done():
 		run.outcome = action.NotCompleted("not run: the agent is stopping")
 		if context.Cause(ctx) == action.ErrCancelled {
@@ -107,32 +107,32 @@ func (c *sharedAction) runAction(ctx context.Context, r *Runner, run *actionRun,
 		}
 		return
 	}
-	c.mu.Lock()
-	if c.nextRun == run {
-		c.nextRun = nil
+	a.mu.Lock()
+	if a.nextRun == run {
+		a.nextRun = nil
 	}
-	c.activeRun = run
+	a.activeRun = run
 	limit, requesters := run.limit, slices.Clone(run.requesters)
-	c.mu.Unlock()
+	a.mu.Unlock()
 	begin := time.Now()
 	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
+		a.mu.Lock()
+		defer a.mu.Unlock()
 		pause := actionPause
 		if ctx.Err() != nil {
 			pause -= time.Since(begin) // a rollback waits
 		}
-		c.activeRun, run.requesters = nil, nil
-		time.AfterFunc(pause, func() { c.slot <- struct{}{} })
+		a.activeRun, run.requesters = nil, nil
+		time.AfterFunc(pause, func() { a.slot <- struct{}{} })
 	}()
 	if len(requesters) == 0 {
 		run.outcome = action.NotCompleted(errCancelled.Error())
 	} else if err := checkRequesters(requesters); err != nil {
 		run.outcome = action.NotCompleted(err.Error())
-	} else if err := checkActionPrograms(c.Line); err != nil {
+	} else if err := checkActionPrograms(a.Line); err != nil {
 		run.outcome = action.NotCompleted("not run: " + err.Error())
 	} else {
-		run.outcome, run.output = c.Run(ctx, limit, r.stopCh)
+		run.outcome, run.output = a.Run(ctx, limit, r.stopCh)
 		asker = append(asker, "stdout", escapeForLog(string(run.output[max(0, len(run.output)-256):])))
 	}
 	level := slog.LevelInfo
@@ -142,7 +142,7 @@ func (c *sharedAction) runAction(ctx context.Context, r *Runner, run *actionRun,
 	if run.outcome.Problem != "" {
 		asker = append(asker, "err", escapeForLog(run.outcome.Problem))
 	}
-	attrs := append([]any{"action", c.Name, "exit", run.outcome.ExitCode, "duration", time.Since(begin)}, asker...)
+	attrs := append([]any{"action", a.Name, "exit", run.outcome.ExitCode, "duration", time.Since(begin)}, asker...)
 	r.logger().Log(context.Background(), level, "action done", attrs...)
 }
 

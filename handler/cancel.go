@@ -58,17 +58,17 @@ func (w *worker) isCancelledByQueue(e Event) bool {
 
 // withdrawRequests removes the selected requesters from the active and the next run of the action. It ends a run that
 // has no requester afterwards.
-func (c *sharedAction) withdrawRequests(isSelected func(*actionRequests) bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, run := range []*actionRun{c.activeRun, c.nextRun} {
+func (a *sharedAction) withdrawRequests(isSelected func(*actionRequests) bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, run := range []*actionRun{a.activeRun, a.nextRun} {
 		if run == nil {
 			continue
 		}
 		if run.requesters = slices.DeleteFunc(run.requesters, isSelected); len(run.requesters) == 0 {
 			run.cancel()
-			if run == c.nextRun {
-				c.nextRun = nil
+			if run == a.nextRun {
+				a.nextRun = nil
 			}
 		}
 	}

@@ -100,16 +100,16 @@ func (r *Runner) noteUnfinished(w *worker, e Event, at time.Time) {
 }
 
 // addIfAbsent stores a failure unless its event has a failure or the list is full. It reports whether it did.
-func (f *failures) addIfAbsent(one Failure) bool {
+func (f *failures) addIfAbsent(failure Failure) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, exists := f.byEvent[one.Event]; exists || len(f.byEvent) >= maxFailures {
+	if _, exists := f.byEvent[failure.Event]; exists || len(f.byEvent) >= maxFailures {
 		return false
 	}
 	if f.byEvent == nil {
 		f.byEvent = make(map[string]Failure)
 	}
-	f.byEvent[one.Event] = one
+	f.byEvent[failure.Event] = failure
 	return true
 }
 
@@ -120,19 +120,19 @@ func (f *failures) restoreFailures(all []Failure) {
 	defer f.mu.Unlock()
 	f.byEvent = make(map[string]Failure)
 	now := time.Now()
-	for _, one := range all[:min(len(all), maxFailures)] {
-		if one.At.After(now) {
-			one.At = now
+	for _, failure := range all[:min(len(all), maxFailures)] {
+		if failure.At.After(now) {
+			failure.At = now
 		}
-		f.byEvent[one.Event] = one
+		f.byEvent[failure.Event] = failure
 	}
 }
 
 // listFailures returns the failures of the handler, and marks the failures of its earlier versions.
 func (w *worker) listFailures() []Failure {
 	all := w.recentFailures.listFailures()
-	for i, one := range all {
-		all[i].IsOutdated = one.version != "" && one.version != w.spec.readVersion()
+	for i, failure := range all {
+		all[i].IsOutdated = failure.version != "" && failure.version != w.spec.readVersion()
 	}
 	return all
 }
@@ -141,7 +141,7 @@ func (w *worker) listFailures() []Failure {
 func (f *failures) listFailures() []Failure {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.byEvent, func(_ string, one Failure) bool { return time.Since(one.At) >= failureLifetime })
+	maps.DeleteFunc(f.byEvent, func(_ string, failure Failure) bool { return time.Since(failure.At) >= failureLifetime })
 	return f.listLocked()
 }
 

@@ -67,8 +67,8 @@ func (r *Runner) saveFailures() {
 	all := make(map[string][]savedFailure)
 	r.mu.RLock()
 	for _, w := range r.handlers {
-		for _, one := range w.recentFailures.listFailures() {
-			all[w.title] = append(all[w.title], savedFailure{Failure: one, Version: one.version})
+		for _, failure := range w.recentFailures.listFailures() {
+			all[w.title] = append(all[w.title], savedFailure{Failure: failure, Version: failure.version})
 		}
 		if at := w.queue.lastDropped(); time.Since(at) < dropCountLifetime {
 			_, count, _ := w.queue.counts()
@@ -131,12 +131,12 @@ func (r *Runner) loadFailures() {
 // restoreFailuresAndDrops restores the failures and the recently dropped events of a handler.
 func (w *worker) restoreFailuresAndDrops(saved []savedFailure) {
 	var failing []Failure
-	for _, one := range saved {
-		if one.DroppedCount == 0 {
-			one.version = one.Version
-			failing = append(failing, one.Failure)
-		} else if time.Since(one.At).Abs() < dropCountLifetime {
-			w.queue.restoreDropped(one.DroppedCount, one.At)
+	for _, failure := range saved {
+		if failure.DroppedCount == 0 {
+			failure.version = failure.Version
+			failing = append(failing, failure.Failure)
+		} else if time.Since(failure.At).Abs() < dropCountLifetime {
+			w.queue.restoreDropped(failure.DroppedCount, failure.At)
 		}
 	}
 	w.recentFailures.restoreFailures(failing)

@@ -105,18 +105,18 @@ func jsonInput(e Event) ([]byte, error) {
 	return append(line, '\n'), nil
 }
 
-func (d *jsonEvent) checkText() error {
+func (e *jsonEvent) checkText() error {
 	texts := [][2]string{
-		{"event name", d.Name}, {"event id", d.ID}, {"principal", d.Principal}, {"token id", d.Token}, {"origin", d.Origin},
-		{"node name", d.LocalNode.Name},
+		{"event name", e.Name}, {"event id", e.ID}, {"principal", e.Principal}, {"token id", e.Token}, {"origin", e.Origin},
+		{"node name", e.LocalNode.Name},
 	}
-	if d.Epoch != nil {
-		texts = append(texts, [2]string{"reason", d.Epoch.Reason}, [2]string{"keeper", d.Epoch.Keeper})
+	if e.Epoch != nil {
+		texts = append(texts, [2]string{"reason", e.Epoch.Reason}, [2]string{"keeper", e.Epoch.Keeper})
 	}
-	for name, value := range d.LocalNode.Tags {
+	for name, value := range e.LocalNode.Tags {
 		texts = append(texts, [2]string{"tag name", name}, [2]string{"tag value", value})
 	}
-	for _, m := range d.Members {
+	for _, m := range e.Members {
 		texts = append(texts, [2]string{"member name", m.Name}, [2]string{"address", m.Address}, [2]string{"role", m.Role})
 		for name, value := range m.Tags {
 			texts = append(texts, [2]string{"tag name", name}, [2]string{"tag value", value})

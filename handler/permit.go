@@ -11,8 +11,8 @@ func (w *worker) checkClient(e Event) error {
 // checkRequesters returns nil if Config.Permit still accepts the client of one of the runs that requested an action.
 // Otherwise it returns one of the refusals.
 func checkRequesters(requesters []*actionRequests) (refusal error) {
-	for _, one := range requesters {
-		if refusal = one.checkClient(); refusal == nil {
+	for _, requester := range requesters {
+		if refusal = requester.checkClient(); refusal == nil {
 			break
 		}
 	}

@@ -14,9 +14,9 @@ type selfTest struct {
 
 // testConfinement returns the result of an earlier test of an identical sandbox, or runs the self-test.
 func (t *selfTests) testConfinement(confine *sandbox.Confinement) ([]Layer, error) {
-	for _, one := range t.results {
-		if confine.TakeSelfTest(one.confine) {
-			return one.layers, one.err
+	for _, result := range t.results {
+		if confine.TakeSelfTest(result.confine) {
+			return result.layers, result.err
 		}
 	}
 	layers, err := confine.SelfTest()

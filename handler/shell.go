@@ -48,7 +48,7 @@ func parseCommandPrograms(line string) ([]program, error) {
 	return l.programs, nil
 }
 
-func (l *commandLineParser) parseLine(line string) error {
+func (p *commandLineParser) parseLine(line string) error {
 	if len(line) > maxLine {
 		return fmt.Errorf("a command line of %d bytes; at most %d: write a script", len(line), maxLine)
 	}
@@ -61,15 +61,15 @@ func (l *commandLineParser) parseLine(line string) error {
 		return fmt.Errorf("the shell cannot read it: %w", err)
 	}
 	var first *syntax.CallExpr
-	if len(file.Stmts) > 0 && l.depth == 0 {
+	if len(file.Stmts) > 0 && p.depth == 0 {
 		first = firstCall(file.Stmts[0])
 	}
 	syntax.Walk(file, func(node syntax.Node) bool {
 		switch node := node.(type) {
 		case *syntax.CallExpr:
-			l.addCommand(node, node == first)
+			p.addCommand(node, node == first)
 		case *syntax.ForClause:
-			l.addLoopValues(node)
+			p.addLoopValues(node)
 		}
 		return true
 	})
@@ -91,46 +91,46 @@ func firstCall(stmt *syntax.Stmt) *syntax.CallExpr {
 }
 
 // addCommand records the programs or the assignments of one simple command.
-func (l *commandLineParser) addCommand(call *syntax.CallExpr, first bool) {
+func (p *commandLineParser) addCommand(call *syntax.CallExpr, first bool) {
 	if len(call.Args) == 0 {
 		for _, assign := range call.Assigns {
-			delete(l.variables, assign.Name.Value)
+			delete(p.variables, assign.Name.Value)
 			if assign.Value == nil {
 				continue
 			}
-			if words, ok := l.expandWord(assign.Value); ok {
-				l.variables[assign.Name.Value] = strings.Join(words, " ")
+			if words, ok := p.expandWord(assign.Value); ok {
+				p.variables[assign.Name.Value] = strings.Join(words, " ")
 			}
 		}
 		return
 	}
 	var words []string
 	for i, arg := range call.Args {
-		found, ok := l.expandWord(arg)
+		found, ok := p.expandWord(arg)
 		if !ok && i == 0 {
 			return // the program's name is only known at run time
 		}
 		words = append(words, found...)
 	}
 	if len(words) > 1 && words[0] == "cd" {
-		l.folder = l.absolutePath(words[1])
+		p.folder = p.absolutePath(words[1])
 		return
 	}
-	l.addPrograms(words, first, true)
+	p.addPrograms(words, first, true)
 }
 
 // addLoopValues records the executable files in the word list of a for loop, because the loop may run them.
-func (l *commandLineParser) addLoopValues(loop *syntax.ForClause) {
+func (p *commandLineParser) addLoopValues(loop *syntax.ForClause) {
 	iter, ok := loop.Loop.(*syntax.WordIter)
 	if !ok {
 		return
 	}
-	delete(l.variables, iter.Name.Value)
+	delete(p.variables, iter.Name.Value)
 	for _, item := range iter.Items {
-		words, _ := l.expandWord(item)
+		words, _ := p.expandWord(item)
 		for _, word := range words {
-			if isFile(l.absolutePath(word), true) {
-				l.addProgramPath(word, false, false)
+			if isFile(p.absolutePath(word), true) {
+				p.addProgramPath(word, false, false)
 			}
 		}
 	}
@@ -146,12 +146,12 @@ var (
 
 // addPrograms records the program of a command. For a wrapper or an interpreter, it also records the program
 // in the arguments.
-func (l *commandLineParser) addPrograms(words []string, first, direct bool) {
+func (p *commandLineParser) addPrograms(words []string, first, direct bool) {
 	name := words[0]
-	l.addProgramPath(name, first, direct)
+	p.addProgramPath(name, first, direct)
 	name = path.Base(name)
 	if name == "eval" || name == "trap" {
-		l.readNested(strings.Join(words[1:], " "))
+		p.readNested(strings.Join(words[1:], " "))
 		return
 	}
 	reads := slices.Contains(interpreters, name) || strings.HasPrefix(name, "python")
@@ -162,54 +162,54 @@ func (l *commandLineParser) addPrograms(words []string, first, direct bool) {
 		isOption := strings.HasPrefix(word, "-") && len(word) > 1
 		switch {
 		case isOption && strings.HasSuffix(word, "c") && slices.Contains(shells, name) && i+2 < len(words):
-			l.readNested(words[i+2])
+			p.readNested(words[i+2])
 			return
 		case isOption, strings.Contains(word, "=") && name == "env":
-		case !reads && (isFile(l.absolutePath(word), true) || isOnPath(word)):
-			l.addPrograms(words[i+1:], false, name == "exec" || name == "command" || name == "env")
+		case !reads && (isFile(p.absolutePath(word), true) || isOnPath(word)):
+			p.addPrograms(words[i+1:], false, name == "exec" || name == "command" || name == "env")
 			return
-		case reads && isFile(l.absolutePath(word), false):
-			l.programs = append(l.programs, program{path: l.absolutePath(word)})
+		case reads && isFile(p.absolutePath(word), false):
+			p.programs = append(p.programs, program{path: p.absolutePath(word)})
 			return
 		}
 	}
 }
 
 // readNested parses a command line that is an argument of sh -c, eval or trap.
-func (l *commandLineParser) readNested(line string) {
-	if l.depth++; l.depth <= 4 {
-		_ = l.parseLine(line) // the shell reports syntax errors at run time
+func (p *commandLineParser) readNested(line string) {
+	if p.depth++; p.depth <= 4 {
+		_ = p.parseLine(line) // the shell reports syntax errors at run time
 	}
-	l.depth--
+	p.depth--
 }
 
-func (l *commandLineParser) addProgramPath(word string, first, direct bool) {
+func (p *commandLineParser) addProgramPath(word string, first, direct bool) {
 	if !strings.ContainsRune(word, '/') {
 		return // the shell searches the PATH, which has only system folders
 	}
 	if !first || filepath.IsAbs(word) {
-		word = l.absolutePath(word)
+		word = p.absolutePath(word)
 	}
-	l.programs = append(l.programs, program{word, first, direct})
+	p.programs = append(p.programs, program{word, first, direct})
 }
 
 // absolutePath resolves word against the directory of the last cd. The result is relative if that directory
 // is only known at run time.
-func (l *commandLineParser) absolutePath(word string) string {
+func (p *commandLineParser) absolutePath(word string) string {
 	if filepath.IsAbs(word) {
 		return filepath.Clean(word)
 	}
-	return filepath.Join(l.folder, word)
+	return filepath.Join(p.folder, word)
 }
 
 // expandWord expands a word as the shell would. It returns false if the result is only known at run time.
-func (l *commandLineParser) expandWord(word *syntax.Word) ([]string, bool) {
-	w := wordText{variables: l.variables}
+func (p *commandLineParser) expandWord(word *syntax.Word) ([]string, bool) {
+	w := wordText{variables: p.variables}
 	if !w.expandParts(word.Parts, false) {
 		return nil, false
 	}
 	if w.isPattern {
-		if matches, err := l.expandGlob(w.globText.String()); err != nil || len(matches) > 0 {
+		if matches, err := p.expandGlob(w.globText.String()); err != nil || len(matches) > 0 {
 			return matches, err == nil
 		}
 	}
@@ -228,11 +228,11 @@ func (l *commandLineParser) expandWord(word *syntax.Word) ([]string, bool) {
 
 // expandGlob returns the files that match pattern. To limit the search time, it allows only one wildcard in
 // the directory part.
-func (l *commandLineParser) expandGlob(pattern string) ([]string, error) {
+func (p *commandLineParser) expandGlob(pattern string) ([]string, error) {
 	if strings.Count(path.Dir(pattern), "*")+strings.Count(path.Dir(pattern), "?")+strings.Count(path.Dir(pattern), "[") > 1 {
 		return nil, errors.New("too many patterns")
 	}
-	return filepath.Glob(l.absolutePath(pattern))
+	return filepath.Glob(p.absolutePath(pattern))
 }
 
 // maxWord limits the length of an expanded word, in bytes, like PATH_MAX. Otherwise assignments such as

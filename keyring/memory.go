@@ -59,13 +59,13 @@ func roundToPages(size int) int {
 //
 // f must not keep the bytes. It must not block, lock memory or call useLockedBytes, because that could
 // deadlock with a waiting wipeAndFree.
-func (m lockedBuffer) useLockedBytes(f func(raw []byte) error) error {
-	if m.buffer == nil {
+func (b lockedBuffer) useLockedBytes(f func(raw []byte) error) error {
+	if b.buffer == nil {
 		return ErrDestroyed
 	}
-	m.buffer.RLock()
-	defer m.buffer.RUnlock()
-	raw := m.buffer.Bytes()
+	b.buffer.RLock()
+	defer b.buffer.RUnlock()
+	raw := b.buffer.Bytes()
 	if len(raw) == 0 {
 		return ErrDestroyed
 	}
@@ -74,19 +74,19 @@ func (m lockedBuffer) useLockedBytes(f func(raw []byte) error) error {
 }
 
 // fill calls f to initialize the bytes, and then makes them read-only. On an error it frees the memory.
-func (m lockedBuffer) fill(f func(raw []byte) error) error {
-	if err := m.useLockedBytes(f); err != nil {
-		m.wipeAndFree()
+func (b lockedBuffer) fill(f func(raw []byte) error) error {
+	if err := b.useLockedBytes(f); err != nil {
+		b.wipeAndFree()
 		return err
 	}
-	m.buffer.Freeze()
+	b.buffer.Freeze()
 	return nil
 }
 
 // wipeAndFree wipes the bytes and frees the memory. It is safe to call twice.
-func (m lockedBuffer) wipeAndFree() {
-	if m.buffer != nil {
-		m.buffer.Destroy()
+func (b lockedBuffer) wipeAndFree() {
+	if b.buffer != nil {
+		b.buffer.Destroy()
 	}
 }
 

@@ -40,17 +40,17 @@ type keyCapture struct {
 	fileKey   []byte
 }
 
-func (t *keyCapture) Wrap(fileKey []byte) ([]*age.Stanza, error) {
-	stanzas, _, err := t.WrapWithLabels(fileKey)
+func (c *keyCapture) Wrap(fileKey []byte) ([]*age.Stanza, error) {
+	stanzas, _, err := c.WrapWithLabels(fileKey)
 	return stanzas, err
 }
 
-func (t *keyCapture) WrapWithLabels(fileKey []byte) ([]*age.Stanza, []string, error) {
-	t.fileKey = fileKey // not a copy, so that wiping it also wipes age's key
-	if labelled, ok := t.recipient.(age.RecipientWithLabels); ok {
+func (c *keyCapture) WrapWithLabels(fileKey []byte) ([]*age.Stanza, []string, error) {
+	c.fileKey = fileKey // not a copy, so that wiping it also wipes age's key
+	if labelled, ok := c.recipient.(age.RecipientWithLabels); ok {
 		return labelled.WrapWithLabels(fileKey)
 	}
-	stanzas, err := t.recipient.Wrap(fileKey)
+	stanzas, err := c.recipient.Wrap(fileKey)
 	return stanzas, nil, err
 }
 

@@ -11,20 +11,20 @@ import (
 type redactor struct{ text string }
 
 // String returns the harmless text that replaces the secret, such as a fingerprint, or "none" for a zero value.
-func (n redactor) String() string {
-	if n.text == "" {
+func (r redactor) String() string {
+	if r.text == "" {
 		return "none"
 	}
-	return n.text
+	return r.text
 }
 
 // Format writes the result of String for every verb and flag.
-func (n redactor) Format(state fmt.State, _ rune) {
-	io.WriteString(state, n.String()) // fmt reports write errors itself
+func (r redactor) Format(state fmt.State, _ rune) {
+	io.WriteString(state, r.String()) // fmt reports write errors itself
 }
 
 // MarshalText returns the result of String; encoding/json uses it too.
-func (n redactor) MarshalText() ([]byte, error) { return []byte(n.String()), nil }
+func (r redactor) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
 // LogValue returns the result of String, so that logs never contain the secret.
-func (n redactor) LogValue() slog.Value { return slog.StringValue(n.String()) }
+func (r redactor) LogValue() slog.Value { return slog.StringValue(r.String()) }

@@ -36,10 +36,10 @@ func (m *unlockedMemory) Destroy() {
 
 // toMemguard returns the buffer for the exported API. If the memory is not locked, toMemguard wipes it and returns
 // ErrLockedMemory.
-func (m lockedBuffer) toMemguard() (*memguard.LockedBuffer, error) {
-	locked, ok := m.buffer.(*memguard.LockedBuffer)
+func (b lockedBuffer) toMemguard() (*memguard.LockedBuffer, error) {
+	locked, ok := b.buffer.(*memguard.LockedBuffer)
 	if !ok {
-		m.wipeAndFree()
+		b.wipeAndFree()
 		return nil, ErrLockedMemory
 	}
 	return locked, nil

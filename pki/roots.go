@@ -58,10 +58,10 @@ type roots struct {
 
 func newRoots(all []root) roots {
 	r := roots{list: all, pool: x509.NewCertPool()}
-	for _, one := range all {
-		if one.retirement == nil {
-			r.certs = append(r.certs, one.cert())
-			r.pool.AddCert(one.cert())
+	for _, candidate := range all {
+		if candidate.retirement == nil {
+			r.certs = append(r.certs, candidate.cert())
+			r.pool.AddCert(candidate.cert())
 		}
 	}
 	return r
@@ -69,7 +69,7 @@ func newRoots(all []root) roots {
 
 // findRoot returns the index of the root with this key id, or -1.
 func (r roots) findRoot(id []byte) int {
-	return slices.IndexFunc(r.list, func(one root) bool { return bytes.Equal(one.cert().SubjectKeyId, id) })
+	return slices.IndexFunc(r.list, func(candidate root) bool { return bytes.Equal(candidate.cert().SubjectKeyId, id) })
 }
 
 // isRootKeyReplaced reports whether the root with this key id was replaced.
@@ -83,8 +83,8 @@ func (r roots) has(cert *x509.Certificate) bool {
 	if len(cert.AuthorityKeyId) == 0 && r.isRootKeyReplaced(cert.SubjectKeyId) {
 		return true
 	}
-	return slices.ContainsFunc(r.list, func(one root) bool {
-		return one.selfSigned != nil && cert.Equal(one.selfSigned) || one.link != nil && cert.Equal(one.link) || one.retirement != nil && cert.Equal(one.retirement)
+	return slices.ContainsFunc(r.list, func(candidate root) bool {
+		return candidate.selfSigned != nil && cert.Equal(candidate.selfSigned) || candidate.link != nil && cert.Equal(candidate.link) || candidate.retirement != nil && cert.Equal(candidate.retirement)
 	})
 }
 
@@ -155,14 +155,14 @@ func signerOf(cert *x509.Certificate) []byte {
 
 // signedLater reports whether one wins against other as the successor of a root. The later signature wins, so
 // that an operator can supersede a successor whose key was lost.
-func signedLater(one, other *x509.Certificate) bool {
+func signedLater(candidate, other *x509.Certificate) bool {
 	if other == nil {
 		return true
 	}
-	if a, b := TermOf(one).Signed, TermOf(other).Signed; !a.Equal(b) {
+	if a, b := TermOf(candidate).Signed, TermOf(other).Signed; !a.Equal(b) {
 		return a.After(b)
 	}
-	a, b := sha256.Sum256(one.Raw), sha256.Sum256(other.Raw)
+	a, b := sha256.Sum256(candidate.Raw), sha256.Sum256(other.Raw)
 	return bytes.Compare(a[:], b[:]) < 0
 }
 
@@ -170,13 +170,13 @@ func signedLater(one, other *x509.Certificate) bool {
 // with the previous ones.
 func (r roots) chainOfRoots() (all []*x509.Certificate) {
 	for i := 1; i < len(r.list); i++ {
-		former, one := r.list[i-1], r.list[i]
-		if one.link == nil {
+		former, candidate := r.list[i-1], r.list[i]
+		if candidate.link == nil {
 			break // the operator added this root to the bundle by hand
 		}
-		all = append(all, one.link)
-		if one.selfSigned != nil {
-			all = append(all, one.selfSigned)
+		all = append(all, candidate.link)
+		if candidate.selfSigned != nil {
+			all = append(all, candidate.selfSigned)
 		}
 		if former.retirement != nil {
 			all = append(all, former.retirement)

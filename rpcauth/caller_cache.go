@@ -46,18 +46,18 @@ func digestOfCaller(certificates []*x509.Certificate, token []byte) [sha256.Size
 }
 
 // lookupCaller returns the caller that was verified with this digest within callerCacheLife, or nil.
-func (p *callerCache) lookupCaller(shown [sha256.Size]byte, now time.Time) *Principal {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	known, ok := p.entries.Get(shown)
+func (c *callerCache) lookupCaller(shown [sha256.Size]byte, now time.Time) *Principal {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	known, ok := c.entries.Get(shown)
 	if age := now.Sub(known.verifiedAt); !ok || age < 0 || age >= callerCacheLife {
 		return nil
 	}
 	return known.principal
 }
 
-func (p *callerCache) put(shown [sha256.Size]byte, principal *Principal, now time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.entries.Put(shown, cachedCaller{principal, now})
+func (c *callerCache) put(shown [sha256.Size]byte, principal *Principal, now time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entries.Put(shown, cachedCaller{principal, now})
 }

@@ -37,57 +37,57 @@ func newNotices(logger *slog.Logger) *observerQueue {
 }
 
 // addChange queues a call about a member or an epoch. It never waits, because membership must not wait for the observer.
-func (n *observerQueue) addChange(f func()) { n.enqueueOrDrop(n.changes, f) }
+func (q *observerQueue) addChange(f func()) { q.enqueueOrDrop(q.changes, f) }
 
 // addQuery queues a call about a query, after the user events that arrived earlier. It never waits.
-func (n *observerQueue) addQuery(f func()) { n.enqueueOrDrop(n.events, f) }
+func (q *observerQueue) addQuery(f func()) { q.enqueueOrDrop(q.events, f) }
 
 // enqueueOrDrop queues a call. If the queue is full, it drops, counts and logs the call.
-func (n *observerQueue) enqueueOrDrop(queue chan<- func(), f func()) {
+func (q *observerQueue) enqueueOrDrop(queue chan<- func(), f func()) {
 	select {
 	case queue <- f:
 		return
 	default:
 	}
-	n.droppedCount.Add(1)
-	now, before := time.Now().Unix(), n.lastLogged.Load()
-	if now-before >= int64(noticeLogInterval/time.Second) && n.lastLogged.CompareAndSwap(before, now) {
-		n.logger.Error("member events or queries dropped: handlers or streams are too slow", slog.Uint64("count", n.droppedCount.Load()))
+	q.droppedCount.Add(1)
+	now, before := time.Now().Unix(), q.lastLogged.Load()
+	if now-before >= int64(noticeLogInterval/time.Second) && q.lastLogged.CompareAndSwap(before, now) {
+		q.logger.Error("member events or queries dropped: handlers or streams are too slow", slog.Uint64("count", q.droppedCount.Load()))
 	}
 }
 
 // callObserverLoop calls the observer until ctx ends.
-func (n *observerQueue) callObserverLoop(ctx context.Context) {
-	streams := pace.New(n.events)
+func (q *observerQueue) callObserverLoop(ctx context.Context) {
+	streams := pace.New(q.events)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case f := <-n.changes:
+		case f := <-q.changes:
 			f()
-		case f := <-n.events:
+		case f := <-q.events:
 			streams.Wait(ctx)
 			f()
-			for range len(n.events) {
-				n.runChanges()
-				(<-n.events)()
+			for range len(q.events) {
+				q.runChanges()
+				(<-q.events)()
 			}
 		}
 	}
 }
 
 // runChanges calls the observer for all member events and epoch events that wait.
-func (n *observerQueue) runChanges() {
-	for range len(n.changes) {
-		(<-n.changes)()
+func (q *observerQueue) runChanges() {
+	for range len(q.changes) {
+		(<-q.changes)()
 	}
 }
 
 // runRemaining makes the calls that are still queued at shutdown, because members do not send an accepted
 // event again.
-func (n *observerQueue) runRemaining() {
-	n.runChanges()
-	for range len(n.events) {
-		(<-n.events)()
+func (q *observerQueue) runRemaining() {
+	q.runChanges()
+	for range len(q.events) {
+		(<-q.events)()
 	}
 }

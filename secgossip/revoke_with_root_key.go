@@ -23,7 +23,7 @@ import (
 // The revocations that an evicted keeper has signed become invalid, so RevokeByRoot signs them again. It omits
 // revocations against other keepers, because an attacker who controls a keeper evicts the other keepers first.
 // valid holds the names of these keepers. After the theft of a keeper, use PlanRecovery instead.
-func (k *SavedState) RevokeByRoot(root *pki.Authority, order RevocationRequest, now time.Time) (signed [][]byte, valid []string, err error) {
+func (ss *SavedState) RevokeByRoot(root *pki.Authority, order RevocationRequest, now time.Time) (signed [][]byte, valid []string, err error) {
 	refused := func(what string) ([][]byte, []string, error) { return nil, nil, fmt.Errorf("%w: %s", ErrRevoke, what) }
 	if !root.IsRoot() || order.Client || !slices.Contains([]Verb{VerbEvict, VerbBan, VerbUnban}, order.Verb) {
 		return refused("this needs the root key and an order to evict, ban or unban a node")
@@ -39,22 +39,22 @@ func (k *SavedState) RevokeByRoot(root *pki.Authority, order RevocationRequest, 
 	case VerbBan:
 		template.Verb, template.IssuedBefore = wire.VerbBan, wire.Forever
 	case VerbUnban:
-		signed, err = k.unbanByRoot(root, template, now)
+		signed, err = ss.unbanByRoot(root, template, now)
 		return signed, nil, err
 	}
 	keys := make(map[[32]byte]bool)
-	for _, r := range k.nodes {
-		if own, err := k.trust.ReadVerified(r.Credential); err == nil && r.Name == order.Name {
+	for _, r := range ss.nodes {
+		if own, err := ss.trust.ReadVerified(r.Credential); err == nil && r.Name == order.Name {
 			keys[[32]byte(own.SigningKey)] = true
 		}
 	}
 	var all []wire.Revocation
-	for _, held := range k.revocations.List() {
+	for _, held := range ss.revocations.List() {
 		switch {
 		case held.Subject.Kind == wire.KindNode && held.Subject.Name == order.Name:
 			keys[held.Subject.Key] = true
 		case held.Keeper != order.Name:
-		case held.Subject.Kind == wire.KindNode && k.knownAsKeeper(held.Subject.Name):
+		case held.Subject.Kind == wire.KindNode && ss.knownAsKeeper(held.Subject.Name):
 			valid = append(valid, held.Subject.Name)
 		default:
 			all = append(all, held.Revocation)
@@ -64,18 +64,18 @@ func (k *SavedState) RevokeByRoot(root *pki.Authority, order RevocationRequest, 
 		keys[[32]byte{}] = true // no key is known, so revoke the name
 	}
 	for key := range keys {
-		one := template
-		one.Key = key
-		all = append(all, one)
+		revocation := template
+		revocation.Key = key
+		all = append(all, revocation)
 	}
-	signed, err = k.signWithOneTimeKeeper(root, all, now)
+	signed, err = ss.signWithOneTimeKeeper(root, all, now)
 	return signed, valid, err
 }
 
 // unbanByRoot signs an unban for each ban of the node in template.
-func (k *SavedState) unbanByRoot(root *pki.Authority, template wire.Revocation, now time.Time) ([][]byte, error) {
+func (ss *SavedState) unbanByRoot(root *pki.Authority, template wire.Revocation, now time.Time) ([][]byte, error) {
 	var all []wire.Revocation
-	for _, held := range k.revocations.ByName(wire.KindNode, template.Name) {
+	for _, held := range ss.revocations.ByName(wire.KindNode, template.Name) {
 		if held.IssuedBefore.After(now) {
 			template.Subject, template.Verb = held.Subject, wire.VerbUnban
 			all = append(all, template)
@@ -84,17 +84,19 @@ func (k *SavedState) unbanByRoot(root *pki.Authority, template wire.Revocation, 
 	if len(all) == 0 {
 		return nil, fmt.Errorf("%w: no ban of %q is known here", ErrRevoke, template.Name)
 	}
-	return k.signWithOneTimeKeeper(root, all, now)
+	return ss.signWithOneTimeKeeper(root, all, now)
 }
 
 // knownAsKeeper reports whether a node of this name has, or had, an issuing CA.
-func (k *SavedState) knownAsKeeper(name string) bool {
-	return slices.ContainsFunc(k.trust.Authorities(), func(one pki.Description) bool { return one.Class == "issuer" && string(one.Name) == name })
+func (ss *SavedState) knownAsKeeper(name string) bool {
+	return slices.ContainsFunc(ss.trust.Authorities(), func(authority pki.Description) bool {
+		return authority.Class == "issuer" && string(authority.Name) == name
+	})
 }
 
 // signWithOneTimeKeeper certifies a new keeper with the root key, signs revocations with it, and destroys its
 // key. It returns pairs of revocation and credential.
-func (k *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revocation, now time.Time) (signed [][]byte, err error) {
+func (ss *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revocation, now time.Time) (signed [][]byte, err error) {
 	key, err := keyring.NewSigningKey()
 	if err != nil {
 		return nil, err
@@ -111,14 +113,14 @@ func (k *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revoc
 	}
 	life := pki.MinLife
 	for i := range all {
-		one := &all[i]
-		one.Keeper, one.IssuedAt = string(name), now // the signer's credential is not valid earlier
-		for _, held := range k.revocations.List() {
-			if held.Subject == one.Subject && !one.IssuedAt.After(held.IssuedAt) {
-				one.IssuedAt = held.IssuedAt.Add(time.Millisecond)
+		revocation := &all[i]
+		revocation.Keeper, revocation.IssuedAt = string(name), now // the signer's credential is not valid earlier
+		for _, held := range ss.revocations.List() {
+			if held.Subject == revocation.Subject && !revocation.IssuedAt.After(held.IssuedAt) {
+				revocation.IssuedAt = held.IssuedAt.Add(time.Millisecond)
 			}
 		}
-		life = max(life, one.IssuedAt.Sub(now)+pki.MinLife) // the credential must be valid at IssuedAt
+		life = max(life, revocation.IssuedAt.Sub(now)+pki.MinLife) // the credential must be valid at IssuedAt
 	}
 	issued, err := root.Node(pki.NodeRequest{
 		Name: name, SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: agreement.Public(), Roles: []pki.Role{pki.RoleKeeper}, Life: life,
@@ -126,8 +128,8 @@ func (k *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revoc
 	if err != nil {
 		return nil, err
 	}
-	for _, one := range all {
-		raw, err := wire.SignRevocation(key, k.trust.Cluster(), one)
+	for _, revocation := range all {
+		raw, err := wire.SignRevocation(key, ss.trust.Cluster(), revocation)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrRevoke, err)
 		}

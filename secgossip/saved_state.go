@@ -57,14 +57,14 @@ func ReadSavedState(stateDir string, trust *pki.Trust, now time.Time) *SavedStat
 
 // Refusal returns the reason why a node with this credential cannot run with this state, or nil if no reason
 // is known. The state may belong to another cluster, or a revocation or trust list may exclude the node.
-func (k *SavedState) Refusal(own *pki.Credential) error {
-	if k.foreignErr != nil {
-		return k.foreignErr
+func (ss *SavedState) Refusal(own *pki.Credential) error {
+	if ss.foreignErr != nil {
+		return ss.foreignErr
 	}
-	if s := health.RevocationError(k.revocations.ListForNode(own.Name, own.SigningKey), own, false); s != nil {
+	if s := health.RevocationError(ss.revocations.ListForNode(own.Name, own.SigningKey), own, false); s != nil {
 		return s
 	}
-	if s := health.UnlistedError(k.trust, own); s != nil {
+	if s := health.UnlistedError(ss.trust, own); s != nil {
 		return s
 	}
 	return nil
@@ -80,22 +80,22 @@ func BackedUp() []string {
 }
 
 // Revoked returns a function that looks up the saved revocations, for pki.Trust.SetRevoked.
-func (k *SavedState) Revoked() pki.Revoked { return k.revocations.Revoked }
+func (ss *SavedState) Revoked() pki.Revoked { return ss.revocations.Revoked }
 
 // Holder returns the last known address of a node, and the time at which it signed its last record. It
 // returns false if the name is unknown or the node has left.
-func (k *SavedState) Holder(name pki.Name) (at netip.AddrPort, since time.Time, ok bool) {
-	i := slices.IndexFunc(k.nodes, func(r wire.Record) bool { return r.Name == string(name) && !r.IsLeaving })
+func (ss *SavedState) Holder(name pki.Name) (at netip.AddrPort, since time.Time, ok bool) {
+	i := slices.IndexFunc(ss.nodes, func(r wire.Record) bool { return r.Name == string(name) && !r.IsLeaving })
 	if i < 0 {
 		return netip.AddrPort{}, time.Time{}, false
 	}
-	return k.nodes[i].Endpoints[0], time.UnixMilli(int64(k.nodes[i].Sequence)), true
+	return ss.nodes[i].Endpoints[0], time.UnixMilli(int64(ss.nodes[i].Sequence)), true
 }
 
 // NodeAt returns the name of the node that advertises an address. It returns "" for a loopback address, and
 // if no node or several nodes advertise the address.
-func (k *SavedState) NodeAt(at netip.Addr) (name string) {
-	for _, r := range k.nodes {
+func (ss *SavedState) NodeAt(at netip.Addr) (name string) {
+	for _, r := range ss.nodes {
 		switch {
 		case at.IsLoopback() || r.IsLeaving || !slices.ContainsFunc(r.Endpoints, func(e netip.AddrPort) bool { return e.Addr() == at }):
 		case name != "":
@@ -108,10 +108,10 @@ func (k *SavedState) NodeAt(at netip.Addr) (name string) {
 }
 
 // Nodes returns the names of the nodes that have not left, and that no revocation or trust list excludes.
-func (k *SavedState) Nodes() (names []string) {
-	for _, r := range k.nodes {
-		own, err := k.trust.ReadVerified(r.Credential)
-		if err == nil && !r.IsLeaving && k.trust.CheckIssuance(own.Issuance()) == nil {
+func (ss *SavedState) Nodes() (names []string) {
+	for _, r := range ss.nodes {
+		own, err := ss.trust.ReadVerified(r.Credential)
+		if err == nil && !r.IsLeaving && ss.trust.CheckIssuance(own.Issuance()) == nil {
 			names = append(names, r.Name)
 		}
 	}
@@ -119,13 +119,13 @@ func (k *SavedState) Nodes() (names []string) {
 }
 
 // Addresses returns some addresses of known nodes for AskToReturn, keepers first.
-func (k *SavedState) Addresses() []string { return pickRenewalAddresses(k.nodes, k.trust) }
+func (ss *SavedState) Addresses() []string { return pickRenewalAddresses(ss.nodes, ss.trust) }
 
 // Ban returns the ban of a name, or false if the name is not banned.
-func (k *SavedState) Ban(kind pki.Kind, name pki.Name) (Revocation, bool) {
-	for _, one := range k.revocations.ByName(wire.Kind(kind), string(name)) {
-		if one.Verb == wire.VerbBan {
-			return epochs.ExportRevocation(one), true
+func (ss *SavedState) Ban(kind pki.Kind, name pki.Name) (Revocation, bool) {
+	for _, revocation := range ss.revocations.ByName(wire.Kind(kind), string(name)) {
+		if revocation.Verb == wire.VerbBan {
+			return epochs.ExportRevocation(revocation), true
 		}
 	}
 	return Revocation{}, false

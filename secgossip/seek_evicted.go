@@ -28,10 +28,10 @@ func (n *Node) seekEvicted(ctx context.Context) {
 		if n.localRecord.IsLeaving() || !isEvicted && n.config.Trust.ListMark() == (pki.ListMark{}) {
 			continue
 		}
-		lost := slices.DeleteFunc(n.firstSeen.EvictedNodes(), func(one firstseen.Identity) bool {
-			p := n.roster.Get(one.Name)
+		lost := slices.DeleteFunc(n.firstSeen.EvictedNodes(), func(identity firstseen.Identity) bool {
+			p := n.roster.Get(identity.Name)
 			isKnown := p != nil && !n.roster.IsRevoked(p)
-			return one.Name == n.config.Identity.Name || isKnown || !isEvicted && n.isRevokedNow(one)
+			return identity.Name == n.config.Identity.Name || isKnown || !isEvicted && n.isRevokedNow(identity)
 		})
 		for _, i := range rand.Perm(len(lost))[:min(len(lost), seekBatchSize)] {
 			_ = n.detector.PushPull(lost[i].Address.String()) // a later round tries again
@@ -39,7 +39,7 @@ func (n *Node) seekEvicted(ctx context.Context) {
 	}
 }
 
-func (n *Node) isRevokedNow(one firstseen.Identity) bool {
-	c, err := n.config.Trust.ReadVerified(one.Credential)
+func (n *Node) isRevokedNow(identity firstseen.Identity) bool {
+	c, err := n.config.Trust.ReadVerified(identity.Credential)
 	return err != nil || n.config.Trust.CheckIssuance(c.Issuance()) != nil
 }

@@ -63,8 +63,8 @@ func (v clientVerifier) VerifyEvent(raw []byte, now time.Time) (Event, error) {
 	}
 	event := eventOf(e, raw)
 	if len(e.Payloads) > 0 {
-		for _, one := range e.Each() {
-			event.Together = append(event.Together, eventOf(one, raw))
+		for _, single := range e.Each() {
+			event.Together = append(event.Together, eventOf(single, raw))
 		}
 	}
 	return event, nil

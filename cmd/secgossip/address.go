@@ -39,8 +39,8 @@ func isLocalAddress(addr string) bool {
 // hostAddresses returns the global unicast addresses of this host, including private addresses.
 func hostAddresses() (all []netip.AddrPort) {
 	ours, _ := net.InterfaceAddrs() // after an error, the result is empty
-	for _, one := range ours {
-		prefix, err := netip.ParsePrefix(one.String())
+	for _, address := range ours {
+		prefix, err := netip.ParsePrefix(address.String())
 		if err == nil && prefix.Addr().IsGlobalUnicast() {
 			all = append(all, netip.AddrPortFrom(prefix.Addr(), 0))
 		}

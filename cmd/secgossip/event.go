@@ -78,7 +78,7 @@ func newEventCmd(e *env) *cobra.Command {
 			return e.fireRolling(cmd.Context(), s, req, *rolling, wait.limit)
 		})
 	})
-	one, oneArgs := cmd.RunE, cmd.Args
+	fireSingle, oneArgs := cmd.RunE, cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if lines {
 			return nil
@@ -88,7 +88,7 @@ func newEventCmd(e *env) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case !lines:
-			return one(cmd, args)
+			return fireSingle(cmd, args)
 		case len(args) > 0:
 			return fmt.Errorf("%w: with --stdin, each line has the name of its event", errUsage)
 		case cmd.Flags().Changed("wait"):

@@ -153,9 +153,9 @@ func (e *env) warnOfEvictedKeeper(ctx context.Context, s *session, view revokedV
 	}
 }
 
-func viewOfEnrollment(one *secgossipv1.Enrollment) enrollmentView {
+func viewOfEnrollment(enrollment *secgossipv1.Enrollment) enrollmentView {
 	return enrollmentView{
-		Kind: kindText(one.GetClient()), Name: one.GetName(), PrincipalKey: one.GetPrincipalKey(), StartTime: one.GetSince().AsTime(), Inviter: one.GetBy(), Grants: one.GetGrants(),
+		Kind: kindText(enrollment.GetClient()), Name: enrollment.GetName(), PrincipalKey: enrollment.GetPrincipalKey(), StartTime: enrollment.GetSince().AsTime(), Inviter: enrollment.GetBy(), Grants: enrollment.GetGrants(),
 	}
 }
 
@@ -201,19 +201,19 @@ func (view *revokedView) showInvited(w io.Writer, name string) {
 // enrollmentRows returns one table row for each host and client, with its latest enrollment.
 func enrollmentRows(all []enrollmentView) [][]string {
 	latest := make(map[[2]string]time.Time)
-	for _, one := range all {
-		if who := [2]string{one.Kind, one.Name}; one.StartTime.After(latest[who]) {
-			latest[who] = one.StartTime
+	for _, enrollment := range all {
+		if who := [2]string{enrollment.Kind, enrollment.Name}; enrollment.StartTime.After(latest[who]) {
+			latest[who] = enrollment.StartTime
 		}
 	}
 	rows := [][]string{{"KIND", "NAME", "SINCE", "INVITED BY", "RIGHTS"}}
-	for _, one := range all {
-		who := [2]string{one.Kind, one.Name}
-		if since, ok := latest[who]; !ok || !one.StartTime.Equal(since) {
+	for _, enrollment := range all {
+		who := [2]string{enrollment.Kind, enrollment.Name}
+		if since, ok := latest[who]; !ok || !enrollment.StartTime.Equal(since) {
 			continue
 		}
 		delete(latest, who)
-		rows = append(rows, []string{one.Kind, safeText(one.Name), formatDate(one.StartTime), safeText(one.Inviter), safeText(strings.Join(one.Grants, ","))})
+		rows = append(rows, []string{enrollment.Kind, safeText(enrollment.Name), formatDate(enrollment.StartTime), safeText(enrollment.Inviter), safeText(strings.Join(enrollment.Grants, ","))})
 	}
 	return rows
 }

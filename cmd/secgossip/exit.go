@@ -115,8 +115,8 @@ func hintsOf(err error) (hints []string) {
 	case interface{ Unwrap() error }:
 		return hintsOf(e.Unwrap())
 	case interface{ Unwrap() []error }:
-		for _, one := range e.Unwrap() {
-			for _, hint := range hintsOf(one) {
+		for _, cause := range e.Unwrap() {
+			for _, hint := range hintsOf(cause) {
 				if !slices.Contains(hints, hint) {
 					hints = append(hints, hint)
 				}

@@ -57,9 +57,9 @@ type snapshotClient struct {
 }
 
 // ListMembers returns all members and ignores the filter, because the caller applies the filter itself.
-func (h snapshotClient) ListMembers(context.Context, *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
+func (c snapshotClient) ListMembers(context.Context, *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
 	answer := new(secgossipv1.ListMembersResponse)
-	for _, m := range h.snapshot.Members {
+	for _, m := range c.snapshot.Members {
 		answer.Members = append(answer.Members, &secgossipv1.Member{
 			Name: m.Name, Addr: m.Addr, Port: uint32(m.Port), Status: m.Status, State: m.State, Tags: m.Tags,
 		})
@@ -68,9 +68,9 @@ func (h snapshotClient) ListMembers(context.Context, *secgossipv1.ListMembersReq
 }
 
 // GetInfo returns the sections that the snapshot contains.
-func (h snapshotClient) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgossipv1.GetInfoResponse, error) {
+func (c snapshotClient) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgossipv1.GetInfoResponse, error) {
 	answer := &secgossipv1.GetInfoResponse{Sections: make(map[string]*secgossipv1.InfoSection)}
-	for name, values := range h.snapshot.Info {
+	for name, values := range c.snapshot.Info {
 		answer.Sections[name] = &secgossipv1.InfoSection{Values: values}
 	}
 	return answer, nil

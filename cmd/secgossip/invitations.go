@@ -47,7 +47,7 @@ func prepareSharedInvitation(order *rpcauth.Invitation, args []string, client bo
 // the client may not list invitations.
 func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session, id string) {
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
-	isThis := func(one *secgossipv1.OpenInvitation) bool { return one.GetId() == id }
+	isThis := func(invitation *secgossipv1.OpenInvitation) bool { return invitation.GetId() == id }
 	if err == nil && !slices.ContainsFunc(slices.Concat(answer.GetInvitations(), answer.GetClosed()), isThis) {
 		e.warn(fmt.Sprintf("check the name: %s is not open at this keeper. If it is open at another keeper, it is closed there", safeText(id)))
 	}
@@ -67,19 +67,19 @@ type openInvitationView struct {
 	Replacement  string `json:"replacement,omitempty"` // command that creates a similar invitation
 }
 
-func viewOfInvitation(one *secgossipv1.OpenInvitation) openInvitationView {
+func viewOfInvitation(invitation *secgossipv1.OpenInvitation) openInvitationView {
 	return openInvitationView{
-		ID: one.GetId(), Kind: kindText(one.GetClient()), Name: one.GetName(), Hosts: int(one.GetHosts()),
-		UsedCount: int(one.GetUsed()), Inviter: one.GetBy(), ExpiresAt: one.GetEnds().AsTime(),
-		ClosedReason: one.GetClosedReason(), Replacement: one.GetReplacement(),
+		ID: invitation.GetId(), Kind: kindText(invitation.GetClient()), Name: invitation.GetName(), Hosts: int(invitation.GetHosts()),
+		UsedCount: int(invitation.GetUsed()), Inviter: invitation.GetBy(), ExpiresAt: invitation.GetEnds().AsTime(),
+		ClosedReason: invitation.GetClosedReason(), Replacement: invitation.GetReplacement(),
 	}
 }
 
 // showClosedInvitations prints why each invitation is closed, and the command for a new invitation.
 func showClosedInvitations(w io.Writer, closed []openInvitationView) {
-	for _, one := range closed {
+	for _, invitation := range closed {
 		fmt.Fprintf(w, "\n%s for %s is closed, because %s.\n  For a new one, run `%s`\n",
-			safeText(one.ID), safeText(one.Name), safeText(one.ClosedReason), safeText(one.Replacement))
+			safeText(invitation.ID), safeText(invitation.Name), safeText(invitation.ClosedReason), safeText(invitation.Replacement))
 	}
 }
 
@@ -98,8 +98,8 @@ func (e *env) listInvitations(ctx context.Context, s *session) error {
 			fmt.Fprintln(w, "No invitation is open at this keeper.")
 			return
 		}
-		writeTable(w, tableOf([]string{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"}, views, func(one openInvitationView) []string {
-			return []string{safeText(one.ID), one.Kind, safeText(one.Name), strconv.Itoa(one.Hosts), strconv.Itoa(one.UsedCount), formatDate(one.ExpiresAt), safeText(one.Inviter)}
+		writeTable(w, tableOf([]string{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"}, views, func(invitation openInvitationView) []string {
+			return []string{safeText(invitation.ID), invitation.Kind, safeText(invitation.Name), strconv.Itoa(invitation.Hosts), strconv.Itoa(invitation.UsedCount), formatDate(invitation.ExpiresAt), safeText(invitation.Inviter)}
 		}))
 		fmt.Fprintln(w, "\n`secgossip evict ID` closes one.")
 	})

@@ -237,7 +237,7 @@ type refusal struct {
 
 func (r *refusals) add(err error, names ...pki.Name) {
 	reason := rpc.ErrorText(err)
-	at := slices.IndexFunc(*r, func(one refusal) bool { return one.reason == reason })
+	at := slices.IndexFunc(*r, func(entry refusal) bool { return entry.reason == reason })
 	if at < 0 {
 		at = len(*r)
 		*r = append(*r, refusal{reason: reason, hint: hintOf(err)})
@@ -249,8 +249,8 @@ func (r *refusals) add(err error, names ...pki.Name) {
 
 // asError returns one error for all refusals, or nil if the list is empty.
 func (r refusals) asError() error {
-	return errors.Join(convertAll(r, func(one refusal) error {
-		return &homedir.Problem{Err: fmt.Errorf("not invited: %s: %s", strings.Join(one.names, ", "), one.reason), Next: one.hint}
+	return errors.Join(convertAll(r, func(entry refusal) error {
+		return &homedir.Problem{Err: fmt.Errorf("not invited: %s: %s", strings.Join(entry.names, ", "), entry.reason), Next: entry.hint}
 	})...)
 }
 

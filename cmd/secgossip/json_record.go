@@ -65,8 +65,8 @@ func valueOf(field protoreflect.FieldDescriptor, value protoreflect.Value) any {
 		return list
 	case field.IsMap():
 		entries := make(map[string]any)
-		value.Map().Range(func(key protoreflect.MapKey, one protoreflect.Value) bool {
-			entries[key.String()] = singleValue(field.MapValue(), one)
+		value.Map().Range(func(key protoreflect.MapKey, item protoreflect.Value) bool {
+			entries[key.String()] = singleValue(field.MapValue(), item)
 			return true
 		})
 		return entries

@@ -71,8 +71,8 @@ func manPage(cmd *cobra.Command) []byte {
 	}
 	if below := documentedCommands(cmd); len(below) > 0 {
 		heading("COMMANDS")
-		for _, one := range below {
-			entry(strings.TrimPrefix(one.CommandPath(), cmd.CommandPath()+" "), one.Short)
+		for _, sub := range below {
+			entry(strings.TrimPrefix(sub.CommandPath(), cmd.CommandPath()+" "), sub.Short)
 		}
 	}
 	for _, flags := range []struct{ title, usages string }{

@@ -16,11 +16,11 @@ type hostListFlags struct {
 	path, command string
 }
 
-func (l *hostListFlags) addFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&l.line, "line", "", "print `TEXT` for each host, including failed and restarting hosts. Placeholders: {name}, {addr}, {host} (the address as in a URL) and {v6} (6 for an IPv6 address)")
-	flags.StringVar(&l.head, "head", "", "print `TEXT` before the lines of --line")
-	flags.StringVar(&l.path, "write", "", "write the lines to `FILE` atomically, if they have changed")
-	flags.StringVar(&l.command, "then", "", "run `COMMAND` after FILE has changed, and restore FILE if the command fails")
+func (f *hostListFlags) addFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&f.line, "line", "", "print `TEXT` for each host, including failed and restarting hosts. Placeholders: {name}, {addr}, {host} (the address as in a URL) and {v6} (6 for an IPv6 address)")
+	flags.StringVar(&f.head, "head", "", "print `TEXT` before the lines of --line")
+	flags.StringVar(&f.path, "write", "", "write the lines to `FILE` atomically, if they have changed")
+	flags.StringVar(&f.command, "then", "", "run `COMMAND` after FILE has changed, and restore FILE if the command fails")
 }
 
 // linePlaceholders are the placeholders that --line accepts. Tags are excluded, because each host chooses its
@@ -29,14 +29,14 @@ var linePlaceholders = []string{"{name}", "{addr}", "{host}", "{v6}"}
 
 var placeholderPattern = pattern.New(`\{[^{}\s]*\}`)
 
-func (l *hostListFlags) checkListFlags() error {
+func (f *hostListFlags) checkListFlags() error {
 	switch {
-	case l.line == "" && (l.head != "" || l.path != ""):
+	case f.line == "" && (f.head != "" || f.path != ""):
 		return fmt.Errorf("%w: --head and --write go with --line", errUsage)
-	case l.path == "" && l.command != "":
+	case f.path == "" && f.command != "":
 		return fmt.Errorf("%w: --then goes with --write", errUsage)
 	}
-	for _, name := range placeholderPattern().FindAllString(l.line, -1) {
+	for _, name := range placeholderPattern().FindAllString(f.line, -1) {
 		if !slices.Contains(linePlaceholders, name) {
 			return fmt.Errorf("%w: --line: unknown %s; there are %s", errUsage, name, strings.Join(linePlaceholders, ", "))
 		}
@@ -45,7 +45,7 @@ func (l *hostListFlags) checkListFlags() error {
 }
 
 // expectedMembersText returns the header and a sorted line for each expected member that has an address.
-func (l *hostListFlags) expectedMembersText(views []memberView) string {
+func (f *hostListFlags) expectedMembersText(views []memberView) string {
 	var lines []string
 	for _, v := range views {
 		addr, err := netip.ParseAddr(v.Addr)
@@ -56,11 +56,11 @@ func (l *hostListFlags) expectedMembersText(views []memberView) string {
 		if addr.Is6() {
 			host, v6 = "["+host+"]", "6"
 		}
-		lines = append(lines, strings.NewReplacer("{name}", safeText(v.Name), "{addr}", addr.String(), "{host}", host, "{v6}", v6).Replace(l.line)+"\n")
+		lines = append(lines, strings.NewReplacer("{name}", safeText(v.Name), "{addr}", addr.String(), "{host}", host, "{v6}", v6).Replace(f.line)+"\n")
 	}
 	slices.Sort(lines)
-	if l.head != "" {
-		lines = slices.Insert(lines, 0, strings.TrimSuffix(l.head, "\n")+"\n")
+	if f.head != "" {
+		lines = slices.Insert(lines, 0, strings.TrimSuffix(f.head, "\n")+"\n")
 	}
 	return strings.Join(lines, "")
 }

@@ -115,8 +115,8 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 			}
 		},
 		Unanswered: func(r client.Reply) {
-			one, why := describeUnanswered(r)
-			view.UnansweredNodes = append(view.UnansweredNodes, one)
+			unanswered, why := describeUnanswered(r)
+			view.UnansweredNodes = append(view.UnansweredNodes, unanswered)
 			e.printText("No answer from '%s': %s", safeText(r.Node), why)
 		},
 	})
@@ -147,7 +147,7 @@ func queryError(missing []string, unanswered []unansweredView) error {
 	if len(unanswered) == 0 {
 		return silentNodesError(missing, "`secgossip members` shows their status; a longer --timeout, or --relay-factor, may reach them")
 	}
-	nodes := convertAll(unanswered, func(one unansweredView) string { return safeText(one.Node) })
+	nodes := convertAll(unanswered, func(unanswered unansweredView) string { return safeText(unanswered.Node) })
 	err := fmt.Errorf("%w: %s", errUnanswered, strings.Join(nodes, ", "))
 	if len(missing) > 0 {
 		err = fmt.Errorf("%w: %s; %w", errNotReached, strings.Join(missing, ", "), err)

@@ -188,8 +188,8 @@ func (c *theftCommand) signAndSpread(ctx context.Context, plan *homedir.Recovery
 		err = &homedir.Problem{Err: err, Next: "the trust list holds. Fix this, and type the same command again"}
 	}
 	err = errors.Join(err, c.activateKeeper(ctx, plan, done))
-	for _, one := range plan.Stay {
-		req.WaitFor = append(req.WaitFor, string(one.Name))
+	for _, identity := range plan.Stay {
+		req.WaitFor = append(req.WaitFor, string(identity.Name))
 	}
 	answer, waitErr := c.sendTrustList(ctx, req)
 	if waitErr != nil {

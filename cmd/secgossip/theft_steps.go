@@ -39,28 +39,28 @@ type safeValueView struct {
 
 // addCancellations adds the revocations and values that a plan ends. rootFile is the argument of --root-file.
 func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string) {
-	for _, one := range plan.Cancelled {
+	for _, cancelled := range plan.Cancelled {
 		verb := "evict"
-		if one.IsBan {
+		if cancelled.IsBan {
 			verb = "ban"
 		}
-		command := fmt.Sprintf("secgossip %s %s %s", verb, one.Kind, safeText(string(one.Name)))
+		command := fmt.Sprintf("secgossip %s %s %s", verb, cancelled.Kind, safeText(string(cancelled.Name)))
 		// The attacker may have chosen the reason, so a command has it only if a terminal shows it unchanged.
-		isPlain := safeText(one.Reason) == one.Reason && !strings.Contains(one.Reason, "`")
-		if isPlain && one.Reason != "" && one.Reason != "operator" {
-			command += " --reason " + shell.Quote(one.Reason)
+		isPlain := safeText(cancelled.Reason) == cancelled.Reason && !strings.Contains(cancelled.Reason, "`")
+		if isPlain && cancelled.Reason != "" && cancelled.Reason != "operator" {
+			command += " --reason " + shell.Quote(cancelled.Reason)
 		}
-		if one.IsKeeper { // under a trust list, only the root key evicts a keeper
+		if cancelled.IsKeeper { // under a trust list, only the root key evicts a keeper
 			command += " --root-file " + shell.Quote(cmp.Or(rootFile, "FILE"))
 		}
 		view.Cancelled = append(view.Cancelled, cancelledView{
-			one.Kind.String(), string(one.Name), verb, one.IsKeeper, one.Since.UTC(), string(one.Keeper),
-			one.Reason, command,
+			cancelled.Kind.String(), string(cancelled.Name), verb, cancelled.IsKeeper, cancelled.Since.UTC(), string(cancelled.Keeper),
+			cancelled.Reason, command,
 		})
 	}
-	for _, one := range plan.SafeValues {
-		safe := safeValueView{Name: one.Name, Value: string(one.Text), SetBy: one.Client, KnownSince: one.Since.UTC()}
-		if safe.EvictedBy = string(one.EvictedBy); safe.Value != "" && safe.EvictedBy == "" {
+	for _, value := range plan.SafeValues {
+		safe := safeValueView{Name: value.Name, Value: string(value.Text), SetBy: value.Client, KnownSince: value.Since.UTC()}
+		if safe.EvictedBy = string(value.EvictedBy); safe.Value != "" && safe.EvictedBy == "" {
 			safe.Command = (&valueView{Name: safe.Name, Value: safe.Value}).setCommand()
 		}
 		view.SafeValues = append(view.SafeValues, safe)
@@ -76,10 +76,10 @@ func (view *theftView) undecidedError() error {
 	var evictions []string
 	for _, name := range view.Undecided {
 		text := safeText(name)
-		if i := slices.IndexFunc(view.Cancelled, func(one cancelledView) bool { return one.Name == name }); i >= 0 {
-			one := view.Cancelled[i]
-			since := one.KnownSince.Format(time.RFC3339)
-			text += fmt.Sprintf(" (evicted by %s at %s: %q)", safeText(one.SignedBy), since, one.Reason)
+		if i := slices.IndexFunc(view.Cancelled, func(cancelled cancelledView) bool { return cancelled.Name == name }); i >= 0 {
+			cancelled := view.Cancelled[i]
+			since := cancelled.KnownSince.Format(time.RFC3339)
+			text += fmt.Sprintf(" (evicted by %s at %s: %q)", safeText(cancelled.SignedBy), since, cancelled.Reason)
 		}
 		evictions = append(evictions, text)
 	}
@@ -103,19 +103,19 @@ func (view *theftView) showCancellations(w io.Writer) {
 	rows := [][]string{{"CANCELLED", "KIND", "VERB", "KNOWN HERE SINCE", "SIGNED BY", "REASON"}}
 	var commands []string
 	hasNode := false
-	for _, one := range view.Cancelled {
-		kind := one.Kind
-		if one.IsKeeper {
+	for _, cancelled := range view.Cancelled {
+		kind := cancelled.Kind
+		if cancelled.IsKeeper {
 			kind = "keeper"
 		}
 		rows = append(rows, []string{
-			safeText(one.Name), kind, one.Verb, one.KnownSince.Format(time.RFC3339), safeText(one.SignedBy),
-			safeText(cmp.Or(one.Reason, "-")),
+			safeText(cancelled.Name), kind, cancelled.Verb, cancelled.KnownSince.Format(time.RFC3339), safeText(cancelled.SignedBy),
+			safeText(cmp.Or(cancelled.Reason, "-")),
 		})
-		if !slices.Contains(commands, one.Command) {
-			commands = append(commands, one.Command)
+		if !slices.Contains(commands, cancelled.Command) {
+			commands = append(commands, cancelled.Command)
 		}
-		hasNode = hasNode || one.Kind == pki.KindNode.String()
+		hasNode = hasNode || cancelled.Kind == pki.KindNode.String()
 	}
 	writeTable(w, rows)
 	fmt.Fprintln(w, "The trust list cancels these evictions and bans. Repeat those that you have ordered, on a keeper:")

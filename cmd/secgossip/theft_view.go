@@ -60,15 +60,15 @@ func newTheftView(stolen pki.Name, plan *homedir.Recovery, isDryRun bool) *theft
 		Name: string(stolen), DryRun: isDryRun, Correction: plan.IsCorrection, ClientsEnded: plan.EndsClients,
 		KeptNodes: convertAll(plan.Stay, viewOfRecoveryIdentity), InvalidatedIdentities: convertAll(plan.Ended, viewOfRecoveryIdentity), Bans: []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
 	}
-	for _, one := range plan.Bans {
-		view.Bans = append(view.Bans, bannedView{one.Kind.String(), string(one.Name)})
+	for _, ban := range plan.Bans {
+		view.Bans = append(view.Bans, bannedView{ban.Kind.String(), string(ban.Name)})
 	}
 	view.addAnswers(nil)
 	return view
 }
 
-func viewOfRecoveryIdentity(one homedir.RecoveryIdentity) recoveryIdentityView {
-	return recoveryIdentityView{one.Kind.String(), string(one.Name), fingerprint(one.Key[:]), one.Since.UTC(), one.IsKeeper, one.Why}
+func viewOfRecoveryIdentity(identity homedir.RecoveryIdentity) recoveryIdentityView {
+	return recoveryIdentityView{identity.Kind.String(), string(identity.Name), fingerprint(identity.Key[:]), identity.Since.UTC(), identity.IsKeeper, identity.Why}
 }
 
 func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
@@ -123,7 +123,7 @@ func (view *theftView) showSummary(w io.Writer) {
 	if view.ClientsEnded && !view.DryRun {
 		fmt.Fprintln(w, "All open invitations ended. `secgossip invite` creates new ones.")
 	}
-	if i := slices.IndexFunc(view.KeptNodes, func(one recoveryIdentityView) bool { return one.Name == view.Name }); i >= 0 {
+	if i := slices.IndexFunc(view.KeptNodes, func(identity recoveryIdentityView) bool { return identity.Name == view.Name }); i >= 0 {
 		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n", view.Name, formatDate(view.KeptNodes[i].KnownSince))
 	}
 	switch {
@@ -138,7 +138,7 @@ func (view *theftView) showSummary(w io.Writer) {
 	case view.NewClient:
 		fmt.Fprintln(w, "This host has a new client, operator.")
 	}
-	keepers := namesWhere(view.KeptNodes, func(one recoveryIdentityView) (string, bool) { return safeText(one.Name), one.Keeper })
+	keepers := namesWhere(view.KeptNodes, func(identity recoveryIdentityView) (string, bool) { return safeText(identity.Name), identity.Keeper })
 	if view.ClientsEnded && !view.NewKeeper && !slices.Contains(keepers, string(view.node)) {
 		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client there, run the same command on %s.\n", strings.Join(keepers, " or "))
 	}
@@ -150,12 +150,12 @@ func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit
 		return
 	}
 	rows := [][]string{{title, "KIND", "KNOWN HERE SINCE", "KEY", "WHY"}}
-	for _, one := range all[:min(len(all), limit)] {
-		kind := one.Kind
-		if one.Keeper {
+	for _, identity := range all[:min(len(all), limit)] {
+		kind := identity.Kind
+		if identity.Keeper {
 			kind = "keeper"
 		}
-		rows = append(rows, []string{safeText(one.Name), kind, one.KnownSince.Format(time.RFC3339), one.PrincipalKey[:8], safeText(one.Reason)})
+		rows = append(rows, []string{safeText(identity.Name), kind, identity.KnownSince.Format(time.RFC3339), identity.PrincipalKey[:8], safeText(identity.Reason)})
 	}
 	writeTable(w, rows)
 	if len(all) > limit {
@@ -166,13 +166,15 @@ func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit
 // showInvitations prints the commands that invite the invalidated identities again.
 func (view *theftView) showInvitations(w io.Writer) {
 	var invitations []string
-	for _, one := range view.InvalidatedIdentities[:min(len(view.InvalidatedIdentities), maxTheftRows)] {
-		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", safeText(one.Name))
-		if one.Kind == pki.KindClient.String() {
-			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", safeText(one.Name))
+	for _, identity := range view.InvalidatedIdentities[:min(len(view.InvalidatedIdentities), maxTheftRows)] {
+		line := fmt.Sprintf("secgossip invite %s | ssh root@HOST secgossip enroll", safeText(identity.Name))
+		if identity.Kind == pki.KindClient.String() {
+			line = fmt.Sprintf("secgossip invite client %s --grant GRANT", safeText(identity.Name))
 		}
-		isTaken := one.Kind == pki.KindClient.String() && one.Name == "operator" ||
-			slices.ContainsFunc(view.KeptNodes, func(other recoveryIdentityView) bool { return other.Name == one.Name && other.Kind == one.Kind })
+		isTaken := identity.Kind == pki.KindClient.String() && identity.Name == "operator" ||
+			slices.ContainsFunc(view.KeptNodes, func(other recoveryIdentityView) bool {
+				return other.Name == identity.Name && other.Kind == identity.Kind
+			})
 		if !isTaken && !slices.Contains(invitations, line) {
 			invitations = append(invitations, line)
 		}

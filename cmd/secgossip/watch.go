@@ -56,14 +56,14 @@ type clusterView struct {
 	warningLines []string // warnings and refusals from the agent's log, newest first
 }
 
-func (w clusterView) memberViews() []memberView {
-	return convertAll(w.Members, func(m watchedMember) memberView { return m.memberView })
+func (cv clusterView) memberViews() []memberView {
+	return convertAll(cv.Members, func(m watchedMember) memberView { return m.memberView })
 }
 
 // listValues returns the values that are stored or have runs. Values that some host has not completed come first.
-func (w clusterView) listValues() []activity.Value {
+func (cv clusterView) listValues() []activity.Value {
 	finished, unfinished := []activity.Value{}, []activity.Value{}
-	for _, v := range w.values {
+	for _, v := range cv.values {
 		if v.CountFinishedHosts() < len(v.Hosts) {
 			unfinished = append(unfinished, v.Value)
 		} else if v.Text != "" || len(v.Hosts) > 0 {
@@ -270,10 +270,10 @@ func (w *watcher) askOutcomes(ctx context.Context, ids []outcome.ID) error {
 
 // mergeOutcomes returns the known outcomes of the events in the view, updated with the answers for ids. A host that has
 // not answered keeps its earlier outcome.
-func (w clusterView) mergeOutcomes(ids []outcome.ID, answers [][]hostOutcome) map[string][]hostOutcome {
+func (cv clusterView) mergeOutcomes(ids []outcome.ID, answers [][]hostOutcome) map[string][]hostOutcome {
 	outcomes := make(map[string][]hostOutcome)
-	for _, event := range w.Events {
-		if known := w.Outcomes[event.EventID]; known != nil {
+	for _, event := range cv.Events {
+		if known := cv.Outcomes[event.EventID]; known != nil {
 			outcomes[event.EventID] = known
 		}
 	}

@@ -16,21 +16,21 @@ import (
 
 // listChanges returns the recent past of the cluster, newest first. It combines the histories that the hosts keep for
 // values with the events that the agent has recorded. All texts are escaped.
-func (w clusterView) listChanges() []activity.Change {
+func (cv clusterView) listChanges() []activity.Change {
 	var reports, others []activity.Change
 	isValue, isMember := make(map[string]bool), make(map[string]bool)
-	for _, v := range w.values {
+	for _, v := range cv.values {
 		isValue[v.Name], reports = true, append(reports, v.listReports()...)
 	}
 	var past, present []activity.Presence
-	for _, e := range slices.Backward(w.Events) {
+	for _, e := range slices.Backward(cv.Events) {
 		c := activity.Change{
 			ID: safeText(e.EventID), Kind: activity.KindEvent, Name: safeText(e.Name), Text: inputText(e.Payload),
 			Client: safeText(e.Principal), Time: e.SeenAt, LTime: e.LTime,
 		}
 		switch {
 		case e.Type == "user":
-			if c.Runs = runsOfOutcomes(e, w.Outcomes[e.EventID]); isValue[e.Name] {
+			if c.Runs = runsOfOutcomes(e, cv.Outcomes[e.EventID]); isValue[e.Name] {
 				c.Kind = activity.KindValue
 			}
 			reports = append(reports, c)
@@ -51,7 +51,7 @@ func (w clusterView) listChanges() []activity.Change {
 			}
 		}
 	}
-	for _, m := range w.Members {
+	for _, m := range cv.Members {
 		isMember[safeText(m.Name)], present = m.isExpected(), append(present, presenceOf(m))
 	}
 	merged := activity.Merge(reports, func(node string) bool { return isMember[node] })

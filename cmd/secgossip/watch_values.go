@@ -113,13 +113,13 @@ func (s *session) listHandledNames(ctx context.Context) map[string]*secgossipv1.
 }
 
 // describeTriggers returns a text that changes if the hosts may have new answers for a name.
-func (w clusterView) describeTriggers(name, valueID string) string {
-	_, problems := failingHosts(w.Health)
+func (cv clusterView) describeTriggers(name, valueID string) string {
+	_, problems := failingHosts(cv.Health)
 	eventID := ""
-	if i := slices.IndexFunc(w.Events, func(e recordView) bool { return e.Name == name }); i >= 0 {
-		eventID = w.Events[i].EventID
+	if i := slices.IndexFunc(cv.Events, func(e recordView) bool { return e.Name == name }); i >= 0 {
+		eventID = cv.Events[i].EventID
 	}
-	return fmt.Sprint(valueID, eventID, problems, w.Health.Members)
+	return fmt.Sprint(valueID, eventID, problems, cv.Health.Members)
 }
 
 // isDue reports whether it is time for the next query, in a cluster with these numbers of hosts and names.

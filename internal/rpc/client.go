@@ -58,25 +58,25 @@ type switchingTransport struct {
 	client       *Client
 }
 
-func (l switchingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	if l.client.connections.isClosed() {
+func (t switchingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if t.client.connections.isClosed() {
 		return nil, ErrClosed
 	}
-	response, err := (*l.Load()).RoundTrip(r)
-	if err != nil && l.client.connections.isClosed() {
+	response, err := (*t.Load()).RoundTrip(r)
+	if err != nil && t.client.connections.isClosed() {
 		return nil, ErrClosed
 	}
-	if err == nil && l.client.Renew != nil && response.Header.Get(rpcauth.RenewHeader) != "" {
-		l.client.Renew()
+	if err == nil && t.client.Renew != nil && response.Header.Get(rpcauth.RenewHeader) != "" {
+		t.client.Renew()
 	}
-	if err == nil && l.client.CheckResponse != nil {
-		if err := l.client.CheckResponse(r, response); err != nil {
+	if err == nil && t.client.CheckResponse != nil {
+		if err := t.client.CheckResponse(r, response); err != nil {
 			response.Body.Close()
 			return nil, err
 		}
 	}
 	if err == nil {
-		response.Body = responseBody{response.Body, r.Context(), &l.client.connections}
+		response.Body = responseBody{response.Body, r.Context(), &t.client.connections}
 	}
 	return response, err
 }

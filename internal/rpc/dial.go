@@ -71,7 +71,7 @@ func dialError(address string, err error) error {
 type agentAddr string
 
 func (agentAddr) Network() string  { return "tcp" }
-func (d agentAddr) String() string { return string(d) }
+func (a agentAddr) String() string { return string(a) }
 
 // isClosedWithoutReply reports whether err means that the peer closed or reset the connection.
 func isClosedWithoutReply(err error) bool {

@@ -29,54 +29,54 @@ func newLargeRequestLimiter() *largeRequestLimiter {
 
 // acquire waits for a slot and returns false on timeout. It acquires the per-client slot first, so that a
 // waiting request does not block other clients.
-func (t *largeRequestLimiter) acquire(client clientKey, timeout time.Duration) bool {
+func (l *largeRequestLimiter) acquire(client clientKey, timeout time.Duration) bool {
 	over := time.NewTimer(timeout)
 	defer over.Stop()
-	own := t.retainClient(client)
+	own := l.retainClient(client)
 	select {
 	case own.slots <- struct{}{}:
 	case <-over.C:
-		t.releaseClient(client, own)
+		l.releaseClient(client, own)
 		return false
 	}
 	select {
-	case t.slots <- struct{}{}:
+	case l.slots <- struct{}{}:
 		return true
 	case <-over.C:
 		<-own.slots
-		t.releaseClient(client, own)
+		l.releaseClient(client, own)
 		return false
 	}
 }
 
 // release frees a slot that acquire has granted.
-func (t *largeRequestLimiter) release(client clientKey) {
-	<-t.slots
-	t.mu.Lock()
-	own := t.byClient[client]
-	t.mu.Unlock()
+func (l *largeRequestLimiter) release(client clientKey) {
+	<-l.slots
+	l.mu.Lock()
+	own := l.byClient[client]
+	l.mu.Unlock()
 	<-own.slots
-	t.releaseClient(client, own)
+	l.releaseClient(client, own)
 }
 
-func (t *largeRequestLimiter) retainClient(client clientKey) *clientSlots {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	own := t.byClient[client]
+func (l *largeRequestLimiter) retainClient(client clientKey) *clientSlots {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	own := l.byClient[client]
 	if own == nil {
 		own = &clientSlots{slots: make(chan struct{}, largeRequestsPerClient)}
-		t.byClient[client] = own
+		l.byClient[client] = own
 	}
 	own.users++
 	return own
 }
 
 // releaseClient undoes retainClient, and removes the client's entry when it is no longer used.
-func (t *largeRequestLimiter) releaseClient(client clientKey, own *clientSlots) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (l *largeRequestLimiter) releaseClient(client clientKey, own *clientSlots) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if own.users--; own.users == 0 {
-		delete(t.byClient, client)
+		delete(l.byClient, client)
 	}
 }
 

@@ -54,33 +54,33 @@ type clientUsage struct {
 }
 
 // RegisterConnection registers a new, waiting connection of a client. It returns false if a limit is reached.
-func (s *connectionQuota) RegisterConnection(client clientKey) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	own := s.byClient[client]
+func (q *connectionQuota) RegisterConnection(client clientKey) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	own := q.byClient[client]
 	if own == nil {
 		own = new(clientUsage)
 	}
-	if s.openCount >= maxConnections || own.openCount >= connectionsPerClient+waitingPerClient ||
-		s.openCount >= maxConnections-maxReserved && own.openCount >= fewConnections {
+	if q.openCount >= maxConnections || own.openCount >= connectionsPerClient+waitingPerClient ||
+		q.openCount >= maxConnections-maxReserved && own.openCount >= fewConnections {
 		return false
 	}
-	if s.byClient == nil {
-		s.byClient = make(map[clientKey]*clientUsage)
+	if q.byClient == nil {
+		q.byClient = make(map[clientKey]*clientUsage)
 	}
-	s.byClient[client] = own
+	q.byClient[client] = own
 	own.openCount++
-	s.openCount++
-	s.lastOpened = time.Now()
+	q.openCount++
+	q.lastOpened = time.Now()
 	return true
 }
 
 // ActivateConnection activates a waiting connection of a client. It returns false if the client has connectionsPerClient
 // active connections.
-func (s *connectionQuota) ActivateConnection(client clientKey) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	own := s.byClient[client]
+func (q *connectionQuota) ActivateConnection(client clientKey) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	own := q.byClient[client]
 	if own.activeCount >= connectionsPerClient {
 		return false
 	}
@@ -90,24 +90,24 @@ func (s *connectionQuota) ActivateConnection(client clientKey) bool {
 }
 
 // UnregisterConnection unregisters a connection. used states whether ActivateConnection has activated it.
-func (s *connectionQuota) UnregisterConnection(client clientKey, used bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	own := s.byClient[client]
-	s.openCount--
+func (q *connectionQuota) UnregisterConnection(client clientKey, used bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	own := q.byClient[client]
+	q.openCount--
 	if used {
 		own.activeCount--
 	}
 	if own.openCount--; own.openCount == 0 {
-		delete(s.byClient, client)
+		delete(q.byClient, client)
 	}
 }
 
 // CountActive returns the number of active connections of all clients.
-func (s *connectionQuota) CountActive() (all int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, own := range s.byClient {
+func (q *connectionQuota) CountActive() (all int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, own := range q.byClient {
 		all += own.activeCount
 	}
 	return all
@@ -115,34 +115,34 @@ func (s *connectionQuota) CountActive() (all int) {
 
 // RefusalReason returns the error text for a client whose new connection is refused. It returns "" if the
 // congestion is recent, so that a retry is likely to succeed.
-func (s *connectionQuota) RefusalReason(client clientKey) string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	own := s.byClient[client]
+func (q *connectionQuota) RefusalReason(client clientKey) string {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	own := q.byClient[client]
 	switch {
 	case own != nil && own.activeCount >= connectionsPerClient && time.Since(own.lastActivated) >= congestionDelay:
 		return fmt.Sprintf("this client has %d connections to this agent, which is the limit: stop a program that keeps a connection open, or use another client", own.activeCount)
-	case s.openCount >= maxConnections-maxReserved && time.Since(s.lastOpened) >= congestionDelay:
-		return fmt.Sprintf("this agent has %d connections, which is the limit: call another agent, or stop programs that keep a connection open", s.openCount)
+	case q.openCount >= maxConnections-maxReserved && time.Since(q.lastOpened) >= congestionDelay:
+		return fmt.Sprintf("this agent has %d connections, which is the limit: call another agent, or stop programs that keep a connection open", q.openCount)
 	}
 	return ""
 }
 
 // isCrowded reports whether connections should be closed after each call, because this client or all clients
 // together have many connections.
-func (s *connectionQuota) isCrowded(client clientKey) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	own := s.byClient[client]
-	return own != nil && own.openCount > streamsPerClient || s.openCount > maxConnections-maxReserved
+func (q *connectionQuota) isCrowded(client clientKey) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	own := q.byClient[client]
+	return own != nil && own.openCount > streamsPerClient || q.openCount > maxConnections-maxReserved
 }
 
 // beginStream registers a stream on the connection from remoteAddr. It returns false if streamsPerClient
 // other connections of the client already carry streams.
-func (s *connectionQuota) beginStream(client clientKey, remoteAddr string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	own := s.byClient[client]
+func (q *connectionQuota) beginStream(client clientKey, remoteAddr string) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	own := q.byClient[client]
 	if own == nil { // the connection has been closed in the meantime
 		return false
 	}
@@ -156,10 +156,10 @@ func (s *connectionQuota) beginStream(client clientKey, remoteAddr string) bool 
 	return true
 }
 
-func (s *connectionQuota) endStream(client clientKey, remoteAddr string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	own := s.byClient[client]
+func (q *connectionQuota) endStream(client clientKey, remoteAddr string) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	own := q.byClient[client]
 	if own == nil {
 		return
 	}

@@ -87,8 +87,8 @@ func (a Agent) Stream(ctx context.Context, filter string, began func(), remember
 		if first {
 			began()
 		}
-		for _, one := range batch.GetRecords() {
-			if r := toSerfRecord(one, remember); r != nil {
+		for _, event := range batch.GetRecords() {
+			if r := toSerfRecord(event, remember); r != nil {
 				record(r)
 			}
 		}
@@ -96,18 +96,18 @@ func (a Agent) Stream(ctx context.Context, filter string, began func(), remember
 }
 
 // toSerfRecord converts a record to Serf's type. It returns nil if Serf has no equivalent.
-func toSerfRecord(one *secgossipv1.EventRecord, remember func(query string) uint64) any {
-	if u := one.GetUser(); u != nil {
+func toSerfRecord(record *secgossipv1.EventRecord, remember func(query string) uint64) any {
+	if u := record.GetUser(); u != nil {
 		return &UserEvent{Event: "user", LTime: lamportSeconds(u.GetLtime()), Name: u.GetName(), Payload: u.GetPayload(), Coalesce: u.GetCoalesce()}
 	}
-	if q := one.GetQuery(); q != nil {
+	if q := record.GetQuery(); q != nil {
 		r := &QueryEvent{Event: "query", LTime: lamportSeconds(q.GetLtime()), Name: q.GetName(), Payload: q.GetPayload()}
 		if remember != nil {
 			r.ID = remember(q.GetQueryId())
 		}
 		return r
 	}
-	if m := one.GetMember(); m != nil {
+	if m := record.GetMember(); m != nil {
 		if _, err := parseStreamFilters(m.GetType()); err == nil {
 			return &MemberEvent{Event: m.GetType(), Members: toSerfMembers(m.GetMembers())}
 		}

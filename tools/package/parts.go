@@ -42,9 +42,9 @@ func readProgramInfo(source, program string) (*programInfo, error) {
 	}
 	p.modules = []module{{path: info.Main.Path}, {path: "stdlib", version: strings.TrimPrefix(info.GoVersion, "go")}}
 	ask := []string{"list", "-m", "-f", "{{.Dir}}"}
-	for _, one := range info.Deps {
-		p.modules = append(p.modules, module{path: one.Path, version: one.Version})
-		ask = append(ask, one.Path)
+	for _, dep := range info.Deps {
+		p.modules = append(p.modules, module{path: dep.Path, version: dep.Version})
+		ask = append(ask, dep.Path)
 	}
 	root, err := goCommand(source, "env", "GOROOT")
 	if err != nil {

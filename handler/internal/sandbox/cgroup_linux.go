@@ -165,11 +165,11 @@ func memoryLimitOfRun(may permissions, host uint64) uint64 {
 
 // killAndRemove kills every process in the group, whatever its session, process group or parent,
 // and removes the group.
-func (g *cgroup) killAndRemove() error {
-	g.dir.Close()
+func (c *cgroup) killAndRemove() error {
+	c.dir.Close()
 	deadline := time.Now().Add(maxProcessExitWait)
 	for {
-		err := g.killAndTryRemove()
+		err := c.killAndTryRemove()
 		if err == nil || time.Now().After(deadline) {
 			return err
 		}
@@ -178,9 +178,9 @@ func (g *cgroup) killAndRemove() error {
 }
 
 // killAndTryRemove kills the processes of the group and tries once to remove the group.
-func (g *cgroup) killAndTryRemove() error {
-	err := g.kill()
-	if removed := os.Remove(g.path); removed != nil {
+func (c *cgroup) killAndTryRemove() error {
+	err := c.kill()
+	if removed := os.Remove(c.path); removed != nil {
 		return errors.Join(err, removed)
 	}
 	return nil
@@ -229,9 +229,9 @@ func (c *Confinement) Watch(ctx context.Context) {
 }
 
 // reachedLimits reads from the group's event counters which limits the run has reached.
-func (g *cgroup) reachedLimits() ReachedLimits {
+func (c *cgroup) reachedLimits() ReachedLimits {
 	counted := func(file, event string) bool {
-		text, _ := os.ReadFile(filepath.Join(g.path, file)) // a missing file counts as no event
+		text, _ := os.ReadFile(filepath.Join(c.path, file)) // a missing file counts as no event
 		for line := range strings.Lines(string(text)) {
 			if count, ok := strings.CutPrefix(strings.TrimSpace(line), event+" "); ok {
 				return count != "0"
@@ -244,12 +244,12 @@ func (g *cgroup) reachedLimits() ReachedLimits {
 
 // kill kills every process in the group. Before Linux 5.14 it must kill them one by one, so it can miss a new
 // child until the next call.
-func (g *cgroup) kill() error {
-	err := g.write(g.path, "cgroup.kill", "1")
+func (c *cgroup) kill() error {
+	err := c.write(c.path, "cgroup.kill", "1")
 	if !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	text, err := os.ReadFile(filepath.Join(g.path, "cgroup.procs"))
+	text, err := os.ReadFile(filepath.Join(c.path, "cgroup.procs"))
 	if err != nil {
 		return err
 	}

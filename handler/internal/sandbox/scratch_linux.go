@@ -227,14 +227,14 @@ const readBatchSize = 512
 
 // emptyFolder removes everything in the top directory, including the directories that are
 // moved there meanwhile.
-func (f *treeRemover) emptyFolder() error {
+func (r *treeRemover) emptyFolder() error {
 	for {
-		names, err := readNames(f.top)
+		names, err := readNames(r.top)
 		if err != nil || len(names) == 0 {
 			return err
 		}
 		for _, name := range names {
-			if err := f.removeEntry(f.top, name); err != nil {
+			if err := r.removeEntry(r.top, name); err != nil {
 				return err
 			}
 		}
@@ -243,8 +243,8 @@ func (f *treeRemover) emptyFolder() error {
 
 // removeEntry removes one entry of dir. If the entry is a directory below the top level, removeEntry moves it
 // to the top instead.
-func (f *treeRemover) removeEntry(dir *os.File, name string) error {
-	if time.Now().After(f.deadline) {
+func (r *treeRemover) removeEntry(dir *os.File, name string) error {
+	if time.Now().After(r.deadline) {
 		return os.ErrDeadlineExceeded
 	}
 	err := unix.Unlinkat(int(dir.Fd()), name, 0)
@@ -254,25 +254,25 @@ func (f *treeRemover) removeEntry(dir *os.File, name string) error {
 	if err != unix.EISDIR {
 		return err
 	}
-	if dir != f.top {
+	if dir != r.top {
 		// A directory must be writable to be moved, because the move changes its ".." entry.
 		if err := regainAccess(dir, name); err != nil {
 			return err
 		}
-		f.movedCount++
-		return unix.Renameat(int(dir.Fd()), name, int(f.top.Fd()), fmt.Sprintf(".moved-%d", f.movedCount))
+		r.movedCount++
+		return unix.Renameat(int(dir.Fd()), name, int(r.top.Fd()), fmt.Sprintf(".moved-%d", r.movedCount))
 	}
 	if unix.Unlinkat(int(dir.Fd()), name, unix.AT_REMOVEDIR) == nil {
 		return nil
 	}
-	return f.removeFolder(name)
+	return r.removeFolder(name)
 }
 
-func (f *treeRemover) removeFolder(name string) error {
-	if err := regainAccess(f.top, name); err != nil {
+func (r *treeRemover) removeFolder(name string) error {
+	if err := regainAccess(r.top, name); err != nil {
 		return err
 	}
-	fd, err := unix.Openat(int(f.top.Fd()), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := unix.Openat(int(r.top.Fd()), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
@@ -284,10 +284,10 @@ func (f *treeRemover) removeFolder(name string) error {
 			return err
 		}
 		if len(names) == 0 {
-			return unix.Unlinkat(int(f.top.Fd()), name, unix.AT_REMOVEDIR)
+			return unix.Unlinkat(int(r.top.Fd()), name, unix.AT_REMOVEDIR)
 		}
 		for _, inside := range names {
-			if err := f.removeEntry(folder, inside); err != nil {
+			if err := r.removeEntry(folder, inside); err != nil {
 				return err
 			}
 		}

@@ -27,7 +27,7 @@ type ChainError struct {
 	Reason string
 }
 
-func (b *ChainError) Error() string { return fmt.Sprintf("record %d: %s", b.Number, b.Reason) }
+func (e *ChainError) Error() string { return fmt.Sprintf("record %d: %s", e.Number, e.Reason) }
 
 // Read verifies the chain that the node with this key wrote in dir, starting at the oldest stored record. It passes
 // every valid record to the callback, and returns the head of the valid records. If the chain is broken, the error

@@ -72,7 +72,7 @@ type RunsRequest struct {
 	IsFailing bool   // only unresolved failures
 }
 
-func (m *RunsRequest) isValid() bool { return m.Limit <= MaxRuns && len(m.EventID) <= MaxName }
+func (r *RunsRequest) isValid() bool { return r.Limit <= MaxRuns && len(r.EventID) <= MaxName }
 
 // OutputRequest carries a signed rpcauth.ValueQuery. The runner verifies the query, and returns the latest runs for its
 // name with the output that its client may read.
@@ -81,7 +81,7 @@ type OutputRequest struct {
 	Raw []byte
 }
 
-func (m *OutputRequest) isValid() bool { return len(m.Raw) <= maxSignedMessageSize }
+func (r *OutputRequest) isValid() bool { return len(r.Raw) <= maxSignedMessageSize }
 
 // HistoryRequest asks for the past runs for a name, oldest first.
 type HistoryRequest struct {
@@ -89,7 +89,7 @@ type HistoryRequest struct {
 	Name string
 }
 
-func (m *HistoryRequest) isValid() bool { return len(m.Name) <= MaxName }
+func (r *HistoryRequest) isValid() bool { return len(r.Name) <= MaxName }
 
 // ReloadRequest asks the runner to read the settings and the identity again. The result lists the changes.
 type ReloadRequest struct {
@@ -119,7 +119,7 @@ type Invite struct {
 	Raw []byte
 }
 
-func (m *Invite) isValid() bool { return len(m.Raw) <= maxSignedMessageSize }
+func (i *Invite) isValid() bool { return len(i.Raw) <= maxSignedMessageSize }
 
 // Enroll carries the signed request of an invited host. The result is the keeper's answer.
 type Enroll struct {
@@ -128,7 +128,7 @@ type Enroll struct {
 	InUse string // describes the member that has the requested name; empty if none
 }
 
-func (m *Enroll) isValid() bool { return len(m.Raw) <= maxSignedMessageSize && len(m.InUse) <= MaxName }
+func (e *Enroll) isValid() bool { return len(e.Raw) <= maxSignedMessageSize && len(e.InUse) <= MaxName }
 
 // Renew carries a signed request to renew a certificate. The result is the keeper's answer.
 type Renew struct {
@@ -136,7 +136,7 @@ type Renew struct {
 	Raw []byte
 }
 
-func (m *Renew) isValid() bool { return len(m.Raw) <= maxSignedMessageSize }
+func (r *Renew) isValid() bool { return len(r.Raw) <= maxSignedMessageSize }
 
 // EnrollmentList carries another keeper's list of enrolled identities, if there is any. The runner merges the
 // list and returns its own list.
@@ -145,7 +145,7 @@ type EnrollmentList struct {
 	All []byte
 }
 
-func (m *EnrollmentList) isValid() bool { return len(m.All) <= maxPayload }
+func (l *EnrollmentList) isValid() bool { return len(l.All) <= maxPayload }
 
 // StoreIdentity asks the runner to write this node's renewed certificate and credential to the home, where
 // the network process cannot write.
@@ -156,8 +156,8 @@ type StoreIdentity struct {
 	Bundle      []byte // PEM, if the roots of the cluster were replaced
 }
 
-func (m *StoreIdentity) isValid() bool {
-	return len(m.Certificate) <= maxKeeperAnswerSize && len(m.Credential) <= maxStatement && len(m.Bundle) <= maxBundle
+func (i *StoreIdentity) isValid() bool {
+	return len(i.Certificate) <= maxKeeperAnswerSize && len(i.Credential) <= maxStatement && len(i.Bundle) <= maxBundle
 }
 
 // RenewClient asks for the renewal request of the client in the home. The result is empty if no renewal is
@@ -167,4 +167,4 @@ type RenewClient struct {
 	Answer []byte
 }
 
-func (m *RenewClient) isValid() bool { return len(m.Answer) <= maxKeeperAnswerSize }
+func (c *RenewClient) isValid() bool { return len(c.Answer) <= maxKeeperAnswerSize }

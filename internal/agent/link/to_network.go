@@ -19,7 +19,7 @@ type StartConfig struct {
 	SendsNameServers bool // the runner sends NameServers messages
 }
 
-func (m *StartConfig) isValid() bool { return !m.SwitchUser || m.UID > 0 && m.GID > 0 }
+func (c *StartConfig) isValid() bool { return !c.SwitchUser || c.UID > 0 && c.GID > 0 }
 
 // Stop asks the network process to exit. If Leave is set, the node first leaves the cluster. A second Stop
 // makes the process exit at once.

@@ -28,7 +28,7 @@ type WaitNotice struct {
 // certificate.
 const WaitForCertificate = "certificate"
 
-func (m *WaitNotice) isValid() bool { return areTextsWithinSize(MaxName, m.Setting, m.Address) }
+func (n *WaitNotice) isValid() bool { return areTextsWithinSize(MaxName, n.Setting, n.Address) }
 
 // Health is the periodic report about the state of this node in the cluster.
 type Health struct {
@@ -36,14 +36,14 @@ type Health struct {
 	Problems   []string // problems that an operator should fix
 }
 
-func (m *Health) isValid() bool {
-	return m.AliveCount >= 0 && len(m.Problems) <= MaxName && areTextsWithinSize(MaxName, m.Problems...)
+func (h *Health) isValid() bool {
+	return h.AliveCount >= 0 && len(h.Problems) <= MaxName && areTextsWithinSize(MaxName, h.Problems...)
 }
 
 // ExitStatus is the last message of the network process. Error is nil after a clean exit.
 type ExitStatus struct{ Error *Error }
 
-func (m *ExitStatus) isValid() bool { return m.Error.isValid() }
+func (s *ExitStatus) isValid() bool { return s.Error.isValid() }
 
 // SignedEvent carries a client's event with its signature, which the runner verifies.
 type SignedEvent struct {
@@ -56,8 +56,8 @@ type SignedEvent struct {
 	IsReplaced bool // coalescing has replaced the event, so the runner only records that
 }
 
-func (m *SignedEvent) isValid() bool {
-	return len(m.Raw) <= maxSignedMessageSize && len(m.Payload) <= maxPayload && len(m.Origin) <= MaxName
+func (e *SignedEvent) isValid() bool {
+	return len(e.Raw) <= maxSignedMessageSize && len(e.Payload) <= maxPayload && len(e.Origin) <= MaxName
 }
 
 // Query carries a client's query with its signature, which the runner verifies.
@@ -67,8 +67,8 @@ type Query struct {
 	Deadline int64 // Unix milliseconds; the signed timeout may end the query earlier
 }
 
-func (m *Query) isValid() bool {
-	return len(m.Raw) <= maxSignedMessageSize && len(m.QueryID) <= MaxName
+func (q *Query) isValid() bool {
+	return len(q.Raw) <= maxSignedMessageSize && len(q.QueryID) <= MaxName
 }
 
 // Members carries a member event. The event is not signed, so the runner cannot verify it.
@@ -82,8 +82,8 @@ type Members struct {
 const EventRememberedMembers = "known"
 
 func (m *Members) isValid() bool {
-	return len(m.Event) <= MaxName && len(m.Members) <= MaxMembers && !slices.ContainsFunc(m.Members, func(one Member) bool {
-		return !areTextsWithinSize(MaxName, one.Name, one.Status, one.State) || !areTagsValid(one.Tags) || !slices.Contains([]int{0, 4, 16}, len(one.Addr))
+	return len(m.Event) <= MaxName && len(m.Members) <= MaxMembers && !slices.ContainsFunc(m.Members, func(member Member) bool {
+		return !areTextsWithinSize(MaxName, member.Name, member.Status, member.State) || !areTagsValid(member.Tags) || !slices.Contains([]int{0, 4, 16}, len(member.Addr))
 	})
 }
 
@@ -99,7 +99,7 @@ type Member struct {
 // Tags carries the new tags of the local node.
 type Tags struct{ Tags map[string]string }
 
-func (m *Tags) isValid() bool { return areTagsValid(m.Tags) }
+func (t *Tags) isValid() bool { return areTagsValid(t.Tags) }
 
 func areTagsValid(tags map[string]string) bool {
 	ok := len(tags) <= cose.MaxPairs
@@ -115,25 +115,25 @@ type Epoch struct {
 	Action, Reason, Keeper string
 }
 
-func (m *Epoch) isValid() bool { return areTextsWithinSize(MaxName, m.Action, m.Reason, m.Keeper) }
+func (e *Epoch) isValid() bool { return areTextsWithinSize(MaxName, e.Action, e.Reason, e.Keeper) }
 
 // Issuer carries an issuer certificate in DER, or a trust list. The runner verifies it.
 type Issuer struct{ Certificate []byte }
 
-func (m *Issuer) isValid() bool { return len(m.Certificate) <= maxTrustList }
+func (i *Issuer) isValid() bool { return len(i.Certificate) <= maxTrustList }
 
 // Revocation carries a revocation and the credential of the keeper that signed it. The runner verifies both.
 type Revocation struct{ Statement, Credential []byte }
 
-func (m *Revocation) isValid() bool {
-	return areTextsWithinSize(maxStatement, m.Statement, m.Credential)
+func (r *Revocation) isValid() bool {
+	return areTextsWithinSize(maxStatement, r.Statement, r.Credential)
 }
 
 // AcceptedIdentities lists the identities that the network process still accepts although the keeper that
 // issued them was revoked. The runner passes the list to pki.Trust.Accept, so that both processes agree.
 type AcceptedIdentities struct{ All []byte }
 
-func (m *AcceptedIdentities) isValid() bool { return len(m.All) <= MaxAcceptedIdentitiesSize }
+func (i *AcceptedIdentities) isValid() bool { return len(i.All) <= MaxAcceptedIdentitiesSize }
 
 // Values carries all values of the cluster to the runner, which verifies them. A value is a named text that a client
 // has set and a keeper has signed.
@@ -142,6 +142,6 @@ type Values struct {
 	IsCurrent bool     // the node has compared its values with other members since startup
 }
 
-func (m *Values) isValid() bool {
-	return len(m.Items)%2 == 0 && len(m.Items) <= 2*maxValues && areTextsWithinSize(maxValueItem, m.Items...)
+func (v *Values) isValid() bool {
+	return len(v.Items)%2 == 0 && len(v.Items) <= 2*maxValues && areTextsWithinSize(maxValueItem, v.Items...)
 }

@@ -57,28 +57,28 @@ type hubHandler struct {
 	textHandler slog.Handler // writes to hub.text
 }
 
-func (t *hubHandler) Enabled(_ context.Context, level slog.Level) bool {
-	return level >= t.hub.level.Level()
+func (hh *hubHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= hh.hub.level.Level()
 }
 
-func (t *hubHandler) Handle(ctx context.Context, record slog.Record) error {
-	h := t.hub
+func (hh *hubHandler) Handle(ctx context.Context, record slog.Record) error {
+	h := hh.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.text.Reset()
-	if err := t.textHandler.Handle(ctx, record); err != nil {
+	if err := hh.textHandler.Handle(ctx, record); err != nil {
 		return err
 	}
 	h.addLocked(line{record.Level, string(bytes.TrimSuffix(h.text.Bytes(), []byte("\n")))})
 	return nil
 }
 
-func (t *hubHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &hubHandler{t.hub, t.textHandler.WithAttrs(attrs)}
+func (hh *hubHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &hubHandler{hh.hub, hh.textHandler.WithAttrs(attrs)}
 }
 
-func (t *hubHandler) WithGroup(name string) slog.Handler {
-	return &hubHandler{t.hub, t.textHandler.WithGroup(name)}
+func (hh *hubHandler) WithGroup(name string) slog.Handler {
+	return &hubHandler{hh.hub, hh.textHandler.WithGroup(name)}
 }
 
 func (h *Hub) addLocked(line line) {

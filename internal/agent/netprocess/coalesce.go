@@ -36,43 +36,43 @@ func newBatchTimer(deliver func()) *batchTimer {
 
 // schedule arranges the delivery of a new pending event with the current batch. After stopBatching, it delivers
 // immediately. Add the event before calling schedule, so that a concurrent stopBatching cannot miss it.
-func (w *batchTimer) schedule() {
-	if w.isStopped.Load() {
-		w.flush()
+func (t *batchTimer) schedule() {
+	if t.isStopped.Load() {
+		t.flush()
 		return
 	}
-	pace.WakeLoop(w.wake)
+	pace.WakeLoop(t.wake)
 }
 
-func (w *batchTimer) flush() {
-	w.deliverMu.Lock()
-	defer w.deliverMu.Unlock()
-	w.deliver()
+func (t *batchTimer) flush() {
+	t.deliverMu.Lock()
+	defer t.deliverMu.Unlock()
+	t.deliver()
 }
 
 // stopBatching delivers the pending events. Later events are delivered immediately.
-func (w *batchTimer) stopBatching() {
-	w.isStopped.Store(true)
-	w.flush()
+func (t *batchTimer) stopBatching() {
+	t.isStopped.Store(true)
+	t.flush()
 }
 
 // deliverBatches delivers batches until ctx is cancelled. Call stopBatching to deliver the remaining events.
-func (w *batchTimer) deliverBatches(ctx context.Context) {
+func (t *batchTimer) deliverBatches(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-w.wake:
+		case <-t.wake:
 		}
-		if !w.awaitBatch(ctx) {
+		if !t.awaitBatch(ctx) {
 			return
 		}
-		w.flush()
+		t.flush()
 	}
 }
 
 // awaitBatch waits until the current batch is due. It returns false if ctx is cancelled.
-func (w *batchTimer) awaitBatch(ctx context.Context) bool {
+func (t *batchTimer) awaitBatch(ctx context.Context) bool {
 	longest, quiet := time.NewTimer(coalescePeriod), time.NewTimer(quiescentPeriod)
 	defer longest.Stop()
 	defer quiet.Stop()
@@ -84,7 +84,7 @@ func (w *batchTimer) awaitBatch(ctx context.Context) bool {
 			return true
 		case <-quiet.C:
 			return true
-		case <-w.wake:
+		case <-t.wake:
 			quiet.Reset(quiescentPeriod)
 		}
 	}

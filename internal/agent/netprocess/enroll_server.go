@@ -32,50 +32,50 @@ type enrollServer struct {
 // matchPreamble returns the function that serves a connection with this preamble. It returns nil if the
 // preamble is a replay or belongs to no unexpired invitation. Unauthenticated peers can trigger any number of
 // calls.
-func (g *enrollServer) matchPreamble(knock [enroll.PreambleSize]byte) secgossip.EnrollHandler {
-	if !g.isReady.Load() {
+func (s *enrollServer) matchPreamble(knock [enroll.PreambleSize]byte) secgossip.EnrollHandler {
+	if !s.isReady.Load() {
 		return nil
 	}
 	now := time.Now().Unix()
-	for _, one := range g.process.runner.Invitations() {
-		v := enroll.Verifier{PreambleKey: one.PreambleKey, KeeperKey: one.Keeper, HostKey: one.Host}
-		if now < one.Ends && v.IsPreamble(knock) && g.recordPreamble(knock) {
-			return func(conn *tls.Conn) error { return g.serveEnrollee(conn, one, v) }
+	for _, invitation := range s.process.runner.Invitations() {
+		v := enroll.Verifier{PreambleKey: invitation.PreambleKey, KeeperKey: invitation.Keeper, HostKey: invitation.Host}
+		if now < invitation.Ends && v.IsPreamble(knock) && s.recordPreamble(knock) {
+			return func(conn *tls.Conn) error { return s.serveEnrollee(conn, invitation, v) }
 		}
 	}
 	return nil
 }
 
 // recordPreamble stores a preamble in the replay cache and reports whether it is new.
-func (g *enrollServer) recordPreamble(knock [enroll.PreambleSize]byte) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.seenPreambles.Has(knock[:]) {
+func (s *enrollServer) recordPreamble(knock [enroll.PreambleSize]byte) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.seenPreambles.Has(knock[:]) {
 		return false
 	}
-	g.seenPreambles.Add(knock[:])
+	s.seenPreambles.Add(knock[:])
 	return true
 }
 
-func (g *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Invitation, v enroll.Verifier) error {
+func (s *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Invitation, v enroll.Verifier) error {
 	source, local := conn.RemoteAddr(), conn.LocalAddr()
-	return enroll.Serve(conn, v, g.process.identity.Trust, time.Now(), func(request *enroll.Request) (*enroll.Answer, error) {
-		return g.answerRequest(request, guest, source, local)
-	}, g.preambleSecret)
+	return enroll.Serve(conn, v, s.process.identity.Trust, time.Now(), func(request *enroll.Request) (*enroll.Answer, error) {
+		return s.answerRequest(request, guest, source, local)
+	}, s.preambleSecret)
 }
 
 // preambleSecret returns the cluster's secret for connection preambles, which a new node needs to connect to
 // members.
-func (g *enrollServer) preambleSecret() ([]byte, error) {
+func (s *enrollServer) preambleSecret() ([]byte, error) {
 	secret := bytes.NewBuffer(make([]byte, 0, 32))
-	_, err := g.process.identity.Keyring.Keyring().Knock().WriteTo(secret)
+	_, err := s.process.identity.Keyring.Keyring().Knock().WriteTo(secret)
 	return secret.Bytes(), err
 }
 
 // answerRequest forwards an enrollment request to the runner and records the result in the audit log. If the
 // request is granted, it adds the addresses that the enrollee should contact.
-func (g *enrollServer) answerRequest(request *enroll.Request, guest link.Invitation, source, local net.Addr) (*enroll.Answer, error) {
-	a := g.process
+func (s *enrollServer) answerRequest(request *enroll.Request, guest link.Invitation, source, local net.Addr) (*enroll.Answer, error) {
+	a := s.process
 	inUse := ""
 	if guest.Hosts > 0 {
 		guest.Name = string(request.Name)

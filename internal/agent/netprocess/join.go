@@ -101,21 +101,21 @@ func newJoinSchedule(interval time.Duration, now time.Time) *joinSchedule {
 	return a
 }
 
-func (a *joinSchedule) regularPause() time.Duration { return withJitter(a.interval) }
+func (s *joinSchedule) regularPause() time.Duration { return withJitter(s.interval) }
 
 // withJitter returns a random duration within 25% of interval.
 func withJitter(interval time.Duration) time.Duration { return interval*3/4 + rand.N(interval/2) }
 
 // nextPause returns the time until the next try, and whether that try counts as a regular attempt.
-func (a *joinSchedule) nextPause(now time.Time) (pause time.Duration, counts bool) {
-	if a.count > 1 {
-		a.count++
-		return a.regularPause(), true
+func (s *joinSchedule) nextPause(now time.Time) (pause time.Duration, counts bool) {
+	if s.count > 1 {
+		s.count++
+		return s.regularPause(), true
 	}
-	pause = a.nextEarlyPause/2 + rand.N(a.nextEarlyPause)
-	a.nextEarlyPause *= 2
-	if left := a.secondDue.Sub(now); pause >= left {
-		a.count++
+	pause = s.nextEarlyPause/2 + rand.N(s.nextEarlyPause)
+	s.nextEarlyPause *= 2
+	if left := s.secondDue.Sub(now); pause >= left {
+		s.count++
 		return max(0, left), true
 	}
 	return pause, false

@@ -59,9 +59,9 @@ func (p *process) discoverNeighbours() {
 // announceNode starts the mDNS announcement of this node, and restarts it if the addresses have changed. A
 // re-created interface loses its multicast groups, and an interface receives no IPv4 multicast until it has
 // an IPv4 address.
-func (n *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
+func (d *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
 	var addrs []netip.Addr
-	for _, e := range n.node.Endpoints() {
+	for _, e := range d.node.Endpoints() {
 		addrs = append(addrs, e.Addr())
 	}
 	theirs, err := net.InterfaceAddrs()
@@ -74,46 +74,46 @@ func (n *mdnsDiscovery) announceNode(neighbours discover.Neighbours) error {
 		return err
 	}
 	as := fmt.Sprint(addrs, index, theirs)
-	if n.announcement != nil && n.announcedAddrs == as {
+	if d.announcement != nil && d.announcedAddrs == as {
 		return nil
 	}
-	n.stopAnnouncement()
-	announced, err := neighbours.Announce(n.node.Name(), addrs, n.node.Port())
+	d.stopAnnouncement()
+	announced, err := neighbours.Announce(d.node.Name(), addrs, d.node.Port())
 	if err == nil {
-		n.announcement, n.announcedAddrs = announced, as
+		d.announcement, d.announcedAddrs = announced, as
 	}
 	return err
 }
 
 // stopAnnouncement stops the mDNS announcement.
-func (n *mdnsDiscovery) stopAnnouncement() {
-	if n.announcement != nil {
-		n.announcement.Close()
-		n.announcement = nil
+func (d *mdnsDiscovery) stopAnnouncement() {
+	if d.announcement != nil {
+		d.announcement.Close()
+		d.announcement = nil
 	}
 }
 
 // joinFound queries mDNS and joins the nodes that are not live members yet.
-func (n *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
-	found, err := neighbours.Query(n.ctx)
-	if n.ctx.Err() != nil {
+func (d *mdnsDiscovery) joinFound(neighbours discover.Neighbours) {
+	found, err := neighbours.Query(d.ctx)
+	if d.ctx.Err() != nil {
 		return
 	}
-	if n.queryReminder.IsDue(err, time.Now()) {
-		n.logger.Warn("cannot look for nodes by mDNS", "error", err)
+	if d.queryReminder.IsDue(err, time.Now()) {
+		d.logger.Warn("cannot look for nodes by mDNS", "error", err)
 	}
-	met := n.liveAddresses()
+	met := d.liveAddresses()
 	found = slices.DeleteFunc(found, func(address string) bool { return slices.Contains(met, address) })
 	if len(found) == 0 {
 		return
 	}
-	answered, err := n.node.Join(n.ctx, found)
-	if n.joinReminder.IsDue(err, time.Now()) {
+	answered, err := d.node.Join(d.ctx, found)
+	if d.joinReminder.IsDue(err, time.Now()) {
 		// This is not fatal, because any host on the local network can announce an address.
-		n.logger.Warn("cannot join a node found by mDNS", "error", err)
+		d.logger.Warn("cannot join a node found by mDNS", "error", err)
 	}
 	if err == nil {
-		n.logger.Info("joined neighbours", "answered", answered)
+		d.logger.Info("joined neighbours", "answered", answered)
 	}
 }
 

@@ -11,18 +11,18 @@ import (
 // messages for the operator. The zero value replaces nothing.
 type pathRewriter struct{ replacer *strings.Replacer }
 
-func (w pathRewriter) rewrite(text string) string {
-	if w.replacer == nil {
+func (r pathRewriter) rewrite(text string) string {
+	if r.replacer == nil {
 		return text
 	}
-	return w.replacer.Replace(text)
+	return r.replacer.Replace(text)
 }
 
 // convertErrorForRunner converts err for the runner, with paths rewritten. It returns nil for nil.
-func (w pathRewriter) convertErrorForRunner(err error) *link.Error {
+func (r pathRewriter) convertErrorForRunner(err error) *link.Error {
 	e := link.NewError(err)
 	if e != nil {
-		e.Text, e.Hint = link.TruncateText(w.rewrite(e.Text), link.MaxText), link.TruncateText(w.rewrite(e.Hint), link.MaxText)
+		e.Text, e.Hint = link.TruncateText(r.rewrite(e.Text), link.MaxText), link.TruncateText(r.rewrite(e.Hint), link.MaxText)
 	}
 	return e
 }

@@ -19,31 +19,31 @@ type pendingEvents struct {
 }
 
 // addEvent registers an event and returns its message number.
-func (d *pendingEvents) addEvent(e secgossip.Event) uint64 {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.latestNumber++
-	for _, one := range e.Each() { // in a batch, the first event has the key of the whole batch
-		d.keys[d.latestNumber] = append(d.keys[d.latestNumber], one.Key())
+func (p *pendingEvents) addEvent(e secgossip.Event) uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.latestNumber++
+	for _, single := range e.Each() { // in a batch, the first event has the key of the whole batch
+		p.keys[p.latestNumber] = append(p.keys[p.latestNumber], single.Key())
 	}
-	return d.latestNumber
+	return p.latestNumber
 }
 
 // takeEventKeys removes the events with these numbers and returns their keys.
-func (d *pendingEvents) takeEventKeys(numbers []uint64) (keys [][16]byte) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (p *pendingEvents) takeEventKeys(numbers []uint64) (keys [][16]byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	for _, number := range numbers {
-		keys = append(keys, d.keys[number]...)
-		delete(d.keys, number)
+		keys = append(keys, p.keys[number]...)
+		delete(p.keys, number)
 	}
 	return keys
 }
 
 // applyProgress stores the outcomes, and then acknowledges the events whose handlers have begun.
 func (r *runnerClient) applyProgress(m *link.Progress) error {
-	for _, one := range m.Outcomes {
-		r.outcomes.Change(one.Event, func(now *outcome.Outcome) { *now = one.Now })
+	for _, reported := range m.Outcomes {
+		r.outcomes.Change(reported.Event, func(now *outcome.Outcome) { *now = reported.Now })
 	}
 	if len(m.BegunEvents) > 0 {
 		r.acknowledgeEvents(r.pendingEvents.takeEventKeys(m.BegunEvents)...)

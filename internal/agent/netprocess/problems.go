@@ -24,32 +24,32 @@ type localProblem struct {
 }
 
 // Set adds a problem. It replaces an earlier problem with the same key.
-func (f *problemSet) Set(key string, p problem.Problem) { f.SetWhile(nil, key, p) }
+func (s *problemSet) Set(key string, p problem.Problem) { s.SetWhile(nil, key, p) }
 
 // SetWhile is like Set, but the problem is listed only while isActive returns true.
-func (f *problemSet) SetWhile(isActive func() bool, key string, p problem.Problem) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.byKey == nil {
-		f.byKey = make(map[string]localProblem)
+func (s *problemSet) SetWhile(isActive func() bool, key string, p problem.Problem) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byKey == nil {
+		s.byKey = make(map[string]localProblem)
 	}
-	f.byKey[key] = localProblem{p, isActive}
+	s.byKey[key] = localProblem{p, isActive}
 }
 
 // Clear removes the problem with that key, if there is one.
-func (f *problemSet) Clear(key string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	delete(f.byKey, key)
+func (s *problemSet) Clear(key string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.byKey, key)
 }
 
 // listActive returns the active problems, sorted by description.
-func (f *problemSet) listActive() (all []problem.Problem) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, one := range f.byKey {
-		if one.isActive == nil || one.isActive() {
-			all = append(all, one.Problem)
+func (s *problemSet) listActive() (all []problem.Problem) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, active := range s.byKey {
+		if active.isActive == nil || active.isActive() {
+			all = append(all, active.Problem)
 		}
 	}
 	slices.SortFunc(all, func(a, b problem.Problem) int { return cmp.Compare(a.What, b.What) })
@@ -114,15 +114,15 @@ func handlerProblems(h link.Handler, now time.Time) (all []problem.Problem) {
 // other hosts receive them too.
 func failedRunProblems(handler string, failing []link.Failure) (all []problem.Problem) {
 	var failed, outdated, undone []string
-	for _, one := range failing {
-		event := fmt.Sprintf("%s at %s", one.Event, time.UnixMicro(one.Time).UTC().Format(time.RFC3339))
+	for _, failure := range failing {
+		event := fmt.Sprintf("%s at %s", failure.Event, time.UnixMicro(failure.Time).UTC().Format(time.RFC3339))
 		switch {
-		case one.Reason == "":
+		case failure.Reason == "":
 			undone = append(undone, event)
-		case one.IsOutdated:
-			outdated = append(outdated, fmt.Sprintf("%s (%s)", event, one.Reason))
+		case failure.IsOutdated:
+			outdated = append(outdated, fmt.Sprintf("%s (%s)", event, failure.Reason))
 		default:
-			failed = append(failed, fmt.Sprintf("%s (%s)", event, one.Reason))
+			failed = append(failed, fmt.Sprintf("%s (%s)", event, failure.Reason))
 		}
 	}
 	if len(failed) > 0 {

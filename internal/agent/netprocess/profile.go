@@ -28,8 +28,8 @@ func (p *process) chooseProfile() secgossip.Profile {
 // hasNetworkAddress reports whether this host has an address that is neither loopback nor link-local.
 func hasNetworkAddress() bool {
 	all, _ := sockets.InterfaceAddrs() // after an error, the result is empty
-	return slices.ContainsFunc(all, func(one net.Addr) bool {
-		prefix, ok := one.(*net.IPNet)
+	return slices.ContainsFunc(all, func(addr net.Addr) bool {
+		prefix, ok := addr.(*net.IPNet)
 		return ok && prefix.IP.IsGlobalUnicast()
 	})
 }

@@ -11,13 +11,13 @@ import (
 
 // handleRevocations records new revocations in the audit log, and sends them to the runner.
 func (p *process) handleRevocations(news []secgossip.Revocation) {
-	for _, one := range news {
+	for _, revocation := range news {
 		kind := pki.KindNode
-		if one.Client {
+		if revocation.Client {
 			kind = pki.KindClient
 		}
-		detail := fmt.Sprintf("%s %s: %s", one.Verb, kind, one.Reason)
-		p.audits.addRecord(audit.Record{Action: "revocation", Actor: one.Keeper, Name: one.Name, Detail: detail})
+		detail := fmt.Sprintf("%s %s: %s", revocation.Verb, kind, revocation.Reason)
+		p.audits.addRecord(audit.Record{Action: "revocation", Actor: revocation.Keeper, Name: revocation.Name, Detail: detail})
 	}
 	p.runInBackground(p.forwardTrust)
 }

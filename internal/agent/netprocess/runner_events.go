@@ -48,8 +48,8 @@ func (r *runnerClient) wantsEvent(name string) bool {
 // matches, it acknowledges the event and does not wake the runner. isReplaced is true if coalescing has replaced e.
 func (r *runnerClient) sendEvent(e secgossip.Event, isReplaced bool) error {
 	if !r.wantsEvent(e.Name) {
-		for _, one := range e.Each() {
-			r.acknowledgeEvents(one.Key())
+		for _, single := range e.Each() {
+			r.acknowledgeEvents(single.Key())
 		}
 		return nil
 	}

@@ -62,32 +62,32 @@ const revocationCheckInterval = time.Second
 
 // sendChanges sends new issuers, trust lists and revocations. It skips the revocations if it checked them
 // less than pause ago.
-func (e *trustSender) sendChanges(l *link.Link, now time.Time, pause time.Duration) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if err := e.sendIssuersLocked(l); err != nil {
+func (s *trustSender) sendChanges(l *link.Link, now time.Time, pause time.Duration) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.sendIssuersLocked(l); err != nil {
 		return err
 	}
-	if e.revocations == nil || now.Sub(e.checkedAt) < pause {
+	if s.revocations == nil || now.Sub(s.checkedAt) < pause {
 		return nil
 	}
-	e.checkedAt = now
-	return e.sendRevocationsLocked(l, e.revocations())
+	s.checkedAt = now
+	return s.sendRevocationsLocked(l, s.revocations())
 }
 
 // sendAll is like sendChanges, but takes the revocations. It also works while the node starts.
-func (e *trustSender) sendAll(l *link.Link, revocations [][]byte) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if err := e.sendIssuersLocked(l); err != nil {
+func (s *trustSender) sendAll(l *link.Link, revocations [][]byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.sendIssuersLocked(l); err != nil {
 		return err
 	}
-	return e.sendRevocationsLocked(l, revocations)
+	return s.sendRevocationsLocked(l, revocations)
 }
 
-func (e *trustSender) sendIssuersLocked(l *link.Link) error {
-	issuers := append(e.trust.Issuers(), e.trust.TrustLists()...)
-	if slices.EqualFunc(issuers, e.issuers, bytes.Equal) {
+func (s *trustSender) sendIssuersLocked(l *link.Link) error {
+	issuers := append(s.trust.Issuers(), s.trust.TrustLists()...)
+	if slices.EqualFunc(issuers, s.issuers, bytes.Equal) {
 		return nil
 	}
 	for _, issuer := range issuers {
@@ -95,36 +95,36 @@ func (e *trustSender) sendIssuersLocked(l *link.Link) error {
 			return err
 		}
 		if pki.IsTrustList(issuer) {
-			e.sentCount.Add(1)
+			s.sentCount.Add(1)
 		}
 	}
-	e.issuers = issuers
+	s.issuers = issuers
 	return nil
 }
 
-func (e *trustSender) sendRevocationsLocked(l *link.Link, revocations [][]byte) error {
+func (s *trustSender) sendRevocationsLocked(l *link.Link, revocations [][]byte) error {
 	var news []*link.Revocation
 	current := make(map[[sha256.Size]byte]bool)
 	for pair := range slices.Chunk(revocations, 2) {
 		digest := sha256.Sum256(pair[0])
-		if current[digest] = true; !e.sentRevocations[digest] {
+		if current[digest] = true; !s.sentRevocations[digest] {
 			news = append(news, &link.Revocation{Statement: pair[0], Credential: pair[1]})
 		}
 	}
 	if len(news) > 0 {
 		// These identities come first, because a revoked keeper may have issued the signer of a later revocation.
-		for part := range slices.Chunk(e.trust.Accepted(true), link.MaxAcceptedIdentitiesSize) {
+		for part := range slices.Chunk(s.trust.Accepted(true), link.MaxAcceptedIdentitiesSize) {
 			if err := l.Send(&link.AcceptedIdentities{All: part}); err != nil {
 				return err
 			}
 		}
 	}
-	for _, one := range news {
-		if err := l.Send(one); err != nil {
+	for _, revocation := range news {
+		if err := l.Send(revocation); err != nil {
 			return err
 		}
-		e.sentCount.Add(1)
+		s.sentCount.Add(1)
 	}
-	e.sentRevocations = current
+	s.sentRevocations = current
 	return nil
 }

@@ -82,9 +82,9 @@ func (r *runnerClient) readProgress(name string) (*secgossipv1.ValueProgress, er
 		return nil, err
 	}
 	progress := &secgossipv1.ValueProgress{Name: name}
-	for _, one := range status.Values {
-		if one.GetName() == name {
-			progress = proto.CloneOf(one) // other goroutines read the status
+	for _, value := range status.Values {
+		if value.GetName() == name {
+			progress = proto.CloneOf(value) // other goroutines read the status
 		}
 	}
 	explainMissingHandler(progress, status)

@@ -31,11 +31,11 @@ func (r *Runner) runEvent(m *link.SignedEvent) error {
 	}
 	all := e.Each()
 	r.progress.expectHandlers(m.Number, len(all))
-	for _, one := range all {
-		event := r.toHandlerEvent(one)
+	for _, single := range all {
+		event := r.toHandlerEvent(single)
 		event.Origin, event.Number = m.Origin, m.Number
 		r.folder.awaitUpdate()
-		if r.handlers.Matching(event) > 0 && r.progress.mustSkip(one, m.IsReplaced, time.Now()) {
+		if r.handlers.Matching(event) > 0 && r.progress.mustSkip(single, m.IsReplaced, time.Now()) {
 			r.skipLateEvent(event)
 		} else {
 			r.handlers.Dispatch(event)

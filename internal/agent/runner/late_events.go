@@ -87,8 +87,8 @@ func (o *eventOrder) storeLatestLocked(name string, e latestEvent) {
 	}
 	if o.latestByName[name] = e; len(o.latestByName) > maxOrderEntries {
 		oldest := name
-		for other, one := range o.latestByName {
-			if one.ltime < o.latestByName[oldest].ltime {
+		for other, latest := range o.latestByName {
+			if latest.ltime < o.latestByName[oldest].ltime {
 				oldest = other
 			}
 		}

@@ -52,11 +52,11 @@ func (l *memberList) noteMemberEvent(kind handler.Kind, m link.Member) {
 		if l.members == nil {
 			l.members = make(map[string]snapshot.Member)
 		}
-		one := snapshot.Member{Name: m.Name, Port: m.Port, Status: status, State: m.State, Tags: m.Tags}
+		member := snapshot.Member{Name: m.Name, Port: m.Port, Status: status, State: m.State, Tags: m.Tags}
 		if addr, ok := netip.AddrFromSlice(m.Addr); ok {
-			one.Addr = addr.Unmap().String()
+			member.Addr = addr.Unmap().String()
 		}
-		l.members[m.Name] = one
+		l.members[m.Name] = member
 	}
 }
 

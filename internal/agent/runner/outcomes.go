@@ -110,10 +110,10 @@ func (f *outcomeFile) read() ([]storedOutcome, error) {
 	known := make(map[outcome.ID]bool)
 	lines := bytes.Split(content, []byte("\n"))
 	for _, line := range slices.Backward(lines) {
-		one, err := parseOutcomeLine(line)
-		if err == nil && !known[one.id] && len(all) < maxStoredOutcomes {
-			known[one.id] = true
-			all = append(all, one)
+		entry, err := parseOutcomeLine(line)
+		if err == nil && !known[entry.id] && len(all) < maxStoredOutcomes {
+			known[entry.id] = true
+			all = append(all, entry)
 		}
 	}
 	slices.Reverse(all)
@@ -196,8 +196,8 @@ func (f *outcomeFile) rewriteLocked(changes ...storedOutcome) error {
 	}
 	all = append(all, changes...)
 	var content []byte
-	for _, one := range all {
-		content = one.appendLine(content)
+	for _, entry := range all {
+		content = entry.appendLine(content)
 	}
 	file, err := disk.Replace(f.path, content)
 	if file == nil {

@@ -78,12 +78,12 @@ func (p *progress) noteBegun(e handler.Event) {
 func (p *progress) endLostRuns() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id, one := range p.interruptions {
-		if one.line.hasBegun {
+	for id, interrupted := range p.interruptions {
+		if interrupted.line.hasBegun {
 			delete(p.interruptions, id)
-			p.changeLocked(one.line, func(o *outcome.Outcome) {
-				o.WaitingCount -= min(o.WaitingCount, one.handlers)
-				o.Runs, o.MissedCount = o.Runs+one.handlers, 1
+			p.changeLocked(interrupted.line, func(o *outcome.Outcome) {
+				o.WaitingCount -= min(o.WaitingCount, interrupted.handlers)
+				o.Runs, o.MissedCount = o.Runs+interrupted.handlers, 1
 			})
 		}
 	}
@@ -187,13 +187,13 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 	p.order.restore(all)
 	p.interruptions = make(map[outcome.ID]interruption)
 	var outcomes []link.Outcome
-	for _, one := range all {
-		p.outcomes.Change(one.id, func(o *outcome.Outcome) { *o = one.value })
-		if one.value.WaitingCount > 0 {
-			p.interruptions[one.id] = interruption{one.value.WaitingCount, one}
-			p.setActiveLocked(one.id, activeEvent{hasBegun: one.hasBegun})
+	for _, stored := range all {
+		p.outcomes.Change(stored.id, func(o *outcome.Outcome) { *o = stored.value })
+		if stored.value.WaitingCount > 0 {
+			p.interruptions[stored.id] = interruption{stored.value.WaitingCount, stored}
+			p.setActiveLocked(stored.id, activeEvent{hasBegun: stored.hasBegun})
 		}
-		outcomes = append(outcomes, link.Outcome{Event: one.id, Now: one.value})
+		outcomes = append(outcomes, link.Outcome{Event: stored.id, Now: stored.value})
 	}
 	return sendProgress(l, outcomes, nil)
 }
@@ -201,10 +201,10 @@ func (p *progress) restoreOutcomes(l *link.Link) error {
 // takeInterrupted subtracts up to handlers from the count of an event's handlers that the last stop
 // interrupted. It returns the subtracted number, so that each handler counts once.
 func (p *progress) takeInterrupted(id outcome.ID, handlers uint32) uint32 {
-	one := p.interruptions[id]
-	taken := min(handlers, one.handlers)
-	if one.handlers -= taken; one.handlers > 0 {
-		p.interruptions[id] = one
+	interrupted := p.interruptions[id]
+	taken := min(handlers, interrupted.handlers)
+	if interrupted.handlers -= taken; interrupted.handlers > 0 {
+		p.interruptions[id] = interrupted
 	} else {
 		delete(p.interruptions, id)
 	}
@@ -223,11 +223,11 @@ func (p *progress) closeFile() {
 func (p *progress) expireInterrupted(now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id, one := range p.interruptions {
-		if now.After(one.line.expiresAt) {
+	for id, interrupted := range p.interruptions {
+		if now.After(interrupted.line.expiresAt) {
 			delete(p.interruptions, id)
-			p.changeLocked(one.line, func(o *outcome.Outcome) {
-				o.WaitingCount -= min(o.WaitingCount, one.handlers)
+			p.changeLocked(interrupted.line, func(o *outcome.Outcome) {
+				o.WaitingCount -= min(o.WaitingCount, interrupted.handlers)
 				o.MissedCount = 1
 			})
 		}

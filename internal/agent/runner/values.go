@@ -42,7 +42,7 @@ func (r *Runner) applyValues() {
 	r.values.verifiedValues = nil
 	for pair := range slices.Chunk(r.values.message.Items, 2) {
 		v, err := secgossip.VerifyValue(r.publicIdentity.Trust, pair[0], pair[1], time.Now())
-		one := verifiedValue{event: handler.Event{
+		value := verifiedValue{event: handler.Event{
 			Kind: handler.KindValue, Name: v.Name, Payload: v.Text, LTime: v.Number, EventID: hex.EncodeToString(v.ID[:]),
 			Principal: v.Principal, TokenID: hex.EncodeToString(v.TokenID[:]), Origin: v.Keeper,
 			ClientKey: v.ClientKey, Issuer: v.Issuer, TokenBegin: v.TokenBegin,
@@ -50,13 +50,13 @@ func (r *Runner) applyValues() {
 		}}
 		switch {
 		case err != nil:
-			one.refusal = fmt.Sprintf("the value does not verify: %v", err)
+			value.refusal = fmt.Sprintf("the value does not verify: %v", err)
 		case v.IsRevoked:
-			one.refusal = fmt.Sprintf("its client %s was evicted", v.Principal)
+			value.refusal = fmt.Sprintf("its client %s was evicted", v.Principal)
 		case r.values.message.IsCurrent && len(v.Text) > 0:
-			runnable = append(runnable, one.event)
+			runnable = append(runnable, value.event)
 		}
-		r.values.verifiedValues = append(r.values.verifiedValues, one)
+		r.values.verifiedValues = append(r.values.verifiedValues, value)
 	}
 	r.folder.awaitUpdate()
 	r.handlers.SetValues(runnable)

@@ -56,9 +56,9 @@ func newEventVerifier(trust *pki.Trust, node pki.Name, since, now func() time.Ti
 // Threat L12: the network process owns the event journal and could deliver an event twice. The map acceptedEvents
 // rejects duplicates within this process, and the run journal rejects duplicates across restarts. An event is
 // rejected if it predates the run journal by more than the clock tolerance.
-func (j *eventVerifier) verifyEvent(raw, payload []byte, tags map[string]string) (*rpcauth.Event, error) {
-	now := j.now()
-	e, err := j.signatures.VerifyEvent(raw, now)
+func (v *eventVerifier) verifyEvent(raw, payload []byte, tags map[string]string) (*rpcauth.Event, error) {
+	now := v.now()
+	e, err := v.signatures.VerifyEvent(raw, now)
 	if err != nil {
 		return nil, err
 	}
@@ -68,8 +68,8 @@ func (j *eventVerifier) verifyEvent(raw, payload []byte, tags map[string]string)
 		}
 		e.Payload = payload
 	}
-	old := e.Issued.Before(j.journalStart().Add(-pki.Tolerance))
-	if err := j.admitOnce(keyOfEvent(e), e.For(j.node, tags), old, e.Expires, now); err != nil {
+	old := e.Issued.Before(v.journalStart().Add(-pki.Tolerance))
+	if err := v.admitOnce(keyOfEvent(e), e.For(v.node, tags), old, e.Expires, now); err != nil {
 		return nil, fmt.Errorf("event %q: %w", e.Name, err)
 	}
 	return e, nil
@@ -77,14 +77,14 @@ func (j *eventVerifier) verifyEvent(raw, payload []byte, tags map[string]string)
 
 // verifyQuery verifies the query in raw for a node with these tags, and records the query as seen. It rejects
 // a query that predates the start of the runner by more than the clock tolerance.
-func (j *eventVerifier) verifyQuery(raw []byte, tags map[string]string) (*rpcauth.Query, error) {
-	now := j.now()
-	q, err := j.signatures.VerifyQuery(raw, now)
+func (v *eventVerifier) verifyQuery(raw []byte, tags map[string]string) (*rpcauth.Query, error) {
+	now := v.now()
+	q, err := v.signatures.VerifyQuery(raw, now)
 	if err != nil {
 		return nil, err
 	}
-	old := q.Issued.Before(now.Add(-j.uptime() - pki.Tolerance))
-	if err := j.admitOnce(eventKey(q.ID), q.For(j.node, tags), old, q.Expires, now); err != nil {
+	old := q.Issued.Before(now.Add(-v.uptime() - pki.Tolerance))
+	if err := v.admitOnce(eventKey(q.ID), q.For(v.node, tags), old, q.Expires, now); err != nil {
 		return nil, fmt.Errorf("query %q: %w", q.Name, err)
 	}
 	return q, nil
@@ -92,14 +92,14 @@ func (j *eventVerifier) verifyQuery(raw []byte, tags map[string]string) (*rpcaut
 
 // checkClient returns an error if the client of an event, query or value was revoked since the verification. It is
 // safe for concurrent use.
-func (j *eventVerifier) checkClient(e handler.Event) error {
+func (v *eventVerifier) checkClient(e handler.Event) error {
 	var id [16]byte
 	raw, _ := hex.DecodeString(e.TokenID) // a malformed id counts as a token from before the first trust list
 	copy(id[:], raw)
 	// Earlier releases store a run without TokenBegin. Its client was valid when the event arrived.
 	begin := cmp.Or(e.TokenBegin, e.Expires.Add(-rpcauth.MaxEventLife-pki.Tolerance-pki.Backdate))
 	client := rpcauth.TokenIssuance(pki.Name(e.Principal), e.ClientKey[:], id, e.Issuer, begin)
-	if err := j.trust.CheckIssuance(client); err != nil {
+	if err := v.trust.CheckIssuance(client); err != nil {
 		return fmt.Errorf("not run: %w", fmt.Errorf("client %q was %w", e.Principal, err))
 	}
 	return nil
@@ -107,8 +107,8 @@ func (j *eventVerifier) checkClient(e handler.Event) error {
 
 // admitOnce records a verified event or query as seen, unless maxSeen entries are stored. It returns an error if the
 // event targets other nodes, is too old or is a duplicate.
-func (j *eventVerifier) admitOnce(key eventKey, here, old bool, expires, now time.Time) error {
-	_, seen := j.acceptedEvents[key]
+func (v *eventVerifier) admitOnce(key eventKey, here, old bool, expires, now time.Time) error {
+	_, seen := v.acceptedEvents[key]
 	switch {
 	case !here:
 		return errOtherTarget
@@ -117,11 +117,11 @@ func (j *eventVerifier) admitOnce(key eventKey, here, old bool, expires, now tim
 	case seen:
 		return errSeen
 	}
-	if len(j.acceptedEvents) >= maxSeen && j.timeSincePrune(now) >= time.Second { // pruning scans the whole map
-		j.pruneExpired(now)
+	if len(v.acceptedEvents) >= maxSeen && v.timeSincePrune(now) >= time.Second { // pruning scans the whole map
+		v.pruneExpired(now)
 	}
-	if len(j.acceptedEvents) < maxSeen {
-		j.acceptedEvents[key] = expires.UnixMilli()
+	if len(v.acceptedEvents) < maxSeen {
+		v.acceptedEvents[key] = expires.UnixMilli()
 	}
 	return nil
 }
@@ -136,25 +136,25 @@ const pruneInterval = time.Minute
 
 // pruneIfDue prunes expired events. The runner calls it periodically, so that memory is also freed while no events
 // arrive.
-func (j *eventVerifier) pruneIfDue() {
-	if now := j.now(); len(j.acceptedEvents) > 0 && j.timeSincePrune(now) >= pruneInterval {
-		j.pruneExpired(now)
+func (v *eventVerifier) pruneIfDue() {
+	if now := v.now(); len(v.acceptedEvents) > 0 && v.timeSincePrune(now) >= pruneInterval {
+		v.pruneExpired(now)
 	}
 }
 
 // timeSincePrune returns the time since the latest pruning. It returns the absolute value, because the clock
 // may have been set back.
-func (j *eventVerifier) timeSincePrune(now time.Time) time.Duration { return now.Sub(j.prunedAt).Abs() }
+func (v *eventVerifier) timeSincePrune(now time.Time) time.Duration { return now.Sub(v.prunedAt).Abs() }
 
 // pruneExpired removes the events that expired more than pki.Tolerance ago. The margin prevents a replay
 // after the clock is set back slightly.
-func (j *eventVerifier) pruneExpired(now time.Time) {
+func (v *eventVerifier) pruneExpired(now time.Time) {
 	over := now.Add(-pki.Tolerance).UnixMilli()
 	live := make(map[eventKey]int64) // a new map, because a map never shrinks
-	for key, expires := range j.acceptedEvents {
+	for key, expires := range v.acceptedEvents {
 		if over <= expires {
 			live[key] = expires
 		}
 	}
-	j.acceptedEvents, j.prunedAt = live, now
+	v.acceptedEvents, v.prunedAt = live, now
 }

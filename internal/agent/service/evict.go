@@ -73,11 +73,11 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 		if what.mayInvite() {
 			answer.Silent = what.unreachableKeepers
 		}
-		for _, one := range what.invitees() {
-			answer.Invited = append(answer.Invited, enrollmentMessage(one))
+		for _, enrollment := range what.invitees() {
+			answer.Invited = append(answer.Invited, enrollmentMessage(enrollment))
 		}
-		for _, one := range what.possibleInvitees() {
-			answer.Unrecorded = append(answer.Unrecorded, enrollmentMessage(one))
+		for _, enrollment := range what.possibleInvitees() {
+			answer.Unrecorded = append(answer.Unrecorded, enrollmentMessage(enrollment))
 		}
 		return answer, nil
 	})
@@ -88,8 +88,8 @@ func (s *service) knownNames(what *revocationTarget) (names []string) {
 	for _, m := range s.Node.Members() {
 		names = append(names, m.Name)
 	}
-	for _, one := range what.enrollments {
-		names = append(names, string(one.Name))
+	for _, enrollment := range what.enrollments {
+		names = append(names, string(enrollment.Name))
 	}
 	return names
 }
@@ -132,7 +132,7 @@ func (s *service) askKeepersForEnrollments(r *revocationTarget) {
 // members. Such hosts were enrolled by an earlier version, or their certificates were issued with a command.
 func unlistedHosts(all enrollments.List, members []secgossip.Member) (hosts enrollments.List) {
 	for _, m := range members {
-		isListed := slices.ContainsFunc(all, func(one enrollments.Enrollment) bool { return one.Key == m.Key })
+		isListed := slices.ContainsFunc(all, func(enrollment enrollments.Enrollment) bool { return enrollment.Key == m.Key })
 		if !m.Keeper && !isListed && m.Status != secgossip.StatusEvicted { // only the root key issues keeper certificates
 			begin := m.Signed.Add(-pki.Backdate).Unix()
 			hosts = append(hosts, enrollments.Enrollment{Kind: pki.KindNode, Name: pki.Name(m.Name), Key: m.Key, FirstBegin: begin, Begin: begin, End: m.Until.Unix()})
@@ -163,12 +163,12 @@ func (s *service) findIdentity(r *revocationTarget, kind pki.Kind) error {
 func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked []secgossip.Revocation) {
 	name := pki.Name(r.name)
 	isClient, wasClient := strings.HasPrefix(r.name, string(rpcauth.TokenName(""))) || rpcauth.IsInvitation(r.name), false
-	for _, one := range r.enrollments {
-		stands := one.IsUsable(r.trust, r.now)
-		if one.Name == name && one.Kind == pki.KindNode {
+	for _, enrollment := range r.enrollments {
+		stands := enrollment.IsUsable(r.trust, r.now)
+		if enrollment.Name == name && enrollment.Kind == pki.KindNode {
 			isNode, wasNode = isNode || stands, true
 		}
-		if one.Name == name && one.Kind == pki.KindClient || one.Inviter == name {
+		if enrollment.Name == name && enrollment.Kind == pki.KindClient || enrollment.Inviter == name {
 			isClient, wasClient = isClient || stands, true
 		}
 	}
@@ -177,10 +177,10 @@ func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, r
 	}
 	// A revocation without a key does not show that the name exists, because it may stem from the same typing error.
 	exists := isNode || wasNode || isClient || wasClient || r.verb == secgossip.VerbUnban
-	for _, one := range revoked {
-		if one.Name == r.name && (r.verb != secgossip.VerbUnban || one.Verb == secgossip.VerbBan || one.Before.After(r.now)) {
-			wasNode, wasClient = wasNode || !one.Client, wasClient || one.Client
-			exists = exists || one.Key != [32]byte{}
+	for _, revocation := range revoked {
+		if revocation.Name == r.name && (r.verb != secgossip.VerbUnban || revocation.Verb == secgossip.VerbBan || revocation.Before.After(r.now)) {
+			wasNode, wasClient = wasNode || !revocation.Client, wasClient || revocation.Client
+			exists = exists || revocation.Key != [32]byte{}
 		}
 	}
 	if !isNode && !isClient {
@@ -215,10 +215,10 @@ func (r *revocationTarget) buildRequestsForKind(kind pki.Kind) []secgossip.Revoc
 	isNode := kind == pki.KindNode
 	byName := secgossip.RevocationRequest{Verb: r.verb, Client: !isNode, Name: r.name, Reason: r.reason}
 	var byKey []secgossip.RevocationRequest
-	for _, one := range r.enrollments.FindByName(kind, pki.Name(r.name)) {
-		if one.IsUsable(r.trust, r.now) && (!isNode || one.Key != r.nodeKey) && !r.isCaller(one) && r.verb != secgossip.VerbUnban {
+	for _, enrollment := range r.enrollments.FindByName(kind, pki.Name(r.name)) {
+		if enrollment.IsUsable(r.trust, r.now) && (!isNode || enrollment.Key != r.nodeKey) && !r.isCaller(enrollment) && r.verb != secgossip.VerbUnban {
 			order := byName
-			order.Key = one.Key
+			order.Key = enrollment.Key
 			byKey = append(byKey, order)
 		}
 	}
@@ -229,8 +229,8 @@ func (r *revocationTarget) buildRequestsForKind(kind pki.Kind) []secgossip.Revoc
 }
 
 // isCaller reports whether the enrollment has the caller's key.
-func (r *revocationTarget) isCaller(one enrollments.Enrollment) bool {
-	return r.caller.Key.Equal(ed25519.PublicKey(one.Key[:]))
+func (r *revocationTarget) isCaller(enrollment enrollments.Enrollment) bool {
+	return r.caller.Key.Equal(ed25519.PublicKey(enrollment.Key[:]))
 }
 
 // invitees returns the valid enrollments that the client has invited, directly or indirectly.
@@ -239,7 +239,7 @@ func (r *revocationTarget) invitees() enrollments.List {
 }
 
 func (r *revocationTarget) filterValid(all enrollments.List) enrollments.List {
-	return slices.DeleteFunc(slices.Clone(all), func(one enrollments.Enrollment) bool { return !one.IsUsable(r.trust, r.now) })
+	return slices.DeleteFunc(slices.Clone(all), func(enrollment enrollments.Enrollment) bool { return !enrollment.IsUsable(r.trust, r.now) })
 }
 
 // buildInviteeEvictions returns eviction requests for the hosts and clients that the revoked client has invited. The
@@ -248,9 +248,9 @@ func (r *revocationTarget) buildInviteeEvictions() (orders []secgossip.Revocatio
 	if !r.isClient || r.verb == secgossip.VerbUnban {
 		return nil
 	}
-	for _, one := range r.invitees() {
+	for _, enrollment := range r.invitees() {
 		orders = append(orders, secgossip.RevocationRequest{
-			Verb: secgossip.VerbEvict, Client: one.Kind == pki.KindClient, Name: string(one.Name), Key: one.Key, Before: one.IssuedBefore(), Reason: r.reason,
+			Verb: secgossip.VerbEvict, Client: enrollment.Kind == pki.KindClient, Name: string(enrollment.Name), Key: enrollment.Key, Before: enrollment.IssuedBefore(), Reason: r.reason,
 		})
 	}
 	return orders
@@ -260,8 +260,8 @@ func (r *revocationTarget) buildInviteeEvictions() (orders []secgossip.Revocatio
 // grants are unknown.
 func (r *revocationTarget) mayInvite() bool {
 	own := r.enrollments.FindByName(pki.KindClient, pki.Name(r.name))
-	return len(own) == 0 || slices.ContainsFunc(own, func(one enrollments.Enrollment) bool {
-		return slices.ContainsFunc(one.Grants, func(g rpcauth.Grant) bool {
+	return len(own) == 0 || slices.ContainsFunc(own, func(enrollment enrollments.Enrollment) bool {
+		return slices.ContainsFunc(enrollment.Grants, func(g rpcauth.Grant) bool {
 			return slices.Contains([]rpcauth.Verb{rpcauth.Admin, rpcauth.EnrollMint, rpcauth.TokenMint}, rpcauth.Verb(g))
 		})
 	})
@@ -275,8 +275,8 @@ func (r *revocationTarget) possibleInvitees() enrollments.List {
 		return nil
 	}
 	since := slices.MinFunc(own, func(a, b enrollments.Enrollment) int { return cmp.Compare(a.FirstBegin, b.FirstBegin) }).FirstBegin
-	return slices.DeleteFunc(r.filterValid(r.enrollments), func(one enrollments.Enrollment) bool {
-		return one.Inviter != "" || one.ByCommand || one.FirstBegin < since || r.isCaller(one) || string(one.Name) == r.name
+	return slices.DeleteFunc(r.filterValid(r.enrollments), func(enrollment enrollments.Enrollment) bool {
+		return enrollment.Inviter != "" || enrollment.ByCommand || enrollment.FirstBegin < since || r.isCaller(enrollment) || string(enrollment.Name) == r.name
 	})
 }
 

@@ -65,11 +65,11 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 // of a host or client has closed.
 func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsRequest) (*secgossipv1.ListInvitationsResponse, error) {
 	out := new(secgossipv1.ListInvitationsResponse)
-	for _, one := range PendingInvitations(s.Runner.Invitations(), s.Trust, time.Now()) {
-		if one.ClosedReason == "" {
-			out.Invitations = append(out.Invitations, invitationMessage(one))
+	for _, invitation := range PendingInvitations(s.Runner.Invitations(), s.Trust, time.Now()) {
+		if invitation.ClosedReason == "" {
+			out.Invitations = append(out.Invitations, invitationMessage(invitation))
 		} else {
-			out.Closed = append(out.Closed, invitationMessage(one))
+			out.Closed = append(out.Closed, invitationMessage(invitation))
 		}
 	}
 	return out, nil
@@ -77,13 +77,13 @@ func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsR
 
 // invitationsClosedBy returns the invitations at this agent that one of the revocations has closed.
 func (s *service) invitationsClosedBy(revoked []secgossip.Revocation) (closed []*secgossipv1.OpenInvitation) {
-	for _, one := range PendingInvitations(s.Runner.Invitations(), s.Trust, time.Now()) {
+	for _, invitation := range PendingInvitations(s.Runner.Invitations(), s.Trust, time.Now()) {
 		isCause := func(r secgossip.Revocation) bool {
 			isToken := strings.HasPrefix(r.Name, string(rpcauth.TokenName("")))
-			return r.Name == one.ClosedBy || isToken && one.ClosedBy == one.Inviter
+			return r.Name == invitation.ClosedBy || isToken && invitation.ClosedBy == invitation.Inviter
 		}
-		if one.ClosedReason != "" && slices.ContainsFunc(revoked, isCause) {
-			closed = append(closed, invitationMessage(one))
+		if invitation.ClosedReason != "" && slices.ContainsFunc(revoked, isCause) {
+			closed = append(closed, invitationMessage(invitation))
 		}
 	}
 	return closed
@@ -92,40 +92,40 @@ func (s *service) invitationsClosedBy(revoked []secgossip.Revocation) (closed []
 // PendingInvitations returns the invitations that the operator expects to work, sorted by expiry. They have neither
 // expired nor served all their hosts, and the operator has not ended them by their id or by a trust list.
 func PendingInvitations(all []link.Invitation, trust *pki.Trust, now time.Time) []link.Invitation {
-	pending := slices.DeleteFunc(slices.Clone(all), func(one link.Invitation) bool {
-		issuance := pki.Issuance{Kind: pki.KindClient, Name: rpcauth.InvitationName(one.Host), Mark: one.Mark}
-		isEnded := trust.CheckIssuance(issuance) != nil || one.Mark != trust.ListMark()
-		return one.Ends <= now.Unix() || one.UsedCount >= max(1, one.Hosts) || isEnded
+	pending := slices.DeleteFunc(slices.Clone(all), func(invitation link.Invitation) bool {
+		issuance := pki.Issuance{Kind: pki.KindClient, Name: rpcauth.InvitationName(invitation.Host), Mark: invitation.Mark}
+		isEnded := trust.CheckIssuance(issuance) != nil || invitation.Mark != trust.ListMark()
+		return invitation.Ends <= now.Unix() || invitation.UsedCount >= max(1, invitation.Hosts) || isEnded
 	})
 	slices.SortStableFunc(pending, func(a, b link.Invitation) int { return cmp.Compare(a.Ends, b.Ends) })
 	return pending
 }
 
-func invitationMessage(one link.Invitation) *secgossipv1.OpenInvitation {
+func invitationMessage(invitation link.Invitation) *secgossipv1.OpenInvitation {
 	m := &secgossipv1.OpenInvitation{
-		Id: string(rpcauth.InvitationName(one.Host)), Client: one.Client, Name: one.Name, By: one.Inviter,
-		Hosts: uint32(max(1, one.Hosts)), Used: uint32(one.UsedCount), Ends: timestamppb.New(time.Unix(one.Ends, 0)),
+		Id: string(rpcauth.InvitationName(invitation.Host)), Client: invitation.Client, Name: invitation.Name, By: invitation.Inviter,
+		Hosts: uint32(max(1, invitation.Hosts)), Used: uint32(invitation.UsedCount), Ends: timestamppb.New(time.Unix(invitation.Ends, 0)),
 	}
-	if one.ClosedReason != "" {
-		m.ClosedReason, m.Replacement = one.ClosedReason, ReplacementCommand(one, time.Now())
+	if invitation.ClosedReason != "" {
+		m.ClosedReason, m.Replacement = invitation.ClosedReason, ReplacementCommand(invitation, time.Now())
 	}
 	return m
 }
 
 // ReplacementCommand returns the command that creates a similar invitation. It rounds the remaining time up to days.
-func ReplacementCommand(one link.Invitation, now time.Time) string {
+func ReplacementCommand(invitation link.Invitation, now time.Time) string {
 	const day = 24 * time.Hour
-	command, remaining := "secgossip invite", time.Unix(one.Ends, 0).Sub(now)
-	if one.Client {
-		return fmt.Sprintf("%s client %s --grant GRANT", command, one.Name)
+	command, remaining := "secgossip invite", time.Unix(invitation.Ends, 0).Sub(now)
+	if invitation.Client {
+		return fmt.Sprintf("%s client %s --grant GRANT", command, invitation.Name)
 	}
-	if one.Hosts > 0 {
-		command += fmt.Sprintf(" --hosts %d", one.Hosts)
+	if invitation.Hosts > 0 {
+		command += fmt.Sprintf(" --hosts %d", invitation.Hosts)
 	}
 	if remaining > time.Hour {
 		command += fmt.Sprintf(" --valid %dd", (remaining-pki.Tolerance)/day+1)
 	}
-	return command + " " + shell.Quote(one.Name)
+	return command + " " + shell.Quote(invitation.Name)
 }
 
 // NameConflictReason returns the reason why an invited host may not take the name of the node holder, or "" if it

@@ -121,25 +121,25 @@ func newMemberFilter(req *secgossipv1.ListMembersRequest) (c memberFilter, err e
 // expressions could otherwise occupy a CPU for minutes.
 const filterTimeout = 5 * time.Second
 
-func (c memberFilter) apply(ctx context.Context, members []secgossip.Member) (chosen []secgossip.Member, err error) {
+func (f memberFilter) apply(ctx context.Context, members []secgossip.Member) (chosen []secgossip.Member, err error) {
 	ctx, cancel := context.WithTimeout(ctx, filterTimeout)
 	defer cancel()
 	for _, m := range members {
 		if ctx.Err() != nil {
 			return nil, connect.NewError(connect.CodeResourceExhausted, fmt.Sprintf("choosing members took more than %v: use fewer or simpler expressions", filterTimeout))
 		}
-		if c.matches(m) {
+		if f.matches(m) {
 			chosen = append(chosen, m)
 		}
 	}
 	return chosen, nil
 }
 
-func (c memberFilter) matches(m secgossip.Member) bool {
-	if !c.name.MatchString(m.Name) || !c.status.MatchString(string(m.Status)) {
+func (f memberFilter) matches(m secgossip.Member) bool {
+	if !f.name.MatchString(m.Name) || !f.status.MatchString(string(m.Status)) {
 		return false
 	}
-	for name, expression := range c.tags {
+	for name, expression := range f.tags {
 		if value, ok := m.Tags[name]; !ok || !expression.MatchString(value) {
 			return false
 		}
@@ -167,10 +167,10 @@ func (s *service) ListMembers(ctx context.Context, req *secgossipv1.ListMembersR
 		out.Members = append(out.Members, message)
 	}
 	now := time.Now()
-	for _, one := range s.Node.Authorities() {
+	for _, authority := range s.Node.Authorities() {
 		out.Authorities = append(out.Authorities, &secgossipv1.Authority{
-			Class: one.Class, Name: string(one.Name), PrincipalKey: keyDigest([32]byte(one.Key)),
-			Certificate: certificateMessage(one.Term.Signed, one.NotAfter, one.Term.Overdue(one.NotAfter, now)),
+			Class: authority.Class, Name: string(authority.Name), PrincipalKey: keyDigest([32]byte(authority.Key)),
+			Certificate: certificateMessage(authority.Term.Signed, authority.NotAfter, authority.Term.Overdue(authority.NotAfter, now)),
 		})
 	}
 	return out, nil

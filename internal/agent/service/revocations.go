@@ -48,8 +48,8 @@ func (s *service) Revoke(ctx context.Context, req *secgossipv1.RevokeRequest) (*
 
 // auditAndBuildResponse records each revocation in the audit log and builds the RPC response.
 func (s *service) auditAndBuildResponse(ctx context.Context, r secgossip.Revoked, err error) (*secgossipv1.RevokeResponse, error) {
-	for _, one := range r.Revocations {
-		s.auditChange(ctx, string(one.Verb), one.Name, nil)
+	for _, revocation := range r.Revocations {
+		s.auditChange(ctx, string(revocation.Verb), revocation.Name, nil)
 	}
 	if err != nil && len(r.Revocations) > 0 { // the revocation is in force, but the key rotation is incomplete
 		return nil, connect.NewError(connect.CodeAborted, err.Error())

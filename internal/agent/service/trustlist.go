@@ -67,16 +67,16 @@ func trustListMessage(
 	addNode := func(name string, key [32]byte) {
 		nodes[pki.NodeEntry(pki.Name(name), key[:])], nodeKeys[pki.KeyEntry(key[:])] = name, name
 	}
-	for _, one := range revoked {
-		if !one.Client {
-			addNode(one.Name, one.Key)
+	for _, revocation := range revoked {
+		if !revocation.Client {
+			addNode(revocation.Name, revocation.Key)
 		}
 	}
 	for _, m := range members {
 		addNode(m.Name, m.Key)
 	}
-	for _, one := range trust.Authorities() {
-		issuerKeys[pki.KeyEntry(one.Key)] = string(one.Name)
+	for _, authority := range trust.Authorities() {
+		issuerKeys[pki.KeyEntry(authority.Key)] = string(authority.Name)
 	}
 	m := &secgossipv1.TrustList{
 		Since: timestamppb.New(trust.MarkedSince()), Nodes: nodes.lookUp(list.Nodes),

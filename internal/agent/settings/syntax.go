@@ -22,24 +22,24 @@ func explainSyntaxError(content []byte, err error) []mistake {
 	if errors.As(err, &list) && len(list.Errors) > 0 {
 		err = list.Errors[0]
 	}
-	var one *yaml.LoadError
-	if !errors.As(err, &one) {
+	var loadErr *yaml.LoadError
+	if !errors.As(err, &loadErr) {
 		return []mistake{{0, strings.TrimPrefix(err.Error(), "yaml: ")}}
 	}
-	if slips := findCommonTypos(content, one.Mark.Line); len(slips) > 0 {
+	if slips := findCommonTypos(content, loadErr.Mark.Line); len(slips) > 0 {
 		return slips
 	}
-	found := mistake{one.Mark.Line, strings.TrimPrefix(one.Message, "yaml: ")}
+	found := mistake{loadErr.Mark.Line, strings.TrimPrefix(loadErr.Message, "yaml: ")}
 	if strings.Contains(found.description, "cannot start any token") {
 		found.description += "; if it is a tab, indent with spaces; if it is ` or @, put quotes around the text"
 	}
-	if strings.Contains(found.description, "mapping values are not allowed") || strings.Contains(found.description, "did not find expected") && !strings.HasPrefix(one.ContextMsg, "while parsing a flow") {
+	if strings.Contains(found.description, "mapping values are not allowed") || strings.Contains(found.description, "did not find expected") && !strings.HasPrefix(loadErr.ContextMsg, "while parsing a flow") {
 		found.description += "; keys of one level begin in the same column, each on a line of its own, and a text that contains a colon and a space needs quotes"
 	}
 	// The parser notices an unclosed bracket or quote only later, so report the line where it was opened.
-	begins := strings.HasPrefix(one.ContextMsg, "while scanning") || strings.HasPrefix(one.ContextMsg, "while parsing a flow")
-	if begins && one.ContextMark.Line > 0 && one.ContextMark.Line < found.line {
-		found = mistake{one.ContextMark.Line, fmt.Sprintf("%s, %s that begins here", found.description, strings.TrimPrefix(one.ContextMsg, "while "))}
+	begins := strings.HasPrefix(loadErr.ContextMsg, "while scanning") || strings.HasPrefix(loadErr.ContextMsg, "while parsing a flow")
+	if begins && loadErr.ContextMark.Line > 0 && loadErr.ContextMark.Line < found.line {
+		found = mistake{loadErr.ContextMark.Line, fmt.Sprintf("%s, %s that begins here", found.description, strings.TrimPrefix(loadErr.ContextMsg, "while "))}
 	}
 	return append(findNoBreakSpaces(content), found)
 }

@@ -50,7 +50,7 @@ var getent = getentProgram{"/usr/bin/getent", 10 * time.Second}
 // maxEntry limits the output of getent, in bytes. It is large because a group entry lists all members.
 const maxEntry = 4 << 20
 
-func (d getentProgram) lookUpUser(name string) (*user.User, error) {
+func (p getentProgram) lookUpUser(name string) (*user.User, error) {
 	found, err := user.Lookup(name)
 	if IsUnknown(err) && isNumber(name) {
 		found, err = user.LookupId(name)
@@ -59,7 +59,7 @@ func (d getentProgram) lookUpUser(name string) (*user.User, error) {
 		return found, err
 	}
 	// name:password:uid:gid:comment:home:shell
-	fields, problem := d.lookUpEntry("passwd", name, 7)
+	fields, problem := p.lookUpEntry("passwd", name, 7)
 	if problem != nil {
 		return nil, fmt.Errorf("%w (%w)", err, problem)
 	}
@@ -69,7 +69,7 @@ func (d getentProgram) lookUpUser(name string) (*user.User, error) {
 	return &user.User{Username: fields[0], Uid: fields[2], Gid: fields[3], Name: fields[4], HomeDir: fields[5]}, nil
 }
 
-func (d getentProgram) lookUpGroup(name string) (*user.Group, error) {
+func (p getentProgram) lookUpGroup(name string) (*user.Group, error) {
 	found, err := user.LookupGroup(name)
 	if IsUnknown(err) && isNumber(name) {
 		found, err = user.LookupGroupId(name)
@@ -78,7 +78,7 @@ func (d getentProgram) lookUpGroup(name string) (*user.Group, error) {
 		return found, err
 	}
 	// name:password:gid:members
-	fields, problem := d.lookUpEntry("group", name, 4)
+	fields, problem := p.lookUpEntry("group", name, 4)
 	if problem != nil {
 		return nil, fmt.Errorf("%w (%w)", err, problem)
 	}
@@ -88,13 +88,13 @@ func (d getentProgram) lookUpGroup(name string) (*user.Group, error) {
 	return &user.Group{Name: fields[0], Gid: fields[2]}, nil
 }
 
-func (d getentProgram) groupIDs(u *user.User) ([]int, error) {
+func (p getentProgram) groupIDs(u *user.User) ([]int, error) {
 	local, err := u.GroupIds()
 	if err != nil && !IsUnknown(err) {
 		return nil, err
 	}
 	// The output of getent has the form "name gid gid ...".
-	line, err := d.runGetent("initgroups", u.Username)
+	line, err := p.runGetent("initgroups", u.Username)
 	if err != nil {
 		return nil, err
 	}
@@ -117,8 +117,8 @@ func isNumber(name string) bool {
 
 // lookUpEntry returns the count fields of an entry, or nil if there is no such entry. It returns an error if
 // getent times out or prints an invalid entry.
-func (d getentProgram) lookUpEntry(database, name string, count int) ([]string, error) {
-	line, err := d.runGetent(database, name)
+func (p getentProgram) lookUpEntry(database, name string, count int) ([]string, error) {
+	line, err := p.runGetent(database, name)
 	if line == "" {
 		return nil, err
 	}
@@ -130,13 +130,13 @@ func (d getentProgram) lookUpEntry(database, name string, count int) ([]string, 
 }
 
 // runGetent returns the first line that getent prints for name, or an empty string if there is no such entry.
-func (d getentProgram) runGetent(database, name string) (string, error) {
+func (p getentProgram) runGetent(database, name string) (string, error) {
 	if name == "" || strings.HasPrefix(name, "-") || strings.ContainsAny(name, "\x00\n:") {
 		return "", nil // not a valid name, and getent might take it for an option
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), d.timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), p.timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, d.path, database, name)
+	cmd := exec.CommandContext(ctx, p.path, database, name)
 	cmd.Env, cmd.Dir = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C"}, "/"
 	cmd.WaitDelay = time.Second
 	var entry limitedBuffer
@@ -146,7 +146,7 @@ func (d getentProgram) runGetent(database, name string) (string, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", nil // without getent, only the local files exist
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("the directories of this host do not answer: `getent %s %s` took longer than %v", database, name, d.timeout)
+		return "", fmt.Errorf("the directories of this host do not answer: `getent %s %s` took longer than %v", database, name, p.timeout)
 	case err != nil:
 		return "", nil // getent exits with an error for an unknown name
 	}

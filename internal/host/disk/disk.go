@@ -84,14 +84,14 @@ func WriteNew(path string, content []byte, mode fs.FileMode) error {
 
 // createFile creates, writes and syncs a new file, and removes it again after an error. It opens the file
 // write-only, because a confined agent may not read its own secret files.
-func (s fileOps) createFile(path string, content []byte, mode fs.FileMode) (*os.File, error) {
+func (o fileOps) createFile(path string, content []byte, mode fs.FileMode) (*os.File, error) {
 	file, err := createExclusive(path, mode)
 	if err != nil {
 		return nil, err
 	}
-	err = s.write(file, content)
+	err = o.write(file, content)
 	if err == nil {
-		err = s.sync(file)
+		err = o.sync(file)
 	}
 	if err != nil {
 		file.Close()
@@ -111,16 +111,16 @@ func Replace(path string, content []byte) (*os.File, error) {
 	return defaultFileOps.replace(path, content)
 }
 
-func (s fileOps) replace(path string, content []byte) (*os.File, error) {
+func (o fileOps) replace(path string, content []byte) (*os.File, error) {
 	temporary := path + ".new"
 	if err := os.Remove(temporary); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	file, err := s.createFile(temporary, content, 0o600)
+	file, err := o.createFile(temporary, content, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.rename(temporary, path); err != nil {
+	if err := o.rename(temporary, path); err != nil {
 		file.Close()
 		os.Remove(temporary)
 		return nil, err

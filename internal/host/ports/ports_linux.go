@@ -64,8 +64,8 @@ func addSockets(sockets map[string]bool, table string, at netip.AddrPort) {
 // overlaps reports whether two listen addresses conflict. They conflict if the ports are equal, and the IP
 // addresses are equal or either is unspecified.
 func overlaps(a, b netip.AddrPort) bool {
-	one, other := a.Addr().Unmap(), b.Addr().Unmap()
-	return a.IsValid() && a.Port() == b.Port() && (one == other || one.IsUnspecified() || other.IsUnspecified())
+	addr, other := a.Addr().Unmap(), b.Addr().Unmap()
+	return a.IsValid() && a.Port() == b.Port() && (addr == other || addr.IsUnspecified() || other.IsUnspecified())
 }
 
 // parseProcNetAddress parses an address from /proc/net, which consists of 32-bit words in host byte order and a port.

@@ -36,15 +36,15 @@ type lastTotal struct {
 var startTime = time.Now()
 
 // Total returns the same value as the function Total, usually without a system call.
-func (w *CachedTotal) Total() time.Duration {
-	return w.total(WallClockShift(startTime, time.Now()), Total)
+func (t *CachedTotal) Total() time.Duration {
+	return t.total(WallClockShift(startTime, time.Now()), Total)
 }
 
-func (w *CachedTotal) total(apart time.Duration, ask func() time.Duration) time.Duration {
-	if last := w.lastReading.Load(); last != nil && (apart-last.clockOffset).Abs() < time.Second/2 {
+func (t *CachedTotal) total(apart time.Duration, ask func() time.Duration) time.Duration {
+	if last := t.lastReading.Load(); last != nil && (apart-last.clockOffset).Abs() < time.Second/2 {
 		return last.total
 	}
 	now := &lastTotal{apart, ask()}
-	w.lastReading.Store(now)
+	t.lastReading.Store(now)
 	return now.total
 }

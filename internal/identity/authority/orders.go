@@ -21,27 +21,27 @@ type Node struct {
 	FormerCredential *pki.Credential // the node's current credential if the order changes its roles; otherwise nil
 }
 
-func (o Node) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
-	return nodeIdentity(by.Node(o.NodeRequest, now))
+func (n Node) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
+	return nodeIdentity(by.Node(n.NodeRequest, now))
 }
 
-func (o Node) checkBasis(trust *pki.Trust) error {
-	return errors.Join(checkToken(trust, o.Inviter), checkNode(trust, o.FormerCredential))
+func (n Node) checkBasis(trust *pki.Trust) error {
+	return errors.Join(checkToken(trust, n.Inviter), checkNode(trust, n.FormerCredential))
 }
 
 // NodeRenewal is an Order that extends the expiry of a verified node. The name, keys, roles and NotBefore stay the
 // same.
 type NodeRenewal struct{ FormerCredential *pki.Credential }
 
-func (o NodeRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
-	return nodeIdentity(by.RenewNode(o.FormerCredential, now))
+func (r NodeRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
+	return nodeIdentity(by.RenewNode(r.FormerCredential, now))
 }
 
 // checkBasis checks only the revocations. pki.Authority.RenewNode checks the trust lists itself, after it has
 // signed.
-func (o NodeRenewal) checkBasis(trust *pki.Trust) error {
-	if err := trust.CheckIssuance(o.FormerCredential.Issuance()); errors.Is(err, pki.ErrRevoked) {
-		return fmt.Errorf("node %q was %w", o.FormerCredential.Name, err)
+func (r NodeRenewal) checkBasis(trust *pki.Trust) error {
+	if err := trust.CheckIssuance(r.FormerCredential.Issuance()); errors.Is(err, pki.ErrRevoked) {
+		return fmt.Errorf("node %q was %w", r.FormerCredential.Name, err)
 	}
 	return nil
 }
@@ -52,16 +52,16 @@ type Client struct {
 	Inviter *rpcauth.Token // the client that invited this client, if any
 }
 
-func (o Client) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
-	issued, err := by.Client(pki.ClientRequest{Name: o.Subject, SigningKey: o.Key, Life: o.Life}, now)
+func (c Client) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
+	issued, err := by.Client(pki.ClientRequest{Name: c.Subject, SigningKey: c.Key, Life: c.Life}, now)
 	if err != nil {
 		return Identity{}, err
 	}
-	_, token, err := rpcauth.Mint(by, o.TokenRequest, now)
+	_, token, err := rpcauth.Mint(by, c.TokenRequest, now)
 	return Identity{Chain: issued.Chain, Token: token}, err
 }
 
-func (o Client) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Inviter) }
+func (c Client) checkBasis(trust *pki.Trust) error { return checkToken(trust, c.Inviter) }
 
 // ClientRenewal is an Order that extends the expiry of a verified client. The name, key, grants and NotBefore stay the
 // same. A token that expires before its certificate is never extended. It is only signed again if its signer was
@@ -71,28 +71,28 @@ type ClientRenewal struct {
 	Token       *rpcauth.Token
 }
 
-func (o ClientRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
-	renew, life := by.RenewClient, pki.TermOf(o.Certificate).Life
+func (r ClientRenewal) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
+	renew, life := by.RenewClient, pki.TermOf(r.Certificate).Life
 	// Hosts check only the signer of the token, so a key that has ended may have signed the certificate.
-	if by.Trust().SignerRevoked([16]byte(o.Certificate.AuthorityKeyId)) {
-		life = min(life, o.Token.NotAfter.Sub(o.Token.NotBefore))
+	if by.Trust().SignerRevoked([16]byte(r.Certificate.AuthorityKeyId)) {
+		life = min(life, r.Token.NotAfter.Sub(r.Token.NotBefore))
 	}
-	if o.Token.IsFinal() || o.Token.NotAfter.Before(o.Certificate.NotAfter) {
-		if !o.Token.SignerRevoked(by.Trust()) {
+	if r.Token.IsFinal() || r.Token.NotAfter.Before(r.Certificate.NotAfter) {
+		if !r.Token.SignerRevoked(by.Trust()) {
 			return Identity{}, errNotRenewable
 		}
 		// The client keeps its expiry, but needs a signer that all hosts accept.
-		renew, life = by.ReplaceClient, o.Token.NotAfter.Sub(now)
+		renew, life = by.ReplaceClient, r.Token.NotAfter.Sub(now)
 	}
-	issued, err := renew(o.Certificate, now)
+	issued, err := renew(r.Certificate, now)
 	if err != nil {
 		return Identity{}, err
 	}
-	token, err := rpcauth.Renew(by, o.Token, life, now)
+	token, err := rpcauth.Renew(by, r.Token, life, now)
 	return Identity{Chain: issued.Chain, Token: token}, err
 }
 
-func (o ClientRenewal) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.Token) }
+func (r ClientRenewal) checkBasis(trust *pki.Trust) error { return checkToken(trust, r.Token) }
 
 // RestrictedToken is an Order that replaces the token of a client with a token that has fewer grants. A final (not
 // renewable) token keeps its expiry. Other tokens get the full lifetime of the former token, because a token that
@@ -102,17 +102,17 @@ type RestrictedToken struct {
 	Grants      []rpcauth.Grant
 }
 
-func (o RestrictedToken) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
-	life := min(o.FormerToken.NotAfter.Sub(o.FormerToken.NotBefore)-pki.Backdate, pki.ClientLife)
-	if o.FormerToken.IsFinal() {
-		life = o.FormerToken.NotAfter.Sub(now) + time.Second // Mint shortens a final token by one second
+func (t RestrictedToken) signIdentity(by *pki.Authority, now time.Time) (Identity, error) {
+	life := min(t.FormerToken.NotAfter.Sub(t.FormerToken.NotBefore)-pki.Backdate, pki.ClientLife)
+	if t.FormerToken.IsFinal() {
+		life = t.FormerToken.NotAfter.Sub(now) + time.Second // Mint shortens a final token by one second
 	}
-	request := rpcauth.TokenRequest{Subject: o.FormerToken.Subject, Key: o.FormerToken.Key, Grants: o.Grants, Life: life, Final: o.FormerToken.IsFinal()}
+	request := rpcauth.TokenRequest{Subject: t.FormerToken.Subject, Key: t.FormerToken.Key, Grants: t.Grants, Life: life, Final: t.FormerToken.IsFinal()}
 	_, token, err := rpcauth.Mint(by, request, now)
 	return Identity{Token: token}, err
 }
 
-func (o RestrictedToken) checkBasis(trust *pki.Trust) error { return checkToken(trust, o.FormerToken) }
+func (t RestrictedToken) checkBasis(trust *pki.Trust) error { return checkToken(trust, t.FormerToken) }
 
 // IssuingKey is an Order for the certificates of a keeper's issuing key. It yields one certificate for each year
 // until the root certificate expires.
@@ -122,11 +122,11 @@ type IssuingKey struct {
 	FormerAuthority *pki.Authority // for a renewal, instead of Name and Key
 }
 
-func (o IssuingKey) signIdentity(root *pki.Authority, now time.Time) (Identity, error) {
+func (k IssuingKey) signIdentity(root *pki.Authority, now time.Time) (Identity, error) {
 	var first *x509.Certificate
-	if o.FormerAuthority != nil {
-		first = o.FormerAuthority.Certificate(now)
-	} else if der, err := root.Issuer(o.Name, o.Key, now); err != nil {
+	if k.FormerAuthority != nil {
+		first = k.FormerAuthority.Certificate(now)
+	} else if der, err := root.Issuer(k.Name, k.Key, now); err != nil {
 		return Identity{}, err
 	} else if first, err = x509.ParseCertificate(der); err != nil {
 		return Identity{}, err
@@ -135,11 +135,11 @@ func (o IssuingKey) signIdentity(root *pki.Authority, now time.Time) (Identity, 
 	return Identity{Chain: years}, err
 }
 
-func (o IssuingKey) checkBasis(*pki.Trust) error {
-	if o.FormerAuthority == nil {
+func (k IssuingKey) checkBasis(*pki.Trust) error {
+	if k.FormerAuthority == nil {
 		return nil
 	}
-	return o.FormerAuthority.CheckListed()
+	return k.FormerAuthority.CheckListed()
 }
 
 func nodeIdentity(issued *pki.Issued, err error) (Identity, error) {

@@ -40,14 +40,14 @@ func Find(text []byte) (Invitation, error) {
 		if next := bytes.IndexByte(rest[len(prefix):], '_'); next >= 0 {
 			end = min(end, len(prefix)+next)
 		}
-		one, size, wrong := parseLeadingInvitation(rest[:end])
+		parsed, size, wrong := parseLeadingInvitation(rest[:end])
 		switch {
 		case wrong != nil:
 			if found == nil && (errors.Is(err, ErrNone) || !errors.Is(wrong, ErrIncompleteInvitation)) {
 				err = wrong
 			}
 		case found == nil:
-			found, invitation, err = rest[:size], one, nil
+			found, invitation, err = rest[:size], parsed, nil
 		case !bytes.Equal(found, rest[:size]):
 			return Invitation{}, fmt.Errorf("%w: there are several; enter the one for this host", ErrInvitation)
 		}

@@ -80,7 +80,9 @@ func (b *Book) Add(now time.Time, more ...Enrollment) {
 func (b *Book) Remove(who Enrollment) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	isWho := func(one Enrollment) bool { return compareIdentity(one, who) == 0 && one.FirstBegin == who.FirstBegin }
+	isWho := func(enrollment Enrollment) bool {
+		return compareIdentity(enrollment, who) == 0 && enrollment.FirstBegin == who.FirstBegin
+	}
 	if slices.ContainsFunc(b.list, isWho) {
 		b.list, b.isDirty = slices.DeleteFunc(slices.Clone(b.list), isWho), true
 	}

@@ -113,11 +113,11 @@ func (l List) Merge(more ...Enrollment) List {
 	all := slices.Concat(l, more)
 	slices.SortStableFunc(all, compareIdentity)
 	var merged List
-	for _, one := range all {
-		if last := len(merged) - 1; last >= 0 && compareIdentity(merged[last], one) == 0 {
-			merged[last] = merged[last].mergeWith(one)
+	for _, enrollment := range all {
+		if last := len(merged) - 1; last >= 0 && compareIdentity(merged[last], enrollment) == 0 {
+			merged[last] = merged[last].mergeWith(enrollment)
 		} else {
-			merged = append(merged, one)
+			merged = append(merged, enrollment)
 		}
 	}
 	return merged
@@ -127,32 +127,34 @@ func (l List) Merge(more ...Enrollment) List {
 // inviters of valid identities, so that InvitedBy can still follow the chain.
 func (l List) WithoutExpired(now time.Time) List {
 	needed := make(map[string]bool)
-	for _, one := range l {
-		if !one.HasEnded(now) {
-			needed[string(one.InviterKey)] = true
+	for _, enrollment := range l {
+		if !enrollment.HasEnded(now) {
+			needed[string(enrollment.InviterKey)] = true
 		}
 	}
 	for more := true; more; {
 		more = false
-		for _, one := range l {
-			if needed[string(one.Key[:])] && !needed[string(one.InviterKey)] {
-				needed[string(one.InviterKey)], more = true, true
+		for _, enrollment := range l {
+			if needed[string(enrollment.Key[:])] && !needed[string(enrollment.InviterKey)] {
+				needed[string(enrollment.InviterKey)], more = true, true
 			}
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(l), func(one Enrollment) bool { return one.HasEnded(now) && !needed[string(one.Key[:])] })
+	return slices.DeleteFunc(slices.Clone(l), func(enrollment Enrollment) bool {
+		return enrollment.HasEnded(now) && !needed[string(enrollment.Key[:])]
+	})
 }
 
 // FindByName returns the enrollments with this kind and name.
 func (l List) FindByName(kind pki.Kind, name pki.Name) List {
-	return slices.DeleteFunc(slices.Clone(l), func(one Enrollment) bool { return one.Kind != kind || one.Name != name })
+	return slices.DeleteFunc(slices.Clone(l), func(enrollment Enrollment) bool { return enrollment.Kind != kind || enrollment.Name != name })
 }
 
 // Holder returns the usable client that has this name, or nil.
 func (l List) Holder(name pki.Name, trust *pki.Trust, now time.Time) *Enrollment {
-	for _, one := range l.FindByName(pki.KindClient, name) {
-		if one.IsUsable(trust, now) {
-			return &one
+	for _, enrollment := range l.FindByName(pki.KindClient, name) {
+		if enrollment.IsUsable(trust, now) {
+			return &enrollment
 		}
 	}
 	return nil
@@ -182,23 +184,23 @@ func (e *Enrollment) NameTakenReason() string {
 func (l List) InvitedBy(client pki.Name, trusted []byte) (all List) {
 	by := make(map[string]bool)
 	var keys [][32]byte
-	for _, one := range l.FindByName(pki.KindClient, client) {
-		keys = append(keys, one.Key)
-		by[string(one.Key[:])] = true
+	for _, enrollment := range l.FindByName(pki.KindClient, client) {
+		keys = append(keys, enrollment.Key)
+		by[string(enrollment.Key[:])] = true
 	}
 	found := make(map[int]bool)
 	for more := true; more; {
 		more = false
-		for i, one := range l {
-			if found[i] || !by[string(one.InviterKey)] && one.Inviter != client || bytes.Equal(one.Key[:], trusted) {
+		for i, enrollment := range l {
+			if found[i] || !by[string(enrollment.InviterKey)] && enrollment.Inviter != client || bytes.Equal(enrollment.Key[:], trusted) {
 				continue
 			}
-			found[i], by[string(one.Key[:])], more = true, true, true
+			found[i], by[string(enrollment.Key[:])], more = true, true, true
 		}
 	}
-	for i, one := range l {
-		if found[i] && !(one.Kind == pki.KindClient && one.Name == client) && !slices.Contains(keys, one.Key) {
-			all = append(all, one)
+	for i, enrollment := range l {
+		if found[i] && !(enrollment.Kind == pki.KindClient && enrollment.Name == client) && !slices.Contains(keys, enrollment.Key) {
+			all = append(all, enrollment)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Enrollment) int {
@@ -216,8 +218,8 @@ const MaxSize = 1 << 20
 func (l List) Encode() (raw []byte, err error) {
 	all := make(map[int][]byte, len(l))
 	size := 0
-	for i, one := range l {
-		if all[i], err = cose.Marshal(one); err != nil {
+	for i, enrollment := range l {
+		if all[i], err = cose.Marshal(enrollment); err != nil {
 			return nil, err
 		}
 		size += lengthSize + len(all[i])
@@ -249,17 +251,17 @@ func Parse(raw []byte) (l List, err error) {
 		if size > len(raw) {
 			return nil, errors.New("enrollments: cut off")
 		}
-		var one Enrollment
-		if err = cose.Unmarshal(raw[lengthSize:size], &one); err == nil {
-			err = one.checkEnrollment()
+		var enrollment Enrollment
+		if err = cose.Unmarshal(raw[lengthSize:size], &enrollment); err == nil {
+			err = enrollment.checkEnrollment()
 		}
-		if err == nil && len(l) > 0 && compareIdentity(l[len(l)-1], one) >= 0 {
+		if err == nil && len(l) > 0 && compareIdentity(l[len(l)-1], enrollment) >= 0 {
 			err = errors.New("out of order")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("enrollment %d: %w", len(l), err)
 		}
-		l, raw = append(l, one), raw[size:]
+		l, raw = append(l, enrollment), raw[size:]
 	}
 	return l, nil
 }

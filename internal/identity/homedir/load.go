@@ -134,7 +134,7 @@ type VerifiedIdentity struct {
 
 // Use makes the node use the verified certificate and, after Reread, the new root certificates. The caller
 // must put the new credential into use. An error is unexpected and leaves the node unchanged.
-func (f *VerifiedIdentity) Use() error { return f.use() }
+func (i *VerifiedIdentity) Use() error { return i.use() }
 
 // VerifyRenewal verifies that a renewed certificate and credential are valid for this node's name and keys. It
 // changes nothing.

@@ -114,9 +114,9 @@ func (h Home) InvalidatedKeys(dir StateDir, tokens []*rpcauth.Token, now time.Ti
 	if err != nil {
 		return nil
 	}
-	for _, one := range trust.Authorities() {
-		if trust.HasEnded(one.Key) {
-			ended = append(ended, one.Key)
+	for _, authority := range trust.Authorities() {
+		if trust.HasEnded(authority.Key) {
+			ended = append(ended, authority.Key)
 		}
 	}
 	for _, token := range tokens {

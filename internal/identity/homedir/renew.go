@@ -43,8 +43,8 @@ func (h Home) renewedFiles(dir StateDir, renewed Files, now time.Time) ([]disk.F
 
 // checkSameNode returns an error unless two credentials have the same name and keys. It does not verify their
 // signatures.
-func checkSameNode(trust *pki.Trust, one, other []byte) error {
-	a, err := trust.ReadVerified(one)
+func checkSameNode(trust *pki.Trust, encoded, other []byte) error {
+	a, err := trust.ReadVerified(encoded)
 	if err != nil {
 		return err
 	}

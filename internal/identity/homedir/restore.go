@@ -201,17 +201,17 @@ func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) 
 		if err != nil {
 			return about, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
 		}
-		one := backupEntry{name: strings.TrimSuffix(header.Name, "/"), isFolder: header.Typeflag == tar.TypeDir, mode: os.FileMode(header.Mode).Perm()}
-		if one.name == "" {
-			one.name = "."
+		entry := backupEntry{name: strings.TrimSuffix(header.Name, "/"), isFolder: header.Typeflag == tar.TypeDir, mode: os.FileMode(header.Mode).Perm()}
+		if entry.name == "" {
+			entry.name = "."
 		}
-		if !one.isFolder && header.Typeflag != tar.TypeReg || !filepath.IsLocal(filepath.FromSlash(one.name)) {
+		if !entry.isFolder && header.Typeflag != tar.TypeReg || !filepath.IsLocal(filepath.FromSlash(entry.name)) {
 			return about, nil, fmt.Errorf("the backup %w: it holds %q, which is not a file of a home", keyring.ErrForeign, header.Name)
 		}
-		if one.content, err = io.ReadAll(archive); err != nil {
+		if entry.content, err = io.ReadAll(archive); err != nil {
 			return about, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
 		}
-		files = append(files, one)
+		files = append(files, entry)
 	}
 	if len(files) == 0 || files[0].name != fileManifest || json.Unmarshal(files[0].content, &about) != nil {
 		return about, nil, fmt.Errorf("%w: it decrypts, but is not a secgossip backup", keyring.ErrForeign)

@@ -14,24 +14,24 @@ type Closure struct {
 }
 
 // findClosure returns the reason why Enroll would refuse each new host with this invitation.
-func (i *Issuer) findClosure(one invitation, now time.Time) Closure {
-	if len(one.Order) > 0 {
-		if _, err := i.verifier.VerifyInvitation(one.Order, now); err != nil {
-			return Closure{one.Inviter, fmt.Sprintf("client %s, which created it, is no longer valid", one.Inviter)}
+func (i *Issuer) findClosure(open invitation, now time.Time) Closure {
+	if len(open.Order) > 0 {
+		if _, err := i.verifier.VerifyInvitation(open.Order, now); err != nil {
+			return Closure{open.Inviter, fmt.Sprintf("client %s, which created it, is no longer valid", open.Inviter)}
 		}
 	}
 	// An eviction does not cover a later certificate, so only a ban matches.
-	if one.Hosts == 0 && i.isRevoked(pki.Issuance{Kind: one.Kind, Name: one.Name, NotBefore: time.Unix(one.Ends, 0)}) {
-		return Closure{one.Name, fmt.Sprintf("%s is banned", one.Name)}
+	if open.Hosts == 0 && i.isRevoked(pki.Issuance{Kind: open.Kind, Name: open.Name, NotBefore: time.Unix(open.Ends, 0)}) {
+		return Closure{open.Name, fmt.Sprintf("%s is banned", open.Name)}
 	}
-	return i.findEvictedUser(one)
+	return i.findEvictedUser(open)
 }
 
 // findEvictedUser returns a closure if a host that has enrolled with a shared invitation was evicted.
 //
 // Threat N21: an evicted host still has the invitation, and could return under another name.
-func (i *Issuer) findEvictedUser(one invitation) Closure {
-	for _, by := range one.Uses {
+func (i *Issuer) findEvictedUser(open invitation) Closure {
+	for _, by := range open.Uses {
 		notBefore := time.Unix(by.Time, 0).Add(-pki.Backdate)
 		if i.isRevoked(pki.Issuance{Kind: pki.KindNode, Name: by.Name, Key: by.Key[:], NotBefore: notBefore}) {
 			return Closure{by.Name, fmt.Sprintf("%s, which enrolled with it, was evicted", by.Name)}

@@ -38,11 +38,11 @@ type pendingUse struct {
 
 // saveInvitationUseLocked replaces the open invitation at index at with its used state, and saves the change. On an error
 // nothing changes. After success, Enroll must call finishInvitationUse.
-func (i *Issuer) saveInvitationUseLocked(at int, one invitation, who enrollments.Enrollment) error {
+func (i *Issuer) saveInvitationUseLocked(at int, open invitation, who enrollments.Enrollment) error {
 	former := i.book.openInvitations[at]
 	next := i.book
 	next.openInvitations = slices.Clone(next.openInvitations)
-	next.openInvitations[at] = one
+	next.openInvitations[at] = open
 	if err := i.saveLocked(next); err != nil {
 		i.enrollmentBook.Remove(who)
 		return err
@@ -73,11 +73,11 @@ func (i *Issuer) finishInvitationUse(key [32]byte, failure error) {
 // withoutUse returns a copy of the book in which the pending use is undone.
 func (b invitationBook) withoutUse(made pendingUse) invitationBook {
 	b.openInvitations = slices.Clone(b.openInvitations)
-	for at, one := range b.openInvitations {
+	for at, open := range b.openInvitations {
 		switch {
-		case !slices.Equal(one.Host, made.previousState.Host):
-		case one.Hosts > 0:
-			b.openInvitations[at].Uses = slices.DeleteFunc(slices.Clone(one.Uses), func(by invitationUse) bool { return by.Key == made.enrollment.Key })
+		case !slices.Equal(open.Host, made.previousState.Host):
+		case open.Hosts > 0:
+			b.openInvitations[at].Uses = slices.DeleteFunc(slices.Clone(open.Uses), func(by invitationUse) bool { return by.Key == made.enrollment.Key })
 		default:
 			b.openInvitations[at] = made.previousState
 		}
@@ -102,9 +102,9 @@ func (i *Issuer) ExchangeEnrollments(theirs []byte, byCommands []*rpcauth.Token)
 		return nil, err
 	}
 	for _, token := range byCommands {
-		one := enrollments.FromToken(token)
-		one.ByCommand = true
-		more = append(more, one)
+		enrollment := enrollments.FromToken(token)
+		enrollment.ByCommand = true
+		more = append(more, enrollment)
 	}
 	i.enrollmentBook.Add(i.now(), more...)
 	if err := i.enrollmentBook.Save(); err != nil {

@@ -218,12 +218,12 @@ func (b *invitationBook) hasHostKey(host []byte) bool {
 // without a stored answer is always closed.
 func (b *invitationBook) closeUsedInvitations() {
 	tooMany := len(b.openInvitations) - MaxInvitations
-	b.openInvitations = slices.DeleteFunc(b.openInvitations, func(one invitation) bool {
-		if !one.isUsed() || tooMany <= 0 && (len(one.Answer) > 0 || one.Hosts > 0) {
+	b.openInvitations = slices.DeleteFunc(b.openInvitations, func(open invitation) bool {
+		if !open.isUsed() || tooMany <= 0 && (len(open.Answer) > 0 || open.Hosts > 0) {
 			return false
 		}
 		tooMany--
-		b.usedInvitations = append(b.usedInvitations, usedInvitation{Host: one.Host, Ends: one.Ends})
+		b.usedInvitations = append(b.usedInvitations, usedInvitation{Host: open.Host, Ends: open.Ends})
 		return true
 	})
 }
@@ -236,18 +236,18 @@ func (i *Issuer) checkNotBanned(kind pki.Kind, name pki.Name, key []byte, now ti
 }
 
 // isRevoked reports whether an eviction or a ban covers an issuance whose signer is not known.
-func (i *Issuer) isRevoked(one pki.Issuance) bool {
-	return errors.Is(i.authority.Trust().CheckIssuance(one), pki.ErrRevoked)
+func (i *Issuer) isRevoked(issuance pki.Issuance) bool {
+	return errors.Is(i.authority.Trust().CheckIssuance(issuance), pki.ErrRevoked)
 }
 
 // isUsed reports whether the invitation admits no further host.
-func (v *invitation) isUsed() bool { return v.UsedAt != 0 || v.Hosts > 0 && len(v.Uses) >= v.Hosts }
+func (i *invitation) isUsed() bool { return i.UsedAt != 0 || i.Hosts > 0 && len(i.Uses) >= i.Hosts }
 
 // isInvitationExpired reports whether the invitation has expired at now.
-func (v *invitation) isInvitationExpired(now time.Time) bool { return now.Unix() >= v.Ends }
+func (i *invitation) isInvitationExpired(now time.Time) bool { return now.Unix() >= i.Ends }
 
-func (v *invitation) verifier() enroll.Verifier {
-	return enroll.Verifier{PreambleKey: v.Knock, KeeperKey: v.Keeper, HostKey: v.Host}
+func (i *invitation) verifier() enroll.Verifier {
+	return enroll.Verifier{PreambleKey: i.Knock, KeeperKey: i.Keeper, HostKey: i.Host}
 }
 
 // OpenInvitation holds the data about an invitation that the network process needs.
@@ -269,24 +269,24 @@ type OpenInvitation struct {
 }
 
 // IsClient reports whether the invitation is for a client and not for a node.
-func (g *OpenInvitation) IsClient() bool { return g.Kind == pki.KindClient }
+func (i *OpenInvitation) IsClient() bool { return i.Kind == pki.KindClient }
 
 // OpenInvitations returns the open, unexpired invitations that are on disk, at most MaxInvitations.
 func (i *Issuer) OpenInvitations() (all []OpenInvitation) {
 	now := i.now()
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	for _, one := range i.onDisk.openInvitations {
-		if !one.isInvitationExpired(now) {
+	for _, stored := range i.onDisk.openInvitations {
+		if !stored.isInvitationExpired(now) {
 			open := OpenInvitation{
-				Verifier: one.verifier(), Kind: one.Kind, Name: string(one.Name), Ends: time.Unix(one.Ends, 0).UTC(),
-				MayReplace: one.MayReplace, Hosts: one.Hosts, UseCount: len(one.Uses), Inviter: string(one.Inviter),
+				Verifier: stored.verifier(), Kind: stored.Kind, Name: string(stored.Name), Ends: time.Unix(stored.Ends, 0).UTC(),
+				MayReplace: stored.MayReplace, Hosts: stored.Hosts, UseCount: len(stored.Uses), Inviter: string(stored.Inviter),
 			}
-			copy(open.Mark[:], one.Mark)
-			open.Closure = i.findClosure(one, now)
-			if one.Hosts > 0 {
-				open.Name = one.Names
-			} else if one.UsedAt != 0 {
+			copy(open.Mark[:], stored.Mark)
+			open.Closure = i.findClosure(stored, now)
+			if stored.Hosts > 0 {
+				open.Name = stored.Names
+			} else if stored.UsedAt != 0 {
 				open.UseCount = 1
 			}
 			all = append(all, open)
@@ -329,12 +329,14 @@ func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
 func (i *Issuer) answerRequest(request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, pki.Name, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	at := slices.IndexFunc(i.book.openInvitations, func(one invitation) bool { return request.Verify(one.verifier(), i.authority.Trust().Cluster()) == nil })
+	at := slices.IndexFunc(i.book.openInvitations, func(open invitation) bool {
+		return request.Verify(open.verifier(), i.authority.Trust().Cluster()) == nil
+	})
 	if at < 0 {
 		return nil, "", errUnknownInvitation
 	}
-	if one := i.book.openInvitations[at]; !slices.Equal(one.Mark, i.trustListMark()) {
-		return nil, cmp.Or(one.Name, request.Name), fmt.Errorf("it was made before a theft, and was %w", pki.ErrNotListed)
+	if open := i.book.openInvitations[at]; !slices.Equal(open.Mark, i.trustListMark()) {
+		return nil, cmp.Or(open.Name, request.Name), fmt.Errorf("it was made before a theft, and was %w", pki.ErrNotListed)
 	}
 	if i.book.openInvitations[at].Hosts > 0 {
 		answer, err := i.answerSharedLocked(at, request, inUse, now)
@@ -346,45 +348,45 @@ func (i *Issuer) answerRequest(request *enroll.Request, inUse string, now time.T
 }
 
 func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, error) {
-	one := i.book.openInvitations[at]
+	open := i.book.openInvitations[at]
 	switch {
-	case one.isInvitationExpired(now):
+	case open.isInvitationExpired(now):
 		return &enroll.Answer{Refusal: enroll.Ended}, nil
-	case one.UsedAt == 0 && inUse != "":
+	case open.UsedAt == 0 && inUse != "":
 		return &enroll.Answer{Refusal: enroll.Taken, Detail: inUse}, nil
-	case one.UsedAt == 0:
-	case request.SigningKey == one.SigningKey && request.Agreement == one.Agreement:
-		answer, err := enroll.ParseAnswer(one.Answer)
+	case open.UsedAt == 0:
+	case request.SigningKey == open.SigningKey && request.Agreement == open.Agreement:
+		answer, err := enroll.ParseAnswer(open.Answer)
 		return answer, errors.Join(err, i.awaitDiskLocked())
 	default:
-		return &enroll.Answer{Refusal: enroll.Used, Detail: "at " + time.Unix(one.UsedAt, 0).UTC().Format("15:04:05 UTC")}, nil
+		return &enroll.Answer{Refusal: enroll.Used, Detail: "at " + time.Unix(open.UsedAt, 0).UTC().Format("15:04:05 UTC")}, nil
 	}
-	by, err := i.inviter(one, now)
+	by, err := i.inviter(open, now)
 	if err != nil {
 		return nil, err
 	}
-	answer, err := i.issueForInvitation(one, by, request, now)
+	answer, err := i.issueForInvitation(open, by, request, now)
 	if errors.Is(err, ErrBanned) || errors.Is(err, errNameTaken) {
 		return &enroll.Answer{Refusal: enroll.Taken, Detail: enroll.Detail(err)}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	if one.Answer, err = answer.Append(nil); err != nil {
+	if open.Answer, err = answer.Append(nil); err != nil {
 		return nil, err
 	}
-	one.UsedAt, one.SigningKey, one.Agreement, one.Order = now.Unix(), request.SigningKey, request.Agreement, nil
-	who := i.recordEnrollment(enrollments.Enrollment{Kind: one.Kind, Name: one.Name, Key: request.SigningKey, Grants: one.Grants}, answer.Chain, by, now)
-	return answer, i.saveInvitationUseLocked(at, one, who)
+	open.UsedAt, open.SigningKey, open.Agreement, open.Order = now.Unix(), request.SigningKey, request.Agreement, nil
+	who := i.recordEnrollment(enrollments.Enrollment{Kind: open.Kind, Name: open.Name, Key: request.SigningKey, Grants: open.Grants}, answer.Chain, by, now)
+	return answer, i.saveInvitationUseLocked(at, open, who)
 }
 
 // inviter returns the token of the inviting client, or nil for an invitation from an earlier version. Threat
 // K15: it verifies the invitation again, because the client may have been revoked.
-func (i *Issuer) inviter(one invitation, now time.Time) (*rpcauth.Token, error) {
-	if len(one.Order) == 0 {
+func (i *Issuer) inviter(open invitation, now time.Time) (*rpcauth.Token, error) {
+	if len(open.Order) == 0 {
 		return nil, nil
 	}
-	order, err := i.reverifyInvitation(one, now)
+	order, err := i.reverifyInvitation(open, now)
 	if err != nil {
 		return nil, err
 	}
@@ -393,12 +395,12 @@ func (i *Issuer) inviter(one invitation, now time.Time) (*rpcauth.Token, error) 
 
 // reverifyInvitation verifies the client's signed invitation again. It fails if the client or the invitation was
 // revoked.
-func (i *Issuer) reverifyInvitation(one invitation, now time.Time) (*rpcauth.Invitation, error) {
-	order, err := i.verifier.VerifyInvitation(one.Order, now)
+func (i *Issuer) reverifyInvitation(open invitation, now time.Time) (*rpcauth.Invitation, error) {
+	order, err := i.verifier.VerifyInvitation(open.Order, now)
 	if err != nil {
 		return nil, err
 	}
-	if i.isRevoked(pki.Issuance{Kind: pki.KindClient, Name: rpcauth.InvitationName(one.Host)}) {
+	if i.isRevoked(pki.Issuance{Kind: pki.KindClient, Name: rpcauth.InvitationName(open.Host)}) {
 		return nil, fmt.Errorf("the invitation itself is %w", pki.ErrRevoked)
 	}
 	return order, nil
@@ -411,26 +413,26 @@ var (
 
 // issueForInvitation issues the identity that an invitation describes, for the keys in a request. by is the
 // inviting client, or nil if it is unknown.
-func (i *Issuer) issueForInvitation(one invitation, by *rpcauth.Token, request *enroll.Request, now time.Time) (*enroll.Answer, error) {
+func (i *Issuer) issueForInvitation(open invitation, by *rpcauth.Token, request *enroll.Request, now time.Time) (*enroll.Answer, error) {
 	key := request.SigningKey[:]
-	if err := i.checkNotBanned(one.Kind, one.Name, key, now); err != nil {
+	if err := i.checkNotBanned(open.Kind, open.Name, key, now); err != nil {
 		return nil, err
 	}
-	if one.Kind == pki.KindClient {
-		if err := i.checkClientName(one.Name, key, now); err != nil {
+	if open.Kind == pki.KindClient {
+		if err := i.checkClientName(open.Name, key, now); err != nil {
 			return nil, err
 		}
 		// A client with an explicit lifetime is not renewed, and cannot invite a client that lasts longer.
-		client := rpcauth.TokenRequest{Subject: one.Name, Key: key, Grants: one.Grants, Life: one.Life, Final: one.Life != 0}
+		client := rpcauth.TokenRequest{Subject: open.Name, Key: key, Grants: open.Grants, Life: open.Life, Final: open.Life != 0}
 		if by != nil && by.IsFinal() {
-			client.Life, client.Final = min(cmp.Or(one.Life, pki.ClientLife), by.NotAfter.Sub(now)), true
+			client.Life, client.Final = min(cmp.Or(open.Life, pki.ClientLife), by.NotAfter.Sub(now)), true
 		}
 		return i.answerOrder(authority.Client{TokenRequest: client, Inviter: by}, now)
 	}
 	if request.Agreement == [32]byte{} {
 		return nil, errNodeOnly
 	}
-	node := pki.NodeRequest{Name: one.Name, SigningKey: key, AgreementKey: request.Agreement, Life: cmp.Or(one.Life, NodeLife)}
+	node := pki.NodeRequest{Name: open.Name, SigningKey: key, AgreementKey: request.Agreement, Life: cmp.Or(open.Life, NodeLife)}
 	return i.answerOrder(authority.Node{NodeRequest: node, Inviter: by}, now)
 }
 

@@ -13,47 +13,47 @@ type GenerationalCache[K comparable, V any] struct {
 }
 
 // Get returns the value for key and copies the entry into the current generation.
-func (m *GenerationalCache[K, V]) Get(key K) (V, bool) {
-	if value, ok := m.currentEntries[key]; ok {
+func (c *GenerationalCache[K, V]) Get(key K) (V, bool) {
+	if value, ok := c.currentEntries[key]; ok {
 		return value, true
 	}
-	value, ok := m.previousEntries[key]
+	value, ok := c.previousEntries[key]
 	if ok {
-		m.Put(key, value)
+		c.Put(key, value)
 	}
 	return value, ok
 }
 
 // Has reports whether key is in the cache. Unlike Get, it does not refresh the entry.
-func (m *GenerationalCache[K, V]) Has(key K) bool {
-	_, young := m.currentEntries[key]
-	_, old := m.previousEntries[key]
+func (c *GenerationalCache[K, V]) Has(key K) bool {
+	_, young := c.currentEntries[key]
+	_, old := c.previousEntries[key]
 	return young || old
 }
 
 // IsFull reports whether the next Put discards the previous generation.
-func (m *GenerationalCache[K, V]) IsFull() bool { return len(m.currentEntries) >= m.Limit }
+func (c *GenerationalCache[K, V]) IsFull() bool { return len(c.currentEntries) >= c.Limit }
 
 // Put stores a value in the current generation.
-func (m *GenerationalCache[K, V]) Put(key K, value V) {
-	if m.IsFull() {
-		m.previousEntries, m.currentEntries = m.currentEntries, nil
+func (c *GenerationalCache[K, V]) Put(key K, value V) {
+	if c.IsFull() {
+		c.previousEntries, c.currentEntries = c.currentEntries, nil
 	}
-	if m.currentEntries == nil {
-		m.currentEntries = make(map[K]V)
+	if c.currentEntries == nil {
+		c.currentEntries = make(map[K]V)
 	}
-	m.currentEntries[key] = value
+	c.currentEntries[key] = value
 }
 
 // RotateGenerations removes the keys that were not used by Put or Get since the previous call of RotateGenerations.
-func (m *GenerationalCache[K, V]) RotateGenerations() {
-	m.previousEntries, m.currentEntries = m.currentEntries, nil
+func (c *GenerationalCache[K, V]) RotateGenerations() {
+	c.previousEntries, c.currentEntries = c.currentEntries, nil
 }
 
 // Remove deletes a key.
-func (m *GenerationalCache[K, V]) Remove(key K) {
-	delete(m.currentEntries, key)
-	delete(m.previousEntries, key)
+func (c *GenerationalCache[K, V]) Remove(key K) {
+	delete(c.currentEntries, key)
+	delete(c.previousEntries, key)
 }
 
 // DigestCache is a cache of the digests of the last few thousand verified messages. Gossip delivers each message
@@ -67,26 +67,26 @@ type DigestCache struct {
 const maxDigestsPerGeneration = 4096
 
 // Has reports whether the message is in the cache, and refreshes its entry.
-func (s *DigestCache) Has(raw []byte) bool {
+func (c *DigestCache) Has(raw []byte) bool {
 	digest := sha256.Sum256(raw)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, ok := s.digests.Get(digest)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, ok := c.digests.Get(digest)
 	return ok
 }
 
 // Add adds a message to the cache.
-func (s *DigestCache) Add(raw []byte) {
+func (c *DigestCache) Add(raw []byte) {
 	digest := sha256.Sum256(raw)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.digests.Limit = maxDigestsPerGeneration
-	s.digests.Put(digest, struct{}{})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.digests.Limit = maxDigestsPerGeneration
+	c.digests.Put(digest, struct{}{})
 }
 
 // RotateGenerations removes the messages that were not used by Add or Has since the previous call of RotateGenerations.
-func (s *DigestCache) RotateGenerations() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.digests.RotateGenerations()
+func (c *DigestCache) RotateGenerations() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.digests.RotateGenerations()
 }

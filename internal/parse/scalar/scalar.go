@@ -57,11 +57,11 @@ func ParseDuration(text string) (time.Duration, error) {
 		if !ok {
 			return 0, fmt.Errorf("%.64q: %q is not a unit; use s, m, h, d or w, as in 30s, 5m or 3d", text, part[2])
 		}
-		one, err := time.ParseDuration(part[1] + unit.unit)
-		if err != nil || one > (math.MaxInt64-sum)/time.Duration(unit.count) {
+		term, err := time.ParseDuration(part[1] + unit.unit)
+		if err != nil || term > (math.MaxInt64-sum)/time.Duration(unit.count) {
 			return 0, fmt.Errorf("%.64q: the time is too long", text)
 		}
-		sum += one * time.Duration(unit.count)
+		sum += term * time.Duration(unit.count)
 		rest = rest[len(part[0]):]
 	}
 	return sum, nil

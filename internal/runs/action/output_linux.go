@@ -58,10 +58,10 @@ func discardOutput(pipe *os.File) error {
 // tailBuffer is a writer that keeps the last maxOutput bytes.
 type tailBuffer struct{ text []byte }
 
-func (e *tailBuffer) Write(p []byte) (int, error) {
-	e.text = append(e.text, p...)
-	if more := len(e.text) - maxOutput; more > 0 {
-		e.text = e.text[:copy(e.text, e.text[more:])]
+func (b *tailBuffer) Write(p []byte) (int, error) {
+	b.text = append(b.text, p...)
+	if more := len(b.text) - maxOutput; more > 0 {
+		b.text = b.text[:copy(b.text, b.text[more:])]
 	}
 	return len(p), nil
 }

@@ -60,14 +60,14 @@ func Open(folder string, answer func(ctx context.Context, name string) Outcome) 
 }
 
 // Handle returns the descriptor to pass to the run. It can only be used to connect.
-func (d *Socket) Handle() *os.File { return d.handle }
+func (s *Socket) Handle() *os.File { return s.handle }
 
 // Close cancels the current request and waits until answer has returned. It may be called more than once.
-func (d *Socket) Close() {
-	d.cancel()
-	d.listener.Close()
-	d.goroutines.Wait()
-	d.handle.Close()
+func (s *Socket) Close() {
+	s.cancel()
+	s.listener.Close()
+	s.goroutines.Wait()
+	s.handle.Close()
 }
 
 // listenInFolder creates a listening socket that is reachable only through handle. It removes the socket's

@@ -59,7 +59,7 @@ var (
 // usageError is the error for missing or surplus arguments. The help is printed after it.
 type usageError string
 
-func (m usageError) Error() string { return string(m) }
+func (e usageError) Error() string { return string(e) }
 
 // parseFlags parses the flags. Parsing stops at the first argument that is not a flag.
 func (c *call) parseFlags() error {
@@ -120,15 +120,15 @@ type prefixedError struct {
 	err    error
 }
 
-func (f prefixedError) Unwrap() error { return f.err }
+func (e prefixedError) Unwrap() error { return e.err }
 
-func (f prefixedError) Error() string {
+func (e prefixedError) Error() string {
 	// Serf connects before its first request, but secgossip connects during the request. Report a dial error
 	// with Serf's connection message.
-	if dial, ok := errors.AsType[*net.OpError](f.err); ok && dial.Op == "dial" {
+	if dial, ok := errors.AsType[*net.OpError](e.err); ok && dial.Op == "dial" {
 		return "Error connecting to Serf agent: " + dial.Error()
 	}
-	return f.prefix + ": " + rpc.ErrorText(f.err)
+	return e.prefix + ": " + rpc.ErrorText(e.err)
 }
 
 func withPrefix(what string, err error) error {

@@ -47,8 +47,8 @@ func interfaceAddresses(name string) ([]netip.Addr, error) {
 		return nil, err
 	}
 	var addresses []netip.Addr
-	for _, one := range all {
-		if prefix, err := netip.ParsePrefix(one.String()); err == nil && !prefix.Addr().IsLinkLocalUnicast() {
+	for _, addr := range all {
+		if prefix, err := netip.ParsePrefix(addr.String()); err == nil && !prefix.Addr().IsLinkLocalUnicast() {
 			addresses = append(addresses, prefix.Addr())
 		}
 	}

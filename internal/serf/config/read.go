@@ -31,11 +31,11 @@ func Read(paths []string, open func(path string) ([]byte, error)) (Config, error
 				problems = append(problems, err)
 				continue
 			}
-			one, err := parseFirstValue(content)
+			parsed, err := parseFirstValue(content)
 			if err != nil {
 				problems = append(problems, fmt.Errorf("%s: %w", file, err))
 			}
-			all = all.Merge(one)
+			all = all.Merge(parsed)
 		}
 	}
 	return all, errors.Join(problems...)

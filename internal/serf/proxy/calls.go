@@ -86,9 +86,9 @@ func (c *connection) registerCall(this *call) error {
 func (c *connection) stopCalls(which func(*call) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.calls = slices.DeleteFunc(c.calls, func(one *call) bool {
-		if which(one) {
-			one.stop()
+	c.calls = slices.DeleteFunc(c.calls, func(running *call) bool {
+		if which(running) {
+			running.stop()
 			return true
 		}
 		return false

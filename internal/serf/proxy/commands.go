@@ -78,9 +78,9 @@ var refusedKeyChangeReply = serf.Keys{Messages: map[string]string{}}
 
 type handshake struct{ Version int32 }
 
-func (r *handshake) answer(c *connection, seq uint64) {
+func (h *handshake) answer(c *connection, seq uint64) {
 	switch {
-	case r.Version != 1:
+	case h.Version != 1:
 		c.reply(seq, errUnsupportedVersion)
 	case c.hasHandshake:
 		c.reply(seq, errRepeatedHandshake)
@@ -98,8 +98,8 @@ type auth struct{ AuthKey string }
 
 // answer checks the auth key. If the key is wrong, it delays the reply by at least a second and closes the connection.
 // With maxUnauthenticated connections, a local attacker can make about 32 guesses per second.
-func (r *auth) answer(c *connection, seq uint64) {
-	if !c.isAuthKey(r.AuthKey) {
+func (a *auth) answer(c *connection, seq uint64) {
+	if !c.isAuthKey(a.AuthKey) {
 		c.drainInput()
 		c.isFinished = true
 		c.reply(seq, errWrongAuthKey)
@@ -113,10 +113,10 @@ type members struct{ serf.Filter }
 
 type membersReply struct{ Members []serf.Member }
 
-func (r *members) answer(c *connection, seq uint64) {
+func (m *members) answer(c *connection, seq uint64) {
 	all, err := c.agent.Members(c.ctx)
 	if err == nil {
-		all, err = r.Choose(all)
+		all, err = m.Choose(all)
 	}
 	c.reply(seq, err, membersReply{all})
 }
@@ -135,9 +135,9 @@ type coordinateReply struct {
 	Ok    bool
 }
 
-func (r *getCoordinate) answer(c *connection, seq uint64) {
+func (g *getCoordinate) answer(c *connection, seq uint64) {
 	var known coordinateReply
-	at, err := c.agent.Coordinate(c.ctx, r.Node)
+	at, err := c.agent.Coordinate(c.ctx, g.Node)
 	if at != nil {
 		known = coordinateReply{Coord: *at, Ok: true}
 	}
@@ -164,8 +164,8 @@ type event struct {
 	Coalesce bool
 }
 
-func (r *event) answer(c *connection, seq uint64) {
-	c.reply(seq, c.agent.Event(c.ctx, r.Name, r.Payload, r.Coalesce))
+func (e *event) answer(c *connection, seq uint64) {
+	c.reply(seq, c.agent.Event(c.ctx, e.Name, e.Payload, e.Coalesce))
 }
 
 type tags struct {
@@ -173,8 +173,8 @@ type tags struct {
 	DeleteTags []string
 }
 
-func (r *tags) answer(c *connection, seq uint64) {
-	c.reply(seq, c.agent.Tags(c.ctx, r.Tags, r.DeleteTags))
+func (t *tags) answer(c *connection, seq uint64) {
+	c.reply(seq, c.agent.Tags(c.ctx, t.Tags, t.DeleteTags))
 }
 
 type join struct {
@@ -184,8 +184,8 @@ type join struct {
 
 type joinReply struct{ Num int32 }
 
-func (r *join) answer(c *connection, seq uint64) {
-	n, err := c.agent.Join(c.ctx, r.Existing)
+func (j *join) answer(c *connection, seq uint64) {
+	n, err := c.agent.Join(c.ctx, j.Existing)
 	c.reply(seq, err, joinReply{int32(n)})
 }
 
@@ -194,8 +194,8 @@ type forceLeave struct {
 	Prune bool
 }
 
-func (r *forceLeave) answer(c *connection, seq uint64) {
-	c.reply(seq, c.agent.ForceLeave(c.ctx, r.Node, r.Prune))
+func (l *forceLeave) answer(c *connection, seq uint64) {
+	c.reply(seq, c.agent.ForceLeave(c.ctx, l.Node, l.Prune))
 }
 
 type leave struct{}
@@ -208,13 +208,13 @@ func (*leave) answer(c *connection, seq uint64) {
 
 type stream struct{ Type string }
 
-func (r *stream) answer(c *connection, seq uint64) {
+func (s *stream) answer(c *connection, seq uint64) {
 	var show func(query string) uint64
 	if c.allowedCommands["respond"] {
 		show = c.assignQueryNumber
 	}
 	c.startStreamingCall("stream", seq, func(ctx context.Context, began func()) error {
-		return c.agent.Stream(ctx, r.Type, began, show, func(record any) { c.sendRecord(ctx, seq, record) })
+		return c.agent.Stream(ctx, s.Type, began, show, func(record any) { c.sendRecord(ctx, seq, record) })
 	})
 }
 
@@ -222,16 +222,16 @@ type monitor struct{ LogLevel string }
 
 type logRecord struct{ Log string }
 
-func (r *monitor) answer(c *connection, seq uint64) {
+func (m *monitor) answer(c *connection, seq uint64) {
 	c.startStreamingCall("monitor", seq, func(ctx context.Context, began func()) error {
-		return c.agent.Monitor(ctx, r.LogLevel, began, func(line string) { c.sendRecord(ctx, seq, logRecord{line}) })
+		return c.agent.Monitor(ctx, m.LogLevel, began, func(line string) { c.sendRecord(ctx, seq, logRecord{line}) })
 	})
 }
 
 type stop struct{ Stop uint64 }
 
-func (r *stop) answer(c *connection, seq uint64) {
-	c.stopCalls(func(one *call) bool { return one.seq == r.Stop })
+func (s *stop) answer(c *connection, seq uint64) {
+	c.stopCalls(func(running *call) bool { return running.seq == s.Stop })
 	c.reply(seq, nil)
 }
 
@@ -241,10 +241,10 @@ type query struct{ serf.Query }
 // channel for acks is closed.
 const queryDoneDelay = 150 * time.Millisecond
 
-func (r *query) answer(c *connection, seq uint64) {
+func (q *query) answer(c *connection, seq uint64) {
 	c.startStreamingCall("query", seq, func(ctx context.Context, began func()) error {
 		taken := false
-		err := c.agent.Query(ctx, r.Query, func() {
+		err := c.agent.Query(ctx, q.Query, func() {
 			taken = true
 			began()
 		}, func(record serf.QueryRecord) { c.sendRecord(ctx, seq, record) })

@@ -26,8 +26,8 @@ type CommandError struct {
 	Stderr string // without surrounding white space
 }
 
-func (r *CommandError) Error() string {
-	return fmt.Sprintf("secgossip %s: exit code %d: %s", strings.Join(r.Args, " "), r.Code, r.Stderr)
+func (e *CommandError) Error() string {
+	return fmt.Sprintf("secgossip %s: exit code %d: %s", strings.Join(e.Args, " "), e.Code, e.Stderr)
 }
 
 // Run runs a command and returns its standard output. If the exit code is not 0, the error is a *[CommandError].

@@ -118,38 +118,38 @@ func addNamespace(ctx context.Context, space *Namespace) error {
 }
 
 // Prefix returns the wrapper command that executes a program in this namespace.
-func (s *Namespace) Prefix() []string { return []string{"ip", "netns", "exec", s.Name} }
+func (n *Namespace) Prefix() []string { return []string{"ip", "netns", "exec", n.Name} }
 
 // Run runs a program in this namespace and returns its standard output.
-func (s *Namespace) Run(ctx context.Context, argv ...string) (string, error) {
-	return captureStdout(ctx, "", append(s.Prefix(), argv...)...)
+func (n *Namespace) Run(ctx context.Context, argv ...string) (string, error) {
+	return captureStdout(ctx, "", append(n.Prefix(), argv...)...)
 }
 
 // WriteHostsFile sets the lines of /etc/hosts for this namespace. The first call must precede the start of the
 // processes that need the names. Later calls update the names for running processes.
-func (s *Namespace) WriteHostsFile(lines ...string) error {
-	if err := os.MkdirAll(s.etc(), 0o755); err != nil {
+func (n *Namespace) WriteHostsFile(lines ...string) error {
+	if err := os.MkdirAll(n.etc(), 0o755); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(s.etc(), "hosts"), []byte("127.0.0.1 localhost\n"+strings.Join(lines, "\n")+"\n"), 0o644)
+	return os.WriteFile(filepath.Join(n.etc(), "hosts"), []byte("127.0.0.1 localhost\n"+strings.Join(lines, "\n")+"\n"), 0o644)
 }
 
 // etc returns the folder whose files `ip netns exec` mounts over the files in /etc.
-func (s *Namespace) etc() string { return filepath.Join("/etc/netns", s.Name) }
+func (n *Namespace) etc() string { return filepath.Join("/etc/netns", n.Name) }
 
 // Filter adds nft(8) rules to the packet filter of this namespace.
-func (s *Namespace) Filter(ctx context.Context, rules string) error {
-	_, err := captureStdout(ctx, rules, append(s.Prefix(), "nft", "-f", "-")...)
+func (n *Namespace) Filter(ctx context.Context, rules string) error {
+	_, err := captureStdout(ctx, rules, append(n.Prefix(), "nft", "-f", "-")...)
 	return err
 }
 
 // Unfilter removes all packet filter rules of this namespace.
-func (s *Namespace) Unfilter(ctx context.Context) error { return s.Filter(ctx, "flush ruleset\n") }
+func (n *Namespace) Unfilter(ctx context.Context) error { return n.Filter(ctx, "flush ruleset\n") }
 
 // ip runs ip(8) in this namespace, once for each line of arguments.
-func (s *Namespace) ip(ctx context.Context, lines ...string) error {
+func (n *Namespace) ip(ctx context.Context, lines ...string) error {
 	for _, line := range lines {
-		if _, err := captureStdout(ctx, "", append([]string{"ip", "-n", s.Name}, strings.Fields(line)...)...); err != nil {
+		if _, err := captureStdout(ctx, "", append([]string{"ip", "-n", n.Name}, strings.Fields(line)...)...); err != nil {
 			return err
 		}
 	}

@@ -62,8 +62,8 @@ func parsePackages(status string) map[string]*installedPackage {
 	all := make(map[string]*installedPackage)
 	for text := range strings.SplitSeq(status, "\n\n") {
 		fields := make(map[string]string)
-		for _, one := range statusFieldPattern.FindAllStringSubmatch(text, -1) {
-			fields[one[1]] = one[2]
+		for _, field := range statusFieldPattern.FindAllStringSubmatch(text, -1) {
+			fields[field[1]] = field[2]
 		}
 		if fields["Status"] != "install ok installed" {
 			continue

@@ -155,7 +155,7 @@ func (r *Rotator) IsEpochBeforeTrustList() bool {
 	}
 	named := r.ledger.InstallStatement(r.ledger.PrimaryEpoch()).NamedRevocations
 	for _, list := range r.config.Trust.TrustListIDs() {
-		if !slices.ContainsFunc(named, func(one wire.NamedRevocation) bool { return one.Subject == list }) {
+		if !slices.ContainsFunc(named, func(revocation wire.NamedRevocation) bool { return revocation.Subject == list }) {
 			return true
 		}
 	}

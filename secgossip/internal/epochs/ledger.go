@@ -246,8 +246,8 @@ func (l *Ledger) addPendingEpochLocked(s *Statement, now time.Time) (bool, error
 // winsTieBreak reports whether install beats the stored install statement with the same epoch number. The lower
 // SHA-256 wins, so that all nodes choose the same epoch in any order of arrival.
 func winsTieBreak(install, stored []byte) bool {
-	one, other := sha256.Sum256(install), sha256.Sum256(stored)
-	return stored != nil && bytes.Compare(one[:], other[:]) < 0
+	digest, other := sha256.Sum256(install), sha256.Sum256(stored)
+	return stored != nil && bytes.Compare(digest[:], other[:]) < 0
 }
 
 // makeRoomLocked makes room for another pending epoch and reports whether it succeeded. It drops the lowest

@@ -103,12 +103,12 @@ func (r *Revocations) parseRevocationsFileLocked(body []byte) error {
 		if err := cmp.Or(parseErr, err); err != nil {
 			return err
 		}
-		one, err := verifyRevocationSignature(r.config.Trust, signed, pair[1], keeper)
+		revocation, err := verifyRevocationSignature(r.config.Trust, signed, pair[1], keeper)
 		if err != nil {
 			return err
 		}
-		one.predecessor = held[one.Subject].buildPredecessorChain(one)
-		held[one.Subject] = one
+		revocation.predecessor = held[revocation.Subject].buildPredecessorChain(revocation)
+		held[revocation.Subject] = revocation
 	}
 	r.bySubject = held
 	return nil

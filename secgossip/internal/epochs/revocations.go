@@ -203,27 +203,27 @@ func (r *VerifiedRevocation) isLaterThan(other *VerifiedRevocation) bool {
 // isIdentityRevoked reports whether the identity that was issued at the given time is revoked. Threat K15: a
 // revoked name is revoked with every key. A revoked key is revoked under every name, for nodes and for
 // clients.
-func (f *revocationSet) isIdentityRevoked(kind wire.Kind, name string, key []byte, issued time.Time) bool {
-	if before, ok := f.names[kindAndName{kind, name}]; ok && issued.Before(before) {
+func (s *revocationSet) isIdentityRevoked(kind wire.Kind, name string, key []byte, issued time.Time) bool {
+	if before, ok := s.names[kindAndName{kind, name}]; ok && issued.Before(before) {
 		return true
 	}
 	if len(key) != 32 {
 		return false
 	}
-	before, ok := f.keys[[32]byte(key)]
+	before, ok := s.keys[[32]byte(key)]
 	return ok && issued.Before(before)
 }
 
 // addRevocation puts a revocation into the set while the set is being built.
-func (f *revocationSet) addRevocation(r *VerifiedRevocation) {
+func (s *revocationSet) addRevocation(r *VerifiedRevocation) {
 	name := kindAndName{r.Kind, r.Name}
-	if r.IssuedBefore.After(f.names[name]) {
-		f.names[name] = r.IssuedBefore
+	if r.IssuedBefore.After(s.names[name]) {
+		s.names[name] = r.IssuedBefore
 	}
-	if r.Key != ([32]byte{}) && r.IssuedBefore.After(f.keys[r.Key]) {
-		f.keys[r.Key] = r.IssuedBefore
+	if r.Key != ([32]byte{}) && r.IssuedBefore.After(s.keys[r.Key]) {
+		s.keys[r.Key] = r.IssuedBefore
 	}
-	f.list = append(f.list, r)
+	s.list = append(s.list, r)
 }
 
 // activeSet returns the revocations that are in effect, applying them in the order in which they were issued. It
@@ -235,12 +235,12 @@ func (f *revocationSet) addRevocation(r *VerifiedRevocation) {
 // backdating.
 func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now time.Time) *revocationSet {
 	latest := make([]*VerifiedRevocation, 0, len(held))
-	for _, one := range held {
-		for one != nil && !one.IsPermitted(r.config.Trust) {
-			one = one.predecessor
+	for _, revocation := range held {
+		for revocation != nil && !revocation.IsPermitted(r.config.Trust) {
+			revocation = revocation.predecessor
 		}
-		if one != nil {
-			latest = append(latest, one)
+		if revocation != nil {
+			latest = append(latest, revocation)
 		}
 	}
 	for {
@@ -275,40 +275,40 @@ func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now t
 		}
 		spare := -1
 		if len(f.list) > wire.MaxRevocations {
-			spare = slices.IndexFunc(f.list, func(one *VerifiedRevocation) bool { return r.isDroppable(one, now) })
+			spare = slices.IndexFunc(f.list, func(revocation *VerifiedRevocation) bool { return r.isDroppable(revocation, now) })
 		}
 		if spare < 0 {
 			return f
 		}
-		latest = slices.DeleteFunc(latest, func(one *VerifiedRevocation) bool { return one == f.list[spare] })
+		latest = slices.DeleteFunc(latest, func(revocation *VerifiedRevocation) bool { return revocation == f.list[spare] })
 	}
 }
 
 // isDroppable reports whether a revocation may be dropped to make room for a later revocation. This applies to
 // revocations that are older than evictionDroppableAfter, and to revocations of a node name without a key. It never applies to
 // a ban, a revocation by the root key, or an identity that a keeper could still renew.
-func (r *Revocations) isDroppable(one *VerifiedRevocation, now time.Time) bool {
-	isOfRootKey := one.isByRoot && isRootKeeper(one.Keeper)
-	isUnused := one.Kind == wire.KindNode && one.Key == [32]byte{}
-	if one.Verb == wire.VerbBan || isOfRootKey || !isUnused && now.Sub(one.IssuedBefore) < evictionDroppableAfter {
+func (r *Revocations) isDroppable(revocation *VerifiedRevocation, now time.Time) bool {
+	isOfRootKey := revocation.isByRoot && isRootKeeper(revocation.Keeper)
+	isUnused := revocation.Kind == wire.KindNode && revocation.Key == [32]byte{}
+	if revocation.Verb == wire.VerbBan || isOfRootKey || !isUnused && now.Sub(revocation.IssuedBefore) < evictionDroppableAfter {
 		return false
 	}
-	return r.config.FirstSeen == nil || !r.config.FirstSeen.HasRenewableIdentity(pki.Kind(one.Kind), pki.Name(one.Name))
+	return r.config.FirstSeen == nil || !r.config.FirstSeen.HasRenewableIdentity(pki.Kind(revocation.Kind), pki.Name(revocation.Name))
 }
 
 // hasRevoked reports whether a keeper is revoked.
-func (f *revocationSet) hasRevoked(keeper *pki.Credential) bool {
-	return f.isIdentityRevoked(wire.KindNode, string(keeper.Name), keeper.SigningKey, keeper.NotBefore.Add(pki.Backdate))
+func (s *revocationSet) hasRevoked(keeper *pki.Credential) bool {
+	return s.isIdentityRevoked(wire.KindNode, string(keeper.Name), keeper.SigningKey, keeper.NotBefore.Add(pki.Backdate))
 }
 
 // computeDigests sets the fields digest, sum and issueTimes. The sum covers the trust lists, because a changed sum
 // makes a keeper create a new epoch.
-func (f *revocationSet) computeDigests(lists [32]byte) {
-	f.issueTimes = make(map[[wire.SubjectSize]byte]time.Time, len(f.list))
+func (s *revocationSet) computeDigests(lists [32]byte) {
+	s.issueTimes = make(map[[wire.SubjectSize]byte]time.Time, len(s.list))
 	var statements, contents [][]byte
-	for _, r := range f.list {
+	for _, r := range s.list {
 		hash := r.Hash()
-		f.issueTimes[hash] = r.IssuedAt
+		s.issueTimes[hash] = r.IssuedAt
 		statements = append(statements, r.digest[:])
 		contents = append(contents, binary.BigEndian.AppendUint64(hash[:], uint64(r.IssuedBefore.UnixMilli())))
 	}
@@ -316,13 +316,13 @@ func (f *revocationSet) computeDigests(lists [32]byte) {
 		slices.SortFunc(parts, bytes.Compare)
 		return sha256.Sum256(bytes.Join(parts, nil))
 	}
-	f.digest = sum(statements)
+	s.digest = sum(statements)
 	if lists != ([32]byte{}) {
 		contents = append(contents, lists[:])
 	}
 	if len(contents) > 0 {
 		whole := sum(contents)
-		copy(f.sum[:], whole[:])
+		copy(s.sum[:], whole[:])
 	}
 }
 
@@ -337,7 +337,7 @@ func (r *Revocations) Revocations() [][]byte { return encodeRevocationPairs(r.se
 
 // NodeRevocations is like Revocations, but omits the revocations of clients.
 func (r *Revocations) NodeRevocations() [][]byte {
-	return encodeRevocationPairs(slices.DeleteFunc(slices.Clone(r.List()), func(one *VerifiedRevocation) bool { return one.Kind != wire.KindNode }))
+	return encodeRevocationPairs(slices.DeleteFunc(slices.Clone(r.List()), func(revocation *VerifiedRevocation) bool { return revocation.Kind != wire.KindNode }))
 }
 
 // encodeRevocationPairs encodes revocations as pairs of revocation and credential, for the network and the disk.
@@ -348,12 +348,12 @@ func (r *Revocations) NodeRevocations() [][]byte {
 func encodeRevocationPairs(all []*VerifiedRevocation) [][]byte {
 	var items [][]byte
 	room := wire.MaxRevocations - len(all)
-	for _, one := range all {
-		if root := one.replacedRootRevocation(); root != nil && room > 0 {
+	for _, revocation := range all {
+		if root := revocation.replacedRootRevocation(); root != nil && room > 0 {
 			items = append(items, root.raw, root.credential)
 			room--
 		}
-		items = append(items, one.raw, one.credential)
+		items = append(items, revocation.raw, revocation.credential)
 	}
 	return items
 }
@@ -373,8 +373,8 @@ func (r *VerifiedRevocation) replacedRootRevocation() *VerifiedRevocation {
 
 // ListForNode returns the revocations that match the name or the key of a node.
 func (r *Revocations) ListForNode(node pki.Name, key ed25519.PublicKey) []*VerifiedRevocation {
-	return slices.DeleteFunc(slices.Clone(r.List()), func(one *VerifiedRevocation) bool {
-		return !(one.Kind == wire.KindNode && one.Name == string(node)) && !bytes.Equal(one.Key[:], key)
+	return slices.DeleteFunc(slices.Clone(r.List()), func(revocation *VerifiedRevocation) bool {
+		return !(revocation.Kind == wire.KindNode && revocation.Name == string(node)) && !bytes.Equal(revocation.Key[:], key)
 	})
 }
 
@@ -382,8 +382,8 @@ func (r *Revocations) ListForNode(node pki.Name, key ed25519.PublicKey) []*Verif
 // them. It implements transport.Revocations.
 func (r *Revocations) RevocationsOf(node pki.Name, key ed25519.PublicKey) (issuers, items [][]byte) {
 	all := r.ListForNode(node, key)
-	for _, one := range all {
-		issuer := r.config.Trust.SignerCertificate(one.signer)
+	for _, revocation := range all {
+		issuer := r.config.Trust.SignerCertificate(revocation.signer)
 		if issuer != nil && !containsItem(issuers, issuer) {
 			issuers = append(issuers, issuer)
 		}
@@ -414,10 +414,10 @@ func (r *Revocations) NamedRevocations(now time.Time) (sum [wire.RevocationsDige
 	for _, list := range r.config.Trust.TrustListIDs() {
 		named = append(named, wire.NamedRevocation{Subject: list, IssuedAt: time.UnixMilli(1)})
 	}
-	for _, one := range slices.Backward(f.list) {
+	for _, revocation := range slices.Backward(f.list) {
 		// A recent revocation by the root key may precede old revocations by keepers, so the loop visits all entries.
-		if len(named) < wire.MaxNamedRevocations && !one.IssuedAt.Before(now.Add(-maxListedRevocationAge)) {
-			named = append(named, wire.NamedRevocation{Subject: one.Hash(), IssuedAt: one.IssuedAt})
+		if len(named) < wire.MaxNamedRevocations && !revocation.IssuedAt.Before(now.Add(-maxListedRevocationAge)) {
+			named = append(named, wire.NamedRevocation{Subject: revocation.Hash(), IssuedAt: revocation.IssuedAt})
 		}
 	}
 	slices.SortFunc(named, func(a, b wire.NamedRevocation) int { return bytes.Compare(a.Subject[:], b.Subject[:]) })
@@ -456,22 +456,22 @@ func (r *Revocations) learnRevocations(items [][]byte, now func() time.Time) (ne
 		if err == nil && r.isKnownLocked(signed) {
 			continue
 		}
-		var one *VerifiedRevocation
+		var revocation *VerifiedRevocation
 		if err == nil {
-			one, err = VerifyRevocation(r.config.Trust, signed, pair[1], now())
+			revocation, err = VerifyRevocation(r.config.Trust, signed, pair[1], now())
 		}
 		if err != nil {
 			r.config.Logger.Debug("revocation refused", slog.Any("error", err))
 			continue
 		}
-		fresh = append(fresh, one)
+		fresh = append(fresh, revocation)
 	}
 	// Apply the oldest first, so that a revocation by an already revoked keeper cannot replace a valid
 	// revocation.
 	slices.SortFunc(fresh, func(a, b *VerifiedRevocation) int { return a.IssuedAt.Compare(b.IssuedAt) })
-	for _, one := range fresh {
-		if r.acceptLocked(one, now()) {
-			news = append(news, one)
+	for _, revocation := range fresh {
+		if r.acceptLocked(revocation, now()) {
+			news = append(news, revocation)
 		}
 	}
 	if len(news) > 0 {
@@ -489,23 +489,23 @@ func (r *Revocations) isKnownLocked(signed wire.SignedRevocation) bool {
 
 // acceptLocked stores a revocation if it would take effect and the limit allows it. It reports whether it
 // stored the revocation.
-func (r *Revocations) acceptLocked(one *VerifiedRevocation, now time.Time) bool {
-	held := r.bySubject[one.Subject]
-	if held != nil && !one.isLaterThan(held) {
+func (r *Revocations) acceptLocked(revocation *VerifiedRevocation, now time.Time) bool {
+	held := r.bySubject[revocation.Subject]
+	if held != nil && !revocation.isLaterThan(held) {
 		return false
 	}
-	one.predecessor = held.buildPredecessorChain(one)
-	r.bySubject[one.Subject] = one
+	revocation.predecessor = held.buildPredecessorChain(revocation)
+	r.bySubject[revocation.Subject] = revocation
 	all := r.activeSet(r.bySubject, now).list
 	full := len(all) > wire.MaxRevocations
 	if full && !r.isFull {
 		r.isFull = true
 		r.config.Logger.Error("revocation not accepted", slog.Any("error", ErrRevocations))
 	}
-	if full || !slices.Contains(all, one) {
-		delete(r.bySubject, one.Subject)
+	if full || !slices.Contains(all, revocation) {
+		delete(r.bySubject, revocation.Subject)
 		if held != nil {
-			r.bySubject[one.Subject] = held
+			r.bySubject[revocation.Subject] = held
 		}
 		return false
 	}
@@ -523,8 +523,8 @@ func (r *VerifiedRevocation) buildPredecessorChain(later *VerifiedRevocation) *V
 		}
 	}
 	var former *VerifiedRevocation
-	for _, one := range slices.Backward(kept) {
-		again := *one // copy, because the original belongs to another chain
+	for _, revocation := range slices.Backward(kept) {
+		again := *revocation // copy, because the original belongs to another chain
 		again.predecessor = former
 		former = &again
 	}
@@ -546,8 +546,8 @@ func (r *Revocations) dropOutlivedLocked(now time.Time) *revocationSet {
 	next := r.activeSet(r.bySubject, now)
 	next.computeDigests(r.config.Trust.TrustListDigest())
 	clear(r.bySubject)
-	for _, one := range next.list {
-		r.bySubject[one.Subject] = one
+	for _, revocation := range next.list {
+		r.bySubject[revocation.Subject] = revocation
 	}
 	r.isFull = r.isFull && len(r.bySubject) >= wire.MaxRevocations
 	return next
@@ -567,9 +567,9 @@ func (r *Revocations) saveOwn(all []*VerifiedRevocation, now time.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next := maps.Clone(r.bySubject)
-	for _, one := range all {
-		one.predecessor = next[one.Subject].buildPredecessorChain(one)
-		next[one.Subject] = one
+	for _, revocation := range all {
+		revocation.predecessor = next[revocation.Subject].buildPredecessorChain(revocation)
+		next[revocation.Subject] = revocation
 	}
 	settled := r.activeSet(next, now)
 	if len(settled.list) > wire.MaxRevocations {
@@ -598,15 +598,15 @@ func (r *Revocations) announceNews(news []*VerifiedRevocation) {
 		r.config.Logger.Info("revocations learned", slog.Int("count", len(news)))
 		return
 	}
-	for _, one := range news {
-		r.config.Logger.Info("identity revoked", slog.String("verb", one.Verb.String()), slog.String("subject", one.Name),
-			slog.String("keeper", one.Keeper), slog.String("reason", one.Reason))
+	for _, revocation := range news {
+		r.config.Logger.Info("identity revoked", slog.String("verb", revocation.Verb.String()), slog.String("subject", revocation.Name),
+			slog.String("keeper", revocation.Keeper), slog.String("reason", revocation.Reason))
 	}
 }
 
 // ByName returns the revocations with the given kind and name.
 func (r *Revocations) ByName(kind wire.Kind, name string) []*VerifiedRevocation {
-	return slices.DeleteFunc(slices.Clone(r.List()), func(one *VerifiedRevocation) bool { return one.Kind != kind || one.Name != name })
+	return slices.DeleteFunc(slices.Clone(r.List()), func(revocation *VerifiedRevocation) bool { return revocation.Kind != kind || revocation.Name != name })
 }
 
 // ListNeedingNewSignature returns the revocations that new members would reject now or soon. Either their keeper is
@@ -614,9 +614,9 @@ func (r *Revocations) ByName(kind wire.Kind, name string) []*VerifiedRevocation 
 // passes the expiry of its own issuer as until. ListNeedingNewSignature does not verify signatures.
 func (r *Revocations) ListNeedingNewSignature(now, until time.Time) []*VerifiedRevocation {
 	f := r.setInForce.Load()
-	return slices.DeleteFunc(slices.Clone(f.list), func(one *VerifiedRevocation) bool {
-		ends := r.config.Trust.SignerEnd(one.signer)
-		return !f.hasRevoked(one.signer) && (ends.After(now.Add(signAgainMargin)) || !until.After(ends))
+	return slices.DeleteFunc(slices.Clone(f.list), func(revocation *VerifiedRevocation) bool {
+		ends := r.config.Trust.SignerEnd(revocation.signer)
+		return !f.hasRevoked(revocation.signer) && (ends.After(now.Add(signAgainMargin)) || !until.After(ends))
 	})
 }
 

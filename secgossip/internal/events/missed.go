@@ -26,9 +26,9 @@ const (
 // same name. Its Lamport time must be later, because a restart may deliver an earlier event again. If the event
 // targets named hosts, its payload must also equal that of the latest missed event. With another payload, the event
 // may be a test or a rollback, and this host would still differ from the other hosts.
-func isSupersededBy(one persist.MissedEvent, by Event) bool {
-	return one.Name == by.Name && one.LTime < by.LTime &&
-		(len(by.Nodes) == 0 || one.Payload == nil || bytes.Equal(one.Payload, hashPayload(by)))
+func isSupersededBy(missed persist.MissedEvent, by Event) bool {
+	return missed.Name == by.Name && missed.LTime < by.LTime &&
+		(len(by.Nodes) == 0 || missed.Payload == nil || bytes.Equal(missed.Payload, hashPayload(by)))
 }
 
 // hashPayload returns the SHA-256 of the payload of an event, also if the payload travels separately.
@@ -50,26 +50,26 @@ type missedList struct {
 }
 
 // addMissed merges missed events into the entry with the same name or origin, and moves that entry to the end.
-func (m *missedList) addMissed(one persist.MissedEvent) {
-	m.count.Add(one.Count)
+func (m *missedList) addMissed(missed persist.MissedEvent) {
+	m.count.Add(missed.Count)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if i := slices.IndexFunc(m.list, func(e persist.MissedEvent) bool {
-		return e.Name == one.Name && (e.Name != "" || e.Origin == one.Origin)
+		return e.Name == missed.Name && (e.Name != "" || e.Origin == missed.Origin)
 	}); i >= 0 {
 		before := m.list[i]
-		one.Count += before.Count
-		if before.LTime > one.LTime {
-			one.LTime, one.Payload = before.LTime, before.Payload
+		missed.Count += before.Count
+		if before.LTime > missed.LTime {
+			missed.LTime, missed.Payload = before.LTime, before.Payload
 		}
-		if before.IssuedAt.After(one.IssuedAt) {
-			one.IssuedAt, one.Principal, one.Origin = before.IssuedAt, before.Principal, before.Origin
+		if before.IssuedAt.After(missed.IssuedAt) {
+			missed.IssuedAt, missed.Principal, missed.Origin = before.IssuedAt, before.Principal, before.Origin
 		}
-		one.IDs = slices.Concat(before.IDs, one.IDs)
-		one.IDs = one.IDs[max(0, len(one.IDs)-persist.MaxMissedIDs):]
+		missed.IDs = slices.Concat(before.IDs, missed.IDs)
+		missed.IDs = missed.IDs[max(0, len(missed.IDs)-persist.MaxMissedIDs):]
 		m.list = slices.Delete(m.list, i, i+1)
 	}
-	m.list = append(m.list, one)
+	m.list = append(m.list, missed)
 	if len(m.list) > maxMissed {
 		m.list = slices.Delete(m.list, 0, 1)
 	}
@@ -91,7 +91,7 @@ func (m *missedList) removeMissed(over func(persist.MissedEvent) bool) bool {
 // it must also have the same payload.
 func (b *Bus) MissedEvents() []persist.MissedEvent {
 	now := b.config.Now()
-	b.missedEvents.removeMissed(func(one persist.MissedEvent) bool { return now.Sub(one.NotedAt) >= MissedEventRetention })
+	b.missedEvents.removeMissed(func(missed persist.MissedEvent) bool { return now.Sub(missed.NotedAt) >= MissedEventRetention })
 	b.missedEvents.mu.Lock()
 	defer b.missedEvents.mu.Unlock()
 	return slices.Clone(b.missedEvents.list)
@@ -100,13 +100,13 @@ func (b *Bus) MissedEvents() []persist.MissedEvent {
 // recordMissed adds an undelivered event to the list of missed events, unless the observer reports that no
 // handler matches it.
 func (b *Bus) recordMissed(event Event) {
-	for _, one := range event.Each() {
-		if !b.config.Observer.NoteMissed(one) {
+	for _, single := range event.Each() {
+		if !b.config.Observer.NoteMissed(single) {
 			continue
 		}
-		b.missedEvents.addMissed(persist.MissedEvent{Name: one.Name, Principal: one.Principal, Origin: one.Origin, Count: 1, IssuedAt: one.Issued, NotedAt: b.config.Now(), LTime: one.LTime, IDs: [][16]byte{one.ID}, Payload: hashPayload(one)})
+		b.missedEvents.addMissed(persist.MissedEvent{Name: single.Name, Principal: single.Principal, Origin: single.Origin, Count: 1, IssuedAt: single.Issued, NotedAt: b.config.Now(), LTime: single.LTime, IDs: [][16]byte{single.ID}, Payload: hashPayload(single)})
 		b.SaveSoon()
-		b.logger.Debug("event missed", slog.String("event", one.Name), slog.String("principal", one.Principal))
+		b.logger.Debug("event missed", slog.String("event", single.Name), slog.String("principal", single.Principal))
 	}
 }
 

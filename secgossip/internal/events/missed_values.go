@@ -5,7 +5,7 @@ import "github.com/secgossip/secgossip/secgossip/internal/persist"
 // ForgetMissed removes the missed events of a name if all of them are earlier than the Lamport time of a value with
 // that name. It reports whether it removed them. To fire such an event again would undo the value.
 func (b *Bus) ForgetMissed(name string, ltime uint64) bool {
-	isReplaced := func(one persist.MissedEvent) bool { return one.Name == name && one.LTime < ltime }
+	isReplaced := func(missed persist.MissedEvent) bool { return missed.Name == name && missed.LTime < ltime }
 	isRemoved := b.missedEvents.removeMissed(isReplaced)
 	if isRemoved {
 		b.SaveSoon()

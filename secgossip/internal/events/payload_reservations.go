@@ -36,8 +36,8 @@ func (p *payloads) endReservation(event Event) {
 }
 
 // isReserved reports whether an unexpired event has reserved the payload.
-func (h *storedPayload) isReserved(now time.Time) bool {
-	for _, expiresAt := range h.reservations {
+func (p *storedPayload) isReserved(now time.Time) bool {
+	for _, expiresAt := range p.reservations {
 		if now.Before(expiresAt) {
 			return true
 		}

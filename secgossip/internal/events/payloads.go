@@ -152,8 +152,8 @@ func (p *payloads) payloadPath(h *storedPayload) string {
 	return filepath.Join(p.folder, h.payloadFileName())
 }
 
-func (h *storedPayload) payloadFileName() string {
-	return fmt.Sprintf("%s%x-%d", payloadPrefix, h.digest, h.expiresAt.UnixMilli())
+func (p *storedPayload) payloadFileName() string {
+	return fmt.Sprintf("%s%x-%d", payloadPrefix, p.digest, p.expiresAt.UnixMilli())
 }
 
 func parsePayloadName(name string) (*storedPayload, error) {
@@ -224,9 +224,9 @@ func (p *payloads) checkRoomLocked(client [32]byte, size int, now time.Time) err
 // payloadUsage holds the number and total size of a set of payloads.
 type payloadUsage struct{ count, bytes int }
 
-func (f *payloadUsage) addPayload(h *storedPayload) { f.count, f.bytes = f.count+1, f.bytes+h.size }
+func (u *payloadUsage) addPayload(h *storedPayload) { u.count, u.bytes = u.count+1, u.bytes+h.size }
 
-func (f *payloadUsage) removePayload(h *storedPayload) { f.count, f.bytes = f.count-1, f.bytes-h.size }
+func (u *payloadUsage) removePayload(h *storedPayload) { u.count, u.bytes = u.count-1, u.bytes-h.size }
 
 // usageLocked sums the payloads for which counts returns true, in total and for one client.
 func (p *payloads) usageLocked(client [32]byte, counts func(*storedPayload) bool) (all, own payloadUsage) {
@@ -252,8 +252,8 @@ func (p *payloads) exceedsClientShare(own payloadUsage, size int) bool {
 }
 
 // isEvictable reports whether a payload is not reserved, and has expired or is old enough to be replaced.
-func (h *storedPayload) isEvictable(now time.Time) bool {
-	return !h.isReserved(now) && (!now.Before(h.expiresAt) || now.Sub(h.storedAt) >= MinPayloadEvictionAge)
+func (p *storedPayload) isEvictable(now time.Time) bool {
+	return !p.isReserved(now) && (!now.Before(p.expiresAt) || now.Sub(p.storedAt) >= MinPayloadEvictionAge)
 }
 
 // makeRoomLocked removes expired payloads, and then evicts the oldest payloads until a new one fits. If the

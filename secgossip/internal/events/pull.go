@@ -160,10 +160,10 @@ func (b *Bus) startDuePulls() {
 }
 
 // scheduleRetry sets the time of the next attempt, with exponential backoff and jitter.
-func (w *pull) scheduleRetry(now time.Time) {
-	wait := min(pullRetry<<min(w.attempts, 10), PullRetryMax)
-	w.attempts++
-	w.nextTry = now.Add(wait/2 + rand.N(wait/2))
+func (p *pull) scheduleRetry(now time.Time) {
+	wait := min(pullRetry<<min(p.attempts, 10), PullRetryMax)
+	p.attempts++
+	p.nextTry = now.Add(wait/2 + rand.N(wait/2))
 }
 
 // pickPullSource chooses the member to download a payload from. Attempts alternate between the origin and

@@ -93,13 +93,13 @@ type retryState struct {
 	wait    time.Duration
 }
 
-func (v *retryState) mayAskAgain(now time.Time) bool { return v == nil || now.Sub(v.retryAt) >= v.wait }
+func (s *retryState) mayAskAgain(now time.Time) bool { return s == nil || now.Sub(s.retryAt) >= s.wait }
 
-func (v *retryState) scheduleNextRequest(now time.Time, brought bool) *retryState {
-	if v == nil || brought {
+func (s *retryState) scheduleNextRequest(now time.Time, brought bool) *retryState {
+	if s == nil || brought {
 		return &retryState{now, historyRetry}
 	}
-	return &retryState{now, min(2*v.wait, historyRetryMax)}
+	return &retryState{now, min(2*s.wait, historyRetryMax)}
 }
 
 // syncLoop opens streams to members that may have events which this node lacks.

@@ -50,10 +50,10 @@ func (b *Bus) loadSummary() error {
 		}
 		b.origins.hasRunBefore = true
 		b.store.restoreSummary(summary, b.missedSince)
-		for _, one := range k.MissedEvents {
-			b.missedEvents.addMissed(one)
-			for _, id := range one.IDs {
-				b.config.Observer.NoteMissed(Event{ID: id, Name: one.Name})
+		for _, missed := range k.MissedEvents {
+			b.missedEvents.addMissed(missed)
+			for _, id := range missed.IDs {
+				b.config.Observer.NoteMissed(Event{ID: id, Name: missed.Name})
 			}
 		}
 		b.missedEvents.count.Store(0)

@@ -109,8 +109,8 @@ func (r *Revocation) reasonKey() reasonKey { return reasonKey{r.Kind, r.Name, r.
 // saveDetails writes detailsFile, unless there has never been any content.
 func (s *Store) saveDetails(records Records) {
 	var reasons []reason
-	for _, one := range records.Revocations {
-		reasons = append(reasons, reason{reasonKey: one.reasonKey(), Text: one.Reason})
+	for _, revocation := range records.Revocations {
+		reasons = append(reasons, reason{reasonKey: revocation.reasonKey(), Text: revocation.Reason})
 	}
 	if len(reasons)+len(records.Values) > 0 {
 		body, err := cose.Marshal(detailsContent{records.Values, slices.Collect(slices.Chunk(reasons, pageSize))})
@@ -129,8 +129,8 @@ func (r *Records) addDetails(body []byte, now time.Time) error {
 		r.Values[i].Milli = min(r.Values[i].Milli, now.UnixMilli())
 	}
 	reasons := make(map[reasonKey]string)
-	for _, one := range slices.Concat(c.Reasons...) {
-		reasons[one.reasonKey] = one.Text
+	for _, reason := range slices.Concat(c.Reasons...) {
+		reasons[reason.reasonKey] = reason.Text
 	}
 	for i := range r.Revocations {
 		r.Revocations[i].Reason = reasons[r.Revocations[i].reasonKey()]

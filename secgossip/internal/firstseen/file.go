@@ -34,10 +34,10 @@ type Records struct {
 // IsRepetition reports whether a revocation only repeats an earlier revocation of another keeper. Keepers and the
 // root key sign the revocations of an evicted keeper again, even if that keeper was stolen.
 func (r Records) IsRepetition(index int) bool {
-	one := &r.Revocations[index]
+	revocation := &r.Revocations[index]
 	return slices.ContainsFunc(r.Revocations, func(other Revocation) bool {
-		return other.Name == one.Name && other.Kind == one.Kind && other.Key == one.Key && other.Verb == one.Verb && other.IssuedBefore == one.IssuedBefore &&
-			other.Mark == one.Mark && other.KeeperKey != one.KeeperKey && other.IssuedAt < one.IssuedAt
+		return other.Name == revocation.Name && other.Kind == revocation.Kind && other.Key == revocation.Key && other.Verb == revocation.Verb && other.IssuedBefore == revocation.IssuedBefore &&
+			other.Mark == revocation.Mark && other.KeeperKey != revocation.KeeperKey && other.IssuedAt < revocation.IssuedAt
 	})
 }
 
@@ -57,11 +57,11 @@ func (s *Store) Records() Records {
 
 func (s *Store) recordsLocked() Records {
 	r := Records{StartedAt: s.firstObservation.FirstSeenAt(), Values: slices.Clone(s.values)}
-	for _, one := range s.identities {
-		r.Identities = append(r.Identities, *one)
+	for _, identity := range s.identities {
+		r.Identities = append(r.Identities, *identity)
 	}
-	for _, one := range s.revocations {
-		r.Revocations = append(r.Revocations, *one)
+	for _, revocation := range s.revocations {
+		r.Revocations = append(r.Revocations, *revocation)
 	}
 	slices.SortFunc(r.Identities, func(a, b Identity) int { return cmp.Compare(a.Milli, b.Milli) })
 	slices.SortFunc(r.Revocations, func(a, b Revocation) int { return cmp.Compare(a.Milli, b.Milli) })
@@ -109,11 +109,11 @@ func (s *Store) Load() error {
 		s.files.Load(detailsFile, maxDetailsSize, func(body []byte) error { return records.addDetails(body, s.now()) }))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range records.Identities {
-		s.identities[identityKey{one.Kind, one.Name, one.Key}] = &one
+	for _, identity := range records.Identities {
+		s.identities[identityKey{identity.Kind, identity.Name, identity.Key}] = &identity
 	}
-	for _, one := range records.Revocations {
-		s.revocations[revocationKey{identityKey{one.Kind, one.Name, one.Key}, one.KeeperKey, one.IssuedAt}] = &one
+	for _, revocation := range records.Revocations {
+		s.revocations[revocationKey{identityKey{revocation.Kind, revocation.Name, revocation.Key}, revocation.KeeperKey, revocation.IssuedAt}] = &revocation
 	}
 	s.values = records.Values
 	return err

@@ -17,7 +17,7 @@ type observation struct {
 }
 
 // FirstSeenAt returns when this host made the record.
-func (s observation) FirstSeenAt() time.Time { return time.UnixMilli(s.Milli) }
+func (o observation) FirstSeenAt() time.Time { return time.UnixMilli(o.Milli) }
 
 func (s *Store) newObservation() observation {
 	return observation{Milli: s.now().UnixMilli(), Mark: s.trust.ListMark(), isNew: true}
@@ -37,18 +37,18 @@ func (s *Store) ApplyTrustLists() {
 		}
 		s.isChanged = s.isChanged || record.EndedBy != before
 	}
-	for _, one := range s.identities {
-		if mark == (pki.ListMark{}) && one.EndedBy == mark {
+	for _, identity := range s.identities {
+		if mark == (pki.ListMark{}) && identity.EndedBy == mark {
 			continue // no list exists, so the result does not depend on the credential
 		}
-		if node, err := s.trust.ReadVerified(one.Credential); err == nil {
-			note(&one.observation, s.trust.CheckListed(node) == nil)
+		if node, err := s.trust.ReadVerified(identity.Credential); err == nil {
+			note(&identity.observation, s.trust.CheckListed(node) == nil)
 		} else {
-			note(&one.observation, one.Mark == mark)
+			note(&identity.observation, identity.Mark == mark)
 		}
 	}
-	for _, one := range s.revocations {
-		note(&one.observation, one.Mark == mark)
+	for _, revocation := range s.revocations {
+		note(&revocation.observation, revocation.Mark == mark)
 	}
 }
 
@@ -64,19 +64,19 @@ func (s *Store) applyClockCorrectionLocked() {
 	}
 	s.wallAtOpen, s.isChanged = shown, true
 	s.firstObservation.shiftTime(moved)
-	for _, one := range s.identities {
-		one.shiftTime(moved)
+	for _, identity := range s.identities {
+		identity.shiftTime(moved)
 	}
-	for _, one := range s.revocations {
-		one.shiftTime(moved)
+	for _, revocation := range s.revocations {
+		revocation.shiftTime(moved)
 	}
 	for i := range s.values {
 		s.values[i].shiftTime(moved)
 	}
 }
 
-func (s *observation) shiftTime(moved time.Duration) {
-	if s.isNew {
-		s.Milli += moved.Milliseconds()
+func (o *observation) shiftTime(moved time.Duration) {
+	if o.isNew {
+		o.Milli += moved.Milliseconds()
 	}
 }

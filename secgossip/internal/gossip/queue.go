@@ -90,12 +90,12 @@ func (q *Queue) SpreadUntil(deadline time.Time, items ...[]byte) []byte {
 	return payload
 }
 
-func (q *Queue) insertLocked(one *item) {
-	q.items = append(q.items, one)
+func (q *Queue) insertLocked(queued *item) {
+	q.items = append(q.items, queued)
 	if len(q.items) > MaxQueued {
 		most := 0
-		for i, one := range q.items {
-			if one.sendCount > q.items[most].sendCount {
+		for i, entry := range q.items {
+			if entry.sendCount > q.items[most].sendCount {
 				most = i
 			}
 		}
@@ -115,7 +115,7 @@ func (q *Queue) Len() int {
 func (q *Queue) isUrgent() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.items) > burstThreshold || slices.ContainsFunc(q.items, func(one *item) bool { return one.sendCount == 0 })
+	return len(q.items) > burstThreshold || slices.ContainsFunc(q.items, func(queued *item) bool { return queued.sendCount == 0 })
 }
 
 // resetRecipients allows a second send of the items that all members have received. It also allows retries of
@@ -123,10 +123,10 @@ func (q *Queue) isUrgent() bool {
 func (q *Queue) resetRecipients() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, one := range q.items {
-		one.failedTo = nil
-		if len(one.sentTo) >= q.peerCount {
-			one.sentTo = nil
+	for _, queued := range q.items {
+		queued.failedTo = nil
+		if len(queued.sentTo) >= q.peerCount {
+			queued.sentTo = nil
 		}
 	}
 }
@@ -138,7 +138,7 @@ func (q *Queue) beginRound(others int) {
 	defer q.mu.Unlock()
 	q.peerCount = others
 	now := time.Now()
-	q.items = slices.DeleteFunc(q.items, func(one *item) bool { return !one.deadline.IsZero() && !now.Before(one.deadline) })
+	q.items = slices.DeleteFunc(q.items, func(queued *item) bool { return !queued.deadline.IsZero() && !now.Before(queued.deadline) })
 	slices.SortStableFunc(q.items, func(a, b *item) int { return cmp.Compare(a.sendCount, b.sendCount) })
 }
 
@@ -148,13 +148,13 @@ func (q *Queue) nextPayload(to pki.Name) (payload []byte, items []*item) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	most, each := q.limitsLocked()
-	q.items = slices.DeleteFunc(q.items, func(one *item) bool {
-		if len(payload)+len(one.payload) <= wire.MaxPayload && !slices.Contains(one.sentTo, to) && !slices.Contains(one.failedTo, to) {
-			payload, items = append(payload, one.payload...), append(items, one)
-			one.sendCount++
-			one.sentTo = append(one.sentTo, to)
+	q.items = slices.DeleteFunc(q.items, func(queued *item) bool {
+		if len(payload)+len(queued.payload) <= wire.MaxPayload && !slices.Contains(queued.sentTo, to) && !slices.Contains(queued.failedTo, to) {
+			payload, items = append(payload, queued.payload...), append(items, queued)
+			queued.sendCount++
+			queued.sentTo = append(queued.sentTo, to)
 		}
-		return one.sendCount >= min(most, each*q.peerCount)
+		return queued.sendCount >= min(most, each*q.peerCount)
 	})
 	return payload, items
 }
@@ -163,15 +163,15 @@ func (q *Queue) nextPayload(to pki.Name) (payload []byte, items []*item) {
 func (q *Queue) requeue(items []*item, to pki.Name) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, one := range items {
-		one.sendCount--
-		one.sentTo = slices.DeleteFunc(one.sentTo, func(name pki.Name) bool { return name == to })
-		one.failedTo = append(one.failedTo, to)
-		if one.deadline.IsZero() {
-			one.deadline = time.Now().Add(retryPeriod)
+	for _, queued := range items {
+		queued.sendCount--
+		queued.sentTo = slices.DeleteFunc(queued.sentTo, func(name pki.Name) bool { return name == to })
+		queued.failedTo = append(queued.failedTo, to)
+		if queued.deadline.IsZero() {
+			queued.deadline = time.Now().Add(retryPeriod)
 		}
-		if !slices.Contains(q.items, one) {
-			q.insertLocked(one)
+		if !slices.Contains(q.items, queued) {
+			q.insertLocked(queued)
 		}
 	}
 }

@@ -82,16 +82,16 @@ type ownSuspicions map[pki.Name]time.Time
 
 const maxOwnSuspicions = 3
 
-func (m ownSuspicions) addSuspicion(name pki.Name, now time.Time) {
-	maps.DeleteFunc(m, func(_ pki.Name, at time.Time) bool { return now.Sub(at) >= suspicionLifetime })
-	m[name] = now
+func (s ownSuspicions) addSuspicion(name pki.Name, now time.Time) {
+	maps.DeleteFunc(s, func(_ pki.Name, at time.Time) bool { return now.Sub(at) >= suspicionLifetime })
+	s[name] = now
 }
 
 // isOverLimit reports whether this node has suspected so many members that it cannot count the false suspicions
 // of other members.
-func (m ownSuspicions) isOverLimit(nodeCount int, now time.Time) bool {
+func (s ownSuspicions) isOverLimit(nodeCount int, now time.Time) bool {
 	count := 0
-	for _, at := range m {
+	for _, at := range s {
 		if now.Sub(at) < suspicionLifetime {
 			count++
 		}

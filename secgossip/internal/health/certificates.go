@@ -54,20 +54,20 @@ func (m *Monitor) overdueOthers(now time.Time) (all []*pki.Credential) {
 // keeper that is a member, the issuer that expires last. During a root rotation there are two root CAs, the
 // older first.
 func (m *Monitor) Authorities() (all []pki.Description) {
-	for _, one := range m.config.Trust.Authorities() {
-		if one.Class == "issuer" {
-			p := m.config.Roster.Get(one.Name)
-			if p == nil || !p.Credential.HasRole(pki.RoleKeeper) || one.Name != m.config.Name && m.config.Members.Status(one.Name) == "" {
+	for _, authority := range m.config.Trust.Authorities() {
+		if authority.Class == "issuer" {
+			p := m.config.Roster.Get(authority.Name)
+			if p == nil || !p.Credential.HasRole(pki.RoleKeeper) || authority.Name != m.config.Name && m.config.Members.Status(authority.Name) == "" {
 				continue
 			}
 		}
 		same := func(other pki.Description) bool {
-			return other.Class == "issuer" && one.Class == "issuer" && other.Name == one.Name
+			return other.Class == "issuer" && authority.Class == "issuer" && other.Name == authority.Name
 		}
 		if i := slices.IndexFunc(all, same); i < 0 {
-			all = append(all, one)
-		} else if one.NotAfter.After(all[i].NotAfter) {
-			all[i] = one
+			all = append(all, authority)
+		} else if authority.NotAfter.After(all[i].NotAfter) {
+			all[i] = authority
 		}
 	}
 	return all
@@ -99,15 +99,15 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem.Problem) {
 		all = append(all, problem.RootRotating.New())
 	}
 	var issuers []string
-	for _, one := range m.Authorities() {
+	for _, authority := range m.Authorities() {
 		switch {
-		case !one.Term.Overdue(one.NotAfter, now):
-		case one.Class == "root" && m.config.Trust.IsRootChanging(): // already being replaced
-		case one.Class == "root":
-			all = append(all, problem.RootEnds.New(formatExpiry(one.NotAfter, now)))
-		case m.isGone(one.Name):
+		case !authority.Term.Overdue(authority.NotAfter, now):
+		case authority.Class == "root" && m.config.Trust.IsRootChanging(): // already being replaced
+		case authority.Class == "root":
+			all = append(all, problem.RootEnds.New(formatExpiry(authority.NotAfter, now)))
+		case m.isGone(authority.Name):
 		default:
-			issuers = append(issuers, fmt.Sprintf("that of %s %s", one.Name, formatExpiry(one.NotAfter, now)))
+			issuers = append(issuers, fmt.Sprintf("that of %s %s", authority.Name, formatExpiry(authority.NotAfter, now)))
 		}
 	}
 	if len(issuers) > 0 {

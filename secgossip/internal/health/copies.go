@@ -98,10 +98,10 @@ func (c *copyDetector) noteRun(before, now *guard.Peer, ahead bool) bool {
 }
 
 // noteCopy records that two runs of a node are active at once. It reports whether the copy is newly detected.
-func (c *copyDetector) noteCopy(one, other *guard.Peer) bool {
+func (c *copyDetector) noteCopy(peer, other *guard.Peer) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.historyLocked(one.Name).noteEvidence(one, other)
+	return c.historyLocked(peer.Name).noteEvidence(peer, other)
 }
 
 func (c *copyDetector) historyLocked(name pki.Name) *runHistory {
@@ -114,10 +114,10 @@ func (c *copyDetector) historyLocked(name pki.Name) *runHistory {
 	return c.byNode[name]
 }
 
-func (s *runHistory) noteEvidence(one, other *guard.Peer) (first bool) {
-	first = time.Since(s.lastEvidence) > copyReportTime
-	s.lastEvidence = time.Now()
-	s.addresses = [2]netip.AddrPort{one.Record.Endpoints[0], other.Record.Endpoints[0]}
+func (h *runHistory) noteEvidence(peer, other *guard.Peer) (first bool) {
+	first = time.Since(h.lastEvidence) > copyReportTime
+	h.lastEvidence = time.Now()
+	h.addresses = [2]netip.AddrPort{peer.Record.Endpoints[0], other.Record.Endpoints[0]}
 	return first
 }
 

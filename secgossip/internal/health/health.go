@@ -251,24 +251,24 @@ type problemTimes struct {
 }
 
 // sinceWhen returns when a problem first appeared, or the current time for a new problem.
-func (f *problemTimes) sinceWhen(key string) time.Time {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if since, ok := f.byProblem[key]; ok {
+func (t *problemTimes) sinceWhen(key string) time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if since, ok := t.byProblem[key]; ok {
 		return since
 	}
 	return time.Now()
 }
 
 // keepCurrent records the current problems and forgets all other problems.
-func (f *problemTimes) keepCurrent(now []problem.Problem) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	before := f.byProblem
-	f.byProblem = make(map[string]time.Time)
+func (t *problemTimes) keepCurrent(now []problem.Problem) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before := t.byProblem
+	t.byProblem = make(map[string]time.Time)
 	for _, p := range now {
 		key := problem.KeyOf(p)
-		f.byProblem[key] = cmp.Or(before[key], time.Now())
+		t.byProblem[key] = cmp.Or(before[key], time.Now())
 	}
 }
 

@@ -11,15 +11,15 @@ import (
 func (m *Monitor) missedEventProblems() (all []problem.Problem) {
 	var expired, lost []string
 	var expiredCount, lostCount uint64
-	for _, one := range m.config.Owner.MissedEvents() {
+	for _, missed := range m.config.Owner.MissedEvents() {
 		switch {
-		case one.Name == "":
-			lost, lostCount = append(lost, fmt.Sprintf("%d from %s", one.Count, one.Origin)), lostCount+one.Count
-		case one.Count == 1:
-			expired, expiredCount = append(expired, fmt.Sprintf("%s by %s at %s", one.Name, one.Principal, minuteText(one.IssuedAt))), expiredCount+1
+		case missed.Name == "":
+			lost, lostCount = append(lost, fmt.Sprintf("%d from %s", missed.Count, missed.Origin)), lostCount+missed.Count
+		case missed.Count == 1:
+			expired, expiredCount = append(expired, fmt.Sprintf("%s by %s at %s", missed.Name, missed.Principal, minuteText(missed.IssuedAt))), expiredCount+1
 		default:
-			expired = append(expired, fmt.Sprintf("%d of %s, the last by %s at %s", one.Count, one.Name, one.Principal, minuteText(one.IssuedAt)))
-			expiredCount += one.Count
+			expired = append(expired, fmt.Sprintf("%d of %s, the last by %s at %s", missed.Count, missed.Name, missed.Principal, minuteText(missed.IssuedAt)))
+			expiredCount += missed.Count
 		}
 	}
 	if len(expired) > 0 {

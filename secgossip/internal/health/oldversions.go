@@ -17,10 +17,10 @@ import (
 
 // FindAcceptedRevokedKeepers returns the revoked keepers whose issuing keys some members still accept, and these members.
 func (m *Monitor) FindAcceptedRevokedKeepers() (keepers, by []string) {
-	for _, one := range m.config.Trust.Authorities() {
-		name := string(one.Name)
-		err := m.config.Trust.CheckIssuance(pki.Issuance{Kind: pki.KindNode, Name: one.Name, NotBefore: one.NotBefore})
-		if one.Class == "issuer" && !slices.Contains(keepers, name) && errors.Is(err, pki.ErrRevoked) {
+	for _, authority := range m.config.Trust.Authorities() {
+		name := string(authority.Name)
+		err := m.config.Trust.CheckIssuance(pki.Issuance{Kind: pki.KindNode, Name: authority.Name, NotBefore: authority.NotBefore})
+		if authority.Class == "issuer" && !slices.Contains(keepers, name) && errors.Is(err, pki.ErrRevoked) {
 			keepers = append(keepers, name)
 		}
 	}

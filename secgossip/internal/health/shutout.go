@@ -75,24 +75,24 @@ func (m *Monitor) findOwnRevocationError(refused bool) *ShutOut {
 // before the credential was issued.
 func RevocationError(about []*epochs.VerifiedRevocation, own *pki.Credential, refused bool) *ShutOut {
 	issued := issuedAt(own)
-	all := slices.DeleteFunc(about, func(one *epochs.VerifiedRevocation) bool {
-		return !issued.Before(one.IssuedBefore) || !refused && one.IssuedAt.Before(issued)
+	all := slices.DeleteFunc(about, func(revocation *epochs.VerifiedRevocation) bool {
+		return !issued.Before(revocation.IssuedBefore) || !refused && revocation.IssuedAt.Before(issued)
 	})
 	if len(all) == 0 {
 		return nil
 	}
-	one := slices.MaxFunc(all, func(a, b *epochs.VerifiedRevocation) int {
+	revocation := slices.MaxFunc(all, func(a, b *epochs.VerifiedRevocation) int {
 		return cmp.Or(a.IssuedBefore.Compare(b.IssuedBefore), a.IssuedAt.Compare(b.IssuedAt)) // a ban has the latest cutoff time
 	})
 	done, found := "revoked", problem.Evicted
-	switch one.Verb {
+	switch revocation.Verb {
 	case wire.VerbEvict:
 		done = "evicted"
 	case wire.VerbBan:
 		done, found = "banned", problem.Banned
 	}
 	return &ShutOut{
-		found.New(done, one.Keeper, minuteText(one.IssuedAt), printableReason(one.Reason), reenrollHint(own), one.Name),
+		found.New(done, revocation.Keeper, minuteText(revocation.IssuedAt), printableReason(revocation.Reason), reenrollHint(own), revocation.Name),
 		pki.ErrRevoked,
 	}
 }

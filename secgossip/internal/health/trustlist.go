@@ -49,20 +49,20 @@ func (m *Monitor) trustListProblems() (all []problem.Problem) {
 // and that were not invited again.
 func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) (names []string) {
 	var own []cose.KeyID
-	for _, one := range m.config.Trust.Authorities() {
-		if one.Class == "issuer" && one.Name == m.config.Name {
-			own = append(own, cose.KeyIDOf(one.Key))
+	for _, authority := range m.config.Trust.Authorities() {
+		if authority.Class == "issuer" && authority.Name == m.config.Name {
+			own = append(own, cose.KeyIDOf(authority.Key))
 		}
 	}
-	for _, one := range records.Identities {
-		if one.EndedBy != m.config.Trust.ListMark() || !one.FirstSeenAt().After(marked) || !slices.Contains(own, one.Signer) {
+	for _, identity := range records.Identities {
+		if identity.EndedBy != m.config.Trust.ListMark() || !identity.FirstSeenAt().After(marked) || !slices.Contains(own, identity.Signer) {
 			continue
 		}
 		isRepeated := slices.ContainsFunc(records.Identities, func(other firstseen.Identity) bool {
-			return other.Kind == one.Kind && other.Name == one.Name && other.EndedBy == pki.ListMark{}
+			return other.Kind == identity.Kind && other.Name == identity.Name && other.EndedBy == pki.ListMark{}
 		})
 		if !isRepeated {
-			names = append(names, fmt.Sprintf("the invitation of %s %s", one.Kind, one.Name))
+			names = append(names, fmt.Sprintf("the invitation of %s %s", identity.Kind, identity.Name))
 		}
 	}
 	return names
@@ -71,19 +71,19 @@ func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) 
 // endedEvictions describes the evictions by this keeper that the trust list has cancelled, so that the evicted
 // nodes are valid again.
 func (m *Monitor) endedEvictions(records firstseen.Records) (names []string) {
-	for i, one := range records.Revocations {
-		if one.EndedBy != m.config.Trust.ListMark() || one.Keeper != m.config.Name || one.Kind != pki.KindNode || records.IsRepetition(i) {
+	for i, revocation := range records.Revocations {
+		if revocation.EndedBy != m.config.Trust.ListMark() || revocation.Keeper != m.config.Name || revocation.Kind != pki.KindNode || records.IsRepetition(i) {
 			continue
 		}
 		isBack := slices.ContainsFunc(records.Identities, func(node firstseen.Identity) bool {
-			if node.Name != one.Name || node.EndedBy != (pki.ListMark{}) {
+			if node.Name != revocation.Name || node.EndedBy != (pki.ListMark{}) {
 				return false
 			}
 			c, err := m.config.Trust.ReadVerified(node.Credential)
-			return err == nil && one.RevokesIdentity(&node, issuedAt(c)) &&
+			return err == nil && revocation.RevokesIdentity(&node, issuedAt(c)) &&
 				m.config.Trust.CheckIssuance(c.Issuance()) == nil
 		})
-		if name := "the eviction of " + string(one.Name); isBack && one.Verb != wire.VerbUnban && !slices.Contains(names, name) {
+		if name := "the eviction of " + string(revocation.Name); isBack && revocation.Verb != wire.VerbUnban && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

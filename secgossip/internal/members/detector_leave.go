@@ -15,31 +15,31 @@ type leaveGuard struct {
 }
 
 // leaveMemberlist calls leave, unless ctx has ended because the node is closed.
-func (f *leaveGuard) leaveMemberlist(ctx context.Context, leave func() error) (closed bool, err error) {
-	f.leaveMu.Lock()
-	free := sync.OnceFunc(f.leaveMu.Unlock)
+func (g *leaveGuard) leaveMemberlist(ctx context.Context, leave func() error) (closed bool, err error) {
+	g.leaveMu.Lock()
+	free := sync.OnceFunc(g.leaveMu.Unlock)
 	defer free()
 	if ctx.Err() != nil {
 		return true, nil
 	}
-	f.mu.Lock()
-	f.release = free
-	f.mu.Unlock()
+	g.mu.Lock()
+	g.release = free
+	g.mu.Unlock()
 	return false, leave()
 }
 
 // noteLeaveStarted is called when memberlist has marked this node as left. It releases leaveMu, because
 // Shutdown is safe while Leave only waits for its broadcast.
-func (f *leaveGuard) noteLeaveStarted() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.release != nil {
-		f.release()
+func (g *leaveGuard) noteLeaveStarted() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.release != nil {
+		g.release()
 	}
 }
 
 // waitUntilShutdownSafe waits until memberlist may be shut down. The context of leaveMemberlist must already be canceled.
-func (f *leaveGuard) waitUntilShutdownSafe() {
-	f.leaveMu.Lock()
-	defer f.leaveMu.Unlock()
+func (g *leaveGuard) waitUntilShutdownSafe() {
+	g.leaveMu.Lock()
+	defer g.leaveMu.Unlock()
 }

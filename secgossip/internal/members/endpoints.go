@@ -73,7 +73,7 @@ func (r *LocalRecord) privateEndpoints(named []netip.AddrPort) []netip.AddrPort 
 	}
 	own := r.listeningAddresses()
 	isOwn := func(at netip.AddrPort) bool {
-		return at.Addr().IsLoopback() || slices.ContainsFunc(own, func(one netip.AddrPort) bool { return one.Addr() == at.Addr() })
+		return at.Addr().IsLoopback() || slices.ContainsFunc(own, func(endpoint netip.AddrPort) bool { return endpoint.Addr() == at.Addr() })
 	}
 	first := slices.IndexFunc(own, func(at netip.AddrPort) bool { return at.Addr().IsPrivate() })
 	if first < 0 || slices.ContainsFunc(named, isOwn) {

@@ -60,8 +60,8 @@ func (l *List) ExpectAbsentNodes() {
 // whether the absent node has left. It also skips a temporary host, whose time of absence is unknown.
 func (l *List) expectAbsentLocked(p *guard.Peer) {
 	_, isRemoved := l.removals.byNode[string(p.Name)]
-	one := l.states.copyState(string(p.Name))
-	if one.isMember() || isRemoved || p.Name == l.config.Name || l.config.Roster.IsRevoked(p) {
+	member := l.states.copyState(string(p.Name))
+	if member.isMember() || isRemoved || p.Name == l.config.Name || l.config.Roster.IsRevoked(p) {
 		return
 	}
 	if !p.IsTemporary() && p.Record.Version().HasFeature(wire.LeaveMessages) && l.Understand(wire.LeaveMessages) {
@@ -72,33 +72,33 @@ func (l *List) expectAbsentLocked(p *guard.Peer) {
 // presence returns the status and state of a member, and the time of the last change. All results are zero if
 // the node is not a member.
 func (l *List) presence(p *guard.Peer) (status Status, state State, since time.Time) {
-	one := l.states.copyState(string(p.Name))
+	member := l.states.copyState(string(p.Name))
 	switch {
-	case !one.isMember():
+	case !member.isMember():
 		return "", "", time.Time{}
 	case l.config.Roster.IsRevoked(p):
 		status = StatusEvicted // even if memberlist still reports it as alive
-	case one.status == StatusAlive && p.Record.IsLeaving:
+	case member.status == StatusAlive && p.Record.IsLeaving:
 		status = StatusLeaving
-	case one.status == StatusAlive && l.states.isSuspect(string(p.Name)):
+	case member.status == StatusAlive && l.states.isSuspect(string(p.Name)):
 		status = StatusSuspect
-	case one.status == StatusAlive:
+	case member.status == StatusAlive:
 		status = StatusAlive
-	case one.isGone:
-		return StatusLeft, StateGone, one.changedAt
+	case member.isGone:
+		return StatusLeft, StateGone, member.changedAt
 	case l.hasVanished(p):
-		return StatusLeft, StateVanished, one.vanishedAt()
-	case p.Record.IsLeaving, one.status == StatusLeft: // StatusLeft here means a new record, but no rejoin yet
-		if since = one.changedAt; one.status == "" {
-			since = l.signedAt(p.Record, one.changedAt)
+		return StatusLeft, StateVanished, member.vanishedAt()
+	case p.Record.IsLeaving, member.status == StatusLeft: // StatusLeft here means a new record, but no rejoin yet
+		if since = member.changedAt; member.status == "" {
+			since = l.signedAt(p.Record, member.changedAt)
 		}
 		return statusWithTimeout(StatusLeft, since, awayTimeout), StateAway, since
-	case one.status == "":
-		return statusWithTimeout(StatusSuspect, one.changedAt, unseenTimeout), StateUnseen, one.changedAt
+	case member.status == "":
+		return statusWithTimeout(StatusSuspect, member.changedAt, unseenTimeout), StateUnseen, member.changedAt
 	default:
 		status = StatusFailed
 	}
-	return status, State(status), one.changedAt
+	return status, State(status), member.changedAt
 }
 
 // statusWithTimeout returns StatusFailed if the member has been absent for at least patience. Otherwise it
@@ -134,13 +134,13 @@ func (l *List) reportLongAbsence(p *guard.Peer) {
 // isGone reports whether a node has left for good, was removed or has vanished. A node that left before this node
 // saw it also counts as gone, because only its record is known here.
 func (l *List) isGone(name pki.Name) bool {
-	one, p := l.states.copyState(string(name)), l.config.Roster.Get(name)
-	return one.isGone || !one.isMember() && p != nil && p.Record.IsLeaving || l.hasVanished(p)
+	member, p := l.states.copyState(string(name)), l.config.Roster.Get(name)
+	return member.isGone || !member.isMember() && p != nil && p.Record.IsLeaving || l.hasVanished(p)
 }
 
 // isExpected reports whether a node is a member that has neither left for good nor been removed. The member
 // may have failed, be away or have vanished.
 func (l *List) isExpected(name pki.Name) bool {
-	one := l.states.copyState(string(name))
-	return one.isMember() && !one.isGone
+	member := l.states.copyState(string(name))
+	return member.isMember() && !member.isGone
 }

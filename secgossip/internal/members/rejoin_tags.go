@@ -29,12 +29,12 @@ func (f *Finder) loadTags() error {
 		if err := cose.Unmarshal(body, &all); err != nil {
 			return err
 		}
-		for _, one := range all {
-			decoded, err := decodeTags(one.Tags)
+		for _, entry := range all {
+			decoded, err := decodeTags(entry.Tags)
 			if err != nil {
-				return fmt.Errorf("tags of %q: %w", one.Name, err)
+				return fmt.Errorf("tags of %q: %w", entry.Name, err)
 			}
-			f.members.restoreTags(one.Name, decoded)
+			f.members.restoreTags(entry.Name, decoded)
 		}
 		return nil
 	})

@@ -52,18 +52,18 @@ func (l *List) recordTags(m *memberlist.Node) {
 func (s *states) setTags(name string, theirs map[string]string, whole tagsReference) (lacks bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one := s.stateLocked(name)
-	if whole == (tagsReference{}) || whole != one.fullTags {
-		one.tags, one.fullTags, one.hasPartialTags = theirs, whole, whole != (tagsReference{})
+	member := s.stateLocked(name)
+	if whole == (tagsReference{}) || whole != member.fullTags {
+		member.tags, member.fullTags, member.hasPartialTags = theirs, whole, whole != (tagsReference{})
 	}
-	return one.hasPartialTags
+	return member.hasPartialTags
 }
 
 // lastTags returns the last known tags of a member. It returns nil if this node has not received all of them. The
 // caller must not modify them.
 func (l *List) lastTags(name pki.Name) map[string]string {
-	if one := l.states.copyState(string(name)); !one.hasPartialTags {
-		return one.tags
+	if member := l.states.copyState(string(name)); !member.hasPartialTags {
+		return member.tags
 	}
 	return nil
 }
@@ -78,8 +78,8 @@ func (l *List) lacksTagsOfAbsent(name pki.Name) bool {
 func (l *List) restoreTags(name pki.Name, last map[string]string) {
 	l.states.mu.Lock()
 	defer l.states.mu.Unlock()
-	if one := l.states.stateLocked(string(name)); one.status == "" {
-		one.tags = last
+	if member := l.states.stateLocked(string(name)); member.status == "" {
+		member.tags = last
 	}
 }
 
@@ -88,11 +88,11 @@ func (l *List) restoreTags(name pki.Name, last map[string]string) {
 func (s *states) completeTags(name string, whole tagsReference, all map[string]string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one := s.byName[name]
-	if one == nil || one.fullTags != whole || !one.hasPartialTags {
+	member := s.byName[name]
+	if member == nil || member.fullTags != whole || !member.hasPartialTags {
 		return false
 	}
-	one.tags, one.hasPartialTags = all, false
+	member.tags, member.hasPartialTags = all, false
 	return true
 }
 
@@ -102,9 +102,9 @@ func (s *states) incompleteTags() map[string]tagsReference {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := make(map[string]tagsReference)
-	for name, one := range s.byName {
-		if one.hasPartialTags && one.status == StatusAlive {
-			all[name] = one.fullTags
+	for name, member := range s.byName {
+		if member.hasPartialTags && member.status == StatusAlive {
+			all[name] = member.fullTags
 		}
 	}
 	return all
@@ -185,9 +185,9 @@ func (l *List) Tags(digest [sha256.Size]byte) []byte {
 	}
 	l.states.mu.Lock()
 	defer l.states.mu.Unlock()
-	for _, one := range l.states.byName {
-		if one.fullTags.Digest == digest && one.fullTags.Size > 0 && !one.hasPartialTags {
-			return EncodeTags(one.tags)
+	for _, member := range l.states.byName {
+		if member.fullTags.Digest == digest && member.fullTags.Size > 0 && !member.hasPartialTags {
+			return EncodeTags(member.tags)
 		}
 	}
 	return nil

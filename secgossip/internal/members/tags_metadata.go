@@ -35,7 +35,7 @@ type tagsReference struct {
 func newTagsReference(raw []byte) tagsReference { return tagsReference{len(raw), sha256.Sum256(raw)} }
 
 // String returns the value of overflowTag: the size and the digest in hex.
-func (w tagsReference) String() string { return fmt.Sprintf("%d %x", w.Size, w.Digest) }
+func (r tagsReference) String() string { return fmt.Sprintf("%d %x", r.Size, r.Digest) }
 
 func parseReference(s string) (w tagsReference, ok bool) {
 	size, digest, _ := strings.Cut(s, " ")

@@ -105,9 +105,9 @@ func checkTagNames(names []string) error {
 
 // Load restores the changes that clients made in earlier runs. If the changes and the current settings
 // together exceed the limits, it drops the changes and logs a warning.
-func (o *TagStore) Load() error {
+func (s *TagStore) Load() error {
 	var kept tagChanges
-	err := o.config.State.Load(OwnTagsFile, maxOwnTagsFile, func(body []byte) error {
+	err := s.config.State.Load(OwnTagsFile, maxOwnTagsFile, func(body []byte) error {
 		var read tagChanges
 		err := cose.Unmarshal(body, &read)
 		if err = errors.Join(err, read.checkTagChanges()); err == nil {
@@ -118,38 +118,38 @@ func (o *TagStore) Load() error {
 	if err != nil {
 		return err
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	tags := kept.applyOver(o.settings)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	tags := kept.applyOver(s.settings)
 	if err := CheckTags(tags); err != nil {
-		o.config.Logger.Warn("tags set by clients are dropped: together with the tags of the settings they exceed the limits", slog.Any("error", err))
+		s.config.Logger.Warn("tags set by clients are dropped: together with the tags of the settings they exceed the limits", slog.Any("error", err))
 		return nil
 	}
-	o.changes = kept
-	o.effectiveTags.Store(&tags)
+	s.changes = kept
+	s.effectiveTags.Store(&tags)
 	return nil
 }
 
 // Update sets and deletes tags for a client, and returns all tags of the node. It saves the changes before it
 // announces them. It returns ErrTags if the changes are invalid.
-func (o *TagStore) Update(set map[string]string, deleted []string) (map[string]string, error) {
-	tags, err := o.changeTags(set, deleted)
+func (s *TagStore) Update(set map[string]string, deleted []string) (map[string]string, error) {
+	tags, err := s.changeTags(set, deleted)
 	if err == nil {
-		o.announceTags()
+		s.announceTags()
 	}
 	return tags, err
 }
 
-func (o *TagStore) changeTags(set map[string]string, deleted []string) (map[string]string, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
+func (s *TagStore) changeTags(set map[string]string, deleted []string) (map[string]string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, name := range deleted {
 		if _, both := set[name]; both {
 			return nil, fmt.Errorf("%w: tag %q is both set and deleted", ErrTags, name)
 		}
 	}
-	changes := o.changes.withChanges(o.settings, set, deleted)
-	tags := changes.applyOver(o.settings)
+	changes := s.changes.withChanges(s.settings, set, deleted)
+	tags := changes.applyOver(s.settings)
 	err := errors.Join(checkTagNames(deleted), changes.checkTagChanges())
 	if err == nil {
 		err = CheckTags(tags) // skipped after an error, so that a bad tag is not reported twice
@@ -159,34 +159,34 @@ func (o *TagStore) changeTags(set map[string]string, deleted []string) (map[stri
 	}
 	body, err := cose.Marshal(changes)
 	if err == nil {
-		err = o.config.State.Write(OwnTagsFile, body)
+		err = s.config.State.Write(OwnTagsFile, body)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("saving tags: %w", err)
 	}
-	o.changes = changes
-	o.effectiveTags.Store(&tags)
+	s.changes = changes
+	s.effectiveTags.Store(&tags)
 	return maps.Clone(tags), nil
 }
 
 // SetSettings replaces the tags from the settings. The changes made by clients still apply.
-func (o *TagStore) SetSettings(tags map[string]string) error {
-	err := o.replaceSettings(tags)
+func (s *TagStore) SetSettings(tags map[string]string) error {
+	err := s.replaceSettings(tags)
 	if err == nil {
-		o.announceTags()
+		s.announceTags()
 	}
 	return err
 }
 
-func (o *TagStore) replaceSettings(tags map[string]string) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	all := o.changes.applyOver(tags)
+func (s *TagStore) replaceSettings(tags map[string]string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := s.changes.applyOver(tags)
 	if err := errors.Join(CheckTags(tags), CheckTags(all)); err != nil {
 		return err
 	}
-	o.settings = maps.Clone(tags)
-	o.effectiveTags.Store(&all)
+	s.settings = maps.Clone(tags)
+	s.effectiveTags.Store(&all)
 	return nil
 }
 
@@ -196,11 +196,11 @@ const tagsAnnounceTimeout = 5 * time.Second
 
 // announceTags broadcasts the current tags. It may block, so it runs without the lock and several clients can
 // wait at once.
-func (o *TagStore) announceTags() {
-	if err := o.config.Announcer.Announce(tagsAnnounceTimeout); err != nil {
-		o.config.Logger.Warn("no member received the new tags yet", slog.Any("error", err))
+func (s *TagStore) announceTags() {
+	if err := s.config.Announcer.Announce(tagsAnnounceTimeout); err != nil {
+		s.config.Logger.Warn("no member received the new tags yet", slog.Any("error", err))
 	}
 }
 
 // CurrentTags returns the effective tags. The caller must not modify the map.
-func (o *TagStore) CurrentTags() map[string]string { return *o.effectiveTags.Load() }
+func (s *TagStore) CurrentTags() map[string]string { return *s.effectiveTags.Load() }

@@ -60,9 +60,9 @@ func (s *state) vanishedAt() time.Time { return s.changedAt.Add(vanishTimeout - 
 func (s *states) markVanishingReported(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one := s.stateLocked(name)
-	isNews := !one.hasReportedVanishing
-	one.hasReportedVanishing = true
+	member := s.stateLocked(name)
+	isNews := !member.hasReportedVanishing
+	member.hasReportedVanishing = true
 	return isNews
 }
 

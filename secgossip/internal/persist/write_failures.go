@@ -39,47 +39,47 @@ const KeyringFile = "keyring"
 
 // RecordResult records the result of writing a file. A nil error clears an earlier failure. RecordResult logs a failure at most
 // once an hour, and logs when the file can be written again.
-func (u *WriteFailures) RecordResult(file string, err error) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
+func (w *WriteFailures) RecordResult(file string, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	failure, recovery := "state file cannot be written: its old version stays, and the agent retries", "state file can be written again"
 	if file == KeyringFile {
 		failure, recovery = "keyring cannot be written: this node keeps its current keys and retries", "keyring can be written again"
 	}
-	f, hasFailed := u.files[file]
+	f, hasFailed := w.files[file]
 	switch {
 	case err != nil:
 		if time.Since(f.lastLogged) >= logRepeatInterval {
 			f.lastLogged = time.Now()
-			u.logger.Error(failure, slog.String("file", file), slog.Any("error", err))
+			w.logger.Error(failure, slog.String("file", file), slog.Any("error", err))
 		}
-		u.files[file] = failedFile{err, f.lastLogged}
+		w.files[file] = failedFile{err, f.lastLogged}
 	case hasFailed:
-		delete(u.files, file)
-		u.logger.Info(recovery, slog.String("file", file))
+		delete(w.files, file)
+		w.logger.Info(recovery, slog.String("file", file))
 	}
 }
 
 // Has reports whether the last write of a file failed.
-func (u *WriteFailures) Has(file string) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.files[file].err != nil
+func (w *WriteFailures) Has(file string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.files[file].err != nil
 }
 
 // Count returns the number of files whose last write failed.
-func (u *WriteFailures) Count() int {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return len(u.files)
+func (w *WriteFailures) Count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.files)
 }
 
 // List returns the error text of each failed file, by file name.
-func (u *WriteFailures) List() map[string]string {
-	u.mu.Lock()
-	defer u.mu.Unlock()
+func (w *WriteFailures) List() map[string]string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	all := make(map[string]string)
-	for file, f := range u.files {
+	for file, f := range w.files {
 		all[file] = f.err.Error()
 	}
 	return all
@@ -87,21 +87,21 @@ func (u *WriteFailures) List() map[string]string {
 
 // Remedy returns advice on how to fix the write error of the first failed file by name, or "" if no write has
 // failed.
-func (u *WriteFailures) Remedy() string {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for _, file := range slices.Sorted(maps.Keys(u.files)) {
-		return disk.SuggestWriteFix(u.files[file].err)
+func (w *WriteFailures) Remedy() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, file := range slices.Sorted(maps.Keys(w.files)) {
+		return disk.SuggestWriteFix(w.files[file].err)
 	}
 	return ""
 }
 
 // Reasons is like List, but shortens system errors to the text of their errno, without paths.
-func (u *WriteFailures) Reasons() map[string]string {
-	u.mu.Lock()
-	defer u.mu.Unlock()
+func (w *WriteFailures) Reasons() map[string]string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	all := make(map[string]string)
-	for file, f := range u.files {
+	for file, f := range w.files {
 		all[file] = f.err.Error()
 		if reason, ok := errors.AsType[syscall.Errno](f.err); ok {
 			all[file] = reason.Error()

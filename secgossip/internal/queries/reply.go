@@ -108,9 +108,9 @@ func (x *Exchange) FindOpenQuery(id ID) (Query, error) {
 	return h.query, nil
 }
 
-// isOpenLocked reports whether this node may still answer the query. h may be nil.
-func (h *acceptedQuery) isOpenLocked(now time.Time) bool {
-	return h != nil && h.isForThisNode && !h.isAnswered && !h.query.Ping && !now.After(h.query.Deadline)
+// isOpenLocked reports whether this node may still answer the query. q may be nil.
+func (q *acceptedQuery) isOpenLocked(now time.Time) bool {
+	return q != nil && q.isForThisNode && !q.isAnswered && !q.query.Ping && !now.After(q.query.Deadline)
 }
 
 func (x *Exchange) sendFinalReply(id ID, kind reply.Kind, payload []byte) error {

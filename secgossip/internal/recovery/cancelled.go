@@ -31,22 +31,22 @@ func (p *planner) findCancellations() {
 		if !p.isRecordRelevant(r.EndedBy) || p.staysInForce(&r) || isReplaced {
 			continue
 		}
-		one := Cancellation{
+		cancellation := Cancellation{
 			Kind: r.Kind, Name: r.Name, Since: r.FirstSeenAt(), Keeper: r.Keeper, Reason: r.Reason,
 			IsBan: r.Verb == wire.VerbBan && !p.isBannedAgain(&r),
 		}
 		isReadmitted := false
 		for _, n := range p.nodes {
 			if n.isRevokedBy(&r) && (n.isStaying || p.returnsByItself(n)) {
-				one.Kind, one.Name, one.IsKeeper, isReadmitted = n.Kind, n.Name, n.isKeeper(), true
+				cancellation.Kind, cancellation.Name, cancellation.IsKeeper, isReadmitted = n.Kind, n.Name, n.isKeeper(), true
 				p.noteUndecided(n)
 			}
 		}
-		if !one.IsBan && !isReadmitted || !p.isHonest[i] && p.records.IsRepetition(i) {
+		if !cancellation.IsBan && !isReadmitted || !p.isHonest[i] && p.records.IsRepetition(i) {
 			continue
 		}
-		p.Cancelled = append(p.Cancelled, one)
-		if ban := (Identity{Kind: r.Kind, Name: r.Name}); one.IsBan && !slices.Contains(p.Bans, ban) {
+		p.Cancelled = append(p.Cancelled, cancellation)
+		if ban := (Identity{Kind: r.Kind, Name: r.Name}); cancellation.IsBan && !slices.Contains(p.Bans, ban) {
 			p.Bans = append(p.Bans, ban)
 		}
 	}

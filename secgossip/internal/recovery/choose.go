@@ -144,22 +144,22 @@ func (p *planner) addLocalNode(members map[pki.Name]*node) *node {
 func (p *planner) findEvictions(members map[pki.Name]*node) {
 	issuers := p.issuers()
 	p.isHonest = make([]bool, len(p.records.Revocations))
-	for i, one := range p.records.Revocations {
-		keeper := members[one.Keeper]
-		isByMember := keeper != nil && keeper.Key == one.KeeperKey &&
+	for i, revocation := range p.records.Revocations {
+		keeper := members[revocation.Keeper]
+		isByMember := keeper != nil && keeper.Key == revocation.KeeperKey &&
 			slices.ContainsFunc(issuers, func(issuer pki.Description) bool { return issuer.Name == keeper.Name })
-		isByRoot := one.Keeper != p.Name && p.trust.IsRootKey(one.Signer)
-		isOld := !one.FirstSeenAt().After(p.Since)
-		if !p.isRecordRelevant(one.EndedBy) || !isOld && (!isByMember && !isByRoot || p.records.IsRepetition(i)) {
+		isByRoot := revocation.Keeper != p.Name && p.trust.IsRootKey(revocation.Signer)
+		isOld := !revocation.FirstSeenAt().After(p.Since)
+		if !p.isRecordRelevant(revocation.EndedBy) || !isOld && (!isByMember && !isByRoot || p.records.IsRepetition(i)) {
 			continue
 		}
-		if p.wasVoided(&one) {
+		if p.wasVoided(&revocation) {
 			continue
 		}
 		p.evictions = slices.DeleteFunc(p.evictions, func(former firstseen.Revocation) bool {
-			return former.Name == one.Name && former.Kind == one.Kind && former.Key == one.Key
+			return former.Name == revocation.Name && former.Kind == revocation.Kind && former.Key == revocation.Key
 		})
-		p.evictions, p.isHonest[i] = append(p.evictions, one), true
+		p.evictions, p.isHonest[i] = append(p.evictions, revocation), true
 	}
 	for _, n := range p.nodes {
 		if i := slices.IndexFunc(p.evictions, func(r firstseen.Revocation) bool { return n.isRevokedBy(&r) }); i >= 0 {

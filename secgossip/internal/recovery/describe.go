@@ -11,20 +11,20 @@ import (
 // fillPlan puts the nodes that stay on the trust list, and collects the identities that the list invalidates.
 func (p *planner) fillPlan() {
 	for _, n := range p.nodes {
-		one := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.FirstSeenAt(), IsKeeper: n.isKeeper()}
+		identity := Identity{Kind: n.Kind, Name: n.Name, Key: n.Key, Since: n.FirstSeenAt(), IsKeeper: n.isKeeper()}
 		if n.isStaying {
-			p.Plan.Stay = append(p.Plan.Stay, one)
+			p.Plan.Stay = append(p.Plan.Stay, identity)
 			p.List.Nodes = append(p.List.Nodes, pki.NodeEntry(n.Name, n.credential.SigningKey))
-		} else if one.Why = p.exclusionReason(n); one.Why != "" {
-			one.Why += p.describeIssuer(n)
-			p.Ended = append(p.Ended, one)
+		} else if identity.Why = p.exclusionReason(n); identity.Why != "" {
+			identity.Why += p.describeIssuer(n)
+			p.Ended = append(p.Ended, identity)
 		}
 	}
-	for _, one := range p.records.Identities {
-		stays := one.EndedBy == pki.ListMark{} && !p.EndsClients
-		isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool { return r.RevokesIdentity(&one, one.FirstSeenAt()) })
-		if one.Kind == pki.KindClient && p.isRecordRelevant(one.EndedBy) && one.End.After(p.now) && !stays && !isEvicted {
-			p.Ended = append(p.Ended, Identity{Kind: one.Kind, Name: one.Name, Key: one.Key, Since: one.FirstSeenAt()})
+	for _, identity := range p.records.Identities {
+		stays := identity.EndedBy == pki.ListMark{} && !p.EndsClients
+		isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool { return r.RevokesIdentity(&identity, identity.FirstSeenAt()) })
+		if identity.Kind == pki.KindClient && p.isRecordRelevant(identity.EndedBy) && identity.End.After(p.now) && !stays && !isEvicted {
+			p.Ended = append(p.Ended, Identity{Kind: identity.Kind, Name: identity.Name, Key: identity.Key, Since: identity.FirstSeenAt()})
 		}
 	}
 	slices.SortFunc(p.Plan.Stay, func(a, b Identity) int { return cmp.Compare(a.Name, b.Name) })

@@ -16,7 +16,7 @@ import (
 // the plan corrects an earlier list.
 func (p *planner) invalidateStolenNode() error {
 	stolen := p.findStolen()
-	issuers := slices.DeleteFunc(p.issuers(), func(one pki.Description) bool { return one.Name != p.Name })
+	issuers := slices.DeleteFunc(p.issuers(), func(key pki.Description) bool { return key.Name != p.Name })
 	if stolen == nil && len(issuers) == 0 {
 		return fmt.Errorf("%w: this host knows no node %s", ErrTheft, p.Name)
 	}
@@ -26,7 +26,7 @@ func (p *planner) invalidateStolenNode() error {
 		p.List.Ended = append(p.List.Ended, pki.KeyEntry(stolen.credential.SigningKey))
 		eviction.Key = stolen.Key
 	} else {
-		p.IsCorrection = !slices.ContainsFunc(issuers, func(one pki.Description) bool { return !p.trust.HasEnded(one.Key) })
+		p.IsCorrection = !slices.ContainsFunc(issuers, func(key pki.Description) bool { return !p.trust.HasEnded(key.Key) })
 	}
 	if p.IsCorrection {
 		p.listedAt = p.findFirstList(stolen)
@@ -69,25 +69,25 @@ func (p *planner) findStolen() (stolen *node) {
 }
 
 func (p *planner) issuers() []pki.Description {
-	return slices.DeleteFunc(p.trust.Authorities(), func(one pki.Description) bool { return one.Class != "issuer" })
+	return slices.DeleteFunc(p.trust.Authorities(), func(key pki.Description) bool { return key.Class != "issuer" })
 }
 
 // invalidateExcludedIssuers invalidates the issuing keys of all keepers that the plan excludes from the cluster. The new list
 // cancels the evictions of these keepers, so their keys would otherwise become valid again.
 func (p *planner) invalidateExcludedIssuers() {
 	issuers := p.issuers()
-	for _, one := range issuers {
+	for _, key := range issuers {
 		switch {
-		case p.trust.HasEnded(one.Key):
-		case !p.keepsIssuer(one, issuers):
-			p.List.Ended, p.EndsClients = append(p.List.Ended, pki.KeyEntry(one.Key)), true
-		case p.stayingNode(one.Name) != nil:
-			p.HasKeeper = p.HasKeeper || p.stayingNode(one.Name).isKeeper()
+		case p.trust.HasEnded(key.Key):
+		case !p.keepsIssuer(key, issuers):
+			p.List.Ended, p.EndsClients = append(p.List.Ended, pki.KeyEntry(key.Key)), true
+		case p.stayingNode(key.Name) != nil:
+			p.HasKeeper = p.HasKeeper || p.stayingNode(key.Name).isKeeper()
 		}
 	}
 	// Hosts forget an issuing key that is unused for a year. Only the eviction of its keeper stops such a key.
 	for _, n := range p.nodes {
-		isKnown := slices.ContainsFunc(issuers, func(one pki.Description) bool { return one.Name == n.Name })
+		isKnown := slices.ContainsFunc(issuers, func(key pki.Description) bool { return key.Name == n.Name })
 		if n.eviction != nil && !n.isExcluded && n.wasKeeperAt(p.Since) && !n.isStaying && !isKnown && n.Name != p.Name {
 			p.Evictions = append(p.Evictions, wire.Revocation{
 				Subject: wire.Subject{Kind: wire.KindNode, Name: string(n.Name), Key: n.Key}, Verb: wire.VerbEvict,

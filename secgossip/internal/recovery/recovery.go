@@ -104,9 +104,9 @@ func NewPlan(theft Theft, trust *pki.Trust, records firstseen.Records, now time.
 	case !theft.Since.IsZero() && theft.Since.Before(records.StartedAt):
 		return nil, fmt.Errorf("%w: this host has records only since %s", ErrNoRecords, formatTime(records.StartedAt.Add(time.Second)))
 	}
-	for _, one := range records.Identities {
-		if credential, err := trust.ReadVerified(one.Credential); err == nil {
-			p.nodes = append(p.nodes, &node{Identity: one, credential: credential})
+	for _, identity := range records.Identities {
+		if credential, err := trust.ReadVerified(identity.Credential); err == nil {
+			p.nodes = append(p.nodes, &node{Identity: identity, credential: credential})
 		}
 	}
 	for _, step := range []func() error{p.invalidateStolenNode, p.chooseNodes} {

@@ -32,11 +32,11 @@ func (p *planner) findSafeValues() {
 		if slices.ContainsFunc(p.evictions, revokes) {
 			continue
 		}
-		one := SafeValue{Name: v.Name, Text: v.Text, Client: string(v.Client.Name), Since: v.FirstSeenAt()}
+		value := SafeValue{Name: v.Name, Text: v.Text, Client: string(v.Client.Name), Since: v.FirstSeenAt()}
 		if i := slices.IndexFunc(p.records.Revocations, revokes); i >= 0 {
-			one.EvictedBy = p.records.Revocations[i].Keeper
+			value.EvictedBy = p.records.Revocations[i].Keeper
 		}
-		p.SafeValues = append(p.SafeValues, one)
+		p.SafeValues = append(p.SafeValues, value)
 	}
 	slices.SortFunc(p.SafeValues, func(a, b SafeValue) int { return cmp.Compare(a.Name, b.Name) })
 }

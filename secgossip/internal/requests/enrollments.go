@@ -13,8 +13,8 @@ import (
 
 // AskEnrollments returns the enrollment list of another keeper. The result is empty if that list has the
 // given digest.
-func (d *Service) AskEnrollments(ctx context.Context, keeper *guard.Peer, digest [32]byte) (list []byte, err error) {
-	err = d.config.Transport.WithStream(ctx, keeper, wire.PurposeEnrollments, frameTimeout, func(conn net.Conn) error {
+func (s *Service) AskEnrollments(ctx context.Context, keeper *guard.Peer, digest [32]byte) (list []byte, err error) {
+	err = s.config.Transport.WithStream(ctx, keeper, wire.PurposeEnrollments, frameTimeout, func(conn net.Conn) error {
 		err := wire.WriteFrame(conn, wire.FrameEnrollmentsRequest, digest[:])
 		if err == nil {
 			_, list, err = wire.ReadFrame(conn, wire.FrameEnrollments)
@@ -28,16 +28,16 @@ func (d *Service) AskEnrollments(ctx context.Context, keeper *guard.Peer, digest
 }
 
 // serveEnrollments sends the enrollment list to a keeper. It refuses all other members.
-func (d *Service) serveEnrollments(conn net.Conn, member *guard.Peer) error {
+func (s *Service) serveEnrollments(conn net.Conn, member *guard.Peer) error {
 	_, digest, err := wire.ReadFrame(conn, wire.FrameEnrollmentsRequest)
 	if err != nil {
 		return err
 	}
-	isAllowed := d.config.Source.HasEnrollments() && d.config.Roster.IsKeeper(member)
+	isAllowed := s.config.Source.HasEnrollments() && s.config.Roster.IsKeeper(member)
 	if !isAllowed || len(digest) != wire.EnrollmentsRequestSize {
 		return wire.WriteRefusal(conn, wire.RefusedUnknown)
 	}
-	list, err := d.config.Source.Enrollments([wire.EnrollmentsRequestSize]byte(digest))
+	list, err := s.config.Source.Enrollments([wire.EnrollmentsRequestSize]byte(digest))
 	if err != nil {
 		return wire.WriteRefusal(conn, wire.RefusedBusy)
 	}

@@ -25,14 +25,14 @@ const (
 
 // History fetches the requested events from a member's log and passes them to take, in the order in which the
 // member accepted them. It stops if take returns an error. The member must support wire.History.
-func (d *Service) History(ctx context.Context, from *guard.Peer, request wire.HistoryRequest, take func(items [][]byte, expired bool) error) error {
+func (s *Service) History(ctx context.Context, from *guard.Peer, request wire.HistoryRequest, take func(items [][]byte, expired bool) error) error {
 	body, err := request.Append(nil)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	return d.config.Transport.WithStream(ctx, from, wire.PurposeHistory, historyTimeout, func(conn net.Conn) error {
+	return s.config.Transport.WithStream(ctx, from, wire.PurposeHistory, historyTimeout, func(conn net.Conn) error {
 		err := wire.WriteFrame(conn, wire.FrameHistoryRequest, body)
 		for err == nil {
 			var items [][]byte
@@ -74,7 +74,7 @@ func extendDeadline(ctx context.Context, conn net.Conn) error {
 }
 
 // serveHistory sends the requested events from the log to a member.
-func (d *Service) serveHistory(conn net.Conn, member *guard.Peer) error {
+func (s *Service) serveHistory(conn net.Conn, member *guard.Peer) error {
 	_, body, err := wire.ReadFrame(conn, wire.FrameHistoryRequest) // the deadline of the sync still applies
 	if err != nil {
 		return fmt.Errorf("reading a request for history: %w", err)
@@ -84,10 +84,10 @@ func (d *Service) serveHistory(conn net.Conn, member *guard.Peer) error {
 		return errors.Join(err, wire.WriteRefusal(conn, wire.RefusedMalformed))
 	}
 	// Threat C10: each member gets one slot, so that it cannot block other members.
-	if !d.histories.Take(member.Name) {
+	if !s.histories.Take(member.Name) {
 		return wire.WriteRefusal(conn, wire.RefusedBusy)
 	}
-	defer d.histories.GiveBack(member.Name)
+	defer s.histories.GiveBack(member.Name)
 	ctx, cancel := context.WithTimeout(context.Background(), historyTimeout) // closing the node closes the stream
 	defer cancel()
 	send := func(items [][]byte, expired bool) error {
@@ -104,7 +104,7 @@ func (d *Service) serveHistory(conn net.Conn, member *guard.Peer) error {
 		}
 		return wire.WriteFrame(conn, kind, body)
 	}
-	if err := d.config.Source.History(request, send); err != nil {
+	if err := s.config.Source.History(request, send); err != nil {
 		return err
 	}
 	return send(nil, false)

@@ -70,28 +70,28 @@ func (p *partsPulls) unregisterPull(key partsKey) {
 }
 
 // handlePart passes a received part to the pull that requested it.
-func (d *Service) handlePart(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+func (s *Service) handlePart(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	part, err := wire.ParsePart(payload)
 	if err != nil {
 		return err
 	}
-	d.parts.mu.Lock()
-	defer d.parts.mu.Unlock()
+	s.parts.mu.Lock()
+	defer s.parts.mu.Unlock()
 	select {
-	case d.parts.byKey[partsKey{from.Name, part.DigestPrefix}] <- part:
+	case s.parts.byKey[partsKey{from.Name, part.DigestPrefix}] <- part:
 	default: // no such pull, or its channel is full of duplicates
 	}
 	return nil
 }
 
 // pullParts fetches a payload in packets, over any path that reaches the member.
-func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
+func (s *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
 	key := partsKey{from.Name, [8]byte(digest[:])}
-	coming, ok := d.parts.registerPull(key)
+	coming, ok := s.parts.registerPull(key)
 	if !ok {
 		return nil, errNoParts
 	}
-	defer d.parts.unregisterPull(key)
+	defer s.parts.unregisterPull(key)
 	got := newPartialPayload(size)
 	within := firstPartTimeout
 	for tries := 0; ; {
@@ -100,7 +100,7 @@ func (d *Service) pullParts(ctx context.Context, from *guard.Peer, digest [32]by
 			break
 		}
 		ask := wire.PartsRequest{Digest: digest, FirstPart: uint16(first), Bitmap: got.missingFrom(first)}
-		_ = d.config.Transport.Send(from, wire.PacketPartsRequest, ask.Append(nil)) // the loop retries
+		_ = s.config.Transport.Send(from, wire.PacketPartsRequest, ask.Append(nil)) // the loop retries
 		took, came, err := got.receiveParts(ctx, coming, first, within)
 		if err != nil {
 			return nil, err
@@ -187,28 +187,28 @@ func nextPart(ctx context.Context, coming <-chan wire.Part, wait time.Duration) 
 }
 
 // answerParts handles a member's request for parts and sends them in the background.
-func (d *Service) answerParts(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+func (s *Service) answerParts(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	ask, err := wire.ParsePartsRequest(payload)
 	if err != nil {
 		return err
 	}
-	if !d.payloads.Take(from.Name) {
+	if !s.payloads.Take(from.Name) {
 		return nil // busy; the member retries
 	}
-	if !d.config.Transport.RunInBackground(func(context.Context) {
-		defer d.payloads.GiveBack(from.Name)
-		d.sendParts(from, ask)
+	if !s.config.Transport.RunInBackground(func(context.Context) {
+		defer s.payloads.GiveBack(from.Name)
+		s.sendParts(from, ask)
 	}) {
-		d.payloads.GiveBack(from.Name)
+		s.payloads.GiveBack(from.Name)
 	}
 	return nil
 }
 
-func (d *Service) sendParts(to *guard.Peer, ask wire.PartsRequest) {
+func (s *Service) sendParts(to *guard.Peer, ask wire.PartsRequest) {
 	part := wire.Part{DigestPrefix: [8]byte(ask.Digest[:]), Number: ask.FirstPart}
-	content := d.config.Source.Payload(ask.Digest)
+	content := s.config.Source.Payload(ask.Digest)
 	if content == nil {
-		_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
+		_ = s.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
 		return
 	}
 	for i := range partsAtOnce {
@@ -216,30 +216,30 @@ func (d *Service) sendParts(to *guard.Peer, ask wire.PartsRequest) {
 		if ask.Bitmap&(1<<i) != 0 && at < len(content) {
 			part.Number = ask.FirstPart + uint16(i)
 			part.Content = content[at:min(at+wire.PartSize, len(content))]
-			_ = d.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
+			_ = s.config.Transport.Send(to, wire.PacketPart, part.Append(nil)) // the member retries
 		}
 	}
 }
 
 // handleOffer fetches a long query reply from a member that cannot open a stream to this node. It shares the
 // concurrency limit with replies that arrive by stream.
-func (d *Service) handleOffer(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+func (s *Service) handleOffer(from *guard.Peer, _ wire.PacketType, payload []byte) error {
 	offer, err := wire.ParseOffer(payload)
 	if err != nil {
 		return err
 	}
-	if !d.replies.Take(from.Name) {
+	if !s.replies.Take(from.Name) {
 		return nil // busy; the member repeats the offer
 	}
-	if !d.config.Transport.RunInBackground(func(ctx context.Context) {
-		defer d.replies.GiveBack(from.Name)
+	if !s.config.Transport.RunInBackground(func(ctx context.Context) {
+		defer s.replies.GiveBack(from.Name)
 		ctx, cancel := context.WithTimeout(ctx, payloadTimeout)
 		defer cancel()
-		if raw, err := d.pullParts(ctx, from, offer.Digest, offer.Size); err == nil {
-			_ = d.config.Source.ReceiveReply(from, raw) // ReceiveReply also acknowledges the reply
+		if raw, err := s.pullParts(ctx, from, offer.Digest, offer.Size); err == nil {
+			_ = s.config.Source.ReceiveReply(from, raw) // ReceiveReply also acknowledges the reply
 		}
 	}) {
-		d.replies.GiveBack(from.Name)
+		s.replies.GiveBack(from.Name)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ var errPayloadMismatch = errors.New("payload does not match its digest or size")
 // Pull fetches the payload with the given digest and size from a member. It takes at most payloadTimeout and
 // at most twice size in memory. It returns a wire.Refusal if the member lacks the payload or has no free
 // slot.
-func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
+func (s *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, size int) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, payloadTimeout)
 	defer cancel()
 	type result struct {
@@ -40,14 +40,14 @@ func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 		err     error
 	}
 	dialled, pulled := make(chan struct{}), make(chan result, 1)
-	if !d.config.Transport.RunInBackground(func(context.Context) {
-		payload, err := d.pullByStream(ctx, from, digest, size, func() { close(dialled) })
+	if !s.config.Transport.RunInBackground(func(context.Context) {
+		payload, err := s.pullByStream(ctx, from, digest, size, func() { close(dialled) })
 		pulled <- result{payload, err}
 	}) {
 		return nil, net.ErrClosed
 	}
 	patience := dialGrace
-	if !d.config.Transport.CanDial(from) {
+	if !s.config.Transport.CanDial(from) {
 		patience = 0
 	}
 	if from.Record.Version().HasFeature(wire.PayloadParts) {
@@ -55,12 +55,12 @@ func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 		case <-dialled:
 		case <-ctx.Done():
 		case <-time.After(patience):
-			payload, err := d.pullParts(ctx, from, digest, size)
+			payload, err := s.pullParts(ctx, from, digest, size)
 			select {
 			case <-dialled:
 			default:
 				if len(pulled) == 0 { // the dial is still pending
-					d.config.Transport.RecordDialFailure(from.Name)
+					s.config.Transport.RecordDialFailure(from.Name)
 					cancel() // give up, so that the caller can ask another member
 				}
 			}
@@ -74,8 +74,8 @@ func (d *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 }
 
 // pullByStream fetches a payload over a stream. It calls dialled when the stream is open.
-func (d *Service) pullByStream(ctx context.Context, from *guard.Peer, digest [32]byte, size int, dialled func()) (payload []byte, err error) {
-	err = d.config.Transport.WithStream(ctx, from, wire.PurposePayload, payloadTimeout, func(conn net.Conn) error {
+func (s *Service) pullByStream(ctx context.Context, from *guard.Peer, digest [32]byte, size int, dialled func()) (payload []byte, err error) {
+	err = s.config.Transport.WithStream(ctx, from, wire.PurposePayload, payloadTimeout, func(conn net.Conn) error {
 		dialled()
 		if err := wire.WriteFrame(conn, wire.FramePayloadRequest, digest[:]); err != nil {
 			return err
@@ -94,7 +94,7 @@ func (d *Service) pullByStream(ctx context.Context, from *guard.Peer, digest [32
 }
 
 // servePayload sends one payload to a member. It loads the payload only after taking a slot, to limit memory.
-func (d *Service) servePayload(conn net.Conn, member *guard.Peer) error {
+func (s *Service) servePayload(conn net.Conn, member *guard.Peer) error {
 	_, request, err := wire.ReadFrame(conn, wire.FramePayloadRequest) // the deadline of the sync still applies
 	if err != nil {
 		return fmt.Errorf("reading a request for a payload: %w", err)
@@ -102,14 +102,14 @@ func (d *Service) servePayload(conn net.Conn, member *guard.Peer) error {
 	if len(request) != wire.PayloadRequestSize {
 		return wire.WriteRefusal(conn, wire.RefusedMalformed)
 	}
-	if !d.payloads.Take(member.Name) {
+	if !s.payloads.Take(member.Name) {
 		return wire.WriteRefusal(conn, wire.RefusedBusy)
 	}
-	defer d.payloads.GiveBack(member.Name)
+	defer s.payloads.GiveBack(member.Name)
 	if err := conn.SetDeadline(time.Now().Add(payloadTimeout)); err != nil {
 		return err
 	}
-	payload := d.config.Source.Payload([32]byte(request))
+	payload := s.config.Source.Payload([32]byte(request))
 	if payload == nil {
 		return wire.WriteRefusal(conn, wire.RefusedUnknown)
 	}

@@ -37,10 +37,10 @@ type knownRelease struct {
 }
 
 // Release returns the version that the current run of a member has sent, or "" if it has sent none.
-func (d *Service) Release(member *guard.Peer) string {
-	d.releases.mu.Lock()
-	defer d.releases.mu.Unlock()
-	if known := d.releases.byName[member.Name]; known != nil && known.boot == member.Record.Boot {
+func (s *Service) Release(member *guard.Peer) string {
+	s.releases.mu.Lock()
+	defer s.releases.mu.Unlock()
+	if known := s.releases.byName[member.Name]; known != nil && known.boot == member.Record.Boot {
 		return known.text
 	}
 	return ""
@@ -48,20 +48,20 @@ func (d *Service) Release(member *guard.Peer) string {
 
 // FetchReleases asks the live members whose version is unknown, and forgets the nodes that are not in all. It waits
 // for the answers until ctx ends. The requests then continue in the background.
-func (d *Service) FetchReleases(ctx context.Context, all []*guard.Peer, isLive func(pki.Name) bool) {
-	due := d.releases.takeDue(all, isLive)
+func (s *Service) FetchReleases(ctx context.Context, all []*guard.Peer, isLive func(pki.Name) bool) {
+	due := s.releases.takeDue(all, isLive)
 	if len(due) == 0 {
 		return
 	}
 	done := make(chan struct{})
-	hasStarted := d.config.Transport.RunInBackground(func(ctx context.Context) {
+	hasStarted := s.config.Transport.RunInBackground(func(ctx context.Context) {
 		defer close(done)
 		var asking sync.WaitGroup
 		free := make(chan struct{}, maxReleaseRequests)
 		for member, known := range due {
 			free <- struct{}{}
 			asking.Go(func() {
-				d.askRelease(ctx, member, known)
+				s.askRelease(ctx, member, known)
 				<-free
 			})
 		}
@@ -98,14 +98,14 @@ func (k *knownReleases) takeDue(all []*guard.Peer, isLive func(pki.Name) bool) m
 }
 
 // askRelease stores the answer of a member in known. It ignores errors, because the version is only shown to operators.
-func (d *Service) askRelease(ctx context.Context, member *guard.Peer, known *knownRelease) {
-	_ = d.config.Transport.WithStream(ctx, member, wire.PurposeRelease, frameTimeout, func(conn net.Conn) error {
+func (s *Service) askRelease(ctx context.Context, member *guard.Peer, known *knownRelease) {
+	_ = s.config.Transport.WithStream(ctx, member, wire.PurposeRelease, frameTimeout, func(conn net.Conn) error {
 		_, body, err := wire.ReadFrame(conn, wire.FrameRelease)
 		if err != nil {
 			return err
 		}
-		d.releases.mu.Lock()
-		defer d.releases.mu.Unlock()
+		s.releases.mu.Lock()
+		defer s.releases.mu.Unlock()
 		known.hasAnswered = true
 		if !strings.ContainsFunc(string(body), func(r rune) bool { return r <= ' ' || r > '~' }) {
 			known.text = string(body)
@@ -115,6 +115,6 @@ func (d *Service) askRelease(ctx context.Context, member *guard.Peer, known *kno
 }
 
 // serveRelease sends the version of this program.
-func (d *Service) serveRelease(conn net.Conn, _ *guard.Peer) error {
-	return wire.WriteFrame(conn, wire.FrameRelease, []byte(d.config.Release))
+func (s *Service) serveRelease(conn net.Conn, _ *guard.Peer) error {
+	return wire.WriteFrame(conn, wire.FrameRelease, []byte(s.config.Release))
 }

@@ -25,8 +25,8 @@ const (
 var ErrNotTaken = errors.New("reply was not accepted")
 
 // SendReply sends one signed reply to a member over a stream. It takes at most frameTimeout.
-func (d *Service) SendReply(ctx context.Context, to *guard.Peer, raw []byte) error {
-	return d.config.Transport.WithStream(ctx, to, wire.PurposeReply, frameTimeout, func(conn net.Conn) error {
+func (s *Service) SendReply(ctx context.Context, to *guard.Peer, raw []byte) error {
+	return s.config.Transport.WithStream(ctx, to, wire.PurposeReply, frameTimeout, func(conn net.Conn) error {
 		// A listener without a free slot closes the stream without reading, so the write can fail.
 		err := wire.WriteFrame(conn, wire.FrameReply, raw)
 		if err == nil {
@@ -40,11 +40,11 @@ func (d *Service) SendReply(ctx context.Context, to *guard.Peer, raw []byte) err
 }
 
 // serveReply receives one reply from a member. It reads the reply only after taking a slot, to limit memory.
-func (d *Service) serveReply(conn net.Conn, member *guard.Peer) error {
-	if !d.replies.Take(member.Name) {
+func (s *Service) serveReply(conn net.Conn, member *guard.Peer) error {
+	if !s.replies.Take(member.Name) {
 		return wire.WriteRefusal(conn, wire.RefusedBusy)
 	}
-	defer d.replies.GiveBack(member.Name)
+	defer s.replies.GiveBack(member.Name)
 	if err := conn.SetDeadline(time.Now().Add(frameTimeout)); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (d *Service) serveReply(conn net.Conn, member *guard.Peer) error {
 	if err != nil {
 		return fmt.Errorf("reading a reply: %w", err)
 	}
-	if err := d.config.Source.ReceiveReply(member, raw); err != nil {
+	if err := s.config.Source.ReceiveReply(member, raw); err != nil {
 		return errors.Join(err, wire.WriteRefusal(conn, wire.RefusedBusy))
 	}
 	return wire.WriteFrame(conn, wire.FrameReplyAck, nil)

@@ -17,19 +17,19 @@ type removedEpoch struct {
 	fingerprint [wire.HeaderSize]byte
 }
 
-func (s *removedEpochs) addEpoch(number uint64, fingerprint [wire.HeaderSize]byte) {
-	s.list = append(s.list, removedEpoch{number, fingerprint})
-	if len(s.list) > wire.MaxRemovedEpochs {
-		s.floor = max(s.floor, s.list[0].number)
-		s.list = s.list[1:]
+func (r *removedEpochs) addEpoch(number uint64, fingerprint [wire.HeaderSize]byte) {
+	r.list = append(r.list, removedEpoch{number, fingerprint})
+	if len(r.list) > wire.MaxRemovedEpochs {
+		r.floor = max(r.floor, r.list[0].number)
+		r.list = r.list[1:]
 	}
 }
 
-func (s *removedEpochs) hasEpoch(number uint64, fingerprint [wire.HeaderSize]byte) bool {
-	if number <= s.floor {
+func (r *removedEpochs) hasEpoch(number uint64, fingerprint [wire.HeaderSize]byte) bool {
+	if number <= r.floor {
 		return true
 	}
-	for _, e := range s.list {
+	for _, e := range r.list {
 		if e == (removedEpoch{number, fingerprint}) {
 			return true
 		}

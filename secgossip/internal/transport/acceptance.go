@@ -41,41 +41,41 @@ type acceptanceTracker struct {
 }
 
 // recordAccepted records that a member has accepted this node, and resets the refusals.
-func (s *acceptanceTracker) recordAccepted() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.currentAcceptance.LastAccepted, s.currentAcceptance.RefusedSince, s.currentAcceptance.Refusals, s.currentAcceptance.IsDismissed = time.Now(), time.Time{}, 0, false
+func (t *acceptanceTracker) recordAccepted() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.currentAcceptance.LastAccepted, t.currentAcceptance.RefusedSince, t.currentAcceptance.Refusals, t.currentAcceptance.IsDismissed = time.Now(), time.Time{}, 0, false
 }
 
 // recordRefused records that a member has refused this node. dismissed is true if the member stated that this
 // node is no longer a member.
-func (s *acceptanceTracker) recordRefused(by pki.Name, dismissed bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.currentAcceptance.LastRefused, s.currentAcceptance.RefusedBy = time.Now(), by
-	s.currentAcceptance.IsDismissed = s.currentAcceptance.IsDismissed || dismissed
-	if s.currentAcceptance.Refusals++; s.currentAcceptance.Refusals == 1 {
-		s.currentAcceptance.RefusedSince = s.currentAcceptance.LastRefused
+func (t *acceptanceTracker) recordRefused(by pki.Name, dismissed bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.currentAcceptance.LastRefused, t.currentAcceptance.RefusedBy = time.Now(), by
+	t.currentAcceptance.IsDismissed = t.currentAcceptance.IsDismissed || dismissed
+	if t.currentAcceptance.Refusals++; t.currentAcceptance.Refusals == 1 {
+		t.currentAcceptance.RefusedSince = t.currentAcceptance.LastRefused
 	}
 }
 
 // recordStream records that a member has opened a stream to this node.
-func (s *acceptanceTracker) recordStream() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.currentAcceptance.LastStream = time.Now()
+func (t *acceptanceTracker) recordStream() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.currentAcceptance.LastStream = time.Now()
 }
 
-func (s *acceptanceTracker) setClockOffset(ahead time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.currentAcceptance.ClockOffset = ahead
+func (t *acceptanceTracker) setClockOffset(ahead time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.currentAcceptance.ClockOffset = ahead
 }
 
-func (s *acceptanceTracker) recordImpostor(impostor Impostor) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.currentAcceptance.Impostor = impostor
+func (t *acceptanceTracker) recordImpostor(impostor Impostor) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.currentAcceptance.Impostor = impostor
 }
 
 // Acceptance returns whether the other members currently accept and reach this node.

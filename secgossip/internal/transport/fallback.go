@@ -58,102 +58,102 @@ type fallback struct {
 
 // queuePacket queues a packet. It reports whether a packet was dropped, and whether the caller must start the
 // writer. A full queue drops its oldest packet. Shortly after a failed dial, the new packet is dropped.
-func (c *fallback) queuePacket(packet wire.FallbackPacket, now time.Time) (dropped, start bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.streams) == 0 && now.Before(c.retryAt) {
+func (f *fallback) queuePacket(packet wire.FallbackPacket, now time.Time) (dropped, start bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.streams) == 0 && now.Before(f.retryAt) {
 		return true, false
 	}
-	c.queue = append(c.queue, packet)
-	if dropped = len(c.queue) > maxFallbackQueue; dropped {
-		c.queue = c.queue[1:]
+	f.queue = append(f.queue, packet)
+	if dropped = len(f.queue) > maxFallbackQueue; dropped {
+		f.queue = f.queue[1:]
 	}
-	start, c.isWriting = !c.isWriting, true
+	start, f.isWriting = !f.isWriting, true
 	return dropped, start
 }
 
 // nextPacket removes the oldest packet from the queue. It returns the packet and the connection for it, which
 // is nil if none is open. If the queue is empty, ok is false and the writer must end.
-func (c *fallback) nextPacket() (packet wire.FallbackPacket, stream *fallbackConn, ok bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.queue) == 0 {
-		c.queue, c.isWriting = nil, false
+func (f *fallback) nextPacket() (packet wire.FallbackPacket, stream *fallbackConn, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.queue) == 0 {
+		f.queue, f.isWriting = nil, false
 		return wire.FallbackPacket{}, nil, false
 	}
-	packet, c.queue = c.queue[0], c.queue[1:]
-	return packet, c.streamLocked(), true
+	packet, f.queue = f.queue[0], f.queue[1:]
+	return packet, f.streamLocked(), true
 }
 
 // dropFailedStream removes a failed connection and returns another open connection, or nil.
-func (c *fallback) dropFailedStream(failed *fallbackConn) *fallbackConn {
-	c.detach(failed)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.streamLocked()
+func (f *fallback) dropFailedStream(failed *fallbackConn) *fallbackConn {
+	f.detach(failed)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.streamLocked()
 }
 
 // isOpen reports whether a fallback connection is open.
-func (c *fallback) isOpen() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.streams) > 0
+func (f *fallback) isOpen() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.streams) > 0
 }
 
-func (c *fallback) streamLocked() *fallbackConn {
-	if len(c.streams) == 0 {
+func (f *fallback) streamLocked() *fallbackConn {
+	if len(f.streams) == 0 {
 		return nil
 	}
-	return c.streams[len(c.streams)-1]
+	return f.streams[len(f.streams)-1]
 }
 
 // dropQueue empties the queue after a failed dial, and sets the earliest time of the next dial. It returns the
 // number of dropped packets.
-func (c *fallback) dropQueue(again time.Time) (dropped int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, packet := range c.queue {
+func (f *fallback) dropQueue(again time.Time) (dropped int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, packet := range f.queue {
 		if packet.Type != 0 {
 			dropped++
 		}
 	}
-	c.queue, c.isWriting, c.retryAt = nil, false, again
+	f.queue, f.isWriting, f.retryAt = nil, false, again
 	return dropped
 }
 
 // attach selects s for the next writes. Callers attach a connection that is new or has just received a frame.
-func (c *fallback) attach(s *fallbackConn) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.streams = append(slices.DeleteFunc(c.streams, func(other *fallbackConn) bool { return other == s }), s)
+func (f *fallback) attach(s *fallbackConn) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.streams = append(slices.DeleteFunc(f.streams, func(other *fallbackConn) bool { return other == s }), s)
 }
 
 // isKeepaliveDue reports whether the peer needs a keepalive. If so, it starts the next interval.
-func (c *fallback) isKeepaliveDue(now time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if now.Sub(c.lastKeepalive) < keepaliveInterval {
+func (f *fallback) isKeepaliveDue(now time.Time) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if now.Sub(f.lastKeepalive) < keepaliveInterval {
 		return false
 	}
-	c.lastKeepalive = now
+	f.lastKeepalive = now
 	return true
 }
 
 // detach removes a closed connection. Queued packets use another connection.
-func (c *fallback) detach(s *fallbackConn) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.streams = slices.DeleteFunc(c.streams, func(other *fallbackConn) bool { return other == s })
+func (f *fallback) detach(s *fallbackConn) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.streams = slices.DeleteFunc(f.streams, func(other *fallbackConn) bool { return other == s })
 }
 
 // closeStreams closes all open connections. Queued packets stay in the queue and use a new connection.
-func (c *fallback) closeStreams() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, stream := range c.streams {
+func (f *fallback) closeStreams() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, stream := range f.streams {
 		stream.NetConn().Close()
 	}
-	c.streams = nil
+	f.streams = nil
 }
 
 // fallbackConn is a TLS connection that transports packets in both directions, after the sync.

@@ -36,14 +36,14 @@ type forwarder struct {
 }
 
 // isForwarded reports whether a forwarded packet from the peer has arrived within forwarderLifetime.
-func (p *session) isForwarded(now time.Time) bool {
-	by := p.forwarder.Load()
+func (s *session) isForwarded(now time.Time) bool {
+	by := s.forwarder.Load()
 	return by != nil && now.Sub(by.forwardedAt) < forwarderLifetime
 }
 
 // isDirect reports whether UDP or the TCP fallback is known to reach the peer.
-func (p *session) isDirect() bool {
-	return !p.isCutOff.Load() && (p.path.isWorking() || p.fallback.isOpen())
+func (s *session) isDirect() bool {
+	return !s.isCutOff.Load() && (s.path.isWorking() || s.fallback.isOpen())
 }
 
 // recordDial records whether a stream to a peer could be opened.

@@ -28,10 +28,10 @@ func (t *Transport) readDatagram(buffer []byte) (n int, ends arrival, err error)
 }
 
 // recordArrival stores the local address that has received an authenticated datagram of the peer.
-func (p *session) recordArrival(ends arrival) {
+func (s *session) recordArrival(ends arrival) {
 	from := netip.AddrPortFrom(ends.source.Addr().Unmap(), ends.source.Port())
-	if last := p.arrival.Load(); ends.localAddr.IsValid() && (last == nil || *last != arrival{from, ends.localAddr}) {
-		p.arrival.Store(&arrival{from, ends.localAddr})
+	if last := s.arrival.Load(); ends.localAddr.IsValid() && (last == nil || *last != arrival{from, ends.localAddr}) {
+		s.arrival.Store(&arrival{from, ends.localAddr})
 	}
 }
 

@@ -42,11 +42,11 @@ func (s *portState) recordAccepted() {
 
 // isPortOpen reports whether the host of the peer accepts connections of this node while its agent runs. Peers that do
 // not understand port checks count as open. A packet that arrives after a refusal proves that a firewall refuses.
-func (p *session) isPortOpen() bool {
-	if refused := p.port.refusedAt.Load(); refused != 0 && p.lastPacket.Load() > refused {
+func (s *session) isPortOpen() bool {
+	if refused := s.port.refusedAt.Load(); refused != 0 && s.lastPacket.Load() > refused {
 		return false
 	}
-	return p.port.hasAccepted.Load() || !p.peer.Load().Record.Version().HasFeature(wire.PortCheck)
+	return s.port.hasAccepted.Load() || !s.peer.Load().Record.Version().HasFeature(wire.PortCheck)
 }
 
 // startPortCheck starts the port check of a peer, unless this run of the peer was checked before.

@@ -65,17 +65,17 @@ func newPreambleCache() *preambleCache {
 
 // addIfNew stores a preamble and reports whether it was new. If the cache is full, addIfNew returns false,
 // because removing an entry early would allow a replay.
-func (m *preambleCache) addIfNew(preamble wire.Preamble, now time.Time) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (c *preambleCache) addIfNew(preamble wire.Preamble, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	// A preamble is valid for the tolerance before and after its timestamp.
-	if age := now.Sub(m.rotatedAt); age >= 2*wire.PreambleTolerance {
-		m.entries.RotateGenerations()
-		m.rotatedAt = now
+	if age := now.Sub(c.rotatedAt); age >= 2*wire.PreambleTolerance {
+		c.entries.RotateGenerations()
+		c.rotatedAt = now
 	}
-	if m.entries.Has(preamble) || m.entries.IsFull() {
+	if c.entries.Has(preamble) || c.entries.IsFull() {
 		return false
 	}
-	m.entries.Put(preamble, struct{}{})
+	c.entries.Put(preamble, struct{}{})
 	return true
 }

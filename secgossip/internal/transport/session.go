@@ -53,19 +53,19 @@ type session struct {
 // recordDatagram records the source and epoch of an authenticated datagram. If the source has changed, it
 // becomes the peer's endpoint. A replayed datagram cannot redirect traffic, because the replay window has
 // rejected it before.
-func (p *session) recordDatagram(from netip.AddrPort, epoch uint64) {
+func (s *session) recordDatagram(from netip.AddrPort, epoch uint64) {
 	at := netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
-	if source := p.source.Load(); source == nil || *source != at {
-		p.source.Store(&at)
-		p.moveEndpoint(at)
+	if source := s.source.Load(); source == nil || *source != at {
+		s.source.Store(&at)
+		s.moveEndpoint(at)
 	}
-	p.epoch.Store(epoch)
+	s.epoch.Store(epoch)
 }
 
 // moveEndpoint sets the preferred endpoint of the peer. A new endpoint restarts the path check.
-func (p *session) moveEndpoint(at netip.AddrPort) {
-	if seen := p.endpoint.Swap(&at); seen == nil || *seen != at {
-		p.path.resetPath()
+func (s *session) moveEndpoint(at netip.AddrPort) {
+	if seen := s.endpoint.Swap(&at); seen == nil || *seen != at {
+		s.path.resetPath()
 	}
 }
 
@@ -78,19 +78,19 @@ type timedState struct {
 // recordState stores the epoch state that the peer has reported. Reports may arrive out of order, so an older
 // state never replaces a newer state. It also updates the peer's epoch, because packets on the TCP fallback
 // contain no epoch.
-func (p *session) recordState(state State) {
+func (s *session) recordState(state State) {
 	for {
-		before := p.reportedState.Load()
+		before := s.reportedState.Load()
 		now := &timedState{state, time.Now()}
 		if before != nil && before.isNewerThan(state) {
 			now.State = before.State
 		}
-		if p.reportedState.CompareAndSwap(before, now) {
+		if s.reportedState.CompareAndSwap(before, now) {
 			break
 		}
 	}
-	if state.PrimaryEpoch > p.epoch.Load() {
-		p.epoch.Store(state.PrimaryEpoch)
+	if state.PrimaryEpoch > s.epoch.Load() {
+		s.epoch.Store(state.PrimaryEpoch)
 	}
 }
 
@@ -101,25 +101,25 @@ func (s State) isNewerThan(before State) bool {
 
 // updateRecord stores a newer record of the peer. If the record lists other endpoints, the peer has moved.
 // The observed endpoints and the fallback connections are then discarded.
-func (p *session) updateRecord(peer *guard.Peer) {
-	before := p.peer.Swap(peer)
+func (s *session) updateRecord(peer *guard.Peer) {
+	before := s.peer.Swap(peer)
 	if !slices.Equal(before.Record.Endpoints, peer.Record.Endpoints) {
-		p.source.Store(nil)
-		p.endpoint.Store(nil)
-		p.path.resetPath()
-		p.fallback.closeStreams()
+		s.source.Store(nil)
+		s.endpoint.Store(nil)
+		s.path.resetPath()
+		s.fallback.closeStreams()
 	}
 }
 
 // wipeKeys erases the shared secret and disables sending.
-func (p *session) wipeKeys() {
-	p.primarySender.Store(nil)
-	clear(p.sharedSecret)
+func (s *session) wipeKeys() {
+	s.primarySender.Store(nil)
+	clear(s.sharedSecret)
 }
 
 // hasOtherRunKeys reports whether the session's keys belong to another run than the peer's current record. That
 // happens after a copy of the peer's host has run; see runSet.
-func (p *session) hasOtherRunKeys() bool { return p.party.Boot != p.peer.Load().Record.Boot }
+func (s *session) hasOtherRunKeys() bool { return s.party.Boot != s.peer.Load().Record.Boot }
 
 // endpointsOf returns the possible endpoints of a peer in order of preference: the preferred endpoint, the
 // source of its datagrams, then the endpoints in its record.

@@ -86,13 +86,13 @@ type Header struct {
 }
 
 // Put encodes the header into block.
-func (d Header) Put(block *[HeaderSize]byte) {
-	if d.Counter > MaxCounter {
+func (h Header) Put(block *[HeaderSize]byte) {
+	if h.Counter > MaxCounter {
 		panic("internal error: counter of more than 40 bits") // package seal stops at 2^32
 	}
-	block[0] = byte(d.Type)
-	copy(block[1:7], d.Hint[:])
-	binary.BigEndian.PutUint64(block[7:15], d.Counter<<24)
+	block[0] = byte(h.Type)
+	copy(block[1:7], h.Hint[:])
+	binary.BigEndian.PutUint64(block[7:15], h.Counter<<24)
 	block[15] = 0
 }
 

@@ -53,9 +53,9 @@ func ParseLeaveMessage(raw []byte) (SignedLeaveMessage, error) {
 	return SignedLeaveMessage{LeaveMessage(body), signed}, nil
 }
 
-func (f LeaveMessage) checkFields() error {
-	if f.Sequence == 0 || f.Sequence > math.MaxInt64 {
+func (m LeaveMessage) checkFields() error {
+	if m.Sequence == 0 || m.Sequence > math.MaxInt64 {
 		return errors.New("sequence out of range")
 	}
-	return checkNameLength(f.Name)
+	return checkNameLength(m.Name)
 }

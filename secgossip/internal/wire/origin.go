@@ -79,20 +79,20 @@ func ParseOriginEvent(raw []byte) (OriginEvent, error) {
 
 // Verify checks that key has made the origin signature for this event and cluster. Otherwise it returns
 // cose.ErrSignature.
-func (m OriginEvent) Verify(key [32]byte, cluster [32]byte) error {
-	if OriginHint(key) != m.Node {
+func (e OriginEvent) Verify(key [32]byte, cluster [32]byte) error {
+	if OriginHint(key) != e.Node {
 		return cose.ErrSignature
 	}
-	return cose.VerifyBare(key, originLabel, cluster, m.toBeSigned(m.Event), m.Signature[:])
+	return cose.VerifyBare(key, originLabel, cluster, e.toBeSigned(e.Event), e.Signature[:])
 }
 
-func (m OriginSequence) append(b []byte) []byte {
-	b = append(b, m.Node[:]...)
-	b = binary.BigEndian.AppendUint32(b, m.RunID)
-	return binary.BigEndian.AppendUint32(b, m.Sequence)
+func (s OriginSequence) append(b []byte) []byte {
+	b = append(b, s.Node[:]...)
+	b = binary.BigEndian.AppendUint32(b, s.RunID)
+	return binary.BigEndian.AppendUint32(b, s.Sequence)
 }
 
-func (m OriginSequence) toBeSigned(event []byte) []byte {
+func (s OriginSequence) toBeSigned(event []byte) []byte {
 	digest := sha256.Sum256(event)
-	return m.append(digest[:])
+	return s.append(digest[:])
 }

@@ -18,8 +18,8 @@ type PartsRequest struct {
 var errParts = errors.New("parts: the request is empty or out of range")
 
 // Append appends the payload of a PacketPartsRequest.
-func (a PartsRequest) Append(dst []byte) []byte {
-	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(append(dst, a.Digest[:]...), a.FirstPart), a.Bitmap)
+func (r PartsRequest) Append(dst []byte) []byte {
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(append(dst, r.Digest[:]...), r.FirstPart), r.Bitmap)
 }
 
 // ParsePartsRequest reads the payload of a PacketPartsRequest.

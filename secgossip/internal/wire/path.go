@@ -85,11 +85,11 @@ type FallbackPacket struct {
 
 // Append appends the body of a FramePacket to dst. It returns an error for an unknown type, and ErrTooLarge
 // for a payload above MaxPayload.
-func (c FallbackPacket) Append(dst []byte) ([]byte, error) {
-	if err := c.checkFields(); err != nil {
+func (p FallbackPacket) Append(dst []byte) ([]byte, error) {
+	if err := p.checkFields(); err != nil {
 		return dst, err
 	}
-	return append(append(dst, byte(c.Type)), c.Payload...), nil
+	return append(append(dst, byte(p.Type)), p.Payload...), nil
 }
 
 // ParseFallbackPacket reads the body of a FramePacket. The payload shares the memory of body.
@@ -101,12 +101,12 @@ func ParseFallbackPacket(body []byte) (FallbackPacket, error) {
 	return c, c.checkFields()
 }
 
-func (c FallbackPacket) checkFields() error {
+func (p FallbackPacket) checkFields() error {
 	switch {
-	case !c.Type.IsKnown():
-		return fmt.Errorf("fallback packet: unknown type %d", c.Type)
-	case len(c.Payload) > MaxPayload:
-		return fmt.Errorf("fallback packet: %d bytes: %w", len(c.Payload), ErrTooLarge)
+	case !p.Type.IsKnown():
+		return fmt.Errorf("fallback packet: unknown type %d", p.Type)
+	case len(p.Payload) > MaxPayload:
+		return fmt.Errorf("fallback packet: %d bytes: %w", len(p.Payload), ErrTooLarge)
 	}
 	return nil
 }

@@ -54,44 +54,44 @@ func NewPreamble(mac MAC, cluster [32]byte, target Target, now time.Time, random
 	return k
 }
 
-// IsFor reports whether the MAC of k is valid for this cluster and one of the listener's targets. Call it
+// IsFor reports whether the MAC of p is valid for this cluster and one of the listener's targets. Call it
 // before you compare ClockOffset with PreambleTolerance, so that unauthenticated bytes influence no decision.
-func (k Preamble) IsFor(listener []Target, mac MAC, cluster [32]byte) bool {
+func (p Preamble) IsFor(listener []Target, mac MAC, cluster [32]byte) bool {
 	right := 0
 	for _, target := range listener {
-		want := k.computeMAC(mac, cluster, target)
-		right |= subtle.ConstantTimeCompare(k.MAC[:], want[:])
+		want := p.computeMAC(mac, cluster, target)
+		right |= subtle.ConstantTimeCompare(p.MAC[:], want[:])
 	}
 	return right == 1
 }
 
-// ClockOffset returns how far the timestamp of k is ahead of now. The result is limited to 100 years in each
+// ClockOffset returns how far the timestamp of p is ahead of now. The result is limited to 100 years in each
 // direction.
-func (k Preamble) ClockOffset(now time.Time) time.Duration {
+func (p Preamble) ClockOffset(now time.Time) time.Duration {
 	const century = 100 * 365 * 24 * time.Hour
 	local := uint64(now.UnixMilli())
-	apart := max(k.Millis, local) - min(k.Millis, local)
+	apart := max(p.Millis, local) - min(p.Millis, local)
 	ahead := time.Duration(min(apart, uint64(century.Milliseconds()))) * time.Millisecond
-	if k.Millis < local {
+	if p.Millis < local {
 		return -ahead
 	}
 	return ahead
 }
 
 // computeMAC returns the first half of HMAC(key, label || cluster || time || random || target).
-func (k Preamble) computeMAC(mac MAC, cluster [32]byte, target Target) [16]byte {
+func (p Preamble) computeMAC(mac MAC, cluster [32]byte, target Target) [16]byte {
 	data := append([]byte(preambleLabel), cluster[:]...)
-	data = binary.BigEndian.AppendUint64(data, k.Millis)
-	data = append(data, k.Random[:]...)
+	data = binary.BigEndian.AppendUint64(data, p.Millis)
+	data = append(data, p.Random[:]...)
 	sum := mac(append(data, target...))
 	return [16]byte(sum[:16])
 }
 
 // Append appends the PreambleSize bytes of the preamble to dst.
-func (k Preamble) Append(dst []byte) []byte {
-	dst = binary.BigEndian.AppendUint64(dst, k.Millis)
-	dst = append(dst, k.Random[:]...)
-	return append(dst, k.MAC[:]...)
+func (p Preamble) Append(dst []byte) []byte {
+	dst = binary.BigEndian.AppendUint64(dst, p.Millis)
+	dst = append(dst, p.Random[:]...)
+	return append(dst, p.MAC[:]...)
 }
 
 // ParsePreamble reads a preamble. It checks only the length; IsFor checks the content.

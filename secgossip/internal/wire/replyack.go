@@ -13,8 +13,8 @@ type ReplyAck struct {
 const maxReplyKind = 6
 
 // Append appends the payload of a PacketReplyAck to dst.
-func (t ReplyAck) Append(dst []byte) []byte {
-	return append(append(dst, t.Query[:]...), t.Kind)
+func (a ReplyAck) Append(dst []byte) []byte {
+	return append(append(dst, a.Query[:]...), a.Kind)
 }
 
 // ParseReplyAck reads the payload of a PacketReplyAck.

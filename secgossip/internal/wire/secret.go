@@ -14,8 +14,8 @@ type SecretRequest struct {
 }
 
 // Append appends the body of a FrameSecretRequest to dst.
-func (q SecretRequest) Append(dst []byte) []byte {
-	return append(binary.BigEndian.AppendUint64(dst, q.Number), q.Commitment[:]...)
+func (r SecretRequest) Append(dst []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(dst, r.Number), r.Commitment[:]...)
 }
 
 // ParseSecretRequest reads the body of a FrameSecretRequest.

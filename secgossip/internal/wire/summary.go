@@ -34,17 +34,17 @@ func CompareOrigins(a, b Origin) int {
 }
 
 // Append appends the payload of a PacketSummary or PacketSummaryReply to dst.
-func (t Summary) Append(dst []byte) ([]byte, error) { return t.append(dst, MaxSummaryEntries) }
+func (s Summary) Append(dst []byte) ([]byte, error) { return s.append(dst, MaxSummaryEntries) }
 
 // AppendFull appends the body of a FrameSummary to dst.
-func (t Summary) AppendFull(dst []byte) ([]byte, error) { return t.append(dst, MaxFullSummaryEntries) }
+func (s Summary) AppendFull(dst []byte) ([]byte, error) { return s.append(dst, MaxFullSummaryEntries) }
 
-func (t Summary) append(dst []byte, most int) ([]byte, error) {
-	if err := t.checkFields(most); err != nil {
+func (s Summary) append(dst []byte, most int) ([]byte, error) {
+	if err := s.checkFields(most); err != nil {
 		return dst, fmt.Errorf("event summary: %w", err)
 	}
-	dst = append(append(dst, t.FirstOrigin[:]...), t.LastOrigin[:]...)
-	for _, e := range t.Entries {
+	dst = append(append(dst, s.FirstOrigin[:]...), s.LastOrigin[:]...)
+	for _, e := range s.Entries {
 		dst = append(dst, e.Node[:]...)
 		dst = binary.BigEndian.AppendUint32(dst, e.RunID)
 		dst = binary.BigEndian.AppendUint32(dst, e.NextSequence)
@@ -80,20 +80,20 @@ func parseSummary(raw []byte, most int) (Summary, error) {
 	return t, nil
 }
 
-func (t Summary) checkFields(most int) error {
-	if bytes.Compare(t.FirstOrigin[:], t.LastOrigin[:]) > 0 {
+func (s Summary) checkFields(most int) error {
+	if bytes.Compare(s.FirstOrigin[:], s.LastOrigin[:]) > 0 {
 		return errors.New("range ends before it begins")
 	}
-	if len(t.Entries) > most {
-		return fmt.Errorf("%d entries: %w", len(t.Entries), ErrTooLarge)
+	if len(s.Entries) > most {
+		return fmt.Errorf("%d entries: %w", len(s.Entries), ErrTooLarge)
 	}
-	for i, e := range t.Entries {
+	for i, e := range s.Entries {
 		switch {
 		case e.NextSequence == 0 || e.Bitmap&1 != 0:
 			return errors.New("next sequence is zero or marked as present")
-		case bytes.Compare(e.Node[:], t.FirstOrigin[:]) < 0 || bytes.Compare(e.Node[:], t.LastOrigin[:]) > 0:
+		case bytes.Compare(e.Node[:], s.FirstOrigin[:]) < 0 || bytes.Compare(e.Node[:], s.LastOrigin[:]) > 0:
 			return errors.New("origin out of range")
-		case i > 0 && CompareOrigins(t.Entries[i-1].Origin, e.Origin) >= 0:
+		case i > 0 && CompareOrigins(s.Entries[i-1].Origin, e.Origin) >= 0:
 			return errors.New("origins out of order")
 		}
 	}

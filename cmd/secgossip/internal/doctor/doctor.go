@@ -77,9 +77,9 @@ func splitErrors(err error) (all []error) {
 		return []error{err}
 	}
 	var texts []string
-	for _, one := range joined.Unwrap() {
-		texts = append(texts, one.Error())
-		all = append(all, splitErrors(one)...)
+	for _, cause := range joined.Unwrap() {
+		texts = append(texts, cause.Error())
+		all = append(all, splitErrors(cause)...)
 	}
 	if err.Error() != strings.Join(texts, "\n") { // created by fmt.Errorf with several %w, so keep it whole
 		return []error{err}
