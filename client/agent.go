@@ -65,7 +65,8 @@ func (p *agentPin) checkCertificate(chain []*x509.Certificate) error {
 		return nil
 	}
 	return &home.Problem{
-		Err: fmt.Errorf("%w: the node at %s is %q, but this client expects %q", ErrOtherNode, p.expectedAgent.Addr, got, p.expectedAgent.Node),
+		Err: fmt.Errorf("%w: the node at %s is %q, but this client expects %q",
+			ErrOtherNode, p.expectedAgent.Addr, got, p.expectedAgent.Node),
 		Next: fmt.Sprintf("to accept %s, run the command once with `--rpc-addr %s@%s`. If the address leads to several nodes: `--rpc-addr '*@%s'`",
 			got, got, p.expectedAgent.Addr, p.expectedAgent.Addr),
 	}
@@ -119,12 +120,14 @@ func (p *agentPin) checkAnsweringNode(call *http.Request, answer *http.Response)
 	chain := answer.TLS.PeerCertificates
 	p.storeMu.Lock()
 	p.operator.Trust.AcceptChain(chain, time.Now())
-	_ = homedir.StoreRevocations(p.operator, trust.GetIssuers(), trust.GetRevocations()) // in a read-only home, they apply only to this process
+	// In a read-only home, they apply only to this process.
+	_ = homedir.StoreRevocations(p.operator, trust.GetIssuers(), trust.GetRevocations())
 	p.storeMu.Unlock()
 	if err := p.checkEviction(chain); err != nil {
 		return err
 	}
-	known := homedir.Agent{Addr: p.expectedAgent.Addr, Node: p.expectedAgent.Node, Revocations: shown} // safe without mu, because writers also hold fetchMu
+	// Safe without mu, because writers also hold fetchMu.
+	known := homedir.Agent{Addr: p.expectedAgent.Addr, Node: p.expectedAgent.Node, Revocations: shown}
 	if known.Node == "" {
 		known.Node = p.choosePinPattern(ctx, chain[0].Subject.CommonName, trust.GetAddresses())
 	}
@@ -161,10 +164,11 @@ func (p *agentPin) choosePinPattern(ctx context.Context, node string, addresses 
 	}
 	var own, others []netip.Addr
 	for _, at := range all {
-		isOwn := at.IsLoopback() && homedir.LocalNodeName(p.operator) == node || slices.ContainsFunc(addresses, func(text string) bool {
-			address, err := netip.ParseAddrPort(text)
-			return err == nil && address.Addr().Unmap() == at.Unmap()
-		})
+		isOwn := at.IsLoopback() && homedir.LocalNodeName(p.operator) == node ||
+			slices.ContainsFunc(addresses, func(text string) bool {
+				address, err := netip.ParseAddrPort(text)
+				return err == nil && address.Addr().Unmap() == at.Unmap()
+			})
 		if isOwn {
 			own = append(own, at.Unmap())
 		} else {

@@ -100,7 +100,8 @@ func (c *Client) queryAgent(ctx context.Context, req rpcauth.QueryRequest, to Qu
 	req.Cluster, req.Origin = c.operator.Trust.Cluster(), pki.Name(about.GetNode())
 	req.LTime = cmp.Or(req.LTime, rpcauth.LamportTime(now, about.GetLtime()))
 	if req.Timeout == 0 {
-		req.Timeout = min(max(time.Duration(about.GetTimeoutMs())*time.Millisecond, rpcauth.MinQueryTimeout), rpcauth.MaxQueryTimeout)
+		req.Timeout = min(max(time.Duration(about.GetTimeoutMs())*time.Millisecond, rpcauth.MinQueryTimeout),
+			rpcauth.MaxQueryTimeout)
 	}
 	raw, id, err := rpcauth.SignQuery(c.operator.Key, token, req, time.Now())
 	if err != nil {

@@ -78,7 +78,7 @@ type Client struct {
 	queue           sendQueue
 	ctx             context.Context // context for calls that several callers share; ends with Close
 	cancel          context.CancelFunc
-	sendTasks       taskGroup // goroutines that sign events or make shared calls
+	sendTasks       taskGroup     // goroutines that sign events or make shared calls
 	connections     []*rpc.Client // one for each agent
 	failover        *rpc.Failover // nil unless the client has several agents
 }
@@ -122,8 +122,8 @@ func New(operator *home.Client, addr string) *Client {
 // isClosed reports whether Close was called.
 func (c *Client) isClosed() bool { return c.ctx != nil && c.ctx.Err() != nil }
 
-// replaceErrorIfClosed replaces err with ErrClosed if Close has probably caused it, by interrupting a call or by erasing the key.
-// It keeps a refusal from the agent.
+// replaceErrorIfClosed replaces err with ErrClosed if Close has probably caused it, by interrupting a call or by
+// erasing the key. It keeps a refusal from the agent.
 func (c *Client) replaceErrorIfClosed(err error) error {
 	if err != nil && c.isClosed() && !isRefused(err) {
 		return ErrClosed

@@ -39,7 +39,8 @@ func (c *Client) addAgents(addr string) {
 		connection.Renew, connection.CheckResponse = c.renewOnAgentRequest, pin.checkAnsweringNode
 		pin.fetch = connection.FetchTrust
 		c.connections = append(c.connections, connection)
-		agents = append(agents, rpc.Agent{Label: pin.expectedAgent.String(), Client: connection, Verify: pin.verifyNode})
+		agents = append(agents,
+			rpc.Agent{Label: pin.expectedAgent.String(), Client: connection, Verify: pin.verifyNode})
 	}
 	c.AgentServiceClient = c.connections[0].AgentServiceClient
 	if len(agents) > 1 {

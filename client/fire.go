@@ -184,7 +184,8 @@ func (c *Client) retryWhileBusy(ctx context.Context, fire func() error) error {
 			return err
 		case try == maxBusyAttempts:
 			return &home.Problem{
-				Err:  fmt.Errorf("the agent stayed busy: fired %d times within %v, and it says: %s", try, time.Since(begun).Round(100*time.Millisecond), answer.Message()),
+				Err: fmt.Errorf("the agent stayed busy: fired %d times within %v, and it says: %s",
+					try, time.Since(begun).Round(100*time.Millisecond), answer.Message()),
 				Next: "the event counts as not sent; fire fewer at a time, or later. `secgossip info` shows event_queue",
 			}
 		}

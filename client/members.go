@@ -40,7 +40,8 @@ type MemberFilter struct {
 
 // Members returns the members that match the filter, ordered by name. It needs the grant members:read.
 func (c *Client) Members(ctx context.Context, filter MemberFilter) ([]*Member, error) {
-	listed, err := rpc.CallWithTimeout(ctx, c.timeout(), c.ListMembers, &secgossipv1.ListMembersRequest{Name: filter.Name, Status: filter.Status, Tags: filter.Tags})
+	listed, err := rpc.CallWithTimeout(ctx, c.timeout(), c.ListMembers,
+		&secgossipv1.ListMembersRequest{Name: filter.Name, Status: filter.Status, Tags: filter.Tags})
 	return listed.GetMembers(), c.replaceErrorIfClosed(err)
 }
 

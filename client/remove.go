@@ -34,7 +34,9 @@ func (c *Client) Remove(ctx context.Context, node string, prune bool) (status st
 		if m.GetName() != node {
 			continue
 		}
-		req := rpcauth.RemovalRequest{Cluster: c.operator.Trust.Cluster(), Node: node, Sequence: m.GetRecordSequence(), Prune: prune}
+		req := rpcauth.RemovalRequest{
+			Cluster: c.operator.Trust.Cluster(), Node: node, Sequence: m.GetRecordSequence(), Prune: prune,
+		}
 		if n, err := hex.Decode(req.Key[:], []byte(m.GetPrincipalKey())); err != nil || n != len(req.Key) {
 			return "", fmt.Errorf("the agent reported no valid key for %q", node)
 		}

@@ -85,8 +85,8 @@ func (r *renewalState) stopTimer() {
 	}
 }
 
-// renewOnAgentRequest starts a renewal that the agent has requested, except during the pause after a failed attempt. Until the
-// renewal, nodes that do not know this client refuse it.
+// renewOnAgentRequest starts a renewal that the agent has requested, except during the pause after a failed attempt.
+// Until the renewal, nodes that do not know this client refuse it.
 func (c *Client) renewOnAgentRequest() {
 	r := &c.renewals
 	r.mu.Lock()

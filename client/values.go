@@ -20,8 +20,8 @@ const (
 	// maxSetTries limits how often a request is signed again while other clients set the same name.
 	maxSetTries = 8
 
-	// extraKeeperTimeout is added to the client's timeout for a call that the agent forwards to keepers. The agent needs
-	// this time to try keepers that are down.
+	// extraKeeperTimeout is added to the client's timeout for a call that the agent forwards to keepers. The agent
+	// needs this time to try keepers that are down.
 	extraKeeperTimeout = 20 * time.Second
 
 	// progressTimeout is how long hosts have to report their progress. A healthy host needs milliseconds.

@@ -48,7 +48,9 @@ func (c *Client) WaitWith(ctx context.Context, event Event, options WaitOptions)
 		return nil, fmt.Errorf("invalid event id %q: pass a result of Fire", event.ID)
 	}
 	limit := min(max(cmp.Or(options.Limit, rpcauth.DefaultEventLife), time.Millisecond), rpcauth.MaxEventLife)
-	w := &eventWait{client: c, hosts: make(map[string]HostResult), onChange: options.OnChange, deadline: time.Now().Add(limit)}
+	w := &eventWait{
+		client: c, hosts: make(map[string]HostResult), onChange: options.OnChange, deadline: time.Now().Add(limit),
+	}
 	if w.isForAllHosts = len(event.Signed) == 0 && !options.SkipHandlers; !w.isForAllHosts {
 		err = w.atAnyAgent(ctx, func(isResumed bool) error {
 			if isResumed {
@@ -105,7 +107,8 @@ func (w *eventWait) setResult(now HostResult) {
 func (w *eventWait) awaitReceipts(ctx context.Context, signed []byte, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit+w.client.timeout())
 	defer cancel()
-	stream, err := w.client.FollowEvent(ctx, &secgossipv1.FollowEventRequest{Event: signed, TimeoutMs: uint64(limit.Milliseconds())})
+	stream, err := w.client.FollowEvent(ctx,
+		&secgossipv1.FollowEventRequest{Event: signed, TimeoutMs: uint64(limit.Milliseconds())})
 	if err != nil {
 		return err
 	}

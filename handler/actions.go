@@ -265,10 +265,13 @@ func (c Config) checkActionsNotWritable(s Spec) error {
 	for _, name := range slices.Sorted(maps.Keys(s.Settings.Actions)) {
 		for _, program := range findAbsoluteExecutables(s.Settings.Actions[name]) {
 			for _, other := range c.Specs {
-				i := slices.IndexFunc(other.Settings.Writable, func(path string) bool { return sandbox.IsPathWithin(program, sandbox.Resolve(path)) })
+				i := slices.IndexFunc(other.Settings.Writable, func(path string) bool {
+					return sandbox.IsPathWithin(program, sandbox.Resolve(path))
+				})
 				if i >= 0 {
-					problems = append(problems, fmt.Errorf("action %q: its program %q lies in the writable path %q: a handler could rewrite it",
-						name, program, other.Settings.Writable[i]))
+					problems = append(problems,
+						fmt.Errorf("action %q: its program %q lies in the writable path %q: a handler could rewrite it",
+							name, program, other.Settings.Writable[i]))
 				}
 			}
 		}
@@ -299,7 +302,8 @@ func checkActionPrograms(line string) error {
 	return nil
 }
 
-// findAbsoluteExecutables returns the executable files that a command line names by absolute path, with symlinks resolved.
+// findAbsoluteExecutables returns the executable files that a command line names by absolute path, with symlinks
+// resolved.
 func findAbsoluteExecutables(line string) (programs []string) {
 	words := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(shellMetacharacters, r) })
 	known, _ := parseCommandPrograms(line) // checkActionPrograms reports the error

@@ -30,10 +30,11 @@ func (s Spec) detectShell() Spec {
 }
 
 func isOnPath(word string) bool {
-	return !strings.ContainsRune(word, '/') && slices.ContainsFunc(filepath.SplitList(sandbox.Path), func(folder string) bool {
-		info, err := os.Stat(filepath.Join(folder, word))
-		return err == nil && info.Mode().IsRegular()
-	})
+	return !strings.ContainsRune(word, '/') &&
+		slices.ContainsFunc(filepath.SplitList(sandbox.Path), func(folder string) bool {
+			info, err := os.Stat(filepath.Join(folder, word))
+			return err == nil && info.Mode().IsRegular()
+		})
 }
 
 // shellMetacharacters are the characters that have a special meaning for a shell outside of quotes. An
@@ -86,7 +87,10 @@ func checkNotWorldWritable(path string) error {
 	for part := real; ; part = filepath.Dir(part) {
 		info, err := os.Stat(part)
 		if err == nil && info.Mode()&0o002 != 0 && info.Mode()&os.ModeSticky == 0 {
-			return &UnsafeError{Part: part, Problem: fmt.Sprintf("can be written to by everybody (mode %04o)", info.Mode().Perm()), Fix: "chmod o-w " + shell.Quote(part)}
+			return &UnsafeError{
+				Part: part, Problem: fmt.Sprintf("can be written to by everybody (mode %04o)", info.Mode().Perm()),
+				Fix: "chmod o-w " + shell.Quote(part),
+			}
 		}
 		if part == filepath.Dir(part) {
 			return nil

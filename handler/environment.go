@@ -64,7 +64,8 @@ func environment(e Event, home string) ([]string, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(vars)) {
 		if !isPrintableText(vars[name]) {
-			return nil, fmt.Errorf("%s would be %q: only printable text is allowed in the environment", name, vars[name])
+			return nil, fmt.Errorf("%s would be %q: only printable text is allowed in the environment",
+				name, vars[name])
 		}
 	}
 	if err := addTags(vars, e.SelfTags); err != nil {
@@ -120,5 +121,6 @@ func isPrintableText(s string) bool {
 // isValidTagValue reports whether s is valid UTF-8 without control characters such as NUL or newline. It
 // allows tabs, because they are harmless and existing tags may contain them.
 func isValidTagValue(s string) bool {
-	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) && r != '\t' })
+	return utf8.ValidString(s) &&
+		!strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) && r != '\t' })
 }

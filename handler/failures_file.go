@@ -53,7 +53,8 @@ func (r *Runner) saveDrops() {
 	}
 }
 
-// saveRetryInterval is the pause before the next attempt after a failed write of Config.FailuresFile or Config.ValuesFile.
+// saveRetryInterval is the pause before the next attempt after a failed write of Config.FailuresFile or
+// Config.ValuesFile.
 const saveRetryInterval = 30 * time.Second
 
 // saveFailures writes the failures of all handlers to FailuresFile, keyed by handler title, because a restart

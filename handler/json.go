@@ -90,7 +90,8 @@ func jsonInput(e Event) ([]byte, error) {
 		d.Text = &text
 	}
 	for _, m := range e.Members {
-		d.Members = append(d.Members, jsonMember{Name: m.Name, Address: addressText(m.Addr), Role: m.Role, Tags: orEmpty(m.Tags)})
+		d.Members = append(d.Members,
+			jsonMember{Name: m.Name, Address: addressText(m.Addr), Role: m.Role, Tags: orEmpty(m.Tags)})
 	}
 	if e.Kind == KindEpoch {
 		d.Epoch = &jsonEpoch{e.Epoch.Number, e.Epoch.Action, e.Epoch.Reason, e.Epoch.Keeper}
@@ -107,7 +108,8 @@ func jsonInput(e Event) ([]byte, error) {
 
 func (e *jsonEvent) checkText() error {
 	texts := [][2]string{
-		{"event name", e.Name}, {"event id", e.ID}, {"principal", e.Principal}, {"token id", e.Token}, {"origin", e.Origin},
+		{"event name", e.Name}, {"event id", e.ID}, {"principal", e.Principal},
+		{"token id", e.Token}, {"origin", e.Origin},
 		{"node name", e.LocalNode.Name},
 	}
 	if e.Epoch != nil {
@@ -117,7 +119,8 @@ func (e *jsonEvent) checkText() error {
 		texts = append(texts, [2]string{"tag name", name}, [2]string{"tag value", value})
 	}
 	for _, m := range e.Members {
-		texts = append(texts, [2]string{"member name", m.Name}, [2]string{"address", m.Address}, [2]string{"role", m.Role})
+		texts = append(texts, [2]string{"member name", m.Name},
+			[2]string{"address", m.Address}, [2]string{"role", m.Role})
 		for name, value := range m.Tags {
 			texts = append(texts, [2]string{"tag name", name}, [2]string{"tag value", value})
 		}

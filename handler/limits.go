@@ -46,7 +46,8 @@ var limits = []limit{
 	},
 	{
 		resource: "in the temporary folder", pronoun: "it", setting: "scratch-size",
-		errorPattern:       pattern.New(`(?i)secgossip-run-.*no space left on device|no space left on device.*secgossip-run-`),
+		errorPattern: pattern.New(
+			`(?i)secgossip-run-.*no space left on device|no space left on device.*secgossip-run-`),
 		isReportedByKernel: func(r sandbox.ReachedLimits) bool { return r.Scratch },
 	},
 }
@@ -54,7 +55,8 @@ var limits = []limit{
 // isReached reports whether the run reached this limit.
 func (l limit) isReached(r sandbox.Result) bool {
 	const shell = 128 // a shell exits with 128 plus the signal number
-	return l.errorPattern().Match(r.Stderr.Bytes()) || l.isReportedByKernel != nil && l.isReportedByKernel(r.ReachedLimits) ||
+	return l.errorPattern().Match(r.Stderr.Bytes()) ||
+		l.isReportedByKernel != nil && l.isReportedByKernel(r.ReachedLimits) ||
 		l.signal != 0 && (r.Signal == l.signal || r.ExitCode == shell+int(l.signal))
 }
 

@@ -30,11 +30,15 @@ func collectNotes(r sandbox.Result, omittedGroups func() []string) (notes []stri
 	}
 	for _, limit := range limits {
 		if limit.isReached(r) {
-			notes = append(notes, fmt.Sprintf("refused: more %s; to allow %s, set %s in its entry of handlers", limit.resource, limit.pronoun, limit.setting))
+			notes = append(notes, fmt.Sprintf("refused: more %s; to allow %s, set %s in its entry of handlers",
+				limit.resource, limit.pronoun, limit.setting))
 		}
 	}
 	if left := r.Leftovers.Processes; len(left) > 0 {
-		notes = append(notes, fmt.Sprintf("ended with the run: %s, left in the background; a handler must wait for the processes that it starts", quoteList(left)))
+		notes = append(notes,
+			fmt.Sprintf(
+				"ended with the run: %s, left in the background; a handler must wait for the processes that it starts",
+				quoteList(left)))
 	}
 	undone = len(notes) > 0
 	if otherLanguagePattern().Match(r.Stderr.Bytes()) {
@@ -84,7 +88,8 @@ func quoteList(names []string) string {
 var needsRootPattern = pattern.New(`(?im)no new privileges|interactive authentication required|failed to .*: access denied|failed to connect to (?:system scope )?bus|` +
 	`effective uid is not 0|must be (?:run as )?root|are you root|^(?:password: )?su: `)
 
-// missingCredentialsPattern matches the errors of Git, Docker, npm, aws and kubectl that have found no settings in HOME.
+// missingCredentialsPattern matches the errors of Git, Docker, npm, aws and kubectl that have found no settings in
+// HOME.
 var missingCredentialsPattern = pattern.New(`(?i)could not read Username|identity unknown|no basic auth credentials|may require 'docker login'|\bENEEDAUTH\b|unable to locate credentials|` +
 	`current-context is not set|server localhost:8080 was refused`)
 

@@ -44,18 +44,22 @@ var knownRefusals = []struct {
 func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string) {
 	for _, known := range knownRefusals {
 		// Ansible prints its errors to standard output.
-		if known.errorPattern().Match(r.Stderr.Bytes()) || !r.HasSucceeded() && known.errorPattern().Match(r.Stdout.Bytes()) {
+		if known.errorPattern().Match(r.Stderr.Bytes()) ||
+			!r.HasSucceeded() && known.errorPattern().Match(r.Stdout.Bytes()) {
 			return []string{known.note}
 		}
 	}
 	for _, path := range refusedPaths(r.Stderr) {
 		if socketPathPattern().MatchString(path) {
-			notes = append(notes, fmt.Sprintf("refused: the socket %q; to connect, set user to a member of the socket's group, "+
-				"and groups: yes (handler-user, handler-groups)", path))
+			notes = append(notes,
+				fmt.Sprintf("refused: the socket %q; to connect, set user to a member of the socket's group, "+
+					"and groups: yes (handler-user, handler-groups)", path))
 			continue
 		}
-		notes = append(notes, fmt.Sprintf("refused: %q; to write there, add it or its folder to writable (handler-writable), "+
-			"and make the handler's user its owner; to read or run it, give this user permission in its mode", path))
+		notes = append(notes,
+			fmt.Sprintf("refused: %q; to write there, add it or its folder to writable (handler-writable), "+
+				"and make the handler's user its owner; to read or run it, give this user permission in its mode",
+				path))
 	}
 	if hasRefusalWithoutPath(r) {
 		notes = append(notes, "refused: a file whose full path the program did not print; to write there, add its folder to writable (handler-writable)")
@@ -64,8 +68,9 @@ func fileNotes(r sandbox.Result, omittedGroups func() []string) (notes []string)
 		return nil
 	}
 	if groups := omittedGroups(); len(groups) > 0 {
-		notes = append(notes, fmt.Sprintf("without the groups of its user (%s): if the access depends on such a group, "+
-			"set groups: yes in its entry of handlers, or handler-groups: yes for all", quoteList(groups)))
+		notes = append(notes,
+			fmt.Sprintf("without the groups of its user (%s): if the access depends on such a group, "+
+				"set groups: yes in its entry of handlers, or handler-groups: yes for all", quoteList(groups)))
 	}
 	return notes
 }
@@ -96,7 +101,8 @@ var (
 	// quote or punctuation, so a path with a space is truncated.
 	absolutePathPattern = pattern.New(`(?:^|[\s'"‘“(=:])(/[^\s:;,'"‘’“”()]+)`)
 	// scriptLocationPattern matches the file name and line number that shells, Ruby, Perl and PHP add to an error.
-	scriptLocationPattern = pattern.New(`^\S+: (?:line )?\d+: |^\S+:\d+:in [^:]*: | at \S+ line \d+.*$| in \S+ on line \d+.*$`)
+	scriptLocationPattern = pattern.New(
+		`^\S+: (?:line )?\d+: |^\S+:\d+:in [^:]*: | at \S+ line \d+.*$| in \S+ on line \d+.*$`)
 	// bashSocketPathPattern matches the pseudo paths with which bash opens network connections.
 	bashSocketPathPattern = pattern.New(`^/dev/(?:tcp|udp)/`)
 	// socketPathPattern matches the usual names of Unix sockets.
@@ -134,7 +140,8 @@ func refusedPaths(stderr Output) (paths []string) {
 func hasRefusalWithoutPath(r sandbox.Result) bool {
 	for _, line := range permissionErrorPattern().FindAll(r.Stderr.Bytes(), -1) {
 		rest := scriptLocationPattern().ReplaceAll(line, nil)
-		if !absolutePathPattern().Match(rest) && (len(rest) < len(line) || !r.HasSucceeded() && fileErrorPattern().Match(line)) {
+		if !absolutePathPattern().Match(rest) &&
+			(len(rest) < len(line) || !r.HasSucceeded() && fileErrorPattern().Match(line)) {
 			return true
 		}
 	}

@@ -43,7 +43,9 @@ type queryRun struct {
 }
 
 func newQueryRuns(config Config) *queryRuns {
-	q := &queryRuns{onAnswer: config.OnAnswer, onDelay: config.OnDelay, logger: config.Logger, byID: make(map[string]*queryRun)}
+	q := &queryRuns{
+		onAnswer: config.OnAnswer, onDelay: config.OnDelay, logger: config.Logger, byID: make(map[string]*queryRun),
+	}
 	if q.logger == nil {
 		q.logger = slog.New(slog.DiscardHandler)
 	}

@@ -53,7 +53,9 @@ const (
 )
 
 func newQueue(most int) *queue {
-	return &queue{maxEvents: most, maxBytes: maxQueuedPayload, readyCh: make(chan struct{}, 1), inProgress: new(atomic.Int64)}
+	return &queue{
+		maxEvents: most, maxBytes: maxQueuedPayload, readyCh: make(chan struct{}, 1), inProgress: new(atomic.Int64),
+	}
 }
 
 // pushEvent appends e, and drops the oldest events if the queue is full. It reports whether an overflow has

@@ -108,7 +108,8 @@ func (r Result) isRetryable() bool {
 	if _, unfit := errors.AsType[*eventError](r.Err); unfit || r.Started || r.Err == errCancelled {
 		return false
 	}
-	return !errors.Is(r.Err, ErrRepeated) && !errors.Is(r.Err, ErrClosed) && !errors.Is(r.Err, ErrLate) && !errors.Is(r.Err, ErrUnsupported)
+	return !errors.Is(r.Err, ErrRepeated) && !errors.Is(r.Err, ErrClosed) &&
+		!errors.Is(r.Err, ErrLate) && !errors.Is(r.Err, ErrUnsupported)
 }
 
 // historyLength is the number of results that History keeps.

@@ -73,7 +73,8 @@ func (c Config) newConfinement(s Spec) (*sandbox.Confinement, error) {
 	confinement, err := sandbox.New(sandbox.Config{
 		Program: program, Name: s.title(),
 		User: own.User, Groups: own.Groups, Home: own.Home,
-		WritablePaths: own.Writable, ReadablePaths: own.Readable, PrivatePaths: c.Private, Network: own.Network || own.Client != "",
+		WritablePaths: own.Writable, ReadablePaths: own.Readable,
+		PrivatePaths: c.Private, Network: own.Network || own.Client != "",
 		Timeout: own.Timeout, Memory: own.Memory, Processes: own.Processes,
 		OpenFiles: own.OpenFiles, FileSize: own.FileSize, ScratchSize: own.ScratchSize,
 		IsReduced:   own.Sandbox == Reduced,
@@ -82,7 +83,8 @@ func (c Config) newConfinement(s Spec) (*sandbox.Confinement, error) {
 	if s.Shell {
 		err = explainMissingShell(s.title(), err)
 	}
-	return confinement, errors.Join(err, s.checkFilterNames(), s.checkCommand(), s.checkClient(c.Private), c.checkActions(s))
+	return confinement, errors.Join(err, s.checkFilterNames(),
+		s.checkCommand(), s.checkClient(c.Private), c.checkActions(s))
 }
 
 // explainMissingShell adds a fix to the error of a command line on a host without a shell, such as an image made FROM

@@ -229,7 +229,8 @@ func (p *commandLineParser) expandWord(word *syntax.Word) ([]string, bool) {
 // expandGlob returns the files that match pattern. To limit the search time, it allows only one wildcard in
 // the directory part.
 func (p *commandLineParser) expandGlob(pattern string) ([]string, error) {
-	if strings.Count(path.Dir(pattern), "*")+strings.Count(path.Dir(pattern), "?")+strings.Count(path.Dir(pattern), "[") > 1 {
+	if strings.Count(path.Dir(pattern), "*")+strings.Count(path.Dir(pattern),
+		"?")+strings.Count(path.Dir(pattern), "[") > 1 {
 		return nil, errors.New("too many patterns")
 	}
 	return filepath.Glob(p.absolutePath(pattern))
@@ -266,7 +267,8 @@ func (w *wordText) expandParts(parts []syntax.WordPart, quoted bool) bool {
 			}
 		case *syntax.ParamExp:
 			text, known := w.variables[part.Param.Value]
-			if !known || part.Excl || part.Length || part.Width || part.Index != nil || part.Slice != nil || part.Repl != nil || part.Exp != nil {
+			if !known || part.Excl || part.Length || part.Width || part.Index != nil ||
+				part.Slice != nil || part.Repl != nil || part.Exp != nil {
 				return false
 			}
 			w.addQuoted(text)

@@ -113,7 +113,8 @@ func ParseFilter(text string) (Filter, error) {
 func (s Spec) checkFilterNames() error {
 	for _, filter := range s.Filters {
 		if !isNamePattern(filter.Name) {
-			return problem.WithFix(fmt.Errorf("handler %q never runs: no event can be called %q", s.title(), filter.Name),
+			return problem.WithFix(fmt.Errorf("handler %q never runs: no event can be called %q",
+				s.title(), filter.Name),
 				problem.Do("use up to {1} letters of ASCII, digits, dots, underscores, dashes, colons and @, "+
 					"a letter or digit first; * stands for any of them, and ? for one"), maxName)
 		}
@@ -130,7 +131,8 @@ func isNamePattern(name string) bool {
 		return false
 	}
 	return !strings.ContainsFunc(name, func(r rune) bool {
-		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("._-:@*?", r)
+		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') &&
+			(r < '0' || r > '9') && !strings.ContainsRune("._-:@*?", r)
 	})
 }
 

@@ -40,7 +40,8 @@ func (w *worker) writeRunTraceFile(e Event) (remove func()) {
 		Kind: e.Kind, Name: e.Name, LTime: e.LTime, Principal: e.Principal, EventID: e.EventID,
 	}})
 	if err == nil {
-		if err = os.WriteFile(path, text, 0o600); errors.Is(err, fs.ErrNotExist) { // the folder does not exist before the first run
+		// The folder does not exist before the first run.
+		if err = os.WriteFile(path, text, 0o600); errors.Is(err, fs.ErrNotExist) {
 			err = errors.Join(os.MkdirAll(w.config.UnfinishedDir, 0o700), os.WriteFile(path, text, 0o600))
 		}
 	}
@@ -81,7 +82,9 @@ func (r *Runner) reportCutShortRuns() {
 			k, event = storedEvent{Handler: "unknown", Event: Event{Kind: KindUser, EventID: id}}, ""
 		}
 		_ = os.Remove(path) // if this fails, the next agent reports the run again
-		result := Result{Handler: RemovedHandler, Event: k.Event, Started: true, ExitCode: -1, Err: errCutShort, Begin: begin}
+		result := Result{
+			Handler: RemovedHandler, Event: k.Event, Started: true, ExitCode: -1, Err: errCutShort, Begin: begin,
+		}
 		for _, w := range handlers {
 			if hashTitle(w.title) == handler {
 				k.Handler, result.counters, result.Program = w.title, w.handlerCounters, w.spec.Program
@@ -100,6 +103,7 @@ func (r *Runner) reportCutShortRuns() {
 		}
 	}
 	if count > maxLoggedInterruptedRuns {
-		r.logger().Warn("more handler runs were cut short; `secgossip handlers runs` shows them", "count", count-maxLoggedInterruptedRuns)
+		r.logger().Warn("more handler runs were cut short; `secgossip handlers runs` shows them",
+			"count", count-maxLoggedInterruptedRuns)
 	}
 }

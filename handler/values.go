@@ -207,7 +207,8 @@ func (w *worker) isSuperseded(e Event) bool {
 		return !w.spec.Matches(e) || !slices.ContainsFunc(w.schedule.listCurrentValues(), isSame) ||
 			w.values.Progress(e.Name).IsOvertaken(w.identifyValue(e), time.Now())
 	case KindUser:
-		return w.values.IsSuperseded(e.Name, e.LTime, time.Now()) && w.spec.Matches(Event{Kind: KindValue, Name: e.Name})
+		return w.values.IsSuperseded(e.Name, e.LTime, time.Now()) &&
+			w.spec.Matches(Event{Kind: KindValue, Name: e.Name})
 	}
 	return false
 }
@@ -263,7 +264,8 @@ func (r *Runner) saveValues() {
 		err = disk.Write(r.config.ValuesFile, content)
 	}
 	if wasUnsaved := r.values.isUnsaved.Swap(err != nil); err != nil && !wasUnsaved {
-		r.logger().Warn("cannot save the completed values: after a restart, handlers would run for them again", "error", err)
+		r.logger().Warn("cannot save the completed values: after a restart, handlers would run for them again",
+			"error", err)
 		r.values.wakeUp()
 	}
 }

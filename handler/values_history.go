@@ -27,8 +27,8 @@ func (r *Runner) ValueHistory(name string) (runs []reconcile.Run) {
 
 // recordAttempt adds a run that is about to start to the history. The caller passes the result to finish.
 //
-// The attempt for a value is on disk first, so that a release that crashes its host causes no loop of restarts. A failed
-// write does not prevent the run, because a rollback must also work on a full disk.
+// The attempt for a value is on disk first, so that a release that crashes its host causes no loop of restarts. A
+// failed write does not prevent the run, because a rollback must also work on a full disk.
 func (w *worker) recordAttempt(r *Runner, e Event) (finish func(Result)) {
 	if !e.isEventOrValue() || !w.spec.Matches(Event{Kind: KindValue, Name: e.Name}) {
 		return func(Result) {}

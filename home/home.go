@@ -98,8 +98,8 @@ func (h Home) LoadClient() (*Client, error) {
 	return client, problem.RemoveHostLabels(err)
 }
 
-// Problem is an error that the operator can fix. Use errors.As with a *Problem to get it from the errors of this package
-// and of package client. It has these fields and methods:
+// Problem is an error that the operator can fix. Use errors.As with a *Problem to get it from the errors of this
+// package and of package client. It has these fields and methods:
 //
 //	Err  error   the cause
 //	Next string  the next step, with commands in backquotes

@@ -37,7 +37,9 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 	var inUse atomic.Pointer[[]byte]
 	inUse.Store(&n.Identity.Credential)
 	renewer := renewal.Renewer{
-		Trust: n.Trust, SigningKey: n.Identity.Signing, CurrentCredential: func() []byte { return *inUse.Load() }, Ask: node.AskKeeper, Logger: logger,
+		Trust: n.Trust, SigningKey: n.Identity.Signing, CurrentCredential: func() []byte {
+			return *inUse.Load()
+		}, Ask: node.AskKeeper, Logger: logger,
 		Use: func(ctx context.Context, certificate, credential []byte) error {
 			renewed, err := n.loadedNode.VerifyRenewal(certificate, credential, time.Now())
 			if err != nil {
@@ -58,7 +60,8 @@ func (n *Node) KeepRenewed(ctx context.Context, node *secgossip.Node, logger *sl
 	renewer.Run(ctx)
 }
 
-// contextUntilClosed returns a context that also ends when the node is closed. stop ends it and waits for its goroutine.
+// contextUntilClosed returns a context that also ends when the node is closed. stop ends it and waits for its
+// goroutine.
 func contextUntilClosed(parent context.Context, node *secgossip.Node) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(parent)
 	var watching sync.WaitGroup
@@ -72,8 +75,8 @@ func contextUntilClosed(parent context.Context, node *secgossip.Node) (ctx conte
 	return ctx, func() { cancel(); watching.Wait() }
 }
 
-// keepCertificatesStored writes each renewed certificate and each new root certificate to the home, until ctx is cancelled. It retries
-// after errors.
+// keepCertificatesStored writes each renewed certificate and each new root certificate to the home, until ctx is
+// cancelled. It retries after errors.
 func (n *Node) keepCertificatesStored(ctx context.Context, renewals <-chan homedir.Files, logger *slog.Logger) {
 	again, tick := retry.NewTimer(time.Second, time.Minute), time.NewTicker(rootCheckInterval)
 	defer tick.Stop()

@@ -46,7 +46,8 @@ func Start(ctx context.Context, dir string, config secgossip.Config, seeds ...st
 	if n.keys, err = n.home.LoadNode(Unlock{}); err != nil {
 		return nil, errors.Join(err, n.lock.Close())
 	}
-	config.Identity, config.Trust, config.Keyring, config.StateDir = n.keys.Identity, n.keys.Trust, n.keys.Keyring, n.home.State()
+	config.Identity, config.Trust, config.Keyring, config.StateDir = n.keys.Identity,
+		n.keys.Trust, n.keys.Keyring, n.home.State()
 	if !config.Bind.IsValid() {
 		config.Bind = netip.AddrPortFrom(netip.IPv4Unspecified(), defaultPort)
 	}
@@ -79,8 +80,8 @@ func (n *RunningNode) joinSeeds(ctx context.Context, seeds []string, logger *slo
 	return nil
 }
 
-// Close stops the node, waits for its goroutines, erases its keys from memory and unlocks the home. An Observer must not
-// call Close.
+// Close stops the node, waits for its goroutines, erases its keys from memory and unlocks the home. An Observer must
+// not call Close.
 //
 // The members list the node as left, with the state away, and expect it back. So `event --wait` names it as missing
 // until it starts again. A program that will not start again soon calls Leave first.

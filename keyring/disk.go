@@ -103,7 +103,8 @@ func checkSecret(path string, mode fs.FileMode, owner, self int) error {
 			"chown {1} {2}", self, path)
 	case mode.Perm()&0o077 != 0:
 		return problem.WithCommand(
-			fmt.Errorf("%q: %w: mode %04o gives others access", path, ErrPermissions, mode.Perm()), "chmod 600 {1}", path)
+			fmt.Errorf("%q: %w: mode %04o gives others access", path, ErrPermissions, mode.Perm()), "chmod 600 {1}",
+			path)
 	}
 	return nil
 }

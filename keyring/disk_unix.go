@@ -33,7 +33,8 @@ func openNoFollow(path string) (*os.File, error) {
 func resolveVolumeLink(path string, link fs.FileInfo) (real string, ok bool) {
 	target, err := os.Readlink(path)
 	folder, folderErr := os.Stat(filepath.Dir(path))
-	if err != nil || folderErr != nil || !strings.HasPrefix(target, "..data/") || ownerOf(link) != 0 || ownerOf(folder) != 0 ||
+	if err != nil || folderErr != nil || !strings.HasPrefix(target, "..data/") ||
+		ownerOf(link) != 0 || ownerOf(folder) != 0 ||
 		folder.Mode().Perm()&0o022 != 0 && folder.Mode()&fs.ModeSticky == 0 {
 		return "", false
 	}

@@ -82,13 +82,14 @@ func OpenFile(path string, l *Locker) (*File, error) {
 	case errors.Is(previousErr, fs.ErrNotExist):
 		return nil, fmt.Errorf("reading keyring %w (and there is no previous version)", err)
 	case !isMissingOrUnusable(previousErr):
-		return nil, fmt.Errorf("reading the previous version of keyring %w (the latest version is unreadable: %v)", previousErr, err)
+		return nil, fmt.Errorf("reading the previous version of keyring %w (the latest version is unreadable: %v)",
+			previousErr, err)
 	}
 	return nil, fmt.Errorf("reading keyring %w (the previous version is also unreadable: %v)", err, previousErr)
 }
 
-// isMissingOrUnusable reports whether an error of loadKeyringFile means that the version is missing or unusable, rather than
-// temporarily unreadable.
+// isMissingOrUnusable reports whether an error of loadKeyringFile means that the version is missing or unusable, rather
+// than temporarily unreadable.
 func isMissingOrUnusable(err error) bool {
 	for _, lost := range []error{fs.ErrNotExist, ErrWrongKey, ErrDamaged, ErrForeign, ErrTooLarge} {
 		if errors.Is(err, lost) {

@@ -110,7 +110,8 @@ func (k *Keyring) checkNewEpoch(e Epoch) error {
 	if k.isClosed {
 		return ErrDestroyed
 	}
-	if e.Number == 0 || e.Secret == nil || !e.Created.IsZero() && (e.Created.Unix() < 1 || e.Created.Unix() > maxCreated) {
+	if e.Number == 0 || e.Secret == nil ||
+		!e.Created.IsZero() && (e.Created.Unix() < 1 || e.Created.Unix() > maxCreated) {
 		return fmt.Errorf("epoch %d: %w", e.Number, ErrInvalidEpoch)
 	}
 	if len(e.Statement) > MaxStatement {

@@ -179,7 +179,9 @@ func (l *Locker) decryptFile(sealed []byte) (lockedBuffer, error) {
 
 // decryptWithLocker decrypts sealed with the function open. After ErrWrongKey it tries the alternative spellings of
 // the passphrase.
-func decryptWithLocker[T any](l *Locker, open func(age.Identity, []byte) (T, error), sealed []byte) (plaintext T, err error) {
+func decryptWithLocker[T any](
+	l *Locker, open func(age.Identity, []byte) (T, error), sealed []byte,
+) (plaintext T, err error) {
 	try := func(secret lockedBuffer) {
 		withErasure(func() {
 			var identity age.Identity

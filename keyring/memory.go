@@ -96,8 +96,8 @@ func wipeBytes(raw []byte) {
 	wipeVectorRegisters()
 }
 
-// wipeVectorRegisters overwrites the vector registers in which copy leaves its data. At a signal, such as the preemption
-// signal of the Go runtime, the kernel saves all registers on a stack. A secret would stay there until the
+// wipeVectorRegisters overwrites the vector registers in which copy leaves its data. At a signal, such as the
+// preemption signal of the Go runtime, the kernel saves all registers on a stack. A secret would stay there until the
 // next signal, where a memory scan of an agent has found one.
 func wipeVectorRegisters() {
 	var zeros, nowhere [256]byte // total size of the registers that copy uses on amd64

@@ -118,7 +118,8 @@ func headerOf(raw []byte) ([]byte, error) {
 	if errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%w: it is truncated", ErrDamaged)
 	}
-	if err != nil || !bytes.HasPrefix(raw, header) { // age accepts only the canonical encoding, so header is a prefix of raw
+	// Age accepts only the canonical encoding, so header is a prefix of raw.
+	if err != nil || !bytes.HasPrefix(raw, header) {
 		return nil, fmt.Errorf("%w: its header is invalid", ErrDamaged)
 	}
 	return header, nil

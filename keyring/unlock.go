@@ -145,7 +145,8 @@ func machineLocker(raw []byte) (l *Locker, err error) {
 func identityLocker(raw []byte) (l *Locker, err error) {
 	return lockerFromSingleIdentity(raw, func(line []byte) (*Locker, error) {
 		if !bytes.HasPrefix(line, []byte(machinePrefix)) && !bytes.HasPrefix(line, []byte(classicPrefix)) {
-			return nil, fmt.Errorf("%w: it holds no age identity (a line that begins with %s)", ErrForeign, identityPrefix)
+			return nil, fmt.Errorf("%w: it holds no age identity (a line that begins with %s)",
+				ErrForeign, identityPrefix)
 		}
 		return lockerOf(line, "age identity")
 	})

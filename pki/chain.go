@@ -26,7 +26,8 @@ func (t *Trust) VerifyChain(certs []*x509.Certificate, now time.Time, kind Kind)
 		return Identity{}, err
 	}
 	if id.Kind != kind {
-		return Identity{}, fmt.Errorf("%w: a certificate of %s %q, but expected a %s", ErrMismatch, id.Kind, id.Name, kind)
+		return Identity{}, fmt.Errorf("%w: a certificate of %s %q, but expected a %s",
+			ErrMismatch, id.Kind, id.Name, kind)
 	}
 	return id, nil
 }
@@ -81,7 +82,8 @@ func (t *Trust) learnAndStripRoots(certs []*x509.Certificate, now time.Time) ([]
 		end--
 	}
 	if end > maxPeerChainLength || len(certs)-end > maxRootChainLength {
-		return nil, fmt.Errorf("certificate chain %w: %d certificates, want 1 to %d", ErrProfile, len(certs), maxPeerChainLength)
+		return nil, fmt.Errorf("certificate chain %w: %d certificates, want 1 to %d",
+			ErrProfile, len(certs), maxPeerChainLength)
 	}
 	for i, cert := range certs[end:] {
 		if slices.ContainsFunc(certs[end:end+i], cert.Equal) {
@@ -132,7 +134,8 @@ func (t *Trust) pathOf(certs []*x509.Certificate) (path []*x509.Certificate, rep
 // distinguish ErrExpired from ErrNotYetValid.
 func (r roots) verifyPath(certs []*x509.Certificate) ([]*x509.Certificate, error) {
 	if len(certs) == 0 || len(certs) > maxPeerChainLength {
-		return nil, fmt.Errorf("certificate chain %w: %d certificates, want 1 to %d", ErrProfile, len(certs), maxPeerChainLength)
+		return nil, fmt.Errorf("certificate chain %w: %d certificates, want 1 to %d",
+			ErrProfile, len(certs), maxPeerChainLength)
 	}
 	return verifyUnder(r.pool, certs, certs[0].NotAfter)
 }

@@ -84,10 +84,12 @@ func (c *Credential) Signer() cose.KeyID { return c.signer }
 // the credential of another node.
 func (c *Credential) Matches(id Identity) error {
 	if c.Cluster != id.Cluster || c.Kind != id.Kind || c.Name != id.Name {
-		return fmt.Errorf("%w: a credential of %s %q with a certificate of %s %q", ErrMismatch, c.Kind, c.Name, id.Kind, id.Name)
+		return fmt.Errorf("%w: a credential of %s %q with a certificate of %s %q",
+			ErrMismatch, c.Kind, c.Name, id.Kind, id.Name)
 	}
 	if !bytes.Equal(c.SigningKey, id.Key) {
-		return fmt.Errorf("%w: the credential and the certificate of %s %q hold different keys", ErrMismatch, c.Kind, c.Name)
+		return fmt.Errorf("%w: the credential and the certificate of %s %q hold different keys",
+			ErrMismatch, c.Kind, c.Name)
 	}
 	return nil
 }
@@ -163,7 +165,8 @@ func InspectCredential(raw []byte) (*Credential, error) {
 // parseCredential parses the COSE envelope of a credential without verifying it.
 func parseCredential(raw []byte) (cose.Message, error) {
 	if len(raw) > MaxCredential {
-		return cose.Message{}, fmt.Errorf("credential %w: %d bytes, the limit is %d", ErrProfile, len(raw), MaxCredential)
+		return cose.Message{}, fmt.Errorf("credential %w: %d bytes, the limit is %d",
+			ErrProfile, len(raw), MaxCredential)
 	}
 	message, err := cose.Parse(raw)
 	if err != nil {

@@ -57,7 +57,8 @@ func validity(signer *x509.Certificate, now time.Time, life time.Duration) (notB
 		return time.Time{}, time.Time{}, fmt.Errorf("a lifetime of %s is below the minimum of %s", life, MinLife)
 	}
 	if now.Add(MinLife).After(signer.NotAfter) {
-		return time.Time{}, time.Time{}, fmt.Errorf("the signing certificate is about to be %w: it ends %s", ErrExpired, formatTime(signer.NotAfter))
+		return time.Time{}, time.Time{}, fmt.Errorf("the signing certificate is about to be %w: it ends %s",
+			ErrExpired, formatTime(signer.NotAfter))
 	}
 	notBefore = now.UTC().Add(-Backdate).Truncate(time.Second)
 	if notBefore.Before(signer.NotBefore) {

@@ -63,7 +63,8 @@ func ParseCertificates(text []byte) ([]*x509.Certificate, error) {
 	case begun == 0:
 		return nil, errors.New("no certificate in PEM")
 	case begun != len(certs):
-		return nil, fmt.Errorf("%d of %d PEM blocks are invalid: a line or its line end is damaged or missing", begun-len(certs), begun)
+		return nil, fmt.Errorf("%d of %d PEM blocks are invalid: a line or its line end is damaged or missing",
+			begun-len(certs), begun)
 	case endsInHeader(text):
 		return nil, errors.New("the last PEM block is cut off")
 	}

@@ -25,7 +25,8 @@ type Issuance struct {
 // Issuance returns the facts of a verified credential for Trust.CheckIssuance.
 func (c *Credential) Issuance() Issuance {
 	return Issuance{
-		Kind: c.Kind, Name: c.Name, Key: c.SigningKey, NotBefore: c.NotBefore, Signer: c.signer, Mark: c.trustListMark(),
+		Kind: c.Kind, Name: c.Name, Key: c.SigningKey,
+		NotBefore: c.NotBefore, Signer: c.signer, Mark: c.trustListMark(),
 		credential: c,
 	}
 }

@@ -26,7 +26,8 @@ import (
 // years.
 const maxRoots = 8
 
-// maxRootChainLength is the maximum number of certificates from the first root to the last. Each replacement adds three.
+// maxRootChainLength is the maximum number of certificates from the first root to the last. Each replacement adds
+// three.
 const maxRootChainLength = 3 * maxRoots
 
 // root holds the certificates of one current or former root key of the cluster.
@@ -84,7 +85,8 @@ func (r roots) has(cert *x509.Certificate) bool {
 		return true
 	}
 	return slices.ContainsFunc(r.list, func(candidate root) bool {
-		return candidate.selfSigned != nil && cert.Equal(candidate.selfSigned) || candidate.link != nil && cert.Equal(candidate.link) || candidate.retirement != nil && cert.Equal(candidate.retirement)
+		return candidate.selfSigned != nil && cert.Equal(candidate.selfSigned) || candidate.link != nil &&
+			cert.Equal(candidate.link) || candidate.retirement != nil && cert.Equal(candidate.retirement)
 	})
 }
 
@@ -124,11 +126,13 @@ func (r roots) withCertificate(cert *x509.Certificate) (roots, bool, error) {
 		}
 		all[of].selfSigned, all[of].retirement = nil, cert
 	case of >= 0:
-		return r, false, fmt.Errorf("certificate of a root %w: a root key may sign only its successor and its predecessor", ErrProfile)
+		return r, false, fmt.Errorf(
+			"certificate of a root %w: a root key may sign only its successor and its predecessor", ErrProfile)
 	case all[by].retirement != nil:
 		return r, false, fmt.Errorf("certificate of a root: %w", ErrRootReplaced)
 	case by > 0 && all[by-1].retirement == nil:
-		return r, false, fmt.Errorf("certificate of a root %w: its signer has not replaced the previous root key yet", ErrProfile)
+		return r, false, fmt.Errorf("certificate of a root %w: its signer has not replaced the previous root key yet",
+			ErrProfile)
 	case by+1 < len(all) && !signedLater(cert, all[by+1].link):
 		overtaken = true
 	case by+1 >= maxRoots:
@@ -237,7 +241,9 @@ func parseRoots(certs []*x509.Certificate) (roots, error) {
 	case len(left) == 1 && len(r.list) == 1 && len(left[0].AuthorityKeyId) == 0:
 		return newRoots([]root{r.list[0], {selfSigned: left[0]}}), nil // the operator trusts two unrelated roots
 	}
-	return roots{}, fmt.Errorf("%d of %d certificates are unrelated: want one root, or the chain from it to its successors", len(left), len(certs))
+	return roots{}, fmt.Errorf(
+		"%d of %d certificates are unrelated: want one root, or the chain from it to its successors",
+		len(left), len(certs))
 }
 
 // addRoot adds a certificate that a root key of this cluster has signed for itself or for another root key.
@@ -271,7 +277,9 @@ func (t *Trust) addRoot(cert *x509.Certificate, now time.Time) (added bool, err 
 // setRootsLocked replaces the roots, and removes the issuers that fail checkIssuerSignature with the new roots.
 func (t *Trust) setRootsLocked(next roots) {
 	t.roots = next
-	t.issuers = slices.DeleteFunc(t.issuers, func(issuer *x509.Certificate) bool { return t.checkIssuerSignature(next, issuer) != nil })
+	t.issuers = slices.DeleteFunc(t.issuers, func(issuer *x509.Certificate) bool {
+		return t.checkIssuerSignature(next, issuer) != nil
+	})
 }
 
 // checkIssuerSignature verifies that a trusted root signed the issuer. An issuer of a replaced root passes only if
@@ -328,7 +336,9 @@ func FirstContact(root []byte, presented []*x509.Certificate) (*Trust, error) {
 func (t *Trust) HasRoot(text []byte) bool {
 	certs, err := ParseCertificates(text)
 	known := t.rootsNow()
-	return err == nil && slices.ContainsFunc(known.certs, func(root *x509.Certificate) bool { return bytes.Equal(root.SubjectKeyId, certs[0].SubjectKeyId) })
+	return err == nil && slices.ContainsFunc(known.certs, func(root *x509.Certificate) bool {
+		return bytes.Equal(root.SubjectKeyId, certs[0].SubjectKeyId)
+	})
 }
 
 // IsRootReplaced reports whether the cluster's first root was replaced.
@@ -348,8 +358,8 @@ func (t *Trust) NewestRoot() (id cose.KeyID, end time.Time) {
 	return newest.id(), newest.cert().NotAfter
 }
 
-// isSignerBeingReplaced reports whether the identities of a signer must be signed again for a root key replacement. That
-// is the case if the newest root key has certified at least one issuer, but not this signer.
+// isSignerBeingReplaced reports whether the identities of a signer must be signed again for a root key replacement.
+// That is the case if the newest root key has certified at least one issuer, but not this signer.
 func (t *Trust) isSignerBeingReplaced(signer cose.KeyID) bool {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

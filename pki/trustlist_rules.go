@@ -14,7 +14,9 @@ var ErrNotListed = fmt.Errorf("ended by the trust list of the cluster%.0w", ErrS
 // CheckList returns ErrNotListed if a trust list has invalidated an identity. isListed reports whether all lists
 // name the identity. If isListed is false and err is nil, the caller must check the signer, as without a
 // trust list.
-func (t *Trust) CheckList(kind Kind, name Name, key ed25519.PublicKey, signer cose.KeyID, mark ListMark) (isListed bool, err error) {
+func (t *Trust) CheckList(
+	kind Kind, name Name, key ed25519.PublicKey, signer cose.KeyID, mark ListMark,
+) (isListed bool, err error) {
 	held := t.storedLists()
 	switch {
 	case len(held.lists) == 0:

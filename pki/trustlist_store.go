@@ -53,7 +53,8 @@ func combineLists(all []*signedList, known roots) (set listSet) {
 	for _, list := range set.lists {
 		digest.Write(list.raw)
 		set.nodes = slices.DeleteFunc(set.nodes, func(node ListEntry) bool { return !hasEntry(list.Nodes, node) })
-		set.endedKeys, set.salts = sortEntries(slices.Concat(set.endedKeys, list.Ended)), sortEntries(slices.Concat(set.salts, list.salts))
+		set.endedKeys, set.salts = sortEntries(slices.Concat(set.endedKeys, list.Ended)),
+			sortEntries(slices.Concat(set.salts, list.salts))
 		if list.markedAt.After(set.markedAt) {
 			set.markedAt = list.markedAt
 		}
@@ -63,12 +64,13 @@ func combineLists(all []*signedList, known roots) (set listSet) {
 	return set
 }
 
-// AddTrustList verifies a trust list and stores it if no other list replaces it. The source of the list does not matter,
-// because a root key has signed it. Errors wrap ErrProfile, ErrUnknownSigner, ErrRootReplaced or cose.ErrSignature.
+// AddTrustList verifies a trust list and stores it if no other list replaces it. The source of the list does not
+// matter, because a root key has signed it. Errors wrap ErrProfile, ErrUnknownSigner, ErrRootReplaced or
+// cose.ErrSignature.
 func (t *Trust) AddTrustList(raw []byte) (added bool, err error) { return t.addTrustList(raw, false) }
 
-// RestoreTrustList is AddTrustList for a list that this host has stored in an earlier run. Such a list stays in force after
-// its root key was replaced, until a list of the new root key arrives.
+// RestoreTrustList is AddTrustList for a list that this host has stored in an earlier run. Such a list stays in force
+// after its root key was replaced, until a list of the new root key arrives.
 func (t *Trust) RestoreTrustList(raw []byte) error {
 	_, err := t.addTrustList(raw, true)
 	return err
@@ -90,7 +92,8 @@ func (t *Trust) addTrustList(raw []byte, isStored bool) (added bool, err error) 
 	case t.roots.list[by].retirement != nil && !isStored:
 		err = ErrRootReplaced
 	default:
-		err = list.message.Verify(t.roots.list[by].cert().PublicKey.(ed25519.PublicKey), cose.Context(trustListLabel, t.cluster))
+		err = list.message.Verify(t.roots.list[by].cert().PublicKey.(ed25519.PublicKey),
+			cose.Context(trustListLabel, t.cluster))
 	}
 	if err != nil {
 		return false, fmt.Errorf("trust list: %w", err)
@@ -132,7 +135,9 @@ func (t *Trust) HoldsTrustList(raw []byte) bool {
 
 // HasTrustList reports whether the host holds a trust list, or another list that replaces it.
 func (t *Trust) HasTrustList(id ListEntry) bool {
-	return slices.ContainsFunc(t.storedLists().lists, func(list *signedList) bool { return list.id == id || hasEntry(list.replacedIDs, id) })
+	return slices.ContainsFunc(t.storedLists().lists, func(list *signedList) bool {
+		return list.id == id || hasEntry(list.replacedIDs, id)
+	})
 }
 
 // ListMark returns the mark of the stored trust lists, or zeros if there is no list. A signer puts this mark into

@@ -37,7 +37,8 @@ type GrantError struct {
 }
 
 func (e *GrantError) Error() string {
-	return fmt.Sprintf("client %q needs the grant %s; its token holds %s", e.Subject, joinQuotedGrants(e.Need, " or "), joinQuotedGrants(e.Have, ", "))
+	return fmt.Sprintf("client %q needs the grant %s; its token holds %s",
+		e.Subject, joinQuotedGrants(e.Need, " or "), joinQuotedGrants(e.Have, ", "))
 }
 
 // Is reports whether target is ErrGrant.

@@ -62,7 +62,8 @@ type Event struct {
 // CheckPayload returns ErrPayload unless payload matches the digest and size in the event.
 func (e *Event) CheckPayload(payload []byte) error {
 	if len(payload) != e.Size || sha256.Sum256(payload) != e.Digest {
-		return fmt.Errorf("event %q: the payload of %d bytes does not match its digest and size: %w", e.Name, len(payload), ErrPayload)
+		return fmt.Errorf("event %q: the payload of %d bytes does not match its digest and size: %w",
+			e.Name, len(payload), ErrPayload)
 	}
 	return nil
 }
@@ -163,7 +164,8 @@ func (r *EventRequest) Check() error {
 // eventBodyOf builds and validates the body of the event.
 func (r *EventRequest) eventBodyOf(rawToken []byte, now time.Time) (*eventBody, error) {
 	if len(r.Payload) > MaxLargePayload {
-		return nil, fmt.Errorf("payload of %d bytes: the limit for an event is %d (1 MiB)", len(r.Payload), MaxLargePayload)
+		return nil, fmt.Errorf("payload of %d bytes: the limit for an event is %d (1 MiB)",
+			len(r.Payload), MaxLargePayload)
 	}
 	if _, err := compileTagFilters(r.Tags); err != nil {
 		return nil, err
@@ -186,10 +188,12 @@ func (r *EventRequest) eventBodyOf(rawToken []byte, now time.Time) (*eventBody, 
 	return body, eventKind.checkRequestBody(body)
 }
 
-// SignEvent signs an event with the client's key. It refuses a malformed event. The nodes check the grants and the token.
+// SignEvent signs an event with the client's key. It refuses a malformed event. The nodes check the grants and the
+// token.
 //
-// If the payload is longer than MaxEventPayload, it is not in the result, and the caller passes it separately. A shorter
-// payload is always in the result: in the signed event, or after it if a long token leaves no room. See SplitEvent.
+// If the payload is longer than MaxEventPayload, it is not in the result, and the caller passes it separately. A
+// shorter payload is always in the result: in the signed event, or after it if a long token leaves no room. See
+// SplitEvent.
 func SignEvent(key crypto.Signer, rawToken []byte, req EventRequest, now time.Time) ([]byte, error) {
 	body, err := req.eventBodyOf(rawToken, now)
 	if err != nil {

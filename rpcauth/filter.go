@@ -20,8 +20,8 @@ const (
 	MaxTagExpr    = 128 // maximum bytes of an expression
 )
 
-// maxRegexpInstructions is the maximum number of instructions in a compiled expression. RE2 takes time proportional to the
-// instructions and the text. With repetitions such as x{1000}, 250 bytes can compile to 250,000 instructions,
+// maxRegexpInstructions is the maximum number of instructions in a compiled expression. RE2 takes time proportional to
+// the instructions and the text. With repetitions such as x{1000}, 250 bytes can compile to 250,000 instructions,
 // which take seconds for each tag value.
 const maxRegexpInstructions = 1000
 
@@ -82,7 +82,8 @@ func (f TagFilter) checkTagFilter() error {
 	case f.Tag == "" || len(f.Tag) > MaxTagFilter:
 		return fmt.Errorf("filter of a tag whose name has %d bytes: 1 to %d are allowed", len(f.Tag), MaxTagFilter)
 	case len(f.Expr) > MaxTagExpr:
-		return fmt.Errorf("filter of tag %q: an expression of %d bytes, the limit is %d", f.Tag, len(f.Expr), MaxTagExpr)
+		return fmt.Errorf("filter of tag %q: an expression of %d bytes, the limit is %d",
+			f.Tag, len(f.Expr), MaxTagExpr)
 	case !isUTF8WithoutControls(f.Tag) || !isUTF8WithoutControls(f.Expr):
 		return fmt.Errorf("filter of tag %q: invalid UTF-8 or control characters are not allowed", f.Tag)
 	}
@@ -138,7 +139,8 @@ func compileAnchored(expression string) (*regexp.Regexp, error) {
 		return nil, err
 	}
 	if steps := len(program.Inst); steps > maxRegexpInstructions {
-		return nil, fmt.Errorf("%d steps when compiled, the limit is %d; use smaller repetitions", steps, maxRegexpInstructions)
+		return nil, fmt.Errorf("%d steps when compiled, the limit is %d; use smaller repetitions",
+			steps, maxRegexpInstructions)
 	}
 	return regexp.Compile(whole)
 }

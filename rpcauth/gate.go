@@ -137,7 +137,8 @@ func (g *Gate) decide(r *http.Request) decision {
 		return d
 	case errors.Is(err, pki.ErrNotListed) && !(exists && rule.Anyone):
 		// The caller has proven its certificate and token, so it may learn the reason.
-		refuse(Unauthenticated, "this client was ended by the trust list that the root key signed after a theft; invite it again", err)
+		refuse(Unauthenticated,
+			"this client was ended by the trust list that the root key signed after a theft; invite it again", err)
 		return d
 	case err != nil && !(errors.Is(err, pki.ErrSignerRevoked) && exists && rule.Anyone):
 		refuse(Unauthenticated, string(Unauthenticated), err)

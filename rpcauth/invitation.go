@@ -88,7 +88,8 @@ func SignInvitation(key crypto.Signer, rawToken []byte, cluster pki.ClusterID, i
 		return nil, err
 	}
 	body := invitationBody{
-		Kind: uint8(i.Kind), Name: string(i.Name), Grants: i.Grants, Life: uint64(i.Life / time.Second), Ends: uint64(i.Ends.UnixMilli()),
+		Kind: uint8(i.Kind), Name: string(i.Name), Grants: i.Grants,
+		Life: uint64(i.Life / time.Second), Ends: uint64(i.Ends.UnixMilli()),
 		Knock: i.Knock, Keeper: i.Keeper, Host: i.Host, Token: rawToken,
 		Hosts: uint32(i.Hosts), Names: i.Names,
 	}
@@ -132,7 +133,8 @@ func (v *Verifier) VerifyInvitation(raw []byte, now time.Time) (*Invitation, err
 		}
 	}
 	return &Invitation{
-		Kind: pki.Kind(body.Kind), Name: pki.Name(body.Name), Grants: body.Grants, Life: time.Duration(body.Life) * time.Second, Ends: ends,
+		Kind: pki.Kind(body.Kind), Name: pki.Name(body.Name), Grants: body.Grants,
+		Life: time.Duration(body.Life) * time.Second, Ends: ends,
 		Knock: body.Knock, Keeper: body.Keeper, Host: body.Host, Token: token,
 		Hosts: int(body.Hosts), Names: body.Names,
 	}, nil
@@ -144,7 +146,8 @@ func (b *invitationBody) checkInvitation() error {
 		return err
 	}
 	if b.Life != 0 && (b.Life < uint64(pki.MinLife/time.Second) || b.Life > uint64(pki.RootLife/time.Second)) {
-		return fmt.Errorf("a lifetime of %d seconds: %d to %d are allowed", b.Life, pki.MinLife/time.Second, pki.RootLife/time.Second)
+		return fmt.Errorf("a lifetime of %d seconds: %d to %d are allowed",
+			b.Life, pki.MinLife/time.Second, pki.RootLife/time.Second)
 	}
 	if len(b.Host) != ed25519.PublicKeySize || b.Ends > maxUnixMillis {
 		return errors.New("a key or a time is invalid")
@@ -168,7 +171,8 @@ func (b *invitationBody) checkNameOrGlob() error {
 		_, err := pki.ParseName(b.Name)
 		return err
 	}
-	if b.Name != "" || pki.Kind(b.Kind) != pki.KindNode || b.Hosts == 0 || b.Hosts > MaxHosts || len(b.Names) > maxGrantSize {
+	if b.Name != "" || pki.Kind(b.Kind) != pki.KindNode || b.Hosts == 0 ||
+		b.Hosts > MaxHosts || len(b.Names) > maxGrantSize {
 		return fmt.Errorf("an invitation is for one name, or for 1 to %d hosts", MaxHosts)
 	}
 	return checkGlob(b.Names)

@@ -82,7 +82,9 @@ func newLimiter() *limiter {
 
 // runCheckIfAllowed runs check if the rate limit allows it, and reports whether check ran. If not, the call must
 // be refused.
-func (l *limiter) runCheckIfAllowed(now time.Time, source netip.Prefix, caller callerKey, check func() checkResult) bool {
+func (l *limiter) runCheckIfAllowed(
+	now time.Time, source netip.Prefix, caller callerKey, check func() checkResult,
+) bool {
 	if !l.isExempt(caller) {
 		l.checkMu.Lock()
 		defer l.checkMu.Unlock()

@@ -33,7 +33,9 @@ func checkEventName(word, name string) error {
 	}
 	for i, c := range []byte(name) {
 		if !isNameByte(c) || i == 0 && strings.IndexByte(".-"+punctuation, c) >= 0 {
-			return fmt.Errorf("%s name %q: letters, digits, '.', '_', '-', ':' and '@' are allowed, a letter or digit first", word, name)
+			return fmt.Errorf(
+				"%s name %q: letters, digits, '.', '_', '-', ':' and '@' are allowed, a letter or digit first",
+				word, name)
 		}
 	}
 	return nil

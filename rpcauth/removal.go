@@ -54,7 +54,8 @@ func SignRemoval(key crypto.Signer, rawToken []byte, req RemovalRequest, now tim
 		return nil, err
 	}
 	body := removalBody{
-		Node: req.Node, Key: req.Key[:], Sequence: req.Sequence, Prune: req.Prune, IssuedAt: uint64(now.UnixMilli()), Token: rawToken,
+		Node: req.Node, Key: req.Key[:], Sequence: req.Sequence,
+		Prune: req.Prune, IssuedAt: uint64(now.UnixMilli()), Token: rawToken,
 	}
 	if err := body.checkRemoval(); err != nil {
 		return nil, err
@@ -87,7 +88,8 @@ func (v *Verifier) VerifyRemoval(raw []byte, now time.Time) (*Removal, error) {
 		return nil, err
 	}
 	return &Removal{
-		Node: pki.Name(body.Node), Key: [32]byte(body.Key), Sequence: body.Sequence, Prune: body.Prune, Issued: issued, Token: token,
+		Node: pki.Name(body.Node), Key: [32]byte(body.Key), Sequence: body.Sequence,
+		Prune: body.Prune, Issued: issued, Token: token,
 	}, nil
 }
 

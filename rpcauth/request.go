@@ -161,7 +161,8 @@ func (k *requestKind) checkRequestBody(body signedBody) error {
 		return fmt.Errorf("lamport time %d: 1 to %d, which is %v after it was issued", b.LTime, most, pki.Tolerance)
 	}
 	if life := b.ExpiresAt - b.IssuedAt; life > uint64(k.maxLife.Milliseconds()) {
-		return fmt.Errorf("%s that lives for %v: the limit is %v", k.nounWithArticle, time.Duration(life)*time.Millisecond, k.maxLife)
+		return fmt.Errorf("%s that lives for %v: the limit is %v",
+			k.nounWithArticle, time.Duration(life)*time.Millisecond, k.maxLife)
 	}
 	return body.checkSpecific()
 }

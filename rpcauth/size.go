@@ -50,21 +50,25 @@ func signedSize(body any) int {
 	return signatureOverhead - 1 + maxCBORHeaderSize + len(encoded)
 }
 
-// CheckTokenSize returns an error if the token of a client with these grants would be too long to be issued, or too long
-// to travel with the events and queries that the grants allow.
+// CheckTokenSize returns an error if the token of a client with these grants would be too long to be issued, or too
+// long to travel with the events and queries that the grants allow.
 func CheckTokenSize(client pki.Name, grants []Grant) error {
 	size := signedSize(claims{
-		Subject: string(client), ExpiresAt: math.MaxUint32, NotBefore: math.MaxUint32, ID: make([]byte, 16), Grants: grants,
+		Subject: string(client), ExpiresAt: math.MaxUint32,
+		NotBefore: math.MaxUint32, ID: make([]byte, 16), Grants: grants,
 		Confirm: confirmation{okpKey{keyTypeOKP, curveEd25519, make([]byte, ed25519.PublicKeySize)}},
 	})
 	excess := size - maxTokenSize
 	for _, grant := range grants {
 		if verb := grant.Verb(); verb == FireEvent || verb == AskQuery {
 			// An event with a digest is longer than a short query.
-			event := eventBody{Coalesce: true, Digest: make([]byte, sha256.Size), Size: MaxLargePayload, requestBody: requestBody{
-				ID: make([]byte, 16), Name: strings.TrimPrefix(string(grant), string(verb)), Token: make([]byte, size),
-				LTime: maxUnixMillis, IssuedAt: maxUnixMillis, ExpiresAt: maxUnixMillis,
-			}}
+			event := eventBody{
+				Coalesce: true, Digest: make([]byte, sha256.Size), Size: MaxLargePayload, requestBody: requestBody{
+					ID: make([]byte, 16), Name: strings.TrimPrefix(string(grant), string(verb)),
+					Token: make([]byte, size),
+					LTime: maxUnixMillis, IssuedAt: maxUnixMillis, ExpiresAt: maxUnixMillis,
+				},
+			}
 			excess = max(excess, signedSize(event)-maxEventPacketBytes)
 		}
 	}

@@ -73,7 +73,9 @@ func (r ValueRequest) Check() error {
 }
 
 func (r ValueRequest) newBody(rawToken []byte, now time.Time) *valueBody {
-	body := &valueBody{requestBody: newRequest(rawToken, nil, now, now.Add(DefaultEventLife)), Unset: r.Unset, ReplacedNumber: r.Above}
+	body := &valueBody{
+		requestBody: newRequest(rawToken, nil, now, now.Add(DefaultEventLife)), Unset: r.Unset, ReplacedNumber: r.Above,
+	}
 	body.Name, body.Payload, body.LTime = r.Name, r.Text, LamportTime(now, r.LTime)
 	if r.Number > 1 {
 		body.LTime, body.ReplacedNumber = 1, r.Number-1
@@ -97,7 +99,8 @@ func (v *Verifier) VerifyValue(raw []byte, now time.Time) (*ValueChange, error) 
 	// The id is a hash, so that a client cannot sign two texts with one id.
 	digest := sha256.Sum256(raw)
 	return &ValueChange{
-		ID: [16]byte(digest[:]), Name: body.Name, Text: body.Payload, Number: max(body.LTime, body.ReplacedNumber+1), Token: token,
+		ID: [16]byte(digest[:]), Name: body.Name, Text: body.Payload,
+		Number: max(body.LTime, body.ReplacedNumber+1), Token: token,
 	}, nil
 }
 

@@ -61,7 +61,9 @@ func NewVerifier(trust *pki.Trust) *Verifier {
 	// The decoy has an invalid signature, whose verification takes as long as that of a valid signature. The last byte
 	// keeps the second half below the order of the curve, because Ed25519 rejects larger values immediately.
 	v.decoyKey = ed25519.PublicKey(decoyKey)
-	v.decoy = cose.Message{KeyID: cose.KeyIDOf(v.decoyKey), Payload: make([]byte, 200), Signature: sha512.Sum512([]byte(decoyKey))}
+	v.decoy = cose.Message{
+		KeyID: cose.KeyIDOf(v.decoyKey), Payload: make([]byte, 200), Signature: sha512.Sum512([]byte(decoyKey)),
+	}
 	v.decoy.Signature[ed25519.SignatureSize-1] = 0x0a
 	return v
 }

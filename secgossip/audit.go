@@ -16,7 +16,8 @@ func (n *Node) ShowAudit(record uint64, hash [32]byte) {
 	for _, peer := range n.members.RandomPeers(2 * witnessCount) {
 		if sent < witnessCount && peer.Record.Version().HasFeature(wire.Audit) {
 			sent++
-			_ = n.transport.Send(peer, wire.PacketAuditHead, wire.AuditHead{Number: record, Hash: hash}.Append(nil)) // after a loss, a later head covers this record too
+			// After a loss, a later head covers this record too.
+			_ = n.transport.Send(peer, wire.PacketAuditHead, wire.AuditHead{Number: record, Hash: hash}.Append(nil))
 		}
 	}
 }

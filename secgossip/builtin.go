@@ -51,7 +51,8 @@ func (n *Node) answerBuiltinQueries(ctx context.Context) {
 				err = n.Answer(q.ID, answer)
 			}
 			if err != nil {
-				n.config.Logger.Debug("cannot answer a built-in query", slog.String("query", q.Name), slog.Any("error", err))
+				n.config.Logger.Debug("cannot answer a built-in query",
+					slog.String("query", q.Name), slog.Any("error", err))
 				_ = n.NoAnswer(q.ID) // fails only if the query has ended
 			}
 		}

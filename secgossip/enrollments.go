@@ -15,7 +15,8 @@ func (n *Node) AskEnrollments(ctx context.Context, digest [32]byte) (lists [][]b
 	var mu sync.Mutex
 	var asked sync.WaitGroup
 	for _, p := range n.roster.ValidPeers() {
-		if _, known := n.members.Holder(string(p.Name)); !known || p.Name == n.config.Identity.Name || !n.roster.IsKeeper(p) {
+		if _, known := n.members.Holder(string(p.Name)); !known ||
+			p.Name == n.config.Identity.Name || !n.roster.IsKeeper(p) {
 			continue
 		}
 		asked.Go(func() {

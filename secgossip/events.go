@@ -112,7 +112,10 @@ func (n *Node) TakesTogether() bool { return n.members.Understand(wire.SignedBat
 // Follow returns early if ctx ends, onReceipt returns an error, the event expires or all remaining targets have
 // failed. The result is the sorted list of the targets that are absent or have not confirmed. The error is
 // ErrNotYours, ErrBusy, ErrChoosing, ErrClosed, a verification error or the error of onReceipt.
-func (n *Node) Follow(ctx context.Context, raw []byte, client ed25519.PublicKey, targets func([]string), onReceipt func(node string) error) (missing []string, err error) {
+func (n *Node) Follow(
+	ctx context.Context, raw []byte, client ed25519.PublicKey,
+	targets func([]string), onReceipt func(node string) error,
+) (missing []string, err error) {
 	if n.isClosed() {
 		return nil, ErrClosed
 	}

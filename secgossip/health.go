@@ -8,7 +8,8 @@ import (
 )
 
 // ShutOut is an error that explains why the cluster does not accept this node as a member. It wraps
-// pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn. It has these methods:
+// pki.ErrRevoked, pki.ErrNotListed, pki.ErrExpired, pki.ErrNotYetValid, ErrReplaced or ErrNotLetIn. It has these
+// methods:
 //
 //	Error() string
 //	Unwrap() error

@@ -12,7 +12,9 @@ import (
 // NewClusterKeyring creates the keyring of a new cluster. It contains the secret for connection preambles, and epoch 1
 // with the signed statements of the founding keeper.
 func NewClusterKeyring(founder Identity, trust *pki.Trust, now time.Time) (*keyring.Keyring, error) {
-	return epochs.NewClusterKeyring(epochs.Founder{Name: founder.Name, Credential: founder.Credential, SigningKey: founder.Signing}, trust, now)
+	return epochs.NewClusterKeyring(epochs.Founder{
+		Name: founder.Name, Credential: founder.Credential, SigningKey: founder.Signing,
+	}, trust, now)
 }
 
 // CheckKeyring returns pki.ErrForeign if an epoch in the keyring does not belong to this cluster. Decrypting

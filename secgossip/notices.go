@@ -33,10 +33,13 @@ const (
 )
 
 func newNotices(logger *slog.Logger) *observerQueue {
-	return &observerQueue{logger: logger, events: make(chan func(), maxEventNotices), changes: make(chan func(), maxChangeNotices)}
+	return &observerQueue{
+		logger: logger, events: make(chan func(), maxEventNotices), changes: make(chan func(), maxChangeNotices),
+	}
 }
 
-// addChange queues a call about a member or an epoch. It never waits, because membership must not wait for the observer.
+// addChange queues a call about a member or an epoch. It never waits, because membership must not wait for the
+// observer.
 func (q *observerQueue) addChange(f func()) { q.enqueueOrDrop(q.changes, f) }
 
 // addQuery queues a call about a query, after the user events that arrived earlier. It never waits.
@@ -52,7 +55,8 @@ func (q *observerQueue) enqueueOrDrop(queue chan<- func(), f func()) {
 	q.droppedCount.Add(1)
 	now, before := time.Now().Unix(), q.lastLogged.Load()
 	if now-before >= int64(noticeLogInterval/time.Second) && q.lastLogged.CompareAndSwap(before, now) {
-		q.logger.Error("member events or queries dropped: handlers or streams are too slow", slog.Uint64("count", q.droppedCount.Load()))
+		q.logger.Error("member events or queries dropped: handlers or streams are too slow",
+			slog.Uint64("count", q.droppedCount.Load()))
 	}
 }
 

@@ -85,13 +85,16 @@ func (n *Node) probeMember(ctx context.Context, member *guard.Peer, peers []*gua
 
 func (p *Probe) setRoute(to *guard.Peer, way wire.Route) {
 	// Reports cover only direct routes, so a forwarded route counts as "none".
-	if text := []string{wire.RouteUDP: "udp", wire.RouteTCP: "stream", wire.RouteNone: "none", wire.RouteForwarded: "none"}[way]; text != "" {
+	if text := []string{
+		wire.RouteUDP: "udp", wire.RouteTCP: "stream", wire.RouteNone: "none", wire.RouteForwarded: "none",
+	}[way]; text != "" {
 		p.Ways[string(to.Name)] = text
 	}
 }
 
 func probedEndpoint(at transport.ProbedEndpoint) ProbedEndpoint {
 	return ProbedEndpoint{At: at.At, Short: at.HasShortEcho, Full: at.HasFullEcho, Stream: []string{
-		wire.DialSucceeded: "yes", wire.DialRefused: "refused", wire.DialTimedOut: "silent", wire.DialWrongPeer: "stranger",
+		wire.DialSucceeded: "yes", wire.DialRefused: "refused",
+		wire.DialTimedOut: "silent", wire.DialWrongPeer: "stranger",
 	}[at.DialResult]}
 }

@@ -22,7 +22,9 @@ type RevocationList struct {
 
 // NewRevocationList returns an empty list, and makes trust use it for revocation checks.
 func NewRevocationList(trust *pki.Trust, logger *slog.Logger) *RevocationList {
-	l := &RevocationList{revocations: epochs.NewRevocations(epochs.RevocationsConfig{Trust: trust, Logger: logger}), trust: trust}
+	l := &RevocationList{
+		revocations: epochs.NewRevocations(epochs.RevocationsConfig{Trust: trust, Logger: logger}), trust: trust,
+	}
 	trust.SetRevoked(l.revocations.Revoked)
 	return l
 }
@@ -54,8 +56,8 @@ func (l *RevocationList) LearnIssuers(items [][]byte) {
 	}
 }
 
-// Update calls LearnIssuers and Learn, and writes the list to the folder of OpenRevocationList. The list also applies if
-// the write fails.
+// Update calls LearnIssuers and Learn, and writes the list to the folder of OpenRevocationList. The list also applies
+// if the write fails.
 func (l *RevocationList) Update(issuers, items [][]byte) error {
 	l.LearnIssuers(issuers)
 	l.revocations.Learn(items)

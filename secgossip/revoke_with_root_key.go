@@ -23,7 +23,9 @@ import (
 // The revocations that an evicted keeper has signed become invalid, so RevokeByRoot signs them again. It omits
 // revocations against other keepers, because an attacker who controls a keeper evicts the other keepers first.
 // valid holds the names of these keepers. After the theft of a keeper, use PlanRecovery instead.
-func (ss *SavedState) RevokeByRoot(root *pki.Authority, order RevocationRequest, now time.Time) (signed [][]byte, valid []string, err error) {
+func (ss *SavedState) RevokeByRoot(
+	root *pki.Authority, order RevocationRequest, now time.Time,
+) (signed [][]byte, valid []string, err error) {
 	refused := func(what string) ([][]byte, []string, error) { return nil, nil, fmt.Errorf("%w: %s", ErrRevoke, what) }
 	if !root.IsRoot() || order.Client || !slices.Contains([]Verb{VerbEvict, VerbBan, VerbUnban}, order.Verb) {
 		return refused("this needs the root key and an order to evict, ban or unban a node")
@@ -32,7 +34,8 @@ func (ss *SavedState) RevokeByRoot(root *pki.Authority, order RevocationRequest,
 		return refused(err.Error())
 	}
 	template := wire.Revocation{
-		Subject: wire.Subject{Kind: wire.KindNode, Name: order.Name}, Verb: wire.VerbEvict, IssuedBefore: now, IssuedAt: now,
+		Subject: wire.Subject{Kind: wire.KindNode, Name: order.Name},
+		Verb:    wire.VerbEvict, IssuedBefore: now, IssuedAt: now,
 		Reason: cmp.Or(order.Reason, "operator"),
 	}
 	switch order.Verb {
@@ -96,7 +99,9 @@ func (ss *SavedState) knownAsKeeper(name string) bool {
 
 // signWithOneTimeKeeper certifies a new keeper with the root key, signs revocations with it, and destroys its
 // key. It returns pairs of revocation and credential.
-func (ss *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revocation, now time.Time) (signed [][]byte, err error) {
+func (ss *SavedState) signWithOneTimeKeeper(
+	root *pki.Authority, all []wire.Revocation, now time.Time,
+) (signed [][]byte, err error) {
 	key, err := keyring.NewSigningKey()
 	if err != nil {
 		return nil, err
@@ -123,7 +128,8 @@ func (ss *SavedState) signWithOneTimeKeeper(root *pki.Authority, all []wire.Revo
 		life = max(life, revocation.IssuedAt.Sub(now)+pki.MinLife) // the credential must be valid at IssuedAt
 	}
 	issued, err := root.Node(pki.NodeRequest{
-		Name: name, SigningKey: key.Public().(ed25519.PublicKey), AgreementKey: agreement.Public(), Roles: []pki.Role{pki.RoleKeeper}, Life: life,
+		Name: name, SigningKey: key.Public().(ed25519.PublicKey),
+		AgreementKey: agreement.Public(), Roles: []pki.Role{pki.RoleKeeper}, Life: life,
 	}, now)
 	if err != nil {
 		return nil, err

@@ -19,7 +19,8 @@ func (n *Node) loadState() (err error) {
 		return err
 	}
 	if damaged := n.journal.DamageError(); damaged != nil {
-		c.Logger.Warn("event journal damaged, renamed to .bad: events from before this start are not accepted", slog.Any("error", damaged))
+		c.Logger.Warn("event journal damaged, renamed to .bad: events from before this start are not accepted",
+			slog.Any("error", damaged))
 	}
 	for _, step := range []func() error{
 		n.firstSeen.Load, // first, because loading the other files adds entries to it

@@ -46,7 +46,9 @@ func ReadSavedState(stateDir string, trust *pki.Trust, now time.Time) *SavedStat
 		}
 	}
 	k.revocations = epochs.ReadRevocations(folder, trust, now)
-	for _, name := range []string{members.RecordsFile, epochs.RevocationsFile, health.ReplacedFile, members.OwnTagsFile, persist.ClocksFile} {
+	for _, name := range []string{
+		members.RecordsFile, epochs.RevocationsFile, health.ReplacedFile, members.OwnTagsFile, persist.ClocksFile,
+	} {
 		if _, err := folder.Read(name, epochs.MaxRevocationsFile); errors.Is(err, pki.ErrForeign) {
 			k.foreignErr = err
 			break
@@ -74,7 +76,8 @@ func (ss *SavedState) Refusal(own *pki.Credential) error {
 // of other nodes, and other data that the cluster cannot supply again.
 func BackedUp() []string {
 	return []string{
-		epochs.TrustListsFile, epochs.RevocationsFile, members.RecordsFile, members.TagsFile, members.IssuersFile, members.AcceptedFile, persist.ClocksFile, members.OwnTagsFile,
+		epochs.TrustListsFile, epochs.RevocationsFile, members.RecordsFile, members.TagsFile,
+		members.IssuersFile, members.AcceptedFile, persist.ClocksFile, members.OwnTagsFile,
 		firstseen.File,
 	}
 }
@@ -97,7 +100,8 @@ func (ss *SavedState) Holder(name pki.Name) (at netip.AddrPort, since time.Time,
 func (ss *SavedState) NodeAt(at netip.Addr) (name string) {
 	for _, r := range ss.nodes {
 		switch {
-		case at.IsLoopback() || r.IsLeaving || !slices.ContainsFunc(r.Endpoints, func(e netip.AddrPort) bool { return e.Addr() == at }):
+		case at.IsLoopback() || r.IsLeaving ||
+			!slices.ContainsFunc(r.Endpoints, func(e netip.AddrPort) bool { return e.Addr() == at }):
 		case name != "":
 			return ""
 		default:

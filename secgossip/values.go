@@ -152,7 +152,10 @@ func (n *Node) SetValueFor(ctx context.Context, client *rpcauth.Token, req rpcau
 
 func (n *Node) exportValueResult(r values.Result) ValueResult {
 	trust := n.config.Trust
-	return ValueResult{IsAccepted: r.IsAccepted, Present: exportValue(r.CurrentValue, trust), Former: exportValue(r.FormerValue, trust)}
+	return ValueResult{
+		IsAccepted: r.IsAccepted, Present: exportValue(r.CurrentValue, trust),
+		Former: exportValue(r.FormerValue, trust),
+	}
 }
 
 // SignedValues returns the values for another process, which calls VerifyValue. Each signed value is followed by the

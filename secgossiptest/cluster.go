@@ -54,7 +54,9 @@ func NewCluster(t testing.TB, size int, configure ...func(name string, config *s
 		t.Fatalf("secgossiptest: a cluster of %d nodes: want at least 1", size)
 	}
 	c := &Cluster{t: t, keeper: homedir.Home(filepath.Join(t.TempDir(), "home"))}
-	request := homedir.InitRequest{Cluster: "test", Node: "node-1", Passphrase: []byte(rand.Text()), WorkFactor: workFactor}
+	request := homedir.InitRequest{
+		Cluster: "test", Node: "node-1", Passphrase: []byte(rand.Text()), WorkFactor: workFactor,
+	}
 	c.failOnError(c.keeper.Init(t.Context(), request, time.Now()))
 	for i := range size {
 		name, dir, config := fmt.Sprint("node-", i+1), string(c.keeper), c.Config()

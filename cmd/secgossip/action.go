@@ -64,7 +64,9 @@ func (e *env) askForAction(ctx context.Context, name string) error {
 		ExitCode int    `json:"exit_code"`
 	}{name, outcome.ExitCode})
 	if err == nil && outcome.ExitCode != 0 {
-		return &homedir.Problem{Err: &actionError{name, outcome.ExitCode}, Next: "see the agent's log for the command's output"}
+		return &homedir.Problem{
+			Err: &actionError{name, outcome.ExitCode}, Next: "see the agent's log for the command's output",
+		}
 	}
 	return err
 }

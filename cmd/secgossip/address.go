@@ -74,7 +74,8 @@ func (e *env) agentAddress(at homedir.Home, inHome string) (addr, from string, e
 		addr, from = theirs, serfAddrVariable
 	}
 	if addr = cmp.Or(addr, defaultRPC); from != "" && from != serfAddrVariable && theirs != "" && theirs != addr {
-		e.warn(fmt.Sprintf("%s=%s is ignored: %s contains %s; use --rpc-addr to call another agent", serfAddrVariable, safeText(theirs), from, safeText(addr)))
+		e.warn(fmt.Sprintf("%s=%s is ignored: %s contains %s; use --rpc-addr to call another agent",
+			serfAddrVariable, safeText(theirs), from, safeText(addr)))
 	}
 	if err := client.CheckAddr(addr); err != nil && from != "" {
 		return "", "", fmt.Errorf("%w: %s: %w", errUsage, from, err)

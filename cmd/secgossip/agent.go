@@ -95,7 +95,9 @@ func newAgentCmd(e *env) *cobra.Command {
 		files = append(files, path)
 		return nil
 	}
-	f.Func("config-file", "read settings from `FILE`; repeatable, merged in order (default config.yaml and config.d in the home)", addFile)
+	f.Func("config-file",
+		"read settings from `FILE`; repeatable, merged in order (default config.yaml and config.d in the home)",
+		addFile)
 	f.Func("config-dir", "read the settings files in `FOLDER`, merged in name order; repeatable", addFile)
 	return cmd
 }

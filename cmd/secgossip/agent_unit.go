@@ -30,7 +30,8 @@ func (e *env) warnOfReadOnlyPaths(ctx context.Context, at homedir.Home, all sett
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	// Without systemd or the unit, the output has no protected folders.
-	unit, _ := exec.CommandContext(ctx, "systemctl", "show", "--property=ProtectSystem,ReadWritePaths", service).Output()
+	unit, _ := exec.CommandContext(ctx, "systemctl", "show",
+		"--property=ProtectSystem,ReadWritePaths", service).Output()
 	paths := slices.Clone(all.HandlerDefaults.Writable)
 	for _, spec := range all.Handlers {
 		paths = append(paths, spec.Settings.Writable...)
@@ -39,7 +40,8 @@ func (e *env) warnOfReadOnlyPaths(ctx context.Context, at homedir.Home, all sett
 	for _, path := range slices.Compact(paths) {
 		if physical, err := filepath.EvalSymlinks(path); err == nil && isReadOnlyInUnit(string(unit), physical) {
 			e.warn(fmt.Sprintf("%s makes the writable path %q read-only: add %s under [Service] with "+
-				"`systemctl edit secgossip`, and restart the agent", service, path, shell.Quote("ReadWritePaths="+path)))
+				"`systemctl edit secgossip`, and restart the agent",
+				service, path, shell.Quote("ReadWritePaths="+path)))
 		}
 	}
 }

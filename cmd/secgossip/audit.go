@@ -54,7 +54,9 @@ func newAuditShowCmd(e *env) *cobra.Command {
 				if r.Time.Before(begin) || by != "" && !isBy || name != "" && !fits || refused && r.Result == "" {
 					return nil
 				}
-				return e.printRecord(r, func() string { return auditLine(r, r.Token != first[r.Actor] && r.Token != "") })
+				return e.printRecord(r, func() string {
+					return auditLine(r, r.Token != first[r.Actor] && r.Token != "")
+				})
 			})
 			if err == nil && !named {
 				e.warn(fmt.Sprintf("no record names a client or node %.64q", by))
@@ -112,7 +114,10 @@ func (e *env) readAudit(each func(audit.Record, audit.Hash) error) (node string,
 	} else if errors.Is(err, fs.ErrPermission) {
 		err = &homedir.Problem{Err: err, Next: "run this as root, or as the agent's user"}
 	} else if err == nil && head.Number == 0 {
-		err = &homedir.Problem{Err: fmt.Errorf("%s has no audit log", dir.State()), Next: "start the agent of this host, which writes the audit log"}
+		err = &homedir.Problem{
+			Err:  fmt.Errorf("%s has no audit log", dir.State()),
+			Next: "start the agent of this host, which writes the audit log",
+		}
 	}
 	return by.Name, head, err
 }
@@ -167,7 +172,8 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 			if err := e.printResult(view, func(w io.Writer) {
 				fmt.Fprintf(w, "Records %d to %d are as they were written.\n", view.FirstNumber, head.Number)
 				if len(view.Witnesses) > 0 {
-					fmt.Fprintf(w, "Other members have seen them, and confirm them: %s.\n", safeText(strings.Join(view.Witnesses, ", ")))
+					fmt.Fprintf(w, "Other members have seen them, and confirm them: %s.\n",
+						safeText(strings.Join(view.Witnesses, ", ")))
 				} else if asking == nil && len(missing) == 0 {
 					fmt.Fprintln(w, "No other member has seen them yet. The agent notifies some members every minute.")
 				}
@@ -184,7 +190,9 @@ func newAuditVerifyCmd(e *env) *cobra.Command {
 
 // askWitnesses returns the heads (record numbers with their hashes) of a node's audit log that other members have
 // stored. It also returns the members that did not answer.
-func (e *env) askWitnesses(ctx context.Context, node string) (witnessed map[string][]audit.Head, missing []string, err error) {
+func (e *env) askWitnesses(
+	ctx context.Context, node string,
+) (witnessed map[string][]audit.Head, missing []string, err error) {
 	s, err := e.connect()
 	if err != nil {
 		return nil, nil, err
@@ -194,12 +202,16 @@ func (e *env) askWitnesses(ctx context.Context, node string) (witnessed map[stri
 		return nil, nil, s.explainCallError(err)
 	}
 	witnessed = make(map[string][]audit.Head)
-	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
+	missing, err = s.Ask(ctx, rpcauth.QueryRequest{
+		Name: rpcauth.WitnessQuery, Payload: []byte(node), Timeout: min(s.timeout, outcomeTimeout),
+	}, client.QueryCallbacks{
 		Replied: func(r client.Reply) {
 			if heads, err := audit.DecodeHeads(r.Payload); r.Kind == client.Answer && err == nil && r.Node != node {
 				witnessed[r.Node] = heads
 			}
 		},
 	})
-	return witnessed, slices.DeleteFunc(missing, func(name string) bool { return name == node }), s.explainCallError(err)
+	return witnessed, slices.DeleteFunc(missing, func(name string) bool {
+		return name == node
+	}), s.explainCallError(err)
 }

@@ -26,7 +26,10 @@ func newBackupCmd(e *env) *cobra.Command {
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
 			out := args[0]
 			if _, err := os.Lstat(out); out != "-" && err == nil {
-				return &homedir.Problem{Err: fmt.Errorf("%s: %w", out, os.ErrExist), Next: "a backup is never overwritten: name another file"}
+				return &homedir.Problem{
+					Err:  fmt.Errorf("%s: %w", out, os.ErrExist),
+					Next: "a backup is never overwritten: name another file",
+				}
 			}
 			if err := passphrase.checkFlags(at); err != nil {
 				return err
@@ -102,7 +105,8 @@ func newRestoreCmd(e *env) *cobra.Command {
 				defer file.Close()
 				order.Source = file
 			} else if passphraseFile == "" || passphraseFile == "-" {
-				return fmt.Errorf("%w: with the backup on stdin, pass its passphrase in a file with --passphrase-file", errUsage)
+				return fmt.Errorf("%w: with the backup on stdin, pass its passphrase in a file with --passphrase-file",
+					errUsage)
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
@@ -119,7 +123,8 @@ func newRestoreCmd(e *env) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&onlyRoot, "root", false, "restore only the root key, into the existing home")
-	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the passphrase from `FILE`, - for stdin (default: ask)")
+	flags.StringVar(&passphraseFile, "passphrase-file", "",
+		"read the passphrase from `FILE`, - for stdin (default: ask)")
 	return cmd
 }
 
@@ -130,7 +135,8 @@ func (e *env) restoreHome(ctx context.Context, at homedir.Home, order homedir.Re
 	}
 	e.recordChange("the home %s was restored", at)
 	view := map[string]any{
-		"home": string(at), "cluster": restored.Cluster, "node": restored.Node, "made": restored.CreatedAt, "root": restored.Root,
+		"home": string(at), "cluster": restored.Cluster, "node": restored.Node,
+		"made": restored.CreatedAt, "root": restored.Root,
 		"renewed": append([]string{}, restored.RenewedCertificates...),
 	}
 	var own restoredSettings
@@ -144,7 +150,8 @@ func (e *env) restoreHome(ctx context.Context, at homedir.Home, order homedir.Re
 	// Later commands must call the restored host, not the host that --rpc-addr has named for the comparison.
 	e.rpcAddr = ""
 	return e.printResult(view, e.withHints(func(w io.Writer) {
-		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n", at, formatDate(restored.CreatedAt), restored.Cluster)
+		fmt.Fprintf(w, "%s is restored to its state at %s, in cluster %s.\n",
+			at, formatDate(restored.CreatedAt), restored.Cluster)
 		if len(restored.RenewedCertificates) > 0 {
 			fmt.Fprintf(w, "Renewed: %s.\n", strings.Join(restored.RenewedCertificates, ", "))
 		}
@@ -155,7 +162,8 @@ func (e *env) restoreHome(ctx context.Context, at homedir.Home, order homedir.Re
 			fmt.Fprintf(w, "Its keys open with %s: set unlock-passphrase-file or unlock-identity-file, or put the file at the path in config.yaml.\n", restored.Opener)
 		}
 		if advertised, err := settings.ReadAdvertise(at); err == nil && len(advertised) > 0 {
-			fmt.Fprintf(w, "Its advertised address is %s. If this host has another address, correct `advertise` in %s first.\n",
+			fmt.Fprintf(w,
+				"Its advertised address is %s. If this host has another address, correct `advertise` in %s first.\n",
 				safeText(strings.Join(advertised, ", ")), filepath.Join(string(at), "config.yaml"))
 		}
 		if restored.Node != "" {

@@ -108,11 +108,16 @@ func (e *env) connectWithSocket() (*session, error) {
 		return nil, err
 	case errors.Is(wrong, fs.ErrPermission):
 		return nil, &homedir.Problem{
-			Err:  fmt.Errorf("%w: only root can ask the agent of this host without a client, and the group that local-group names", errForbidden),
+			Err: fmt.Errorf(
+				"%w: only root can ask the agent of this host without a client, and the group that local-group names",
+				errForbidden),
 			Next: "run this as root; or set local-group in the agent's settings to one of your groups, and restart the agent. The group must be able to enter the agent's state directory",
 		}
 	case wrong != nil:
-		return nil, &homedir.Problem{Err: fmt.Errorf("%w: %w", errUnreachable, wrong), Next: "start the agent of this host. If it does not start, run `secgossip doctor`"}
+		return nil, &homedir.Problem{
+			Err:  fmt.Errorf("%w: %w", errUnreachable, wrong),
+			Next: "start the agent of this host. If it does not start, run `secgossip doctor`",
+		}
 	}
 	return e.connectToHost(socket), nil
 }
@@ -188,7 +193,9 @@ func (e *env) socketIfEvicted(err error) *session {
 	return e.connectToHost(socket)
 }
 
-func (e *env) callWith(ctx context.Context, open func() (*session, error), f func(ctx context.Context, s *session) error) error {
+func (e *env) callWith(
+	ctx context.Context, open func() (*session, error), f func(ctx context.Context, s *session) error,
+) error {
 	return useSession(open, func(s *session) error {
 		ctx, cancel := context.WithTimeout(ctx, e.timeout)
 		defer cancel()
@@ -221,7 +228,8 @@ func (s *session) explainCallError(err error) error {
 	var broken *net.OpError // error of an open stream
 	switch {
 	case isRefusedHandshake(err):
-		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w", errForbidden, addr, rootCause(err))
+		return fmt.Errorf("%w: the agent at %s does not accept this client's certificate: %w",
+			errForbidden, addr, rootCause(err))
 	case errors.Is(err, client.ErrOtherNode):
 		return fmt.Errorf("%w: %w", errUnreachable, rootCause(err)) // the cause already includes a hint
 	case errors.Is(err, pki.ErrRevoked), errors.Is(err, pki.ErrNotListed):
@@ -231,7 +239,8 @@ func (s *session) explainCallError(err error) error {
 		}
 	case errors.Is(err, pki.ErrExpired), errors.Is(err, pki.ErrNotYetValid):
 		return &homedir.Problem{
-			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w", errUnreachable, addr, rootCause(err)),
+			Err: fmt.Errorf("%w: the agent at %s runs, but the cluster does not accept its node: %w",
+				errUnreachable, addr, rootCause(err)),
 			Next: "a keeper renews its certificate until 30 days after the expiry: see that agent's log for the obstacle. After that, " +
 				"enroll that host again: `keeper: secgossip invite NAME` on a keeper, and `other: secgossip enroll` there once its home is moved away. If the date here is wrong, set the clock",
 		}
@@ -247,7 +256,8 @@ func (s *session) explainCallError(err error) error {
 		}
 	case isAnyOf(err, pki.ErrForeign, pki.ErrProfile, pki.ErrMismatch): // the client rejected the agent's certificate
 		return &homedir.Problem{
-			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w", errUnreachable, addr, rootCause(err)),
+			Err: fmt.Errorf("%w: %s has no valid certificate of this cluster: %w",
+				errUnreachable, addr, rootCause(err)),
 			Next: "another cluster's agent may listen there, or bundle.pem in your home is another cluster's; " +
 				"select the right agent with --rpc-addr",
 		}

@@ -42,7 +42,9 @@ func (e *env) completeRevocable() completer {
 	return completeFrom(func(args []string) []string {
 		switch {
 		case len(args) == 0:
-			kinds := []string{"client\tonly the client of the name that follows", "node\tonly the host of the name that follows"}
+			kinds := []string{
+				"client\tonly the client of the name that follows", "node\tonly the host of the name that follows",
+			}
 			return slices.Concat(kinds, e.listMemberNames(unevictedStatuses...), e.listClientNames())
 		case len(args) > 1:
 			return nil
@@ -55,11 +57,15 @@ func (e *env) completeRevocable() completer {
 	})
 }
 
-var unevictedStatuses = slices.DeleteFunc(slices.Clone(statuses), func(status string) bool { return status == "evicted" })
+var unevictedStatuses = slices.DeleteFunc(slices.Clone(statuses), func(status string) bool {
+	return status == "evicted"
+})
 
 // completeNodeFlag completes the value of a flag with member names.
 func (e *env) completeNodeFlag(cmd *cobra.Command, flag string) {
-	if err := cmd.RegisterFlagCompletionFunc(flag, completeFrom(func([]string) []string { return e.listMemberNames() })); err != nil {
+	if err := cmd.RegisterFlagCompletionFunc(flag, completeFrom(func([]string) []string {
+		return e.listMemberNames()
+	})); err != nil {
 		panic("internal error: " + err.Error()) // the flag does not exist
 	}
 }
@@ -72,7 +78,9 @@ func (e *env) completeBannedNames() completer {
 		}
 		e.callForCompletion(func(ctx context.Context, s *session) error {
 			answer, err := s.ListRevocations(ctx, new(secgossipv1.ListRevocationsRequest))
-			names = namesWhere(answer.GetRevocations(), func(r *secgossipv1.Revocation) (string, bool) { return r.GetName(), r.GetVerb() == "ban" })
+			names = namesWhere(answer.GetRevocations(), func(r *secgossipv1.Revocation) (string, bool) {
+				return r.GetName(), r.GetVerb() == "ban"
+			})
 			return err
 		})
 		return names
@@ -82,7 +90,8 @@ func (e *env) completeBannedNames() completer {
 func (e *env) listMemberNames(statuses ...string) (names []string) {
 	e.callForCompletion(func(ctx context.Context, s *session) error {
 		names = namesWhere(s.fetchMembers(ctx), func(m *secgossipv1.Member) (string, bool) {
-			return m.GetName() + "\tnode, " + m.GetStatus(), len(statuses) == 0 || slices.Contains(statuses, m.GetStatus())
+			return m.GetName() + "\tnode, " + m.GetStatus(), len(statuses) == 0 ||
+				slices.Contains(statuses, m.GetStatus())
 		})
 		return nil
 	})

@@ -13,7 +13,9 @@ import (
 // writeBundle writes a support bundle with the findings, settings, statistics and log to a new file.
 func (e *env) writeBundle(ctx context.Context, path string, view doctorView) error {
 	at := homedir.Home(view.Home)
-	b := &doctor.Bundle{CreatedAt: time.Now().UTC().Format(time.RFC3339), Release: release(), System: doctor.System(), Findings: view}
+	b := &doctor.Bundle{
+		CreatedAt: time.Now().UTC().Format(time.RFC3339), Release: release(), System: doctor.System(), Findings: view,
+	}
 	b.AddHome(at)
 	if view.Agent == "running" {
 		if err := e.addAgentToBundle(ctx, at, b); err != nil {
@@ -81,6 +83,7 @@ func (e *env) addAgentToBundle(ctx context.Context, at homedir.Home, b *doctor.B
 func readJournal(ctx context.Context) string {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	lines, _ := exec.CommandContext(ctx, "journalctl", "--no-pager", "--output=cat", "--lines=500", "--unit=secgossip").Output()
+	lines, _ := exec.CommandContext(ctx, "journalctl", "--no-pager",
+		"--output=cat", "--lines=500", "--unit=secgossip").Output()
 	return string(lines)
 }

@@ -20,9 +20,14 @@ func (s *session) askReachability(ctx context.Context) []doctor.ProbeReport {
 		return all
 	}
 	for _, p := range answer.GetProbes() {
-		h := doctor.ProbeReport{Node: p.GetNode(), Problem: p.GetProblem(), SeenFrom: p.GetSeenFrom(), Ways: orEmpty(p.GetWays())}
+		h := doctor.ProbeReport{
+			Node: p.GetNode(), Problem: p.GetProblem(), SeenFrom: p.GetSeenFrom(), Ways: orEmpty(p.GetWays()),
+		}
 		for _, e := range p.GetEndpoints() {
-			h.Endpoints = append(h.Endpoints, doctor.EndpointResult{Endpoint: e.GetEndpoint(), HasShortPacket: e.GetShort(), HasFullPacket: e.GetFull(), Stream: e.GetStream()})
+			h.Endpoints = append(h.Endpoints, doctor.EndpointResult{
+				Endpoint: e.GetEndpoint(), HasShortPacket: e.GetShort(),
+				HasFullPacket: e.GetFull(), Stream: e.GetStream(),
+			})
 		}
 		all = append(all, h)
 	}

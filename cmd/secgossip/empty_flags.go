@@ -56,7 +56,8 @@ func parseTagFilter(text string) (name, expression string, err error) {
 func isEmptyFlag(flag *pflag.Flag) bool {
 	if list, is := flag.Value.(pflag.SliceValue); is {
 		entries := list.GetSlice()
-		return len(entries) == 0 || slices.ContainsFunc(entries, func(entry string) bool { return len(scalar.SplitWords(entry)) == 0 })
+		return len(entries) == 0 ||
+			slices.ContainsFunc(entries, func(entry string) bool { return len(scalar.SplitWords(entry)) == 0 })
 	}
 	return flag.Value.Type() == "string" && flag.Value.String() == ""
 }

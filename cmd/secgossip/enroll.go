@@ -122,25 +122,26 @@ func (e *env) enrollHome(ctx context.Context, at homedir.Home, invitation enroll
 		return who, err
 	}
 	onRetry := func(err error) { e.warn(fmt.Sprintf("asking the keeper again: %v", err)) }
-	_, err = at.Redeem(ctx, invitation, name, onRetry, func(got *enroll.Admission, admitted *homedir.IssuedIdentity) (err error) {
-		who = got.Identity
-		if who.Kind == pki.KindClient {
-			admitted.RPCAddr = e.clientRPC()
-			if clientAlone {
-				return nil // the new client calls the local agent
+	_, err = at.Redeem(ctx, invitation, name, onRetry,
+		func(got *enroll.Admission, admitted *homedir.IssuedIdentity) (err error) {
+			who = got.Identity
+			if who.Kind == pki.KindClient {
+				admitted.RPCAddr = e.clientRPC()
+				if clientAlone {
+					return nil // the new client calls the local agent
+				}
+				if e.rpcAddr == "" && len(got.Join) == 1 {
+					admitted.RPCAddr = got.Keeper + "@" + got.Join[0]
+				}
+				if admitted.RPCAddr == defaultRPC {
+					e.warn("the keeper's agent accepts calls only from its own host. On another host, use --rpc-addr to select an agent that accepts remote calls")
+				}
+				return nil
 			}
-			if e.rpcAddr == "" && len(got.Join) == 1 {
-				admitted.RPCAddr = got.Keeper + "@" + got.Join[0]
-			}
-			if admitted.RPCAddr == defaultRPC {
-				e.warn("the keeper's agent accepts calls only from its own host. On another host, use --rpc-addr to select an agent that accepts remote calls")
-			}
-			return nil
-		}
-		first.RetryJoin, first.Profile = got.Join, got.Profile
-		admitted.Config, err = first.MarshalFor(at)
-		return err
-	})
+			first.RetryJoin, first.Profile = got.Join, got.Profile
+			admitted.Config, err = first.MarshalFor(at)
+			return err
+		})
 	return who, err
 }
 
@@ -162,7 +163,10 @@ func chooseNodeName(invitation enroll.Invitation, node string) (pki.Name, error)
 		err = errors.New("every host is called localhost")
 	}
 	if err != nil {
-		return "", &homedir.Problem{Err: fmt.Errorf("%w: the host name is not a valid node name: %w", errUsage, err), Next: "choose a name with --node; the invitation was not used"}
+		return "", &homedir.Problem{
+			Err:  fmt.Errorf("%w: the host name is not a valid node name: %w", errUsage, err),
+			Next: "choose a name with --node; the invitation was not used",
+		}
 	}
 	return name, nil
 }

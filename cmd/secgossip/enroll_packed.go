@@ -67,23 +67,24 @@ func (e *env) installPacked(ctx context.Context, at homedir.Home, p *homedir.Pac
 	if err != nil {
 		return err
 	}
-	return e.printResult(map[string]string{"node": string(got.Name), "home": string(at)}, e.withHints(func(w io.Writer) {
-		title := string(got.Name)
-		if p.IsKeeper() {
-			title = "the keeper " + title
-		}
-		if got.HasReplaced {
-			fmt.Fprintf(w, "This host is %s now, with new keys. Its settings and state stay. %s", title, agentText)
-		} else {
-			fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", title, at, agentText)
-		}
-		if !got.HasReplaced && !settings.HasJoinTargets(at) {
-			fmt.Fprint(w, "It has no address to join. Add a member's address to retry-join in config.yaml.\n")
-		}
-		if p.IsKeeper() {
-			describeKeeperAccess(w, at, got)
-		}
-	}))
+	return e.printResult(map[string]string{"node": string(got.Name), "home": string(at)},
+		e.withHints(func(w io.Writer) {
+			title := string(got.Name)
+			if p.IsKeeper() {
+				title = "the keeper " + title
+			}
+			if got.HasReplaced {
+				fmt.Fprintf(w, "This host is %s now, with new keys. Its settings and state stay. %s", title, agentText)
+			} else {
+				fmt.Fprintf(w, "This host is %s now. Everything is in %s. %s", title, at, agentText)
+			}
+			if !got.HasReplaced && !settings.HasJoinTargets(at) {
+				fmt.Fprint(w, "It has no address to join. Add a member's address to retry-join in config.yaml.\n")
+			}
+			if p.IsKeeper() {
+				describeKeeperAccess(w, at, got)
+			}
+		}))
 }
 
 // settingsOfPacked returns the settings from the flags, and the settings that p suggests. Flags and the home's

@@ -101,7 +101,8 @@ func newEventCmd(e *env) *cobra.Command {
 		if err := options(cmd); err != nil {
 			return err
 		}
-		req.Coalesce = req.Coalesce && cmd.Flags().Changed("coalesce") // otherwise handlers would run only for the last line
+		// Otherwise handlers would run only for the last line.
+		req.Coalesce = req.Coalesce && cmd.Flags().Changed("coalesce")
 		return useSession(e.connect, func(s *session) error { return e.fireFromStdin(cmd.Context(), s, req) })
 	}
 	rolling = addRollingFlag(cmd)
@@ -203,18 +204,20 @@ func (e *env) fireAndShow(ctx context.Context, s *session, req rpcauth.EventRequ
 		isExplained := e.explainMissingHandlers(ctx, s, req.Name, len(hosts), namesWhere(hosts, hasNoHandler))
 		return dropHintIf(isExplained, resultError(event.ID, hosts))
 	}
-	return silentNodesError(missing, "`secgossip members` shows their status; a host that is back before the event expires receives it then")
+	return silentNodesError(missing,
+		"`secgossip members` shows their status; a host that is back before the event expires receives it then")
 }
 
-// explainUncertainDelivery extends an error of Fire with a warning that the agent may have sent the event anyway. If the
-// event has no ID, it returns err unchanged.
+// explainUncertainDelivery extends an error of Fire with a warning that the agent may have sent the event anyway. If
+// the event has no ID, it returns err unchanged.
 func explainUncertainDelivery(event client.Event, err error) error {
 	if event.ID == "" {
 		return err
 	}
 	return &homedir.Problem{
-		Err:  fmt.Errorf("%w; event %s may have been sent", err, event.ID),
-		Next: fmt.Sprintf("before you fire it again, see whether it has run: `secgossip handlers runs --event %s`", event.ID),
+		Err: fmt.Errorf("%w; event %s may have been sent", err, event.ID),
+		Next: fmt.Sprintf("before you fire it again, see whether it has run: `secgossip handlers runs --event %s`",
+			event.ID),
 	}
 }
 

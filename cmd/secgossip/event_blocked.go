@@ -42,8 +42,8 @@ func (e *env) reportBlockedHandlers(ctx context.Context, s *session, wait eventW
 	}
 }
 
-// listDegradedHandlerProblems returns the problems of handlers that cannot run. Each problem names its hosts. The list is
-// empty if a call fails, because the wait itself reports a lost agent.
+// listDegradedHandlerProblems returns the problems of handlers that cannot run. Each problem names its hosts. The list
+// is empty if a call fails, because the wait itself reports a lost agent.
 func (s *session) listDegradedHandlerProblems(ctx context.Context) (blocked []*secgossipv1.Problem) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()

@@ -20,9 +20,10 @@ import (
 
 // invitedView is the JSON output about the hosts and clients that a revoked client has invited.
 type invitedView struct {
-	Invitees             []enrollmentView `json:"invited,omitempty"`        // invited identities that remain valid
-	UnrecordedIdentities []enrollmentView `json:"unrecorded,omitempty"`     // valid identities whose inviter is unknown
-	SilentKeepers        []string         `json:"silent_keepers,omitempty"` // keepers that did not report their enrollments
+	Invitees             []enrollmentView `json:"invited,omitempty"`    // invited identities that remain valid
+	UnrecordedIdentities []enrollmentView `json:"unrecorded,omitempty"` // valid identities whose inviter is unknown
+	// keepers that did not report their enrollments
+	SilentKeepers []string `json:"silent_keepers,omitempty"`
 
 	isKindUnknown bool // the agent revoked a kind of which it knows no identity with this name
 }
@@ -38,8 +39,12 @@ type enrollmentView struct {
 
 // revokeName asks the agent to revoke a name. Unless the user gave a kind, the agent decides whether the name
 // is a host, a client or both.
-func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool) error {
-	order := &secgossipv1.RevokeNameRequest{Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), WithInvited: withInvited}
+func (e *env) revokeName(
+	ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool,
+) error {
+	order := &secgossipv1.RevokeNameRequest{
+		Verb: req.GetVerb(), Name: req.GetName(), Reason: req.GetReason(), WithInvited: withInvited,
+	}
 	switch {
 	case req.GetClient():
 		order.Kind = "client"
@@ -53,7 +58,10 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 	answer, err := s.RevokeName(ctx, order)
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		if withInvited {
-			return &homedir.Problem{Err: errors.New("that agent is older than this command, and does not record inviters"), Next: "upgrade secgossip there, or call another keeper with --rpc-addr"}
+			return &homedir.Problem{
+				Err:  errors.New("that agent is older than this command, and does not record inviters"),
+				Next: "upgrade secgossip there, or call another keeper with --rpc-addr",
+			}
 		}
 		if order.Kind == "" {
 			e.warn("that agent is older than this command: for a client of this name, run it again with --client")
@@ -84,7 +92,8 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 		return err
 	}
 	if answer.GetCallerStays() {
-		e.warn(fmt.Sprintf("client %s stays valid, because it runs this command: use another client to evict it", safeText(req.GetName())))
+		e.warn(fmt.Sprintf("client %s stays valid, because it runs this command: use another client to evict it",
+			safeText(req.GetName())))
 	}
 	if req.GetVerb() != "unban" {
 		e.warnOfRevokedValues(ctx, s)
@@ -97,7 +106,9 @@ func (e *env) revokeName(ctx context.Context, s *session, req *secgossipv1.Revok
 // revokeSigned sends the agent a host's revocations, which the root key has signed. Unless host is true or the verb
 // is unban, it also asks the agent to revoke the client of that name. Other keepers would otherwise renew that
 // client.
-func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool) error {
+func (e *env) revokeSigned(
+	ctx context.Context, s *session, req *secgossipv1.RevokeRequest, host, withInvited bool,
+) error {
 	if host || req.GetVerb() == "unban" {
 		return e.revoke(ctx, s, req)
 	}
@@ -121,7 +132,8 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 		return err
 	}
 	if err != nil {
-		e.warn(fmt.Sprintf("a client called %s stays valid, if it exists: %s. On a keeper, run `keeper: secgossip %s %[1]s --client`",
+		e.warn(fmt.Sprintf(
+			"a client called %s stays valid, if it exists: %s. On a keeper, run `keeper: secgossip %s %[1]s --client`",
 			safeText(req.GetName()), safeText(rpc.ErrorText(err)), req.GetVerb()))
 	}
 	e.warnOfSilentKeepers(view, req.GetName())
@@ -129,7 +141,8 @@ func (e *env) revokeSigned(ctx context.Context, s *session, req *secgossipv1.Rev
 }
 
 func (view *revokedView) addInvited(answer *secgossipv1.RevokeNameResponse) {
-	view.Invitees, view.UnrecordedIdentities = convertAll(answer.GetInvited(), viewOfEnrollment), convertAll(answer.GetUnrecorded(), viewOfEnrollment)
+	view.Invitees, view.UnrecordedIdentities = convertAll(answer.GetInvited(), viewOfEnrollment),
+		convertAll(answer.GetUnrecorded(), viewOfEnrollment)
 	view.SilentKeepers, view.isKindUnknown = answer.GetSilent(), answer.GetUnknown()
 }
 
@@ -155,7 +168,8 @@ func (e *env) warnOfEvictedKeeper(ctx context.Context, s *session, view revokedV
 
 func viewOfEnrollment(enrollment *secgossipv1.Enrollment) enrollmentView {
 	return enrollmentView{
-		Kind: kindText(enrollment.GetClient()), Name: enrollment.GetName(), PrincipalKey: enrollment.GetPrincipalKey(), StartTime: enrollment.GetSince().AsTime(), Inviter: enrollment.GetBy(), Grants: enrollment.GetGrants(),
+		Kind: kindText(enrollment.GetClient()), Name: enrollment.GetName(), PrincipalKey: enrollment.GetPrincipalKey(),
+		StartTime: enrollment.GetSince().AsTime(), Inviter: enrollment.GetBy(), Grants: enrollment.GetGrants(),
 	}
 }
 
@@ -184,7 +198,9 @@ func (view *revokedView) subjectText(name string) string {
 // showInvited prints the identities that were evicted together with a client, and the invited identities that
 // remain valid.
 func (view *revokedView) showInvited(w io.Writer, name string) {
-	with := namesWhere(view.Revocations, func(r revocationView) (string, bool) { return r.Kind + " " + safeText(r.Name), r.Name != name })
+	with := namesWhere(view.Revocations, func(r revocationView) (string, bool) {
+		return r.Kind + " " + safeText(r.Name), r.Name != name
+	})
 	if len(with) > 0 {
 		fmt.Fprintf(w, "Evicted with %s: %s.\n", safeText(name), strings.Join(with, ", "))
 	}
@@ -213,7 +229,10 @@ func enrollmentRows(all []enrollmentView) [][]string {
 			continue
 		}
 		delete(latest, who)
-		rows = append(rows, []string{enrollment.Kind, safeText(enrollment.Name), formatDate(enrollment.StartTime), safeText(enrollment.Inviter), safeText(strings.Join(enrollment.Grants, ","))})
+		rows = append(rows, []string{
+			enrollment.Kind, safeText(enrollment.Name), formatDate(enrollment.StartTime),
+			safeText(enrollment.Inviter), safeText(strings.Join(enrollment.Grants, ",")),
+		})
 	}
 	return rows
 }

@@ -113,7 +113,8 @@ func mergeFailedRuns(runs []failingRun) (joined []failingRun) {
 	})
 	for _, run := range runs {
 		i := slices.IndexFunc(joined, func(other failingRun) bool {
-			return run.Event == other.Event && run.Result == other.Result && run.Output == other.Output && slices.Equal(run.Notes, other.Notes)
+			return run.Event == other.Event && run.Result == other.Result &&
+				run.Output == other.Output && slices.Equal(run.Notes, other.Notes)
 		})
 		if i < 0 {
 			joined = append(joined, run)
@@ -126,12 +127,17 @@ func mergeFailedRuns(runs []failingRun) (joined []failingRun) {
 
 // queryHandlerRuns queries hosts for their handler runs, and returns the hosts that did not answer. All members must
 // support the query; see checkVersions.
-func (s *session) queryHandlerRuns(ctx context.Context, hosts []string, req *secgossipv1.ListRunsRequest, take func(node string, runs []*secgossipv1.Run)) (missing []string, err error) {
+func (s *session) queryHandlerRuns(
+	ctx context.Context, hosts []string, req *secgossipv1.ListRunsRequest,
+	take func(node string, runs []*secgossipv1.Run),
+) (missing []string, err error) {
 	question, err := proto.Marshal(req)
 	if err != nil {
 		return nil, err
 	}
-	return s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.RunsQuery, Payload: question, Nodes: hosts, Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
+	return s.Ask(ctx, rpcauth.QueryRequest{
+		Name: rpcauth.RunsQuery, Payload: question, Nodes: hosts, Timeout: min(s.timeout, outcomeTimeout),
+	}, client.QueryCallbacks{
 		Replied: func(r client.Reply) {
 			answer := new(secgossipv1.ListRunsResponse)
 			if r.Kind == client.Answer && proto.Unmarshal(r.Payload, answer) == nil {
@@ -142,12 +148,16 @@ func (s *session) queryHandlerRuns(ctx context.Context, hosts []string, req *sec
 }
 
 // runsOfHost queries one host for its handler runs.
-func (s *session) runsOfHost(ctx context.Context, host string, req *secgossipv1.ListRunsRequest) (runs []*secgossipv1.Run, err error) {
+func (s *session) runsOfHost(
+	ctx context.Context, host string, req *secgossipv1.ListRunsRequest,
+) (runs []*secgossipv1.Run, err error) {
 	if err := s.checkMemberVersions(ctx, runsMinorVersion); err != nil {
 		return nil, err
 	}
 	answered := false
-	_, err = s.queryHandlerRuns(ctx, []string{host}, req, func(_ string, theirs []*secgossipv1.Run) { runs, answered = theirs, true })
+	_, err = s.queryHandlerRuns(ctx, []string{host}, req, func(_ string, theirs []*secgossipv1.Run) {
+		runs, answered = theirs, true
+	})
 	if err == nil && !answered {
 		err = silentNodesError([]string{host}, "`secgossip members` shows whether it is alive")
 	}
@@ -156,7 +166,8 @@ func (s *session) runsOfHost(ctx context.Context, host string, req *secgossipv1.
 
 func viewOfFailedRun(node string, run runView) failingRun {
 	view := failingRun{
-		Nodes: []string{safeText(node)}, Event: safeText(run.eventText()), Begin: run.Begin, Result: safeText(run.resultText()), Notes: []string{},
+		Nodes: []string{safeText(node)}, Event: safeText(run.eventText()),
+		Begin: run.Begin, Result: safeText(run.resultText()), Notes: []string{},
 	}
 	if run.HasStarted && run.ExitCode == 0 && run.Error == "" {
 		view.Result += ", but something was refused"

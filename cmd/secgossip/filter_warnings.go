@@ -109,7 +109,8 @@ func checkStatuses(expression string) error {
 			return err
 		}
 		if !slices.ContainsFunc(statuses, compiled.MatchString) {
-			return fmt.Errorf("%w: --status %.64q: matches no status; use %s", errUsage, part, strings.Join(statuses, ", "))
+			return fmt.Errorf("%w: --status %.64q: matches no status; use %s",
+				errUsage, part, strings.Join(statuses, ", "))
 		}
 	}
 	return nil

@@ -20,7 +20,9 @@ func newForceLeaveCmd(e *env) *cobra.Command {
 		Example: "  secgossip force-leave --prune web-7",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error { return e.forceLeave(ctx, s, args[0], prune) })
+			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+				return e.forceLeave(ctx, s, args[0], prune)
+			})
 		},
 	}
 	cmd.ValidArgsFunction = e.completeMembers(1, "failed", "left")

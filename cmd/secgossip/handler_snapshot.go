@@ -29,7 +29,9 @@ var errHandlerHasNoClient = &homedir.Problem{
 
 // callAgentOrSnapshot runs f, which may only list members and get statistics. In a handler without a client, the
 // responses come from the agent's snapshot.
-func (e *env) callAgentOrSnapshot(ctx context.Context, f func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error) error {
+func (e *env) callAgentOrSnapshot(
+	ctx context.Context, f func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error,
+) error {
 	if !e.isHandlerWithoutClient() {
 		read := func(ctx context.Context, s *session) error { return f(ctx, s) }
 		if socket := e.ownSocket(); socket != "" {
@@ -57,7 +59,9 @@ type snapshotClient struct {
 }
 
 // ListMembers returns all members and ignores the filter, because the caller applies the filter itself.
-func (c snapshotClient) ListMembers(context.Context, *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
+func (c snapshotClient) ListMembers(
+	context.Context, *secgossipv1.ListMembersRequest,
+) (*secgossipv1.ListMembersResponse, error) {
 	answer := new(secgossipv1.ListMembersResponse)
 	for _, m := range c.snapshot.Members {
 		answer.Members = append(answer.Members, &secgossipv1.Member{

@@ -36,7 +36,8 @@ type handlerView struct {
 	BySpare        uint64     `json:"by_spare"`
 	LastRun        *time.Time `json:"last_run,omitempty"`
 	DegradedReason string     `json:"degraded,omitempty"`
-	WaitsFor       []uint32   `json:"waits_for,omitempty"` // numbers of the handlers that must finish earlier events first
+	// numbers of the handlers that must finish earlier events first
+	WaitsFor []uint32 `json:"waits_for,omitempty"`
 }
 
 // unusedFileView is a file without effect in the JSON output of `handlers`.
@@ -86,7 +87,8 @@ func viewOfHandler(h *secgossipv1.Handler) handlerView {
 		Number: h.GetNumber(), Name: h.GetName(), Filters: h.GetFilters(), Program: h.GetProgram(), User: h.GetUser(),
 		EnforcedLayers: []string{}, MissingLayers: []string{},
 		RunningCount: h.GetRunning(), WaitingCount: h.GetWaiting(),
-		Runs: h.GetRuns(), Failures: h.GetFailures(), DroppedCount: h.GetDropped(), DegradedReason: h.GetDegraded(), BySpare: h.GetBySpare(),
+		Runs: h.GetRuns(), Failures: h.GetFailures(), DroppedCount: h.GetDropped(),
+		DegradedReason: h.GetDegraded(), BySpare: h.GetBySpare(),
 		WaitsFor: h.GetWaitsFor(),
 	}
 	for _, layer := range h.GetLayers() {
@@ -103,7 +105,9 @@ func viewOfHandler(h *secgossipv1.Handler) handlerView {
 }
 
 func showHandlers(w io.Writer, views []handlerView, width int) {
-	rows := [][]string{{"NUMBER", "NAME", "FILTERS", "PROGRAM", "USER", "RUNS", "FAILURES", "DROPPED", "RUNNING", "WAITING", "LAST RUN", "STATE"}}
+	rows := [][]string{
+		{"NUMBER", "NAME", "FILTERS", "PROGRAM", "USER", "RUNS", "FAILURES", "DROPPED", "RUNNING", "WAITING", "LAST RUN", "STATE"},
+	}
 	for _, v := range views {
 		last := "never"
 		if v.LastRun != nil {
@@ -119,7 +123,8 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 		}
 		rows = append(rows, []string{
 			formatNumber(uint64(v.Number)), safeText(name), safeText(filters), safeText(v.Program), orDash(v.User),
-			formatNumber(v.Runs), formatNumber(v.Failures), formatNumber(v.DroppedCount), formatNumber(uint64(v.RunningCount)), formatNumber(uint64(v.WaitingCount)), last, state,
+			formatNumber(v.Runs), formatNumber(v.Failures), formatNumber(v.DroppedCount),
+			formatNumber(uint64(v.RunningCount)), formatNumber(uint64(v.WaitingCount)), last, state,
 		})
 	}
 	writeTableWithin(w, withLabels(rows, width), width)
@@ -135,7 +140,8 @@ func showHandlers(w io.Writer, views []handlerView, width int) {
 		}
 	}
 	for _, layers := range slices.Sorted(maps.Keys(missing)) {
-		fmt.Fprintf(w, "not enforced for handler %s: %s (`secgossip info` shows why)\n", strings.Join(missing[layers], ", "), layers)
+		fmt.Fprintf(w, "not enforced for handler %s: %s (`secgossip info` shows why)\n",
+			strings.Join(missing[layers], ", "), layers)
 	}
 }
 
@@ -175,7 +181,8 @@ func newRunsCmd(e *env) *cobra.Command {
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if id, err := hex.DecodeString(eventID); err != nil || eventID != "" && len(id) != 16 {
-				return fmt.Errorf("%w: --event %.40q: want 32 hexadecimal digits, as event prints them", errUsage, eventID)
+				return fmt.Errorf("%w: --event %.40q: want 32 hexadecimal digits, as event prints them",
+					errUsage, eventID)
 			}
 			if cmd.Flags().Changed("limit") && (limit == 0 || limit > maxRuns) {
 				return fmt.Errorf("%w: --limit %d: 1 to %d are allowed", errUsage, limit, maxRuns)
@@ -199,7 +206,8 @@ func newRunsCmd(e *env) *cobra.Command {
 					return err
 				}
 				if len(answer.GetRuns()) == 0 && req.Handler != nil {
-					if all, err := s.ListHandlers(ctx, new(secgossipv1.ListHandlersRequest)); err == nil && int(handler) >= len(all.GetHandlers()) {
+					if all, err := s.ListHandlers(ctx, new(secgossipv1.ListHandlersRequest)); err == nil &&
+						int(handler) >= len(all.GetHandlers()) {
 						e.warn(fmt.Sprintf("there is no handler %d: `secgossip handlers` lists them", handler))
 					}
 				}
@@ -230,7 +238,8 @@ func viewOfRun(r *secgossipv1.Run) runView {
 		Handler: r.GetHandler(), Program: r.GetProgram(),
 		Event: r.GetKind(), Name: r.GetName(), EventID: r.GetEventId(), Principal: r.GetPrincipal(),
 		HasStarted: r.GetStarted(), ExitCode: r.GetExitCode(), Error: r.GetError(),
-		Stdout: r.GetStdout(), StdoutOmitted: r.GetStdoutOmitted(), Stderr: r.GetStderr(), StderrOmitted: r.GetStderrOmitted(),
+		Stdout: r.GetStdout(), StdoutOmitted: r.GetStdoutOmitted(),
+		Stderr: r.GetStderr(), StderrOmitted: r.GetStderrOmitted(),
 		Notes: r.GetNotes(), Text: string(r.GetText()),
 	}
 }
@@ -260,7 +269,8 @@ func showRun(w io.Writer, v runView) {
 	if v.Handler == removedHandler {
 		who = "removed handler"
 	}
-	fmt.Fprintf(w, "%s  %s  %s  %s", v.Begin.UTC().Format(time.RFC3339), who, safeText(v.eventText()), safeText(v.resultText()))
+	fmt.Fprintf(w, "%s  %s  %s  %s",
+		v.Begin.UTC().Format(time.RFC3339), who, safeText(v.eventText()), safeText(v.resultText()))
 	if v.DurationMS > 0 { // 0 if the end time is unknown
 		fmt.Fprintf(w, "  %.0f ms", v.DurationMS)
 	}
@@ -296,7 +306,8 @@ func showOutput(w io.Writer, what string, output []byte, omitted uint64) {
 	if omitted > 0 {
 		what = fmt.Sprintf("%s, %d bytes omitted in the middle", what, omitted)
 	}
-	fmt.Fprintf(w, "  %s:\n    %s\n", what, strings.ReplaceAll(outputText(strings.TrimSuffix(string(output), "\n")), "\n", "\n    "))
+	fmt.Fprintf(w, "  %s:\n    %s\n",
+		what, strings.ReplaceAll(outputText(strings.TrimSuffix(string(output), "\n")), "\n", "\n    "))
 }
 
 // outputText escapes each line of a handler's output for a terminal. It replaces tabs with spaces, so that
@@ -324,7 +335,8 @@ func newReloadCmd(e *env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return e.printReload(answer.GetAdded(), answer.GetRemoved(), answer.GetChanged(), answer.GetSettings(), answer.GetRestart())
+				return e.printReload(answer.GetAdded(), answer.GetRemoved(),
+					answer.GetChanged(), answer.GetSettings(), answer.GetRestart())
 			})
 		},
 	}

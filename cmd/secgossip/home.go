@@ -8,7 +8,9 @@ import (
 )
 
 // withHome returns a RunE function that selects the home and passes it to f.
-func (e *env) withHome(f func(cmd *cobra.Command, args []string, at homedir.Home) error) func(*cobra.Command, []string) error {
+func (e *env) withHome(
+	f func(cmd *cobra.Command, args []string, at homedir.Home) error,
+) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		at, err := e.home()
 		if err != nil {

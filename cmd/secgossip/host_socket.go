@@ -65,8 +65,8 @@ func (s *session) Close() {
 	}
 }
 
-// socketRoutingClient is an RPC client that sends socketCalls through the host socket, and all other calls through the client.
-// The methods of socketCalls take precedence, because Go selects the method that is embedded least deeply.
+// socketRoutingClient is an RPC client that sends socketCalls through the host socket, and all other calls through the
+// client. The methods of socketCalls take precedence, because Go selects the method that is embedded least deeply.
 type socketRoutingClient struct {
 	socketCalls
 	clientCalls
@@ -81,7 +81,9 @@ type clientCalls struct {
 type socketCalls interface {
 	ListMembers(context.Context, *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error)
 	GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgossipv1.GetInfoResponse, error)
-	EstimateRoundTrip(context.Context, *secgossipv1.EstimateRoundTripRequest) (*secgossipv1.EstimateRoundTripResponse, error)
+	EstimateRoundTrip(
+		context.Context, *secgossipv1.EstimateRoundTripRequest,
+	) (*secgossipv1.EstimateRoundTripResponse, error)
 	ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secgossipv1.ListKeysResponse, error)
 	ListRevocations(context.Context, *secgossipv1.ListRevocationsRequest) (*secgossipv1.ListRevocationsResponse, error)
 	ListHandlers(context.Context, *secgossipv1.ListHandlersRequest) (*secgossipv1.ListHandlersResponse, error)

@@ -38,7 +38,8 @@ func newImportSerfCmd(e *env) *cobra.Command {
 		RunE:    func(_ *cobra.Command, args []string) error { return e.importSerf(args, out, beside) },
 	}
 	cmd.Flags().StringVar(&out, "out", "", "write to `FILE`, - for stdout (default config.d/serf.yaml in the home)")
-	cmd.Flags().BoolVar(&beside, "beside", false, "run next to Serf, which keeps its ports, join addresses and event handlers")
+	cmd.Flags().BoolVar(&beside, "beside", false,
+		"run next to Serf, which keeps its ports, join addresses and event handlers")
 	return cmd
 }
 
@@ -52,7 +53,8 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
-	ours, err := settings.FromSerf(theirs, config.Host{Node: node, Open: settings.ReadUnchecked, IsForAnotherHost: true, IsSerfRunning: beside})
+	ours, err := settings.FromSerf(theirs,
+		config.Host{Node: node, Open: settings.ReadUnchecked, IsForAnotherHost: true, IsSerfRunning: beside})
 	if err == nil {
 		_, err = ours.Values.Parse()
 	}
@@ -60,7 +62,8 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 		return fmt.Errorf("%w: %w", errUsage, err)
 	}
 	view := importView{File: out, Remarks: []remarkView{}}
-	comment := func(text string) string { return "# " + safeText(text) + "\n" } // escaping keeps each comment on one line
+	// escaping keeps each comment on one line
+	comment := func(text string) string { return "# " + safeText(text) + "\n" }
 	text := comment("Settings of Serf, translated from " + strings.Join(paths, " "))
 	for _, remark := range ours.Remarks {
 		view.Remarks = append(view.Remarks, remarkView{remark.Setting, remark.NextStep})
@@ -103,7 +106,9 @@ func (e *env) importSerf(paths []string, out string, beside bool) error {
 func writeNew(path, text string, mode fs.FileMode) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
-		return &homedir.Problem{Err: fmt.Errorf("%w: %s exists", errUsage, path), Next: "remove it first, or name another"}
+		return &homedir.Problem{
+			Err: fmt.Errorf("%w: %s exists", errUsage, path), Next: "remove it first, or name another",
+		}
 	}
 	if err != nil {
 		return err

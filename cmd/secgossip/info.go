@@ -20,24 +20,25 @@ func newInfoCmd(e *env) *cobra.Command {
 		Example: "  secgossip info --json",
 		Args:    usageArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return e.callAgentOrSnapshot(cmd.Context(), func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
-				answer, err := agent.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
-				if err != nil {
-					return err
-				}
-				sections := make(map[string]map[string]string)
-				for name, section := range answer.GetSections() {
-					sections[name] = orEmpty(section.GetValues())
-				}
-				return e.printResult(sections, func(w io.Writer) {
-					for _, name := range slices.Sorted(maps.Keys(sections)) {
-						fmt.Fprintf(w, "%s:\n", safeText(name))
-						for _, key := range slices.Sorted(maps.Keys(sections[name])) {
-							fmt.Fprintf(w, "\t%s = %s\n", safeText(key), safeText(sections[name][key]))
-						}
+			return e.callAgentOrSnapshot(cmd.Context(),
+				func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
+					answer, err := agent.GetInfo(ctx, new(secgossipv1.GetInfoRequest))
+					if err != nil {
+						return err
 					}
+					sections := make(map[string]map[string]string)
+					for name, section := range answer.GetSections() {
+						sections[name] = orEmpty(section.GetValues())
+					}
+					return e.printResult(sections, func(w io.Writer) {
+						for _, name := range slices.Sorted(maps.Keys(sections)) {
+							fmt.Fprintf(w, "%s:\n", safeText(name))
+							for _, key := range slices.Sorted(maps.Keys(sections[name])) {
+								fmt.Fprintf(w, "\t%s = %s\n", safeText(key), safeText(sections[name][key]))
+							}
+						}
+					})
 				})
-			})
 		},
 	}
 }

@@ -52,7 +52,8 @@ func newInitCmd(e *env) *cobra.Command {
 			}
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
-			if req.Passphrase, err = e.obtainNewPassphrase(ctx, passphrase, "Passphrase for the root key: "); err != nil {
+			if req.Passphrase, err = e.obtainNewPassphrase(ctx,
+				passphrase, "Passphrase for the root key: "); err != nil {
 				return err
 			}
 			defer clear(req.Passphrase)
@@ -63,28 +64,32 @@ func newInitCmd(e *env) *cobra.Command {
 			if err := agent.prepareAndStartService(cmd.Context()); err != nil {
 				return err
 			}
-			return e.printResult(map[string]string{"cluster": cluster, "node": node, "home": string(at)}, e.withHints(func(w io.Writer) {
-				fmt.Fprintf(w, "Cluster %s is made, and node %s is its first keeper. Everything is in %s.\n\n", cluster, node, at)
-				if passphrase.fileToCreate != "" {
-					fmt.Fprintf(w, "The passphrase of the root key is in %s.\n\n", safeText(passphrase.fileToCreate))
-				}
-				if e.rpcAddr != first.RPCAddr {
-					fmt.Fprintf(w, "Commands will call the agent at %s. This host has no such address, so set rpc-addr in config.yaml to one that it has.\n\n", safeText(e.rpcAddr))
-				}
-				if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
-					fmt.Fprintf(w, "This host advertises its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.restartText())
-				}
-				fmt.Fprintln(w, agent.startText(at))
-				fmt.Fprint(w, "Then add another host: `secgossip invite NAME` prints a line to paste there, into `other: secgossip enroll`.\n\n")
-				fmt.Fprint(w, "Then move the root's key to a backup: `secgossip pki move-root FILE`. Keep FILE and its passphrase elsewhere: both together bring the cluster back.\n")
-			}))
+			return e.printResult(map[string]string{"cluster": cluster, "node": node, "home": string(at)},
+				e.withHints(func(w io.Writer) {
+					fmt.Fprintf(w, "Cluster %s is made, and node %s is its first keeper. Everything is in %s.\n\n",
+						cluster, node, at)
+					if passphrase.fileToCreate != "" {
+						fmt.Fprintf(w, "The passphrase of the root key is in %s.\n\n",
+							safeText(passphrase.fileToCreate))
+					}
+					if e.rpcAddr != first.RPCAddr {
+						fmt.Fprintf(w, "Commands will call the agent at %s. This host has no such address, so set rpc-addr in config.yaml to one that it has.\n\n", safeText(e.rpcAddr))
+					}
+					if own := firstIfAllPrivate(hostAddresses()); len(first.Advertise) == 0 && own.IsValid() {
+						fmt.Fprintf(w, "This host advertises its private address, %s. If some are in other networks, set `advertise` in config.yaml to the public one%s.\n\n", own, agent.restartText())
+					}
+					fmt.Fprintln(w, agent.startText(at))
+					fmt.Fprint(w, "Then add another host: `secgossip invite NAME` prints a line to paste there, into `other: secgossip enroll`.\n\n")
+					fmt.Fprint(w, "Then move the root's key to a backup: `secgossip pki move-root FILE`. Keep FILE and its passphrase elsewhere: both together bring the cluster back.\n")
+				}))
 		}),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&cluster, "cluster", "", "use `NAME` as the name of the cluster")
 	flags.StringVar(&node, "node", "", "use `NAME` as the name of this node")
 	agent.addFlags(flags)
-	flags.DurationVar(&life, "life", homedir.NodeLife, "make the certificates of this node and the operator valid for this long")
+	flags.DurationVar(&life, "life", homedir.NodeLife,
+		"make the certificates of this node and the operator valid for this long")
 	passphrase.addFlags(flags, "passphrase-file",
 		"read the root key's passphrase, at least 8 characters, from `FILE`; - for stdin (default: ask)")
 	return cmd

@@ -18,9 +18,11 @@ import (
 func checkValidity(valid time.Duration, client bool) error {
 	switch {
 	case valid < time.Minute || valid > enroll.MaxLife:
-		return fmt.Errorf("%w: --valid %s: 1m to %s are possible", errUsage, scalar.FormatDuration(valid), scalar.FormatDuration(enroll.MaxLife))
+		return fmt.Errorf("%w: --valid %s: 1m to %s are possible",
+			errUsage, scalar.FormatDuration(valid), scalar.FormatDuration(enroll.MaxLife))
 	case client && valid > enroll.Life:
-		return fmt.Errorf("%w: --valid: the invitation of a client is valid for %s at most", errUsage, scalar.FormatDuration(enroll.Life))
+		return fmt.Errorf("%w: --valid: the invitation of a client is valid for %s at most",
+			errUsage, scalar.FormatDuration(enroll.Life))
 	}
 	return nil
 }
@@ -49,7 +51,9 @@ func (e *env) warnOfUnknownInvitation(ctx context.Context, s *session, id string
 	answer, err := s.ListInvitations(ctx, &secgossipv1.ListInvitationsRequest{})
 	isThis := func(invitation *secgossipv1.OpenInvitation) bool { return invitation.GetId() == id }
 	if err == nil && !slices.ContainsFunc(slices.Concat(answer.GetInvitations(), answer.GetClosed()), isThis) {
-		e.warn(fmt.Sprintf("check the name: %s is not open at this keeper. If it is open at another keeper, it is closed there", safeText(id)))
+		e.warn(fmt.Sprintf(
+			"check the name: %s is not open at this keeper. If it is open at another keeper, it is closed there",
+			safeText(id)))
 	}
 }
 
@@ -69,7 +73,8 @@ type openInvitationView struct {
 
 func viewOfInvitation(invitation *secgossipv1.OpenInvitation) openInvitationView {
 	return openInvitationView{
-		ID: invitation.GetId(), Kind: kindText(invitation.GetClient()), Name: invitation.GetName(), Hosts: int(invitation.GetHosts()),
+		ID: invitation.GetId(), Kind: kindText(invitation.GetClient()),
+		Name: invitation.GetName(), Hosts: int(invitation.GetHosts()),
 		UsedCount: int(invitation.GetUsed()), Inviter: invitation.GetBy(), ExpiresAt: invitation.GetEnds().AsTime(),
 		ClosedReason: invitation.GetClosedReason(), Replacement: invitation.GetReplacement(),
 	}
@@ -79,7 +84,8 @@ func viewOfInvitation(invitation *secgossipv1.OpenInvitation) openInvitationView
 func showClosedInvitations(w io.Writer, closed []openInvitationView) {
 	for _, invitation := range closed {
 		fmt.Fprintf(w, "\n%s for %s is closed, because %s.\n  For a new one, run `%s`\n",
-			safeText(invitation.ID), safeText(invitation.Name), safeText(invitation.ClosedReason), safeText(invitation.Replacement))
+			safeText(invitation.ID), safeText(invitation.Name),
+			safeText(invitation.ClosedReason), safeText(invitation.Replacement))
 	}
 }
 
@@ -98,9 +104,13 @@ func (e *env) listInvitations(ctx context.Context, s *session) error {
 			fmt.Fprintln(w, "No invitation is open at this keeper.")
 			return
 		}
-		writeTable(w, tableOf([]string{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"}, views, func(invitation openInvitationView) []string {
-			return []string{safeText(invitation.ID), invitation.Kind, safeText(invitation.Name), strconv.Itoa(invitation.Hosts), strconv.Itoa(invitation.UsedCount), formatDate(invitation.ExpiresAt), safeText(invitation.Inviter)}
-		}))
+		writeTable(w, tableOf([]string{"ID", "KIND", "NAME", "HOSTS", "USED", "UNTIL", "INVITED BY"},
+			views, func(invitation openInvitationView) []string {
+				return []string{
+					safeText(invitation.ID), invitation.Kind, safeText(invitation.Name), strconv.Itoa(invitation.Hosts),
+					strconv.Itoa(invitation.UsedCount), formatDate(invitation.ExpiresAt), safeText(invitation.Inviter),
+				}
+			}))
 		fmt.Fprintln(w, "\n`secgossip evict ID` closes one.")
 	})
 }

@@ -75,7 +75,8 @@ func newInviteCmd(e *env) *cobra.Command {
 				return err
 			}
 			if client != (len(grants) > 0) {
-				return fmt.Errorf("%w: --client and --grant go together: a client needs a right, and a node has none", errUsage)
+				return fmt.Errorf("%w: --client and --grant go together: a client needs a right, and a node has none",
+					errUsage)
 			}
 			if client {
 				var err error
@@ -88,8 +89,10 @@ func newInviteCmd(e *env) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&client, "client", false, "invite clients instead of hosts")
-	cmd.Flags().IntVar(&order.Hosts, "hosts", 0, fmt.Sprintf("create one invitation for this `NUMBER` of new hosts, at most %d", rpcauth.MaxHosts))
-	cmd.Flags().DurationVar(&valid, "valid", enroll.Life, fmt.Sprintf("keep the invitation valid for this `DURATION`, at most %.0fd", enroll.MaxLife.Hours()/24))
+	cmd.Flags().IntVar(&order.Hosts, "hosts", 0,
+		fmt.Sprintf("create one invitation for this `NUMBER` of new hosts, at most %d", rpcauth.MaxHosts))
+	cmd.Flags().DurationVar(&valid, "valid", enroll.Life,
+		fmt.Sprintf("keep the invitation valid for this `DURATION`, at most %.0fd", enroll.MaxLife.Hours()/24))
 	cmd.Flags().BoolVar(&list, "list", false, "list the open invitations of this keeper")
 	cmd.Flags().StringArrayVar(&grants, "grant", nil, "give the client the permission `GRANT`; repeatable")
 	cmd.Flags().DurationVar(&order.Life, "life", 0, "let a client expire after this `DURATION`, at least 5m. For a node, set the lifetime of each renewed certificate (default 30 days)")
@@ -127,7 +130,9 @@ type invitationView struct {
 
 // printInvitations prints an invitation for each name that the keeper accepts. The error lists the refused
 // names.
-func (e *env) printInvitations(ctx context.Context, order rpcauth.Invitation, names []pki.Name, valid time.Duration) error {
+func (e *env) printInvitations(
+	ctx context.Context, order rpcauth.Invitation, names []pki.Name, valid time.Duration,
+) error {
 	var views []invitationView
 	var refused refusals
 	if err := e.callAgent(ctx, func(ctx context.Context, s *session) (err error) {
@@ -178,7 +183,9 @@ func (e *env) printInvitationUsage(view invitationView) {
 
 // inviteAll requests an invitation for each name, and continues after a refused name. If err is not nil, no
 // invitation was created.
-func (s *session) inviteAll(ctx context.Context, order rpcauth.Invitation, names []pki.Name, valid time.Duration) (views []invitationView, refused refusals, err error) {
+func (s *session) inviteAll(
+	ctx context.Context, order rpcauth.Invitation, names []pki.Name, valid time.Duration,
+) (views []invitationView, refused refusals, err error) {
 	for i, name := range names {
 		view, err := s.inviteOne(ctx, order, name, valid)
 		code := connect.CodeOf(err)
@@ -197,7 +204,9 @@ func (s *session) inviteAll(ctx context.Context, order rpcauth.Invitation, names
 	return views, refused, nil
 }
 
-func (s *session) inviteOne(ctx context.Context, order rpcauth.Invitation, name pki.Name, valid time.Duration) (view invitationView, err error) {
+func (s *session) inviteOne(
+	ctx context.Context, order rpcauth.Invitation, name pki.Name, valid time.Duration,
+) (view invitationView, err error) {
 	now := time.Now()
 	token, err := homedir.SigningToken(s.operator, now)
 	if err != nil {
@@ -250,7 +259,9 @@ func (r *refusals) add(err error, names ...pki.Name) {
 // asError returns one error for all refusals, or nil if the list is empty.
 func (r refusals) asError() error {
 	return errors.Join(convertAll(r, func(entry refusal) error {
-		return &homedir.Problem{Err: fmt.Errorf("not invited: %s: %s", strings.Join(entry.names, ", "), entry.reason), Next: entry.hint}
+		return &homedir.Problem{
+			Err: fmt.Errorf("not invited: %s: %s", strings.Join(entry.names, ", "), entry.reason), Next: entry.hint,
+		}
 	})...)
 }
 
@@ -281,7 +292,10 @@ func explainInvite(err error) error {
 	case status == connect.CodeInvalidArgument && rpc.HasProblem(err, problem.OldAgentForHosts):
 		return problem.OldAgentForHosts.Explain(err)
 	case status == connect.CodeUnimplemented:
-		return &homedir.Problem{Err: err, Next: "that agent is older than this command: upgrade it, or use `secgossip pki issue node NAME --out DIR`"}
+		return &homedir.Problem{
+			Err:  err,
+			Next: "that agent is older than this command: upgrade it, or use `secgossip pki issue node NAME --out DIR`",
+		}
 	}
 	return err
 }

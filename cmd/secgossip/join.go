@@ -29,7 +29,9 @@ func newJoinCmd(e *env) *cobra.Command {
 		Example: "  secgossip join 203.0.113.7 203.0.113.8:7946",
 		Args:    usageArgs(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error { return e.joinMembers(ctx, s, args) })
+			return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+				return e.joinMembers(ctx, s, args)
+			})
 		},
 	}
 }

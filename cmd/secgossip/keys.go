@@ -82,7 +82,9 @@ func (e *env) configureRotationCmd(cmd *cobra.Command, req *secgossipv1.RotateKe
 			}
 			req.Epoch = number
 		}
-		return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error { return e.rotateEpoch(ctx, s, req) })
+		return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
+			return e.rotateEpoch(ctx, s, req)
+		})
 	}
 	e.addLongTimeout(cmd)
 	return cmd
@@ -112,7 +114,10 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 			return errors.New("the agent ended the rotation without a result")
 		}
 		if connect.CodeOf(err) == connect.CodeFailedPrecondition {
-			return &homedir.Problem{Err: err, Next: "call a keeper with --rpc-addr. Its clock must be correct, and no other rotation may be running"}
+			return &homedir.Problem{
+				Err:  err,
+				Next: "call a keeper with --rpc-addr. Its clock must be correct, and no other rotation may be running",
+			}
 		}
 		if err != nil {
 			return err
@@ -124,7 +129,8 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 	}
 	view := summaryView{
 		Epoch: summary.GetEpoch(), PreviousEpoch: summary.GetPrevious(), Fingerprint: summary.GetFingerprint(),
-		UsingCount: summary.GetUsing(), MissingNodes: append([]string{}, summary.GetMissing()...), IsRemoved: summary.GetRemoved(),
+		UsingCount: summary.GetUsing(), MissingNodes: append([]string{}, summary.GetMissing()...),
+		IsRemoved:  summary.GetRemoved(),
 		DurationMS: summary.GetDurationMs(),
 	}
 	if !req.GetDryRun() {
@@ -137,7 +143,8 @@ func (e *env) rotateEpoch(ctx context.Context, s *session, req *secgossipv1.Rota
 		}
 		writeTable(w, progress.rows())
 	}))
-	return cmp.Or(err, silentNodesError(view.MissingNodes, "no action needed: nodes that come back fetch the key from the first member they meet"))
+	return cmp.Or(err, silentNodesError(view.MissingNodes,
+		"no action needed: nodes that come back fetch the key from the first member they meet"))
 }
 
 func detailSuffix(text string) string {
@@ -163,13 +170,16 @@ func describeRotation(w io.Writer, v summaryView, req *secgossipv1.RotateKeysReq
 	case req.GetDryRun():
 		fmt.Fprintf(w, "A rotation would make epoch %d; nothing was changed.\n", v.Epoch)
 	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_INSTALL:
-		fmt.Fprintf(w, "Epoch %d (%s) is installed %s; activate it with `secgossip keys use`.\n", v.Epoch, safeText(v.Fingerprint), took)
+		fmt.Fprintf(w, "Epoch %d (%s) is installed %s; activate it with `secgossip keys use`.\n",
+			v.Epoch, safeText(v.Fingerprint), took)
 	case req.GetStep() == secgossipv1.RotationStep_ROTATION_STEP_REMOVE:
 		fmt.Fprintf(w, "Epoch %d is removed %s.\n", v.Epoch, took)
 	case v.IsRemoved:
-		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d is removed.\n", v.Epoch, safeText(v.Fingerprint), took, v.PreviousEpoch)
+		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d is removed.\n",
+			v.Epoch, safeText(v.Fingerprint), took, v.PreviousEpoch)
 	default:
-		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d stays.\n", v.Epoch, safeText(v.Fingerprint), took, v.PreviousEpoch)
+		fmt.Fprintf(w, "Epoch %d (%s) is in use %s; epoch %d stays.\n",
+			v.Epoch, safeText(v.Fingerprint), took, v.PreviousEpoch)
 	}
 }
 
@@ -198,20 +208,27 @@ func newKeysListCmd(e *env) *cobra.Command {
 				}
 				views := convertAll(answer.GetEpochs(), func(k *secgossipv1.Epoch) epochView {
 					return epochView{
-						Number: k.GetNumber(), IsPrimary: k.GetPrimary(), State: k.GetState(), CreatedAt: k.GetCreated().AsTime(),
+						Number: k.GetNumber(), IsPrimary: k.GetPrimary(),
+						State: k.GetState(), CreatedAt: k.GetCreated().AsTime(),
 						Fingerprint: k.GetFingerprint(), HeldBy: k.GetHeldBy(), SealedCount: k.GetSealed(),
 					}
 				})
-				return e.printResult(map[string][]epochView{"epochs": views}, func(w io.Writer) { writeTable(w, epochRows(views)) })
+				return e.printResult(map[string][]epochView{"epochs": views}, func(w io.Writer) {
+					writeTable(w, epochRows(views))
+				})
 			})
 		},
 	}
 }
 
 func epochRows(views []epochView) [][]string {
-	return tableOf([]string{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"}, views, func(v epochView) []string {
-		return []string{fmt.Sprint(v.Number), safeText(v.State), v.CreatedAt.UTC().Format(time.RFC3339), safeText(v.Fingerprint), fmt.Sprint(v.HeldBy), fmt.Sprint(v.SealedCount)}
-	})
+	return tableOf([]string{"EPOCH", "STATE", "CREATED", "FINGERPRINT", "SEEN ON", "SEALED"},
+		views, func(v epochView) []string {
+			return []string{
+				fmt.Sprint(v.Number), safeText(v.State), v.CreatedAt.UTC().Format(time.RFC3339),
+				safeText(v.Fingerprint), fmt.Sprint(v.HeldBy), fmt.Sprint(v.SealedCount),
+			}
+		})
 }
 
 // keysStatusView is the JSON output of `keys status`.

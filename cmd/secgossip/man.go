@@ -60,7 +60,8 @@ func manPage(cmd *cobra.Command) []byte {
 	// entry writes a term and its description.
 	entry := func(term, text string) { fmt.Fprintf(&out, ".TP\n.B %s\n%s\n", roff(term), roff(text)) }
 
-	fmt.Fprintf(&out, ".TH %s 1 \"\" \"secgossip %s\" \"secgossip\"\n", roff(strings.ToUpper(pageName(cmd))), roff(release()))
+	fmt.Fprintf(&out, ".TH %s 1 \"\" \"secgossip %s\" \"secgossip\"\n",
+		roff(strings.ToUpper(pageName(cmd))), roff(release()))
 	heading("NAME")
 	fmt.Fprintf(&out, "%s \\- %s\n", roff(pageName(cmd)), roff(cmd.Short))
 	heading("SYNOPSIS")

@@ -62,32 +62,39 @@ func newMembersCmd(e *env) *cobra.Command {
 			}
 			for _, text := range filter.tags {
 				if _, expression, _ := scalar.ParsePair(text); expression == "" {
-					e.warn(fmt.Sprintf("--tag %.64q has an empty expression, which matches each value of the tag", text))
+					e.warn(fmt.Sprintf("--tag %.64q has an empty expression, which matches each value of the tag",
+						text))
 				}
 			}
-			return e.callAgentOrSnapshot(cmd.Context(), func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
-				answer, err := agent.ListMembers(ctx, filter.request())
-				if err != nil {
-					return err
-				}
-				chosen := slices.DeleteFunc(answer.GetMembers(), func(m *secgossipv1.Member) bool { return !filter.matchesMember(m) })
-				if len(chosen) == 0 && (filter.name != "" || len(filter.tags) > 0) {
-					if all, err := agent.ListMembers(ctx, new(secgossipv1.ListMembersRequest)); err == nil {
-						e.warnOfFilter(&filter, all.GetMembers())
+			return e.callAgentOrSnapshot(cmd.Context(),
+				func(ctx context.Context, agent secgossipv1connect.AgentServiceClient) error {
+					answer, err := agent.ListMembers(ctx, filter.request())
+					if err != nil {
+						return err
 					}
-				}
-				if list.line != "" {
-					return e.printList(list, viewsOf(chosen))
-				}
-				return e.printResult(map[string]any{"members": recordsOf(chosen, viewOfMember, lastMemberField)}, func(w io.Writer) {
-					writeTableWithin(w, memberRows(viewsOf(chosen), detailed), e.outputWidth())
+					chosen := slices.DeleteFunc(answer.GetMembers(), func(m *secgossipv1.Member) bool {
+						return !filter.matchesMember(m)
+					})
+					if len(chosen) == 0 && (filter.name != "" || len(filter.tags) > 0) {
+						if all, err := agent.ListMembers(ctx, new(secgossipv1.ListMembersRequest)); err == nil {
+							e.warnOfFilter(&filter, all.GetMembers())
+						}
+					}
+					if list.line != "" {
+						return e.printList(list, viewsOf(chosen))
+					}
+					return e.printResult(map[string]any{"members": recordsOf(chosen, viewOfMember, lastMemberField)},
+						func(w io.Writer) {
+							writeTableWithin(w, memberRows(viewsOf(chosen), detailed), e.outputWidth())
+						})
 				})
-			})
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&filter.name, "name", "", "list only members whose whole name matches `EXPRESSION` (RE2, at most 256 bytes)")
-	flags.StringVar(&filter.status, "status", "", "list only members whose status matches `EXPRESSION`: "+strings.Join(statuses, ", "))
+	flags.StringVar(&filter.name, "name", "",
+		"list only members whose whole name matches `EXPRESSION` (RE2, at most 256 bytes)")
+	flags.StringVar(&filter.status, "status", "",
+		"list only members whose status matches `EXPRESSION`: "+strings.Join(statuses, ", "))
 	flags.StringArrayVar(&filter.tags, "tag", nil, "list only members whose tag matches `NAME=EXPRESSION`; repeatable")
 	list.addFlags(flags)
 	flags.BoolVar(&detailed, "detailed", false, "also show the epoch, key, path and versions")

@@ -20,7 +20,8 @@ func (f *hostListFlags) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&f.line, "line", "", "print `TEXT` for each host, including failed and restarting hosts. Placeholders: {name}, {addr}, {host} (the address as in a URL) and {v6} (6 for an IPv6 address)")
 	flags.StringVar(&f.head, "head", "", "print `TEXT` before the lines of --line")
 	flags.StringVar(&f.path, "write", "", "write the lines to `FILE` atomically, if they have changed")
-	flags.StringVar(&f.command, "then", "", "run `COMMAND` after FILE has changed, and restore FILE if the command fails")
+	flags.StringVar(&f.command, "then", "",
+		"run `COMMAND` after FILE has changed, and restore FILE if the command fails")
 }
 
 // linePlaceholders are the placeholders that --line accepts. Tags are excluded, because each host chooses its
@@ -38,7 +39,8 @@ func (f *hostListFlags) checkListFlags() error {
 	}
 	for _, name := range placeholderPattern().FindAllString(f.line, -1) {
 		if !slices.Contains(linePlaceholders, name) {
-			return fmt.Errorf("%w: --line: unknown %s; there are %s", errUsage, name, strings.Join(linePlaceholders, ", "))
+			return fmt.Errorf("%w: --line: unknown %s; there are %s",
+				errUsage, name, strings.Join(linePlaceholders, ", "))
 		}
 	}
 	return nil
@@ -56,7 +58,9 @@ func (f *hostListFlags) expectedMembersText(views []memberView) string {
 		if addr.Is6() {
 			host, v6 = "["+host+"]", "6"
 		}
-		lines = append(lines, strings.NewReplacer("{name}", safeText(v.Name), "{addr}", addr.String(), "{host}", host, "{v6}", v6).Replace(f.line)+"\n")
+		lines = append(lines,
+			strings.NewReplacer("{name}", safeText(v.Name), "{addr}",
+				addr.String(), "{host}", host, "{v6}", v6).Replace(f.line)+"\n")
 	}
 	slices.Sort(lines)
 	if f.head != "" {

@@ -29,7 +29,8 @@ func newMonitorCmd(e *env) *cobra.Command {
 			return followStream(cmd.Context(), e, open, e.showLog)
 		},
 	}
-	cmd.Flags().StringVar(&level, "log-level", "info", "show this `LEVEL` and above: debug, info, warn or error; can be lower than the agent's level")
+	cmd.Flags().StringVar(&level, "log-level", "info",
+		"show this `LEVEL` and above: debug, info, warn or error; can be lower than the agent's level")
 	return cmd
 }
 

@@ -66,14 +66,17 @@ func newOutcomeCmd(e *env) *cobra.Command {
 func parseEventID(text string) (id outcome.ID, err error) {
 	raw, err := hex.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(raw) != len(id) {
-		return id, fmt.Errorf("%w: event id %.40q: want 32 hexadecimal digits, as event and stream show them", errUsage, text)
+		return id, fmt.Errorf("%w: event id %.40q: want 32 hexadecimal digits, as event and stream show them",
+			errUsage, text)
 	}
 	return outcome.ID(raw), nil
 }
 
 // awaitOutcome queries all hosts for the outcome of an event. If wait is true, it waits until all
 // handlers have finished or the timeout has passed.
-func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (hosts []hostOutcome, missing []string, err error) {
+func (s *session) awaitOutcome(
+	ctx context.Context, id outcome.ID, wait bool,
+) (hosts []hostOutcome, missing []string, err error) {
 	if err := s.checkMemberVersions(ctx, outcome.MinVersion); err != nil {
 		return nil, nil, err
 	}
@@ -101,16 +104,22 @@ func (s *session) awaitOutcome(ctx context.Context, id outcome.ID, wait bool) (h
 
 // queryOutcomes returns, for each event, the outcomes of all hosts sorted by name. It also returns the hosts that
 // did not answer. All members must support the query; see checkVersions.
-func (s *session) queryOutcomes(ctx context.Context, ids []outcome.ID) (all [][]hostOutcome, missing []string, err error) {
+func (s *session) queryOutcomes(
+	ctx context.Context, ids []outcome.ID,
+) (all [][]hostOutcome, missing []string, err error) {
 	all = make([][]hostOutcome, len(ids))
-	missing, err = s.Ask(ctx, rpcauth.QueryRequest{Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion(ids), Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
+	missing, err = s.Ask(ctx, rpcauth.QueryRequest{
+		Name: rpcauth.OutcomeQuery, Payload: outcome.EncodeQuestion(ids), Timeout: min(s.timeout, outcomeTimeout),
+	}, client.QueryCallbacks{
 		Replied: func(r client.Reply) {
 			said, err := outcome.DecodeAnswer(r.Payload, len(ids))
 			if r.Kind != client.Answer || err != nil {
 				return
 			}
 			for i, o := range said {
-				all[i] = append(all[i], hostOutcome{r.Node, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount})
+				all[i] = append(all[i], hostOutcome{
+					r.Node, o.WaitingCount, o.Runs, o.Failures, o.DroppedCount, o.RemovedCount, o.MissedCount,
+				})
 			}
 		},
 	})
@@ -145,7 +154,10 @@ func (s *session) checkMemberVersions(ctx context.Context, minor int) error {
 // would not forward the built-in query.
 func checkVersions(minor int, members []memberView) error {
 	if older := membersOlderThan(minor, members); len(older) > 0 {
-		return &homedir.Problem{Err: errors.New("some hosts have an older version, which does not support this query"), Next: "upgrade secgossip on " + strings.Join(older, ", ")}
+		return &homedir.Problem{
+			Err:  errors.New("some hosts have an older version, which does not support this query"),
+			Next: "upgrade secgossip on " + strings.Join(older, ", "),
+		}
 	}
 	return nil
 }
@@ -161,9 +173,13 @@ func membersOlderThan(minor int, members []memberView) []string {
 }
 
 func outcomeRows(hosts []hostOutcome) [][]string {
-	return tableOf([]string{"NODE", "WAITING", "RUNS", "FAILURES", "DROPPED", "REMOVED"}, hosts, func(h hostOutcome) []string {
-		return []string{safeText(h.Node), fmt.Sprint(h.WaitingCount), fmt.Sprint(h.Runs), fmt.Sprint(h.Failures), fmt.Sprint(h.DroppedCount), fmt.Sprint(h.RemovedCount)}
-	})
+	return tableOf([]string{"NODE", "WAITING", "RUNS", "FAILURES", "DROPPED", "REMOVED"},
+		hosts, func(h hostOutcome) []string {
+			return []string{
+				safeText(h.Node), fmt.Sprint(h.WaitingCount), fmt.Sprint(h.Runs),
+				fmt.Sprint(h.Failures), fmt.Sprint(h.DroppedCount), fmt.Sprint(h.RemovedCount),
+			}
+		})
 }
 
 // outcomeError returns the error for the exit code of `handlers outcome`.
@@ -177,11 +193,14 @@ func outcomeError(id string, hosts []hostOutcome, missing []string) error {
 	problems.add("handlers did not run on %s: too many events waited for them, or a later event or value replaced it",
 		where(func(h hostOutcome) bool { return h.DroppedCount > 0 }),
 		"fire the event again if it still matters; `queue` in a handler's settings limits the waiting events")
-	problems.add("handlers did not run on %s: a reload has removed them", where(func(h hostOutcome) bool { return h.RemovedCount > 0 }),
+	problems.add("handlers did not run on %s: a reload has removed them",
+		where(func(h hostOutcome) bool { return h.RemovedCount > 0 }),
 		"fire the event again if other handlers have replaced them")
-	problems.add("the agent was restarted before the handlers were done on %s", where(func(h hostOutcome) bool { return h.MissedCount > 0 && h.Runs > 0 }),
+	problems.add("the agent was restarted before the handlers were done on %s",
+		where(func(h hostOutcome) bool { return h.MissedCount > 0 && h.Runs > 0 }),
 		"fire the event again if its handlers can be repeated")
-	problems.add("%s received it too late: it had expired", where(func(h hostOutcome) bool { return h.MissedCount > 0 && h.Runs == 0 }),
+	problems.add("%s received it too late: it had expired",
+		where(func(h hostOutcome) bool { return h.MissedCount > 0 && h.Runs == 0 }),
 		"fire the event again if it still matters; `event --ttl` gives hosts more time")
 	if len(problems.texts) > 0 {
 		return problems.asError(nil)

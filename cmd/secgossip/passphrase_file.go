@@ -51,7 +51,8 @@ func (n *newPassphraseFlags) checkFlags(at homedir.Home) error {
 		return fmt.Errorf("%w: --create-passphrase-file needs the name of a file", errUsage)
 	case isInFolder(n.fileToCreate, string(at)):
 		return &homedir.Problem{
-			Err:  fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys", errUsage, n.fileToCreate),
+			Err: fmt.Errorf("%w: --create-passphrase-file: %q is in the home, with the keys",
+				errUsage, n.fileToCreate),
 			Next: "name a file outside " + string(at),
 		}
 	}

@@ -15,7 +15,9 @@ import (
 // acceptPayloadArgument gives cmd the arguments NAME [PAYLOAD]. A payload may look like a flag, because scripts pass
 // arbitrary text. Flags go before NAME or after PAYLOAD. Between the two, the command accepts only global
 // flags and unambiguous flags. It refuses an ambiguous argument, so that no event gets a wrong payload.
-func acceptPayloadArgument(cmd *cobra.Command, run func(cmd *cobra.Command, name string, payload []string) error) *cobra.Command {
+func acceptPayloadArgument(
+	cmd *cobra.Command, run func(cmd *cobra.Command, name string, payload []string) error,
+) *cobra.Command {
 	cmd.Flags().SetInterspersed(false) // args contains NAME and everything after it
 	cmd.Args = usageArgs(cobra.MinimumNArgs(1))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -58,7 +60,8 @@ func flagMissingEquals(cmd *cobra.Command, name string) (apart *pflag.Flag) {
 			return
 		}
 		_, notTime := scalar.ParseDuration(name)
-		own := cmd.InheritedFlags().Lookup(flag.Name) == nil // a global flag such as --json may precede a name such as "on"
+		// A global flag such as --json may precede a name such as "on".
+		own := cmd.InheritedFlags().Lookup(flag.Name) == nil
 		isYes := name == "true" || name == "false" || own && slices.Contains([]string{"yes", "no", "on", "off"}, name)
 		if isBool := flag.Value.Type() == "bool"; isBool && isYes || !isBool && notTime == nil {
 			apart = flag
@@ -93,7 +96,8 @@ func payloadArgs(cmd *cobra.Command, name string, args []string) ([]string, erro
 			cmd.CommandPath(), name, first),
 	}
 	special := flag != nil && flag.Name != "help" && cmd.InheritedFlags().Lookup(flag.Name) == nil
-	if special && takesNext(flag, first) && (len(args) == 1 || flagOf(cmd, args[1]) != nil) || len(args) == 1 && first == "--" {
+	if special && takesNext(flag, first) && (len(args) == 1 || flagOf(cmd, args[1]) != nil) ||
+		len(args) == 1 && first == "--" {
 		return nil, either
 	}
 	cmd.Flags().SetInterspersed(true)

@@ -17,11 +17,13 @@ import (
 const outUsage = "write the identity to `DIR`, which must be new or empty; - for a pipe into enroll"
 
 func newPKICmd(e *env) *cobra.Command {
-	issue := newGroupCmd("issue", "Issue an identity for a node or a client", "  secgossip pki issue client deployer --grant event:deploy --out deployer",
+	issue := newGroupCmd("issue", "Issue an identity for a node or a client",
+		"  secgossip pki issue client deployer --grant event:deploy --out deployer",
 		newIssueNodeCmd(e), newIssueClientCmd(e))
 	repairs := hideCommands(newNarrowCmd(e), newRenewCmd(e))
 	return newGroupCmd("pki", "Manage certificates, tokens and the root key", "  secgossip pki list",
-		append([]*cobra.Command{newPKIListCmd(e), newInspectCmd(e), issue, newMoveRootCmd(e), newRotateRootCmd(e)}, repairs...)...)
+		append([]*cobra.Command{newPKIListCmd(e), newInspectCmd(e), issue, newMoveRootCmd(e), newRotateRootCmd(e)},
+			repairs...)...)
 }
 
 func newIssueNodeCmd(e *env) *cobra.Command {
@@ -107,9 +109,11 @@ func newIssueNodeCmd(e *env) *cobra.Command {
 	flags.StringVar(&out, "out", "", outUsage)
 	flags.StringVar(&role, "role", "", "give the node this `ROLE`. The only role is keeper, which rotates gossip keys and issues identities; it needs the root key (default none)")
 	flags.StringVar(&advertise, "advertise", "", "let the node advertise the public `ADDRESS[:PORT]`")
-	flags.StringArrayVar(&grants, "grant", nil, "also issue a client with this `GRANT`, for commands on that host; repeatable")
+	flags.StringArrayVar(&grants, "grant", nil,
+		"also issue a client with this `GRANT`, for commands on that host; repeatable")
 	flags.DurationVar(&life, "life", homedir.NodeLife, "make the identity valid for this long")
-	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase, if needed, from `FILE`; - for stdin")
+	flags.StringVar(&passphraseFile, "passphrase-file", "",
+		"read the root key's passphrase, if needed, from `FILE`; - for stdin")
 	rootFileFlag(cmd, &rootFile)
 	return cmd
 }
@@ -133,7 +137,9 @@ func newIssueClientCmd(e *env) *cobra.Command {
 		Example: "  secgossip pki issue client deployer --grant 'event:deploy-*' --out deployer",
 		Args:    usageArgs(cobra.ExactArgs(1)),
 		RunE: e.withHome(func(cmd *cobra.Command, args []string, at homedir.Home) (err error) {
-			order := homedir.ClientOrder{Life: life, IsFinal: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted}
+			order := homedir.ClientOrder{
+				Life: life, IsFinal: cmd.Flags().Changed("life"), RPCAddr: e.clientRPC(), OnUnlisted: e.warnOfUnlisted,
+			}
 			if err := checkLifetime(life); err != nil {
 				return err
 			}
@@ -182,7 +188,8 @@ func newIssueClientCmd(e *env) *cobra.Command {
 			}
 			e.recordChange("the home of client %s was made in %s", order.Name, out)
 			return e.printResult(map[string]string{"client": args[0], "out": out}, func(w io.Writer) {
-				fmt.Fprintf(w, "The home of client %s is in %s. Use it with:\n  secgossip --home %s event NAME\n", args[0], out, shell.Quote(string(out)))
+				fmt.Fprintf(w, "The home of client %s is in %s. Use it with:\n  secgossip --home %s event NAME\n",
+					args[0], out, shell.Quote(string(out)))
 			})
 		}),
 	}
@@ -190,8 +197,10 @@ func newIssueClientCmd(e *env) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&out, "out", "", outUsage)
 	flags.StringArrayVar(&grants, "grant", nil, "give the client the permission `GRANT`; repeatable")
-	flags.DurationVar(&life, "life", pki.ClientLife, "let the client expire after this `DURATION`; without this flag, it is renewed")
-	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase, if needed, from `FILE`; - for stdin")
+	flags.DurationVar(&life, "life", pki.ClientLife,
+		"let the client expire after this `DURATION`; without this flag, it is renewed")
+	flags.StringVar(&passphraseFile, "passphrase-file", "",
+		"read the root key's passphrase, if needed, from `FILE`; - for stdin")
 	rootFileFlag(cmd, &rootFile)
 	return cmd
 }

@@ -81,7 +81,10 @@ func (e *env) readInspectInput(name string) ([]byte, error) {
 			return nil, fmt.Errorf("%w: %w", errUsage, err)
 		}
 		if !info.Mode().IsRegular() {
-			return nil, &homedir.Problem{Err: fmt.Errorf("%w: %q is not a file", errUsage, name), Next: "name a file in it, such as node/node.crt or client/token"}
+			return nil, &homedir.Problem{
+				Err:  fmt.Errorf("%w: %q is not a file", errUsage, name),
+				Next: "name a file in it, such as node/node.crt or client/token",
+			}
 		}
 		file, err := os.Open(name)
 		if err != nil {
@@ -92,7 +95,8 @@ func (e *env) readInspectInput(name string) ([]byte, error) {
 	}
 	content, err := io.ReadAll(io.LimitReader(from, maxInspectSize+1))
 	if err == nil && len(content) > maxInspectSize {
-		err = fmt.Errorf("%w: %q is longer than %d bytes: it is neither a certificate nor a token", errUsage, name, maxInspectSize)
+		err = fmt.Errorf("%w: %q is longer than %d bytes: it is neither a certificate nor a token",
+			errUsage, name, maxInspectSize)
 	}
 	return content, err
 }
@@ -106,7 +110,10 @@ var (
 // them.
 func inspect(content []byte, now time.Time) ([]identityView, error) {
 	if c, err := pki.InspectCredential(content); err == nil {
-		v := identityView{Kind: c.Kind.String(), Name: string(c.Name), Cluster: string(c.Cluster), Fingerprint: fingerprint(c.SigningKey)}
+		v := identityView{
+			Kind: c.Kind.String(), Name: string(c.Name),
+			Cluster: string(c.Cluster), Fingerprint: fingerprint(c.SigningKey),
+		}
 		for _, role := range c.Roles {
 			v.Role = string(role) // a node has at most one role
 		}
@@ -120,7 +127,8 @@ func inspect(content []byte, now time.Time) ([]identityView, error) {
 		}
 		return []identityView{tokenView(token, now)}, nil
 	}
-	if bytes.HasPrefix(content, []byte("age-encryption.org/")) || bytes.Contains(content, []byte("PRIVATE KEY-----")) || bytes.Contains(content, []byte("AGE-SECRET-KEY-")) {
+	if bytes.HasPrefix(content, []byte("age-encryption.org/")) ||
+		bytes.Contains(content, []byte("PRIVATE KEY-----")) || bytes.Contains(content, []byte("AGE-SECRET-KEY-")) {
 		return nil, errSecretFile
 	}
 	certs, err := pki.ParseCertificates(content)
@@ -139,7 +147,9 @@ func inspect(content []byte, now time.Time) ([]identityView, error) {
 		if err != nil {
 			return nil, err
 		}
-		v := identityView{Kind: d.Class, Name: string(d.Name), Cluster: string(d.Cluster), Fingerprint: fingerprint(d.Key)}
+		v := identityView{
+			Kind: d.Class, Name: string(d.Name), Cluster: string(d.Cluster), Fingerprint: fingerprint(d.Key),
+		}
 		views = append(views, v.withTerm(d.Term, d.NotAfter, now))
 	}
 	return views, nil
@@ -147,7 +157,8 @@ func inspect(content []byte, now time.Time) ([]identityView, error) {
 
 // withTerm returns v with its validity period filled in.
 func (v identityView) withTerm(term pki.Term, until, now time.Time) identityView {
-	v.SignedAt, v.ExpiresAt, v.SecondsLeft, v.IsOverdue = term.Signed, until, int64(until.Sub(now).Seconds()), term.Overdue(until, now)
+	v.SignedAt, v.ExpiresAt, v.SecondsLeft, v.IsOverdue = term.Signed,
+		until, int64(until.Sub(now).Seconds()), term.Overdue(until, now)
 	return v
 }
 

@@ -61,14 +61,18 @@ func newPKIListCmd(e *env) *cobra.Command {
 				}
 				views := identitiesOf(members, tokens, revoked.GetRevocations(), time.Now())
 				markRevokedKeys(views, at.InvalidatedKeys(dir, tokens, time.Now()))
-				return e.printResult(map[string][]identityView{"identities": views}, func(w io.Writer) { writeTable(w, identityRows(views)) })
+				return e.printResult(map[string][]identityView{"identities": views}, func(w io.Writer) {
+					writeTable(w, identityRows(views))
+				})
 			})
 		},
 	}
 }
 
 // identitiesOf combines the CAs and members that the agent knows with the tokens that this host has issued.
-func identitiesOf(members *secgossipv1.ListMembersResponse, tokens []*rpcauth.Token, revoked []*secgossipv1.Revocation, now time.Time) []identityView {
+func identitiesOf(
+	members *secgossipv1.ListMembersResponse, tokens []*rpcauth.Token, revoked []*secgossipv1.Revocation, now time.Time,
+) []identityView {
 	views := []identityView{}
 	add := func(v identityView, c *secgossipv1.Certificate) {
 		if c != nil { // nil if the agent is too old to report certificates
@@ -84,7 +88,9 @@ func identitiesOf(members *secgossipv1.ListMembersResponse, tokens []*rpcauth.To
 		views[0].Status, views[1].Status = "leaving", "new"
 	}
 	for _, m := range members.GetMembers() {
-		if i := slices.IndexFunc(views, func(v identityView) bool { return v.Kind == "issuer" && v.Name == m.GetName() }); i >= 0 && m.GetStatus() == "evicted" {
+		if i := slices.IndexFunc(views, func(v identityView) bool {
+			return v.Kind == "issuer" && v.Name == m.GetName()
+		}); i >= 0 && m.GetStatus() == "evicted" {
 			views[i].Status = "evicted" // members refuse certificates from this issuer
 		}
 		v := identityView{Kind: "node", Name: m.GetName(), Status: m.GetStatus(), Fingerprint: m.GetPrincipalKey()}
@@ -116,7 +122,8 @@ func markRevokedKeys(views []identityView, ended []ed25519.PublicKey) {
 func tokenView(t *rpcauth.Token, now time.Time) identityView {
 	signed := t.NotBefore.Add(pki.Backdate)
 	return identityView{
-		Kind: "client", Name: string(t.Subject), Grants: t.Grants, Token: t.IDText(), SignedAt: signed, ExpiresAt: t.NotAfter,
+		Kind: "client", Name: string(t.Subject), Grants: t.Grants,
+		Token: t.IDText(), SignedAt: signed, ExpiresAt: t.NotAfter,
 		SecondsLeft: int64(t.NotAfter.Sub(now).Seconds()), IsOverdue: homedir.IsTokenOverdue(t, now),
 		EndsSoon: homedir.IsTokenEnding(t, now), Fingerprint: fingerprint(t.Key),
 	}
@@ -144,7 +151,8 @@ func identityRows(views []identityView) [][]string {
 			left, until = remainingText(v), formatDate(v.ExpiresAt)
 		}
 		rows = append(rows, []string{
-			safeText(v.Kind), safeText(v.Name), safeText(v.rights()), left, until, safeText(v.Status), safeText(v.Fingerprint[:min(16, len(v.Fingerprint))]), v.Token,
+			safeText(v.Kind), safeText(v.Name), safeText(v.rights()), left, until,
+			safeText(v.Status), safeText(v.Fingerprint[:min(16, len(v.Fingerprint))]), v.Token,
 		})
 	}
 	return rows

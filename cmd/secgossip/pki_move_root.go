@@ -29,7 +29,8 @@ func newMoveRootCmd(e *env) *cobra.Command {
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			if at.HasRoot() {
-				if order.Passphrase, err = e.passphrase(ctx, passphraseFile, "Passphrase of the root key: "); err != nil {
+				if order.Passphrase, err = e.passphrase(ctx, passphraseFile,
+					"Passphrase of the root key: "); err != nil {
 					return err
 				}
 				defer clear(order.Passphrase)
@@ -48,7 +49,8 @@ func newMoveRootCmd(e *env) *cobra.Command {
 		}),
 	}
 	unlockFlags(cmd, &unlock)
-	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase from `FILE`, - for stdin (default: ask)")
+	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "",
+		"read the root key's passphrase from `FILE`, - for stdin (default: ask)")
 	return cmd
 }
 
@@ -60,7 +62,9 @@ func rootFileFlag(cmd *cobra.Command, file *string) {
 // withRoot copies the root key from the backup file into the home, runs f, and removes the key again. If file
 // is empty or the home already has the root key, withRoot only runs f. It reads the passphrase once. The
 // caller must use untilSignal, so that no signal ends the process before the key is removed.
-func (e *env) withRoot(ctx context.Context, at homedir.Home, file string, ask homedir.Passphrase, f func(homedir.Passphrase) error) error {
+func (e *env) withRoot(
+	ctx context.Context, at homedir.Home, file string, ask homedir.Passphrase, f func(homedir.Passphrase) error,
+) error {
 	if file == "" {
 		return f(ask)
 	}
@@ -83,7 +87,8 @@ func (e *env) withRoot(ctx context.Context, at homedir.Home, file string, ask ho
 		return err
 	}
 	defer clear(passphrase)
-	return at.WithRoot(homedir.RestoreOptions{Source: contextReader{ctx, backup}, Passphrase: passphrase}, func() error {
-		return f(func() ([]byte, error) { return bytes.Clone(passphrase), nil })
-	})
+	return at.WithRoot(homedir.RestoreOptions{Source: contextReader{ctx, backup}, Passphrase: passphrase},
+		func() error {
+			return f(func() ([]byte, error) { return bytes.Clone(passphrase), nil })
+		})
 }

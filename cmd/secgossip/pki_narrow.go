@@ -38,7 +38,9 @@ func newNarrowCmd(e *env) *cobra.Command {
 				return err
 			}
 			e.recordChange("a token was written to %s", out)
-			return e.printResult(map[string]string{"client": string(token.Subject), "token_id": token.IDText(), "out": out}, func(w io.Writer) {
+			return e.printResult(map[string]string{
+				"client": string(token.Subject), "token_id": token.IDText(), "out": out,
+			}, func(w io.Writer) {
 				fmt.Fprintf(w, "The new token of client %s is in %s. Replace client/token on the client's host with it. Then revoke the old token:\n"+
 					"  secgossip evict --client %s\n", token.Subject, out, rpcauth.TokenName(args[0]))
 			})
@@ -48,6 +50,7 @@ func newNarrowCmd(e *env) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&grants, "grant", nil, "keep this `GRANT` in the new token; repeatable")
 	flags.StringVar(&out, "out", "", "write the token to the new `FILE`")
-	flags.StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase, if needed, from `FILE`; - for stdin")
+	flags.StringVar(&passphraseFile, "passphrase-file", "",
+		"read the root key's passphrase, if needed, from `FILE`; - for stdin")
 	return cmd
 }

@@ -26,20 +26,23 @@ func newRenewCmd(e *env) *cobra.Command {
 			ctx, stop := untilSignal(cmd.Context())
 			defer stop()
 			var until time.Time
-			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile), func(ask homedir.Passphrase) (err error) {
-				until, err = at.RenewIssuer(dir, unlock, ask, time.Now())
-				return err
-			}); err != nil {
+			if err := e.withRoot(ctx, at, rootFile, e.rootPassphrase(ctx, passphraseFile),
+				func(ask homedir.Passphrase) (err error) {
+					until, err = at.RenewIssuer(dir, unlock, ask, time.Now())
+					return err
+				}); err != nil {
 				return err
 			}
 			e.recordChange("the issuing CA of this keeper was renewed")
 			return e.printResult(map[string]time.Time{"until": until}, func(w io.Writer) {
-				fmt.Fprintf(w, "The issuing CA of this keeper lasts until %s. Restart the agent to use it.\n", formatDate(until))
+				fmt.Fprintf(w, "The issuing CA of this keeper lasts until %s. Restart the agent to use it.\n",
+					formatDate(until))
 			})
 		}),
 	}
 	unlockFlags(cmd, &unlock)
-	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "", "read the root key's passphrase from `FILE`, - for stdin")
+	cmd.Flags().StringVar(&passphraseFile, "passphrase-file", "",
+		"read the root key's passphrase from `FILE`, - for stdin")
 	rootFileFlag(cmd, &rootFile)
 	return cmd
 }

@@ -31,9 +31,11 @@ type rootRotation struct {
 	root                             homedir.Passphrase // passphrase of the old root key
 	isStatusOnly, isDryRun, isRepeat bool
 	skippedNodes                     []string
-	knownNodes                       []string       // nodes in the agent's state files, even if not seen since its start
-	programs                         map[string]int // for each member that may be an older Go program, the queries that it has only acknowledged
-	stageText                        string         // progress to report if the command is interrupted
+	// nodes in the agent's state files, even if not seen since its start
+	knownNodes []string
+	// for each member that may be an older Go program, the queries that it has only acknowledged
+	programs  map[string]int
+	stageText string // progress to report if the command is interrupted
 }
 
 func newRotateRootCmd(e *env) *cobra.Command {
@@ -62,17 +64,19 @@ func newRotateRootCmd(e *env) *cobra.Command {
 			if r.isStatusOnly {
 				file = ""
 			}
-			err = e.withRoot(ctx, at, file, e.rootPassphrase(ctx, r.passphraseFile), func(ask homedir.Passphrase) error {
-				r.root = ask
-				return r.rotateRootKey(ctx, s)
-			})
+			err = e.withRoot(ctx, at, file, e.rootPassphrase(ctx, r.passphraseFile),
+				func(ask homedir.Passphrase) error {
+					r.root = ask
+					return r.rotateRootKey(ctx, s)
+				})
 			if err != nil && ctx.Err() != nil {
 				return fmt.Errorf("interrupted; %s", r.stageText)
 			}
 			return s.explainCallError(err)
 		},
 	}
-	cmd.Flags().StringVar(&r.passphraseFile, "passphrase-file", "", "read the old root key's passphrase from `FILE`, - for stdin")
+	cmd.Flags().StringVar(&r.passphraseFile, "passphrase-file", "",
+		"read the old root key's passphrase from `FILE`, - for stdin")
 	rootFileFlag(cmd, &r.rootFile)
 	r.newPassphrase.addFlags(cmd.Flags(), "new-passphrase-file", "read the new root key's passphrase from `FILE`")
 	e.addLongTimeout(cmd)
@@ -199,13 +203,16 @@ func (r *rootRotation) rotateRootKey(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.printRotation(trust, members, missing), silentNodesError(missing, "no action needed: hosts that come back learn of it from the first member they meet"))
+	return errors.Join(r.printRotation(trust, members, missing),
+		silentNodesError(missing, "no action needed: hosts that come back learn of it from the first member they meet"))
 }
 
 // awaitStates sends the agent the certificates of the rotation, and waits until every required member is in
 // one of the states. It returns all members, and the names of the members that are still missing at the
 // deadline.
-func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *homedir.Succession, progress *progress, deadline time.Time, states ...string) ([]rootMember, []string, error) {
+func (r *rootRotation) awaitStates(
+	ctx context.Context, s *session, next *homedir.Succession, progress *progress, deadline time.Time, states ...string,
+) ([]rootMember, []string, error) {
 	told := 0
 	for {
 		members, err := r.fetchRotationProgress(ctx, s)
@@ -232,7 +239,8 @@ func (r *rootRotation) awaitStates(ctx context.Context, s *session, next *homedi
 		var missing []string
 		for _, m := range members {
 			progress.updateNode(safeText(m.Node), m.State, detailSuffix(m.Problem))
-			if !slices.Contains(states, m.State) && !slices.Contains(r.skippedNodes, m.Node) && !r.isOlderProgram(m.Node) {
+			if !slices.Contains(states, m.State) &&
+				!slices.Contains(r.skippedNodes, m.Node) && !r.isOlderProgram(m.Node) {
 				missing = append(missing, safeText(m.Node))
 			}
 		}
@@ -267,7 +275,8 @@ func (r *rootRotation) fetchRotationProgress(ctx context.Context, s *session) (m
 	}
 	if older := membersOlderThan(succession.MinVersion, listed); len(older) > 0 {
 		return nil, &homedir.Problem{
-			Err:  fmt.Errorf("some hosts have an older version, which cannot follow another root: %s", strings.Join(older, ", ")),
+			Err: fmt.Errorf("some hosts have an older version, which cannot follow another root: %s",
+				strings.Join(older, ", ")),
 			Next: "upgrade secgossip there; or, if they are gone for good, run `secgossip evict NAME` for each. Nothing was changed",
 		}
 	}
@@ -279,7 +288,9 @@ func (r *rootRotation) fetchRotationProgress(ctx context.Context, s *session) (m
 		}
 	}
 	newest, _ := s.operator.Trust.NewestRoot()
-	_, err = s.Ask(calling, rpcauth.QueryRequest{Name: rpcauth.RootQuery, Ack: len(mayBeProgram) > 0, Timeout: min(s.timeout, outcomeTimeout)}, client.QueryCallbacks{
+	_, err = s.Ask(calling, rpcauth.QueryRequest{
+		Name: rpcauth.RootQuery, Ack: len(mayBeProgram) > 0, Timeout: min(s.timeout, outcomeTimeout),
+	}, client.QueryCallbacks{
 		Began: func(string, *secgossipv1.PrepareQueryResponse) { newest, _ = s.operator.Trust.NewestRoot() },
 		Replied: func(reply client.Reply) {
 			isReached[reply.Node] = true
@@ -328,7 +339,10 @@ func (r *rootRotation) checkSkippedNodes(members []rootMember) error {
 
 func (r *rootRotation) printRotation(trust *pki.Trust, members []rootMember, missing []string) error {
 	id, until := trust.NewestRoot()
-	view := rootView{Phase: "none", Root: fmt.Sprintf("%x", id[:]), ExpiresAt: until, Members: members, MissingNodes: append([]string{}, missing...)}
+	view := rootView{
+		Phase: "none", Root: fmt.Sprintf("%x", id[:]), ExpiresAt: until,
+		Members: members, MissingNodes: append([]string{}, missing...),
+	}
 	text := "The root was never replaced"
 	switch {
 	case trust.IsRootChanging():

@@ -73,14 +73,16 @@ func newQueryCmd(e *env) *cobra.Command {
 		}
 		req.Name, req.Ack = name, !noAck
 		if cmd.Flags().Changed("timeout") && req.Timeout == 0 {
-			return fmt.Errorf("%w: --timeout 0s: %v to %v are allowed", errUsage, rpcauth.MinQueryTimeout, rpcauth.MaxQueryTimeout)
+			return fmt.Errorf("%w: --timeout 0s: %v to %v are allowed",
+				errUsage, rpcauth.MinQueryTimeout, rpcauth.MaxQueryTimeout)
 		}
 		return e.showQuery(cmd.Context(), &req, noAck)
 	})
 	flags := cmd.Flags()
 	flags.StringArrayVar(&req.Nodes, "node", nil, "ask only the node `NAME`; repeatable")
 	flags.StringArrayVar(&tags, "tag", nil, "ask only nodes whose tag matches `NAME=EXPRESSION`; repeatable")
-	flags.DurationVar(&req.Timeout, "timeout", 0, "wait this long for replies (default: based on the cluster size, as in Serf)")
+	flags.DurationVar(&req.Timeout, "timeout", 0,
+		"wait this long for replies (default: based on the cluster size, as in Serf)")
 	flags.BoolVar(&noAck, "no-ack", false, "request no acknowledgements")
 	e.completeNodeFlag(cmd, "node")
 	flags.IntVar(&req.Relay, "relay-factor", 0, "also relay each reply through this `NUMBER` of hosts, 0 to 255")
@@ -89,7 +91,9 @@ func newQueryCmd(e *env) *cobra.Command {
 
 // showQuery sends a query and prints the replies as they arrive.
 func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bool) error {
-	view := queryView{Acks: []string{}, Responses: map[string]string{}, MissingNodes: []string{}, UnansweredNodes: []unansweredView{}}
+	view := queryView{
+		Acks: []string{}, Responses: map[string]string{}, MissingNodes: []string{}, UnansweredNodes: []unansweredView{},
+	}
 	hasReply := false
 	missing, err := e.askWithWarnings(ctx, req, client.QueryCallbacks{
 		Began: func(id string, _ *secgossipv1.PrepareQueryResponse) {
@@ -111,7 +115,8 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 					}
 					view.Binary[r.Node] = r.Payload
 				}
-				e.printText("Response from '%s': %s", safeText(r.Node), safeLines(strings.TrimSuffix(string(r.Payload), "\n")))
+				e.printText("Response from '%s': %s",
+					safeText(r.Node), safeLines(strings.TrimSuffix(string(r.Payload), "\n")))
 			}
 		},
 		Unanswered: func(r client.Reply) {
@@ -145,7 +150,8 @@ func (e *env) showQuery(ctx context.Context, req *rpcauth.QueryRequest, noAck bo
 // there are no such hosts.
 func queryError(missing []string, unanswered []unansweredView) error {
 	if len(unanswered) == 0 {
-		return silentNodesError(missing, "`secgossip members` shows their status; a longer --timeout, or --relay-factor, may reach them")
+		return silentNodesError(missing,
+			"`secgossip members` shows their status; a longer --timeout, or --relay-factor, may reach them")
 	}
 	nodes := convertAll(unanswered, func(unanswered unansweredView) string { return safeText(unanswered.Node) })
 	err := fmt.Errorf("%w: %s", errUnanswered, strings.Join(nodes, ", "))
@@ -156,7 +162,9 @@ func queryError(missing []string, unanswered []unansweredView) error {
 }
 
 // askWithWarnings sends a query, and warns of ignored replies and of filters that match no member.
-func (e *env) askWithWarnings(ctx context.Context, req *rpcauth.QueryRequest, to client.QueryCallbacks) (missing []string, err error) {
+func (e *env) askWithWarnings(
+	ctx context.Context, req *rpcauth.QueryRequest, to client.QueryCallbacks,
+) (missing []string, err error) {
 	if err := req.Check(); err != nil { // report a usage error before any connection error
 		return nil, fmt.Errorf("%w: %w", errUsage, err)
 	}
@@ -195,7 +203,8 @@ func newRespondCmd(e *env) *cobra.Command {
 			return err
 		}
 		return e.callAgent(cmd.Context(), func(ctx context.Context, s *session) error {
-			if _, err := s.RespondQuery(ctx, &secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload}); err != nil {
+			if _, err := s.RespondQuery(ctx,
+				&secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload}); err != nil {
 				return err
 			}
 			e.recordChange("the response to query %s was sent", id)

@@ -38,29 +38,31 @@ func (e *env) checkReachability(ctx context.Context, verbose bool) error {
 	view := reachabilityView{Acks: []string{}, MissingNodes: []string{}}
 	begin := time.Now()
 	last := begin
-	missing, err := e.askWithWarnings(ctx, &rpcauth.QueryRequest{Name: rpcauth.PingQuery, Ack: true}, client.QueryCallbacks{
-		Began: func(_ string, about *secgossipv1.PrepareQueryResponse) {
-			view.Members, view.AliveCount = about.GetMembers(), about.GetAlive()
-			e.printText("Total members: %d, live members: %d", view.Members, view.AliveCount)
-			e.printText("Starting reachability test...")
-		},
-		Replied: func(r client.Reply) {
-			if r.Kind != client.Ack {
-				return
-			}
-			view.Acks = append(view.Acks, r.Node)
-			last = time.Now()
-			if verbose {
-				e.printText("\tAck from '%s'", safeText(r.Node))
-			}
-		},
-	})
+	missing, err := e.askWithWarnings(ctx,
+		&rpcauth.QueryRequest{Name: rpcauth.PingQuery, Ack: true}, client.QueryCallbacks{
+			Began: func(_ string, about *secgossipv1.PrepareQueryResponse) {
+				view.Members, view.AliveCount = about.GetMembers(), about.GetAlive()
+				e.printText("Total members: %d, live members: %d", view.Members, view.AliveCount)
+				e.printText("Starting reachability test...")
+			},
+			Replied: func(r client.Reply) {
+				if r.Kind != client.Ack {
+					return
+				}
+				view.Acks = append(view.Acks, r.Node)
+				last = time.Now()
+				if verbose {
+					e.printText("\tAck from '%s'", safeText(r.Node))
+				}
+			},
+		})
 	if err != nil {
 		return err
 	}
 	view.MissingNodes = append(view.MissingNodes, missing...)
 	if verbose {
-		e.printText("Query time: %0.2f sec, time to last response: %0.2f sec", time.Since(begin).Seconds(), last.Sub(begin).Seconds())
+		e.printText("Query time: %0.2f sec, time to last response: %0.2f sec",
+			time.Since(begin).Seconds(), last.Sub(begin).Seconds())
 	}
 	if err := e.printJSON(view); err != nil {
 		return err
@@ -73,5 +75,6 @@ func (e *env) checkReachability(ctx context.Context, verbose bool) error {
 	for _, name := range missing {
 		e.printText("\t%s", safeText(name))
 	}
-	return silentNodesError(missing, "`secgossip members` shows whether they failed meanwhile, and by which path packets get to them")
+	return silentNodesError(missing,
+		"`secgossip members` shows whether they failed meanwhile, and by which path packets get to them")
 }

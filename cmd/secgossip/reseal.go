@@ -13,8 +13,10 @@ import (
 // unlockFlags adds the flags for the secret that decrypts the node's key files.
 func unlockFlags(cmd *cobra.Command, unlock *homedir.Unlock) {
 	f := cmd.Flags()
-	f.StringVar(&unlock.PassphraseFile, "unlock-passphrase-file", "", "decrypt the node's keys with the passphrase in `FILE` (default from config.yaml)")
-	f.StringVar(&unlock.IdentityFile, "unlock-identity-file", "", "decrypt the node's keys with the age identity in `FILE` (default from config.yaml)")
+	f.StringVar(&unlock.PassphraseFile, "unlock-passphrase-file", "",
+		"decrypt the node's keys with the passphrase in `FILE` (default from config.yaml)")
+	f.StringVar(&unlock.IdentityFile, "unlock-identity-file", "",
+		"decrypt the node's keys with the age identity in `FILE` (default from config.yaml)")
 }
 
 // unlockOf returns the source of the secret that decrypts the node's key files. Flags override the settings
@@ -88,5 +90,7 @@ func describeUnlock(w io.Writer, to homedir.Unlock) {
 		fmt.Fprintln(w, "The agent needs no setting for that: take unlock-passphrase-file and unlock-identity-file out of config.yaml.")
 		return
 	}
-	fmt.Fprintf(w, "Set this in config.yaml:\n  %s: %s\nor pass the file to the agent as the credential secgossip.unlock.\n", setting, file)
+	fmt.Fprintf(w,
+		"Set this in config.yaml:\n  %s: %s\nor pass the file to the agent as the credential secgossip.unlock.\n",
+		setting, file)
 }

@@ -78,7 +78,8 @@ func (e *env) findMissingSettings(ctx context.Context, node string, own restored
 		if err != nil {
 			return err
 		}
-		missing = own.compareSettings(node, info.GetSections()["agent"].GetValues()["name"], handlers.GetHandlers(), members.GetMembers())
+		missing = own.compareSettings(node, info.GetSections()["agent"].GetValues()["name"],
+			handlers.GetHandlers(), members.GetMembers())
 		return nil
 	})
 	if err != nil {
@@ -88,8 +89,12 @@ func (e *env) findMissingSettings(ctx context.Context, node string, own restored
 }
 
 // compareSettings compares the settings of node with the handlers and the member list of otherNode.
-func (r restoredSettings) compareSettings(node, otherNode string, handlers []*secgossipv1.Handler, members []*secgossipv1.Member) *missingSettings {
-	missing := &missingSettings{Node: otherNode, Filters: []string{}, Tags: map[string]string{}, FormerTags: map[string]string{}}
+func (r restoredSettings) compareSettings(
+	node, otherNode string, handlers []*secgossipv1.Handler, members []*secgossipv1.Member,
+) *missingSettings {
+	missing := &missingSettings{
+		Node: otherNode, Filters: []string{}, Tags: map[string]string{}, FormerTags: map[string]string{},
+	}
 	for _, h := range handlers {
 		for _, filter := range h.GetFilters() {
 			if !slices.Contains(r.filters, filter) && !slices.Contains(missing.Filters, filter) {
@@ -120,7 +125,8 @@ func (m *missingSettings) writeComparison(w io.Writer) {
 		fmt.Fprint(w, "Later settings are missing. Before you start the agent, compare on another host: `other: secgossip handlers` shows the handlers there,\n"+
 			"and `other: secgossip members` shows the last tags of this host.\n")
 	} else {
-		fmt.Fprintf(w, "In comparison with %s, it lacks:\n  handlers for: %s\n  tags of that host: %s\n  its own last tags: %s\n",
+		fmt.Fprintf(w,
+			"In comparison with %s, it lacks:\n  handlers for: %s\n  tags of that host: %s\n  its own last tags: %s\n",
 			safeText(m.Node), listOrNone(m.Filters...), listOrNone(tagText(m.Tags)), listOrNone(tagText(m.FormerTags)))
 	}
 	fmt.Fprint(w, "Copy missing settings from config.yaml, config.d and handlers of another host. No backup has programs or folders outside the home.\n")

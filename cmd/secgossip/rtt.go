@@ -45,7 +45,8 @@ func newRTTCmd(e *env) *cobra.Command {
 				}
 				view := rttView{From: answer.GetFrom(), To: answer.GetTo(), Milli: 1000 * answer.GetRttS()}
 				return e.printResult(view, func(w io.Writer) {
-					fmt.Fprintf(w, "Estimated %s <-> %s rtt: %.3f ms\n", safeText(view.From), safeText(view.To), view.Milli)
+					fmt.Fprintf(w, "Estimated %s <-> %s rtt: %.3f ms\n",
+						safeText(view.From), safeText(view.To), view.Milli)
 				})
 			})
 		},

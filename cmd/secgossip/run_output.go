@@ -120,7 +120,8 @@ func (r hostRun) mayBeActive() bool {
 	return r.state == client.StateRunning || r.state == client.StateUnknown
 }
 
-// printRuns prints the output on the hosts that have failed or are still busy, and the notes on the hosts that are done.
+// printRuns prints the output on the hosts that have failed or are still busy, and the notes on the hosts that are
+// done.
 func (p *runPrinter) printRuns(ctx context.Context, runs []hostRun) {
 	if p.session.operator == nil {
 		return // a query needs the signature of a client

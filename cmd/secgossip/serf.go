@@ -48,7 +48,8 @@ func (e *env) runSerf(args []string, limit time.Duration) int {
 		Stdout: sanitizeIfTerminal(e.stdout),
 		Stderr: e.stderr,
 		Connect: func(addr string) (_ serf.Agent, err error) {
-			if reads := len(args) > 0 && (args[0] == "members" || args[0] == "info"); reads && e.isHandlerWithoutClient() {
+			if reads := len(args) > 0 && (args[0] == "members" || args[0] == "info"); reads &&
+				e.isHandlerWithoutClient() {
 				handed, err := readSnapshot()
 				return serf.New(&client.Client{AgentServiceClient: handed}), err
 			}
@@ -111,7 +112,8 @@ func (e *env) serfAgent(flags config.Config, files []string) int {
 		if err != nil {
 			return settings.Settings{}, err
 		}
-		return inHome.Merge(ours).Add("log-format", logs.Text).Parse() // serf.CopyLog converts the text format to Serf's format
+		// serf.CopyLog converts the text format to Serf's format
+		return inHome.Merge(ours).Add("log-format", logs.Text).Parse()
 	}
 	all, err := merge(own.Read())
 	if err != nil {
@@ -174,7 +176,8 @@ var errReported = errors.New("error already reported")
 // code of Serf.
 func (e *env) addSerfFormatFlag(cmd *cobra.Command) *cobra.Command {
 	var format string
-	cmd.Flags().StringVar(&format, "format", "", "print Serf's output in this `FORMAT`: text or json; --json has more details")
+	cmd.Flags().StringVar(&format, "format", "",
+		"print Serf's output in this `FORMAT`: text or json; --json has more details")
 	ours := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if format == "" {

@@ -65,7 +65,9 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 			case errors.Is(err, proxy.ErrAddress):
 				return fmt.Errorf("%w: --listen %w", errUsage, err)
 			case errors.Is(err, errno.AddrInUse):
-				return &homedir.Problem{Err: err, Next: "choose another port with --listen. The agent uses 7373 by default"}
+				return &homedir.Problem{
+					Err: err, Next: "choose another port with --listen. The agent uses 7373 by default",
+				}
 			case err != nil:
 				return err
 			}
@@ -75,7 +77,8 @@ func newSerfProxyCmd(e *env) *cobra.Command {
 			defer cancel()
 			view := proxyView{Listen: listener.Addr().String(), Agent: s.addr, Allow: allow}
 			if err := e.printResult(view, func(w io.Writer) {
-				fmt.Fprintf(w, "Programs for Serf reach the agent at %s through %s\n", safeText(view.Agent), view.Listen)
+				fmt.Fprintf(w, "Programs for Serf reach the agent at %s through %s\n",
+					safeText(view.Agent), view.Listen)
 			}); err != nil {
 				return err
 			}
@@ -110,7 +113,8 @@ func authKey(file string) (string, error) {
 	}
 	key := strings.TrimSpace(string(text))
 	if key == "" || len(raw) > maxPassphrase || strings.Contains(key, "\n") {
-		return "", fmt.Errorf("%w: --auth-key-file %s: want one line, of at most %d bytes", errUsage, file, maxPassphrase)
+		return "", fmt.Errorf("%w: --auth-key-file %s: want one line, of at most %d bytes",
+			errUsage, file, maxPassphrase)
 	}
 	return key, nil
 }

@@ -29,11 +29,15 @@ type agentSetup struct {
 }
 
 func (a *agentSetup) addFlags(flags *pflag.FlagSet) {
-	flags.StringVar(&a.advertise, "advertise", "", "advertise the public `ADDRESS[:PORT]` to other members; saved in config.yaml")
-	flags.StringArrayVar(&a.handlers, "event-handler", nil, "run `[FILTER=]PROGRAM` on events; saved in config.yaml; repeatable")
-	flags.StringArrayVar(&a.writablePaths, "handler-writable", nil, "allow handlers to write to `FOLDER`, and create it for them; saved in config.yaml; repeatable")
+	flags.StringVar(&a.advertise, "advertise", "",
+		"advertise the public `ADDRESS[:PORT]` to other members; saved in config.yaml")
+	flags.StringArrayVar(&a.handlers, "event-handler", nil,
+		"run `[FILTER=]PROGRAM` on events; saved in config.yaml; repeatable")
+	flags.StringArrayVar(&a.writablePaths, "handler-writable", nil,
+		"allow handlers to write to `FOLDER`, and create it for them; saved in config.yaml; repeatable")
 	flags.BoolVar(&a.hasNetwork, "handler-network", false, "allow handlers to use the network; saved in config.yaml")
-	flags.BoolVar(&a.isService, "start", false, "start the agent now and at every boot, with systemctl enable --now secgossip")
+	flags.BoolVar(&a.isService, "start", false,
+		"start the agent now and at every boot, with systemctl enable --now secgossip")
 }
 
 // firstSettings validates the flags and returns the initial settings of the new home.
@@ -66,7 +70,8 @@ func createWritable(path string) error {
 	// Unlike os.MkdirAll, install ignores the umask, so handlers can enter the folders above path.
 	if out, err := exec.Command("install", args...).CombinedOutput(); err != nil {
 		return &homedir.Problem{
-			Err:  fmt.Errorf("this host is set up, but %q was not created: %w: %s", path, err, strings.TrimSpace(string(out))),
+			Err: fmt.Errorf("this host is set up, but %q was not created: %w: %s",
+				path, err, strings.TrimSpace(string(out))),
 			Next: "create the folder, or correct handler-writable in config.yaml; then start the agent",
 		}
 	}
@@ -97,11 +102,13 @@ func (a *agentSetup) checkStartable(at homedir.Home) error {
 func startHint(isInstalled, isRoot bool) string {
 	switch {
 	case !isInstalled:
-		return "The package installs the service for " + homedir.InstalledHome + "; without it leave out --start, and run `secgossip agent`"
+		return "The package installs the service for " + homedir.InstalledHome +
+			"; without it leave out --start, and run `secgossip agent`"
 	case !isRoot:
 		return "The service needs root: put `sudo` before secgossip, and leave out --home"
 	}
-	return "The service uses " + homedir.InstalledHome + ": leave out --home and SECGOSSIP_HOME. For another home, leave out --start, and run `secgossip agent`"
+	return "The service uses " + homedir.InstalledHome +
+		": leave out --home and SECGOSSIP_HOME. For another home, leave out --start, and run `secgossip agent`"
 }
 
 func isServiceInstalled() bool { return exec.Command("systemctl", "cat", service).Run() == nil }
@@ -110,8 +117,8 @@ func hasService(at homedir.Home) bool {
 	return filepath.Clean(string(at)) == homedir.InstalledHome && isServiceInstalled()
 }
 
-// prepareAndStartService creates the folders of --handler-writable. If --start is set, it then enables and starts the systemd
-// service, and waits until the agent runs.
+// prepareAndStartService creates the folders of --handler-writable. If --start is set, it then enables and starts the
+// systemd service, and waits until the agent runs.
 func (a *agentSetup) prepareAndStartService(ctx context.Context) error {
 	if err := a.createAllWritable(); err != nil || !a.isService {
 		return err
@@ -136,8 +143,9 @@ func runSystemctl(ctx context.Context, args ...string) error {
 	}
 	err = fmt.Errorf("this host is set up, but its agent did not start: %w", err)
 	return &homedir.Problem{
-		Err:  errors.Join(err, errors.New(strings.TrimSpace(string(out)))),
-		Next: "`journalctl -u secgossip` shows the cause; then run: systemctl " + strings.Join(args, " ") + " secgossip",
+		Err: errors.Join(err, errors.New(strings.TrimSpace(string(out)))),
+		Next: "`journalctl -u secgossip` shows the cause; then run: systemctl " + strings.Join(args,
+			" ") + " secgossip",
 	}
 }
 

@@ -53,7 +53,8 @@ func newStatusCmd(e *env) *cobra.Command {
 				s = own
 				view, err = s.waitUntil(cmd.Context(), deadline, reached)
 			}
-			if err = s.explainCallError(err); errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrRevoked) { // the agent is reachable, but no longer trusted
+			// The agent is reachable, but no longer trusted.
+			if err = s.explainCallError(err); errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrRevoked) {
 				return &homedir.Problem{Err: fmt.Errorf("%w: %v", errUnhealthy, err), Next: hintOf(err)}
 			}
 			if err != nil {
@@ -149,8 +150,8 @@ func (s *session) waitUntil(ctx context.Context, end time.Time, reached func(hea
 	}
 }
 
-// addClientExpiryWarning adds a warning to v if the renewal of the calling client is overdue and did not succeed during this
-// command. Without the warning, all commands would stop working without notice when the client expires. If the
+// addClientExpiryWarning adds a warning to v if the renewal of the calling client is overdue and did not succeed during
+// this command. Without the warning, all commands would stop working without notice when the client expires. If the
 // renewal is overdue, addClientExpiryWarning closes s to wait for the renewal.
 func (e *env) addClientExpiryWarning(s *session, v *healthView) {
 	now := time.Now()
@@ -214,7 +215,8 @@ func (v healthView) timeoutError(wait string, timeout time.Duration) error {
 			Next: "run `secgossip keys rotate` on a keeper that is not too old for trust lists",
 		}
 	case wait == "converged" || wait == "upgraded":
-		err = fmt.Errorf("%w: not converged within %s: %s", errNotReached, timeout, strings.Join(slices.Concat(v.SilentNodes, v.BehindNodes), ", "))
+		err = fmt.Errorf("%w: not converged within %s: %s",
+			errNotReached, timeout, strings.Join(slices.Concat(v.SilentNodes, v.BehindNodes), ", "))
 	}
 	return &homedir.Problem{Err: err, Next: "`secgossip keys status` shows each node; use --timeout to wait longer"}
 }

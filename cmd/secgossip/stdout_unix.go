@@ -32,7 +32,8 @@ func (e *env) untilStdoutClosed(ctx context.Context) (context.Context, context.C
 	go func() {
 		defer woken.Close()
 		defer cancel()
-		waitFor := []unix.PollFd{{Fd: int32(out.Fd())}, {Fd: int32(woken.Fd())}} // without events, poll reports only hangups and errors
+		// Without events, poll reports only hangups and errors.
+		waitFor := []unix.PollFd{{Fd: int32(out.Fd())}, {Fd: int32(woken.Fd())}}
 		for {
 			if _, err := unix.Poll(waitFor, -1); err != unix.EINTR {
 				return

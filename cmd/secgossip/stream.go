@@ -49,7 +49,8 @@ func newStreamCmd(e *env) *cobra.Command {
 			}
 			for _, filter := range filters {
 				if filter == "user:" || filter == "query:" {
-					return fmt.Errorf("%w: %q has no name after the colon; write %s for all names", errUsage, filter, strings.TrimSuffix(filter, ":"))
+					return fmt.Errorf("%w: %q has no name after the colon; write %s for all names",
+						errUsage, filter, strings.TrimSuffix(filter, ":"))
 				}
 			}
 			open := func(ctx context.Context, s *session) (receiver[*secgossipv1.StreamEventsResponse], error) {
@@ -65,7 +66,9 @@ type receiver[T any] interface{ Receive() (T, error) }
 
 // followStream opens a stream and calls show for each response. It returns nil when a signal arrives or
 // stdout is closed.
-func followStream[T any](ctx context.Context, e *env, open func(context.Context, *session) (receiver[T], error), show func(T) error) error {
+func followStream[T any](
+	ctx context.Context, e *env, open func(context.Context, *session) (receiver[T], error), show func(T) error,
+) error {
 	return useSession(e.connect, func(s *session) error {
 		ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 		defer stop()
@@ -166,7 +169,8 @@ func viewOfEventRecord(record *secgossipv1.EventRecord) recordView {
 		view.Name, view.Payload, view.Principal = q.GetName(), q.GetPayload(), q.GetPrincipal()
 	}
 	if e := record.GetEpoch(); e != nil {
-		view.Type, view.Epoch, view.Action, view.Reason, view.Keeper = "epoch", e.GetNumber(), e.GetAction(), e.GetReason(), e.GetKeeper()
+		view.Type, view.Epoch, view.Action, view.Reason, view.Keeper = "epoch",
+			e.GetNumber(), e.GetAction(), e.GetReason(), e.GetKeeper()
 	}
 	if m := record.GetMember(); m != nil {
 		view.Type = m.GetType()
@@ -185,7 +189,8 @@ func recordText(v recordView) string {
 	case "user":
 		return fmt.Sprintf("user %s by %s: %s", safeText(v.Name), safeText(v.Principal), payloadText(v.Payload))
 	case "query":
-		return fmt.Sprintf("query %s %s by %s: %s", safeText(v.EventID), safeText(v.Name), safeText(v.Principal), payloadText(v.Payload))
+		return fmt.Sprintf("query %s %s by %s: %s",
+			safeText(v.EventID), safeText(v.Name), safeText(v.Principal), payloadText(v.Payload))
 	case "epoch":
 		return fmt.Sprintf("epoch %s %d by %s: %s", safeText(v.Action), v.Epoch, safeText(v.Keeper), safeText(v.Reason))
 	}

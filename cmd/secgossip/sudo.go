@@ -25,7 +25,8 @@ func (e *env) explainMissingClient(at homedir.Home, err error) error {
 		next := fmt.Sprintf("sudo selects the home of root. If %s has a client, run the command without sudo", name)
 		return &homedir.Problem{Err: err, Next: next + "\n" + hintOf(err)}
 	case at.IsEmpty() && e.hasInstalledHomeOnly(at):
-		next := fmt.Sprintf("this host has the home %s: run the command with sudo to use its client", homedir.InstalledHome)
+		next := fmt.Sprintf("this host has the home %s: run the command with sudo to use its client",
+			homedir.InstalledHome)
 		return &homedir.Problem{Err: err, Next: next + "\n" + hintOf(err)}
 	}
 	return err

@@ -51,7 +51,8 @@ func (c *theftCommand) isRequested(cmd *cobra.Command) bool {
 func (c *theftCommand) parseTheft(cmd *cobra.Command, args []string) (theft homedir.Theft, err error) {
 	for _, flag := range []string{"list", "client", "with-invited"} {
 		if cmd.Flags().Changed(flag) {
-			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s", errUsage, flag)
+			return theft, fmt.Errorf("%w: a trust list is for a stolen host, and ends all clients: leave out --%s",
+				errUsage, flag)
 		}
 	}
 	if c.isDryRun && c.sinceFlag == "" && len(c.keptNodes) == 0 {
@@ -118,7 +119,9 @@ func (c *theftCommand) recoverFromTheft(cmd *cobra.Command, args []string) error
 		c.e.warn(fmt.Sprintf("if %s could log in to this host, as by ssh, press Ctrl-C and use another host: the attacker could read the root key", theft.Name))
 		err = c.signAndSpread(ctx, plan, view)
 		if c.e.change == "" && ctx.Err() != nil {
-			return &homedir.Problem{Err: err, Next: "the agent may have the trust list already: type the same command again"}
+			return &homedir.Problem{
+				Err: err, Next: "the agent may have the trust list already: type the same command again",
+			}
 		}
 		if c.e.change == "" {
 			return err
@@ -151,12 +154,17 @@ func (c *theftCommand) checkAgent(ctx context.Context) error {
 	answer, err := c.sendTrustList(ctx, new(secgossipv1.TakeTrustListRequest))
 	c.values = answer.GetValues()
 	if code := connect.CodeOf(err); code == connect.CodePermissionDenied || code == connect.CodeUnimplemented {
-		return &homedir.Problem{Err: errors.New("the agent of this host is too old for trust lists"), Next: "upgrade it, and run `systemctl restart secgossip`"}
+		return &homedir.Problem{
+			Err:  errors.New("the agent of this host is too old for trust lists"),
+			Next: "upgrade it, and run `systemctl restart secgossip`",
+		}
 	}
 	return err
 }
 
-func (c *theftCommand) sendTrustList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
+func (c *theftCommand) sendTrustList(
+	ctx context.Context, req *secgossipv1.TakeTrustListRequest,
+) (*secgossipv1.TakeTrustListResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.e.timeout)
 	defer cancel()
 	answer, err := c.agent.TakeTrustList(ctx, req)
@@ -167,19 +175,22 @@ func (c *theftCommand) sendTrustList(ctx context.Context, req *secgossipv1.TakeT
 // as soon as the agent has it, even if a later step fails.
 func (c *theftCommand) signAndSpread(ctx context.Context, plan *homedir.Recovery, view *theftView) error {
 	req := new(secgossipv1.TakeTrustListRequest)
-	order := homedir.RecoveryOrder{Reason: c.req.GetReason(), Keeper: c.keeper, Deliver: func(list []byte, evictions [][]byte) error {
-		req.List, req.Revocations = list, evictions
-		_, err := c.sendTrustList(ctx, req)
-		if err == nil {
-			c.e.recordChange("%s was evicted", view.Name)
-		}
-		return err
-	}}
+	order := homedir.RecoveryOrder{
+		Reason: c.req.GetReason(), Keeper: c.keeper, Deliver: func(list []byte, evictions [][]byte) error {
+			req.List, req.Revocations = list, evictions
+			_, err := c.sendTrustList(ctx, req)
+			if err == nil {
+				c.e.recordChange("%s was evicted", view.Name)
+			}
+			return err
+		},
+	}
 	var done homedir.RecoveryResult
-	err := c.e.withRoot(ctx, c.home, c.root.file, c.e.rootPassphrase(ctx, c.root.passphraseFile), func(ask homedir.Passphrase) (err error) {
-		done, err = plan.Sign(order, ask)
-		return err
-	})
+	err := c.e.withRoot(ctx, c.home, c.root.file, c.e.rootPassphrase(ctx, c.root.passphraseFile),
+		func(ask homedir.Passphrase) (err error) {
+			done, err = plan.Sign(order, ask)
+			return err
+		})
 	if c.e.change == "" {
 		return err
 	}
@@ -206,7 +217,8 @@ func (c *theftCommand) activateKeeper(ctx context.Context, plan *homedir.Recover
 	}
 	if _, err := c.agent.Reload(ctx, new(secgossipv1.ReloadRequest)); err != nil {
 		return &homedir.Problem{
-			Err:  fmt.Errorf("%s is a keeper now, but its agent did not reload: %w", plan.Node, c.agent.explainCallError(err)),
+			Err: fmt.Errorf("%s is a keeper now, but its agent did not reload: %w",
+				plan.Node, c.agent.explainCallError(err)),
 			Next: "run `systemctl restart secgossip`",
 		}
 	}

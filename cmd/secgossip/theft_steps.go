@@ -54,12 +54,15 @@ func (view *theftView) addCancellations(plan *homedir.Recovery, rootFile string)
 			command += " --root-file " + shell.Quote(cmp.Or(rootFile, "FILE"))
 		}
 		view.Cancelled = append(view.Cancelled, cancelledView{
-			cancelled.Kind.String(), string(cancelled.Name), verb, cancelled.IsKeeper, cancelled.Since.UTC(), string(cancelled.Keeper),
+			cancelled.Kind.String(), string(cancelled.Name), verb,
+			cancelled.IsKeeper, cancelled.Since.UTC(), string(cancelled.Keeper),
 			cancelled.Reason, command,
 		})
 	}
 	for _, value := range plan.SafeValues {
-		safe := safeValueView{Name: value.Name, Value: string(value.Text), SetBy: value.Client, KnownSince: value.Since.UTC()}
+		safe := safeValueView{
+			Name: value.Name, Value: string(value.Text), SetBy: value.Client, KnownSince: value.Since.UTC(),
+		}
 		if safe.EvictedBy = string(value.EvictedBy); safe.Value != "" && safe.EvictedBy == "" {
 			safe.Command = (&valueView{Name: safe.Name, Value: safe.Value}).setCommand()
 		}
@@ -76,7 +79,9 @@ func (view *theftView) undecidedError() error {
 	var evictions []string
 	for _, name := range view.Undecided {
 		text := safeText(name)
-		if i := slices.IndexFunc(view.Cancelled, func(cancelled cancelledView) bool { return cancelled.Name == name }); i >= 0 {
+		if i := slices.IndexFunc(view.Cancelled, func(cancelled cancelledView) bool {
+			return cancelled.Name == name
+		}); i >= 0 {
 			cancelled := view.Cancelled[i]
 			since := cancelled.KnownSince.Format(time.RFC3339)
 			text += fmt.Sprintf(" (evicted by %s at %s: %q)", safeText(cancelled.SignedBy), since, cancelled.Reason)
@@ -84,7 +89,8 @@ func (view *theftView) undecidedError() error {
 		evictions = append(evictions, text)
 	}
 	return &homedir.Problem{
-		Err:  fmt.Errorf("%w, because an evicted keeper would return: %s", homedir.ErrTheft, strings.Join(evictions, ", ")),
+		Err: fmt.Errorf("%w, because an evicted keeper would return: %s",
+			homedir.ErrTheft, strings.Join(evictions, ", ")),
 		Next: view.undecidedHint(),
 	}
 }
@@ -109,7 +115,8 @@ func (view *theftView) showCancellations(w io.Writer) {
 			kind = "keeper"
 		}
 		rows = append(rows, []string{
-			safeText(cancelled.Name), kind, cancelled.Verb, cancelled.KnownSince.Format(time.RFC3339), safeText(cancelled.SignedBy),
+			safeText(cancelled.Name), kind, cancelled.Verb,
+			cancelled.KnownSince.Format(time.RFC3339), safeText(cancelled.SignedBy),
 			safeText(cmp.Or(cancelled.Reason, "-")),
 		})
 		if !slices.Contains(commands, cancelled.Command) {
@@ -149,7 +156,8 @@ func (view *theftView) showValues(w io.Writer) {
 		}
 	}
 	if len(commands) > 0 {
-		fmt.Fprintf(w, "The trust list ends all values. These commands set the last values from before --since:\n  %s\n",
+		fmt.Fprintf(w,
+			"The trust list ends all values. These commands set the last values from before --since:\n  %s\n",
 			strings.Join(commands, "\n  "))
 	}
 	if len(doubtful) > 0 {

@@ -58,7 +58,9 @@ type bannedView struct {
 func newTheftView(stolen pki.Name, plan *homedir.Recovery, isDryRun bool) *theftView {
 	view := &theftView{
 		Name: string(stolen), DryRun: isDryRun, Correction: plan.IsCorrection, ClientsEnded: plan.EndsClients,
-		KeptNodes: convertAll(plan.Stay, viewOfRecoveryIdentity), InvalidatedIdentities: convertAll(plan.Ended, viewOfRecoveryIdentity), Bans: []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
+		KeptNodes:             convertAll(plan.Stay, viewOfRecoveryIdentity),
+		InvalidatedIdentities: convertAll(plan.Ended, viewOfRecoveryIdentity),
+		Bans:                  []bannedView{}, NewKeeper: !plan.HasKeeper, node: plan.Node,
 	}
 	for _, ban := range plan.Bans {
 		view.Bans = append(view.Bans, bannedView{ban.Kind.String(), string(ban.Name)})
@@ -68,11 +70,15 @@ func newTheftView(stolen pki.Name, plan *homedir.Recovery, isDryRun bool) *theft
 }
 
 func viewOfRecoveryIdentity(identity homedir.RecoveryIdentity) recoveryIdentityView {
-	return recoveryIdentityView{identity.Kind.String(), string(identity.Name), fingerprint(identity.Key[:]), identity.Since.UTC(), identity.IsKeeper, identity.Why}
+	return recoveryIdentityView{
+		identity.Kind.String(), string(identity.Name), fingerprint(identity.Key[:]),
+		identity.Since.UTC(), identity.IsKeeper, identity.Why,
+	}
 }
 
 func (view *theftView) addAnswers(answer *secgossipv1.TakeTrustListResponse) {
-	view.ConfirmedNodes, view.OlderNodes = append([]string{}, answer.GetConfirmed()...), append([]string{}, answer.GetOlder()...)
+	view.ConfirmedNodes, view.OlderNodes = append([]string{}, answer.GetConfirmed()...),
+		append([]string{}, answer.GetOlder()...)
 	view.MissingNodes = append([]string{}, answer.GetMissing()...)
 }
 
@@ -81,7 +87,8 @@ func (view *theftView) asError() error {
 	err := silentNodesError(view.MissingNodes, "no action needed: these hosts get the trust list from the first member they meet. Until then they may accept the attacker")
 	if len(view.OlderNodes) > 0 {
 		err = errors.Join(&homedir.Problem{
-			Err: fmt.Errorf("%w: %s", errMembersTooOld, safeText(strings.Join(view.OlderNodes, ", "))), Next: "upgrade secgossip there now, keepers first",
+			Err:  fmt.Errorf("%w: %s", errMembersTooOld, safeText(strings.Join(view.OlderNodes, ", "))),
+			Next: "upgrade secgossip there now, keepers first",
 		}, err)
 	}
 	return err
@@ -100,7 +107,8 @@ func (view *theftView) show(w io.Writer) {
 		return
 	}
 	writeNodeStates(w, stateRows("confirmed", view.ConfirmedNodes),
-		stateRows("too old for trust lists: it may still accept the attacker. Upgrade it", view.OlderNodes), stateRows("not reached", view.MissingNodes))
+		stateRows("too old for trust lists: it may still accept the attacker. Upgrade it", view.OlderNodes),
+		stateRows("not reached", view.MissingNodes))
 	fmt.Fprintln(w, "If one of these hosts is the attacker's, or one of yours is missing, run the command again with an earlier time.")
 	fmt.Fprintln(w, "The hosts need some seconds to connect again and to change the gossip key: `secgossip status --wait converged`")
 }
@@ -114,17 +122,23 @@ func (view *theftView) showSummary(w io.Writer) {
 	case view.DryRun && view.ClientsEnded:
 		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. All clients would end.\n", view.Name, nodes)
 	case view.DryRun:
-		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. Clients that were invited since the first list stay.\n", view.Name, nodes)
+		fmt.Fprintf(w, "%s: dry run, nothing was signed. %s. Clients that were invited since the first list stay.\n",
+			view.Name, nodes)
 	case view.ClientsEnded:
 		fmt.Fprintf(w, "%s: evicted. %s. All clients ended.\n", view.Name, nodes)
 	default:
-		fmt.Fprintf(w, "%s: evicted, and the trust list is corrected. %s. Clients that were invited since the first list stay.\n", view.Name, nodes)
+		fmt.Fprintf(w,
+			"%s: evicted, and the trust list is corrected. %s. Clients that were invited since the first list stay.\n",
+			view.Name, nodes)
 	}
 	if view.ClientsEnded && !view.DryRun {
 		fmt.Fprintln(w, "All open invitations ended. `secgossip invite` creates new ones.")
 	}
-	if i := slices.IndexFunc(view.KeptNodes, func(identity recoveryIdentityView) bool { return identity.Name == view.Name }); i >= 0 {
-		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n", view.Name, formatDate(view.KeptNodes[i].KnownSince))
+	if i := slices.IndexFunc(view.KeptNodes, func(identity recoveryIdentityView) bool {
+		return identity.Name == view.Name
+	}); i >= 0 {
+		fmt.Fprintf(w, "The new %s, known here since %s, stays. If it was stolen too, name a later time.\n",
+			view.Name, formatDate(view.KeptNodes[i].KnownSince))
 	}
 	switch {
 	case view.NewKeeper && view.DryRun:
@@ -138,9 +152,12 @@ func (view *theftView) showSummary(w io.Writer) {
 	case view.NewClient:
 		fmt.Fprintln(w, "This host has a new client, operator.")
 	}
-	keepers := namesWhere(view.KeptNodes, func(identity recoveryIdentityView) (string, bool) { return safeText(identity.Name), identity.Keeper })
+	keepers := namesWhere(view.KeptNodes, func(identity recoveryIdentityView) (string, bool) {
+		return safeText(identity.Name), identity.Keeper
+	})
 	if view.ClientsEnded && !view.NewKeeper && !slices.Contains(keepers, string(view.node)) {
-		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client there, run the same command on %s.\n", strings.Join(keepers, " or "))
+		fmt.Fprintf(w, "Only a keeper can invite and ban. To get a client there, run the same command on %s.\n",
+			strings.Join(keepers, " or "))
 	}
 }
 
@@ -155,7 +172,10 @@ func showIdentities(w io.Writer, title string, all []recoveryIdentityView, limit
 		if identity.Keeper {
 			kind = "keeper"
 		}
-		rows = append(rows, []string{safeText(identity.Name), kind, identity.KnownSince.Format(time.RFC3339), identity.PrincipalKey[:8], safeText(identity.Reason)})
+		rows = append(rows, []string{
+			safeText(identity.Name), kind, identity.KnownSince.Format(time.RFC3339),
+			identity.PrincipalKey[:8], safeText(identity.Reason),
+		})
 	}
 	writeTable(w, rows)
 	if len(all) > limit {

@@ -84,7 +84,8 @@ func (e *env) showTop(ctx context.Context, w *watcher, in, out int) error {
 		if p.width, p.height, err = term.GetSize(out); err != nil {
 			return err
 		}
-		if _, err := fmt.Fprint(screen, cursorHome+strings.Join(p.lines(), clearLine+"\r\n")+clearLine+clearBelow); err != nil {
+		if _, err := fmt.Fprint(screen,
+			cursorHome+strings.Join(p.lines(), clearLine+"\r\n")+clearLine+clearBelow); err != nil {
 			return err
 		}
 		select {

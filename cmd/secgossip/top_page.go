@@ -67,11 +67,15 @@ func (p page) headLines() []string {
 	h := p.view.Health
 	epoch := "no gossip key yet"
 	if h.Epoch > 0 {
-		epoch = fmt.Sprintf("epoch %d for %s", h.Epoch, formatAge(time.Duration(h.AgeSeconds)*time.Second+p.now.Sub(p.view.SeenAt)))
+		epoch = fmt.Sprintf("epoch %d for %s",
+			h.Epoch, formatAge(time.Duration(h.AgeSeconds)*time.Second+p.now.Sub(p.view.SeenAt)))
 	}
-	lines := []string{fmt.Sprintf("%s at %s: %s; %s", safeText(h.Cluster), safeText(h.Node), membersText(h.Members), epoch)}
+	lines := []string{
+		fmt.Sprintf("%s at %s: %s; %s", safeText(h.Cluster), safeText(h.Node), membersText(h.Members), epoch),
+	}
 	if p.view.Problem != "" {
-		return append(lines, fmt.Sprintf("NO ANSWER for %s: %s", formatAge(p.now.Sub(p.view.SeenAt)), safeText(p.view.Problem)))
+		return append(lines,
+			fmt.Sprintf("NO ANSWER for %s: %s", formatAge(p.now.Sub(p.view.SeenAt)), safeText(p.view.Problem)))
 	}
 	if calm := h.summaryText(); calm != "" {
 		lines = append(lines, calm)
@@ -149,7 +153,8 @@ func (p page) memberLines(height int) []string {
 		}
 		cells := convertAll(values, func(v activity.Value) string { return valueCell(v, safeText(m.Name)) })
 		rows = append(rows, slices.Insert([]string{
-			shorten(safeText(m.Name), maxCellWidth), safeText(status), m.address(), rtt, shorten(safeText(tagText(m.Tags)), maxCellWidth),
+			shorten(safeText(m.Name), maxCellWidth), safeText(status),
+			m.address(), rtt, shorten(safeText(tagText(m.Tags)), maxCellWidth),
 			orDash(m.Release), fmt.Sprint(m.Epoch), orDash(m.Path),
 		}, firstValueColumn, cells...))
 	}

@@ -52,7 +52,9 @@ func newUICmd(e *env) *cobra.Command {
 				return err
 			}
 			go w.run(ctx)
-			go w.keepStreaming(ctx, w.readWarnings, func(now *clusterView, problem string) { now.warningLines = []string{problem} })
+			go w.keepStreaming(ctx, w.readWarnings, func(now *clusterView, problem string) {
+				now.warningLines = []string{problem}
+			})
 			return page.Serve(ctx, listener)
 		}),
 	}

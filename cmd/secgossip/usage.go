@@ -54,7 +54,8 @@ func (l commandList) write(w io.Writer, root *cobra.Command) {
 		names := convertAll(group.commands, (*cobra.Command).Name)
 		fmt.Fprintf(w, "  %-17s %s\n", group.title, strings.Join(names, ", "))
 	}
-	fmt.Fprintf(w, "\nExample:\n%s\n\nFlags of all commands:\n%s\nRun `%s COMMAND --help` for details on a command.\n", root.Example, root.PersistentFlags().FlagUsages(), root.Name())
+	fmt.Fprintf(w, "\nExample:\n%s\n\nFlags of all commands:\n%s\nRun `%s COMMAND --help` for details on a command.\n",
+		root.Example, root.PersistentFlags().FlagUsages(), root.Name())
 }
 
 // hideCommands removes commands from the help, because users rarely type them. The commands still work and
@@ -70,8 +71,8 @@ func hideCommands(commands ...*cobra.Command) []*cobra.Command {
 // manPageAnnotation is the annotation for a hidden command that has a manual page.
 const manPageAnnotation = "manual page"
 
-// missingSubcommandError returns a usage error for a command line without a subcommand. If no flag is set, it prints the
-// help instead of the error message.
+// missingSubcommandError returns a usage error for a command line without a subcommand. If no flag is set, it prints
+// the help instead of the error message.
 func missingSubcommandError(cmd *cobra.Command, wrong string) error {
 	err := fmt.Errorf("%w: %s", errUsage, wrong)
 	if cmd.Flags().NFlag() > 0 {
@@ -82,7 +83,9 @@ func missingSubcommandError(cmd *cobra.Command, wrong string) error {
 
 // visibleCommands returns the names of the subcommands that the help lists.
 func visibleCommands(cmd *cobra.Command) []string {
-	return namesWhere(cmd.Commands(), func(below *cobra.Command) (string, bool) { return below.Name(), below.IsAvailableCommand() })
+	return namesWhere(cmd.Commands(), func(below *cobra.Command) (string, bool) {
+		return below.Name(), below.IsAvailableCommand()
+	})
 }
 
 func flagNames(cmd *cobra.Command) (names []string) {

@@ -205,7 +205,10 @@ func (e *env) changeValue(ctx context.Context, req rpcauth.ValueRequest, wait ti
 	if err := e.printJSON(view); err != nil || len(view.OlderNodes) == 0 || req.Unset {
 		return err
 	}
-	return &homedir.Problem{Err: fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.OlderNodes, ", "))), Next: valuesUpgradeHint}
+	return &homedir.Problem{
+		Err:  fmt.Errorf("%w: %s", errValuesIgnored, safeText(strings.Join(view.OlderNodes, ", "))),
+		Next: valuesUpgradeHint,
+	}
 }
 
 const valuesUpgradeHint = "upgrade secgossip there, and then add the handler for set:NAME. Until then, reach these hosts with `secgossip event --node NODE NAME VALUE`"
@@ -229,13 +232,25 @@ func explainValueError(err error, name string) error {
 	case errors.Is(err, client.ErrValue):
 		return fmt.Errorf("%w: %w", errUsage, err)
 	case errors.Is(err, client.ErrNoValue):
-		return &homedir.Problem{Err: err, Next: fmt.Sprintf("`secgossip get` lists all values, and `secgossip set %s VALUE` sets this one", name)}
+		return &homedir.Problem{
+			Err: err, Next: fmt.Sprintf("`secgossip get` lists all values, and `secgossip set %s VALUE` sets this one",
+				name),
+		}
 	case code == connect.CodeUnimplemented:
-		return &homedir.Problem{Err: errors.New("this agent is too old for values"), Next: "upgrade it, and run `systemctl restart secgossip`"}
+		return &homedir.Problem{
+			Err:  errors.New("this agent is too old for values"),
+			Next: "upgrade it, and run `systemctl restart secgossip`",
+		}
 	case code == connect.CodeFailedPrecondition && rpc.HasProblem(err, problem.NoKeeper):
-		return &homedir.Problem{Err: err, Next: "`secgossip status` shows whether a keeper is alive and up to date. Events work without a keeper"}
+		return &homedir.Problem{
+			Err:  err,
+			Next: "`secgossip status` shows whether a keeper is alive and up to date. Events work without a keeper",
+		}
 	case code == connect.CodeAborted, code == connect.CodeDeadlineExceeded && name != "":
-		return &homedir.Problem{Err: err, Next: fmt.Sprintf("`secgossip get %s` shows the present value. You can safely run the command again", name)}
+		return &homedir.Problem{
+			Err:  err,
+			Next: fmt.Sprintf("`secgossip get %s` shows the present value. You can safely run the command again", name),
+		}
 	}
 	return err
 }

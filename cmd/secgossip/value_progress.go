@@ -16,7 +16,9 @@ import (
 
 // awaitValue waits until no live host is busy with the value, the value is replaced, or the time limit
 // has passed. It prints the result.
-func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Value, view *valueView, limit time.Duration) error {
+func (e *env) awaitValue(
+	ctx context.Context, s *session, value *secgossipv1.Value, view *valueView, limit time.Duration,
+) error {
 	output := e.newRunPrinter(s, view.Name)
 	stopOutput := output.follow(ctx, view.ID)
 	deadline := time.Now().Add(limit)
@@ -67,7 +69,9 @@ func (e *env) awaitValue(ctx context.Context, s *session, value *secgossipv1.Val
 // Its exit codes are those of event --wait=done. runID is the event id of the failed runs.
 func (v *valueView) progressError(runID string) error {
 	inState := func(states ...string) []string {
-		return namesWhere(*v.Hosts, func(h hostValueView) (string, bool) { return safeText(h.Node), slices.Contains(states, h.State) })
+		return namesWhere(*v.Hosts, func(h hostValueView) (string, bool) {
+			return safeText(h.Node), slices.Contains(states, h.State)
+		})
 	}
 	var problems hostProblems
 	hasFailed := problems.add("handlers failed on %s", inState(reconcile.StateFailed),
@@ -75,9 +79,11 @@ func (v *valueView) progressError(runID string) error {
 			"grant monitor. The hosts repeat the run by themselves", safeText(runID)))
 	hasFailed = problems.add("handlers do not run for the value on %s", inState(reconcile.StateNotRun),
 		fmt.Sprintf("if the value is right, set it again: `%s`", v.setCommand("--wait"))) || hasFailed
-	problems.add("handlers are not done on %s", inState(reconcile.StateRunning, reconcile.StateStarting, client.StateOtherValue, client.StateNoAnswer),
+	problems.add("handlers are not done on %s",
+		inState(reconcile.StateRunning, reconcile.StateStarting, client.StateOtherValue, client.StateNoAnswer),
 		fmt.Sprintf("`secgossip get --wait %s` resumes the wait; --timeout sets a longer wait", v.Name))
-	problems.add("these hosts are off: %s", inState(client.StateOff), "no action needed: a host runs the value when it returns")
+	problems.add("these hosts are off: %s",
+		inState(client.StateOff), "no action needed: a host runs the value when it returns")
 	problems.add("an older version ignores values on %s", inState(client.StateOlder), valuesUpgradeHint)
 	switch {
 	case hasFailed:
@@ -86,8 +92,10 @@ func (v *valueView) progressError(runID string) error {
 		return problems.asError(errUnanswered)
 	case len(inState(reconcile.StateDone)) == 0:
 		return &homedir.Problem{
-			Err:  errors.New("the value is set, but no host has a handler for it"),
-			Next: fmt.Sprintf("add the filter set:%s to a handler, and reload the agent: the handler then runs for the value", v.Name),
+			Err: errors.New("the value is set, but no host has a handler for it"),
+			Next: fmt.Sprintf(
+				"add the filter set:%s to a handler, and reload the agent: the handler then runs for the value",
+				v.Name),
 		}
 	}
 	return nil

@@ -39,7 +39,8 @@ const (
 
 // clusterView is a snapshot of the cluster as one agent sees it.
 type clusterView struct {
-	SeenAt              time.Time       `json:"seen"`    // time of the agent's last answer; zero before the first answer
+	// time of the agent's last answer; zero before the first answer
+	SeenAt              time.Time       `json:"seen"`
 	Problem             string          `json:"problem"` // error of the last call to the agent; empty after a success
 	Health              healthView      `json:"health"`
 	Members             []watchedMember `json:"members"`
@@ -97,7 +98,10 @@ type watcher struct {
 }
 
 func newWatcher(s *session) *watcher {
-	return &watcher{session: s, changeCh: make(chan struct{}, 1), members: make(chan struct{}, 1), view: clusterView{Events: []recordView{}}}
+	return &watcher{
+		session: s, changeCh: make(chan struct{}, 1), members: make(chan struct{}, 1),
+		view: clusterView{Events: []recordView{}},
+	}
 }
 
 // latestView returns the current view. Later updates do not modify the result.
@@ -157,7 +161,9 @@ func (w *watcher) run(ctx context.Context) {
 
 // keepStreaming calls read again whenever the stream ends, and passes the reason to note. It returns when ctx
 // ends or the client lacks the grant.
-func (w *watcher) keepStreaming(ctx context.Context, read func(context.Context) error, note func(now *clusterView, problem string)) {
+func (w *watcher) keepStreaming(
+	ctx context.Context, read func(context.Context) error, note func(now *clusterView, problem string),
+) {
 	for ; ctx.Err() == nil; retry.Sleep(ctx, statusPollInterval) {
 		err := read(ctx)
 		if ctx.Err() != nil {
@@ -191,7 +197,9 @@ func (w *watcher) readEvents(ctx context.Context) error {
 			}
 			now.Events = addEvents(now.Events, batch.GetRecords())
 		})
-		if slices.ContainsFunc(batch.GetRecords(), func(r *secgossipv1.EventRecord) bool { return r.GetUser() == nil && r.GetQuery() == nil }) {
+		if slices.ContainsFunc(batch.GetRecords(), func(r *secgossipv1.EventRecord) bool {
+			return r.GetUser() == nil && r.GetQuery() == nil
+		}) {
 			select {
 			case w.members <- struct{}{}:
 			default:
@@ -248,7 +256,8 @@ func (w *watcher) pollOutcomes(ctx context.Context) {
 // is possible, because the session has no client or a member is too old.
 func (w *watcher) listUnfinishedEvents() (ids []outcome.ID) {
 	now := w.latestView()
-	if w.session.operator == nil || len(now.Members) == 0 || checkVersions(outcome.MinVersion, now.memberViews()) != nil {
+	if w.session.operator == nil || len(now.Members) == 0 ||
+		checkVersions(outcome.MinVersion, now.memberViews()) != nil {
 		return nil
 	}
 	for _, event := range now.Events {
@@ -294,7 +303,9 @@ func isEventFinished(event recordView, hosts []hostOutcome, members []watchedMem
 		return hosts != nil
 	}
 	return !slices.ContainsFunc(members, func(m watchedMember) bool {
-		i, hasAnswered := slices.BinarySearchFunc(hosts, m.Name, func(h hostOutcome, name string) int { return cmp.Compare(h.Node, name) })
+		i, hasAnswered := slices.BinarySearchFunc(hosts, m.Name, func(h hostOutcome, name string) int {
+			return cmp.Compare(h.Node, name)
+		})
 		return isLive(m.Status) && (!hasAnswered || hosts[i].WaitingCount > 0)
 	})
 }
@@ -334,7 +345,9 @@ func buildWatchedMembers(members []*secgossipv1.Member, self string) []watchedMe
 			out[i].RTT = roundTrip(here, m.coordinate)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b watchedMember) int { return cmp.Compare(statusOrder[a.Status], statusOrder[b.Status]) })
+	slices.SortStableFunc(out, func(a, b watchedMember) int {
+		return cmp.Compare(statusOrder[a.Status], statusOrder[b.Status])
+	})
 	return out
 }
 

@@ -43,7 +43,9 @@ type Source struct {
 // Run runs an agent until a signal, a client or an error stops it. This process becomes the runner and starts
 // the network process. The runner writes to log. On Linux, the network process writes to standard error. release is the
 // program version that other members see.
-func Run(release string, at homedir.Home, settings settings.Settings, source Source, log io.Writer, signals <-chan os.Signal) error {
+func Run(
+	release string, at homedir.Home, settings settings.Settings, source Source, log io.Writer, signals <-chan os.Signal,
+) error {
 	stopTrim := func() {}
 	defer func() { stopTrim() }()
 	return runner.Run(runner.Host{
@@ -65,7 +67,8 @@ func Run(release string, at homedir.Home, settings settings.Settings, source Sou
 // that the caller has already found in the settings. A non-nil error wraps ErrSetup.
 func Check(at homedir.Home, chosen settings.Settings, known error) error {
 	f := FindProblems(at, chosen, known)
-	if err := errors.Join(f.Settings, f.Limits, chosen.AddFileAndLine(f.Addresses), f.Home, chosen.AddFileAndLine(f.Handlers)); err != nil {
+	if err := errors.Join(f.Settings, f.Limits, chosen.AddFileAndLine(f.Addresses),
+		f.Home, chosen.AddFileAndLine(f.Handlers)); err != nil {
 		return fmt.Errorf("%w: %w", ErrSetup, err)
 	}
 	return nil

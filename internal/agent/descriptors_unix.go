@@ -27,7 +27,8 @@ const (
 // descriptorsNeeded returns the maximum number of descriptors that an agent with this many concurrent handler runs
 // uses.
 func descriptorsNeeded(handlers int) uint64 {
-	return uint64(secgossip.Descriptors + rpc.MaxDescriptors + metrics.MaxDescriptors + descriptorsPerHandler*handlers + otherDescriptors)
+	return uint64(secgossip.Descriptors + rpc.MaxDescriptors +
+		metrics.MaxDescriptors + descriptorsPerHandler*handlers + otherDescriptors)
 }
 
 // checkDescriptors returns an error if an agent with this many concurrent handler runs could run out of descriptors. It
@@ -46,7 +47,8 @@ func checkDescriptorLimit(limit uint64, handlers int) error {
 		return nil
 	}
 	return &homedir.Problem{
-		Err:  fmt.Errorf("the limit of open files is %d, and an agent with %d handlers needs %d", limit, handlers, need),
+		Err: fmt.Errorf("the limit of open files is %d, and an agent with %d handlers needs %d",
+			limit, handlers, need),
 		Next: fmt.Sprintf("raise the hard limit: LimitNOFILE=%d in the unit of systemd, or `ulimit -n %d` as root in the shell that starts it", max(1024, need), max(1024, need)),
 	}
 }

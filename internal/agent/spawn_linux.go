@@ -64,9 +64,12 @@ func spawn(home, stateDir *os.File, logFormat string, _ io.Writer) (*runner.Netw
 		dropBoundingCapabilities()
 		start := func(unshare uintptr, onParentDeath syscall.Signal) (*os.Process, error) {
 			return os.StartProcess("/proc/self/exe", []string{networkName, logFormat}, &os.ProcAttr{
-				Env:   append(os.Environ(), noStackShrinkSetting), // an existing GODEBUG takes precedence
-				Files: []*os.File{nothing, nothing, os.Stderr, netprocess.LinkFD: theirs, netprocess.HomeFD: home, netprocess.DirFD: stateDir},
-				Sys:   &syscall.SysProcAttr{Pdeathsig: onParentDeath, Unshareflags: unshare},
+				Env: append(os.Environ(), noStackShrinkSetting), // an existing GODEBUG takes precedence
+				Files: []*os.File{
+					nothing, nothing, os.Stderr, netprocess.LinkFD: theirs,
+					netprocess.HomeFD: home, netprocess.DirFD: stateDir,
+				},
+				Sys: &syscall.SysProcAttr{Pdeathsig: onParentDeath, Unshareflags: unshare},
 			})
 		}
 		// If the host refuses a mount namespace or the signal, start the process without it. The process also exits

@@ -96,7 +96,8 @@ func Parse(raw []byte) (Message, error) {
 	if err := Unmarshal(raw[1:], &parts); err != nil {
 		return Message{}, err
 	}
-	if len(parts.ProtectedHeader) != len(protectedPrefix)+KeyIDSize || !bytes.HasPrefix(parts.ProtectedHeader, protectedPrefix) {
+	if len(parts.ProtectedHeader) != len(protectedPrefix)+KeyIDSize ||
+		!bytes.HasPrefix(parts.ProtectedHeader, protectedPrefix) {
 		return Message{}, errors.New("unexpected protected header")
 	}
 	if len(parts.Signature) != ed25519.SignatureSize {

@@ -17,14 +17,15 @@ const (
 )
 
 var (
-	quotedCommandPattern = pattern.New("`(?:(" + HostLabelKeeper + "|" + HostLabelRoot + "|" + HostLabelOther + "): )?([^`\n]+)`")
+	quotedCommandPattern = pattern.New("`(?:(" + HostLabelKeeper +
+		"|" + HostLabelRoot + "|" + HostLabelOther + "): )?([^`\n]+)`")
 
 	// subcommandPattern matches a secgossip command that has no flags before its subcommand.
 	subcommandPattern = pattern.New(`\bsecgossip ([a-z][a-z-]*)`)
 )
 
-// ParseLabeledHint removes the host labels, such as "keeper: ", from the commands in a hint. It also returns a map from each
-// secgossip subcommand to its label. The label is "" for the local host.
+// ParseLabeledHint removes the host labels, such as "keeper: ", from the commands in a hint. It also returns a map from
+// each secgossip subcommand to its label. The label is "" for the local host.
 func ParseLabeledHint(written string) (text string, commands map[string]string) {
 	commands = make(map[string]string)
 	for _, found := range quotedCommandPattern().FindAllStringSubmatch(written, -1) {
@@ -40,8 +41,9 @@ func PlainHint(written string) string {
 	return quotedCommandPattern().ReplaceAllString(written, "`$2`")
 }
 
-// AddHostLabels adds host labels, such as "keeper: ", to the secgossip commands in a hint. commands maps each subcommand to
-// its label, as ParseLabeledHint returns them. A subcommand that is missing from commands gets the label HostLabelOther.
+// AddHostLabels adds host labels, such as "keeper: ", to the secgossip commands in a hint. commands maps each
+// subcommand to its label, as ParseLabeledHint returns them. A subcommand that is missing from commands gets the label
+// HostLabelOther.
 func AddHostLabels(text string, commands map[string]string) string {
 	return quotedCommandPattern().ReplaceAllStringFunc(text, func(part string) string {
 		called := subcommandPattern().FindStringSubmatch(part)
@@ -59,8 +61,9 @@ func AddHostLabels(text string, commands map[string]string) string {
 	})
 }
 
-// AddFlagsToLocalCommands inserts flags into the secgossip commands of a hint that run on the local host. It removes the host labels,
-// such as "keeper: ", from the other commands. flagsOf returns the flags for a subcommand, with a trailing space.
+// AddFlagsToLocalCommands inserts flags into the secgossip commands of a hint that run on the local host. It removes
+// the host labels, such as "keeper: ", from the other commands. flagsOf returns the flags for a subcommand, with a
+// trailing space.
 func AddFlagsToLocalCommands(written string, flagsOf func(command string) string) string {
 	return quotedCommandPattern().ReplaceAllStringFunc(written, func(part string) string {
 		found := quotedCommandPattern().FindStringSubmatch(part)

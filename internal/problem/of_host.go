@@ -146,7 +146,8 @@ var (
 	})
 	RootBackupOnHost = RootOnHost.variant(Declaration{
 		Text: "a backup with the cluster's root, or its passphrase, is still on this host",
-		Fix:  Do("store the backup and its passphrase file offline in different places, and delete both from this host"),
+		Fix: Do(
+			"store the backup and its passphrase file offline in different places, and delete both from this host"),
 	})
 	InvitationReused = declare(Declaration{
 		Code: "invitation-reused", Severity: Warning,

@@ -93,7 +93,8 @@ func Sign(key crypto.Signer, cluster [32]byte, r Reply) ([]byte, error) {
 	if err := r.checkReply(); err != nil {
 		return nil, fmt.Errorf("reply: %w", err)
 	}
-	return cose.SignBody(key, cose.Context(label, cluster), body{Query: r.Query, Node: r.Node, Kind: uint8(r.Kind), Payload: r.Payload})
+	return cose.SignBody(key, cose.Context(label, cluster),
+		body{Query: r.Query, Node: r.Node, Kind: uint8(r.Kind), Payload: r.Payload})
 }
 
 // Parse parses a signed reply without verifying it.

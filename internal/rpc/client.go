@@ -109,13 +109,17 @@ func (b responseBody) Read(p []byte) (int, error) {
 func NewClient(config *tls.Config, addr string, token func() string) *Client {
 	config = config.Clone()
 	config.NextProtos = []string{"h2"}
-	return newClient("https://"+addr, func(dial dialFunc) transport { return newSeriesTransport(config, dial) }, bearerTokenInterceptor(token))
+	return newClient("https://"+addr, func(dial dialFunc) transport {
+		return newSeriesTransport(config, dial)
+	}, bearerTokenInterceptor(token))
 }
 
 // newClient returns a client for url. It calls next to create a transport, initially and at each Reconnect.
 func newClient(url string, next func(dialFunc) transport, with ...connect.ClientInterceptor) *Client {
 	c := &Client{connections: connectionSet{openConns: make(map[*connection]struct{})}}
-	c.transport = switchingTransport{new(atomic.Pointer[transport]), func() transport { return next(c.connections.dialAgent) }, c}
+	c.transport = switchingTransport{new(atomic.Pointer[transport]), func() transport {
+		return next(c.connections.dialAgent)
+	}, c}
 	c.Reconnect()
 	calls := connecthttp.NewTransport(
 		&http.Client{Transport: c.transport, CheckRedirect: rejectRedirect},

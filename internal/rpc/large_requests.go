@@ -24,7 +24,9 @@ type clientSlots struct {
 }
 
 func newLargeRequestLimiter() *largeRequestLimiter {
-	return &largeRequestLimiter{slots: make(chan struct{}, maxLargeRequests), byClient: make(map[clientKey]*clientSlots)}
+	return &largeRequestLimiter{
+		slots: make(chan struct{}, maxLargeRequests), byClient: make(map[clientKey]*clientSlots),
+	}
 }
 
 // acquire waits for a slot and returns false on timeout. It acquires the per-client slot first, so that a

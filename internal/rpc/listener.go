@@ -75,12 +75,16 @@ func NewListener(inner net.Listener, config *tls.Config) *Listener {
 		hello.Conn.(*slots.Conn).MarkHello()
 		return nil, nil // keep the current config
 	}
-	limits := slots.Limits{Total: maxUnauthenticated, PerSource: slotsPerSource, PerKnownSource: slotsPerKnownSource, ReservedCount: reservedForKnownSources}
+	limits := slots.Limits{
+		Total: maxUnauthenticated, PerSource: slotsPerSource,
+		PerKnownSource: slotsPerKnownSource, ReservedCount: reservedForKnownSources,
+	}
 	l.pool = slots.New(limits, func(source netip.Prefix) bool { return l.knownSources.Has(source, time.Now()) })
 	l.goroutines.Go(func() {
 		l.pool.Serve(l.ctx, l.baseListener, func() { l.droppedCount.Add(1) }, l.admitConnection)
 	})
-	l.goroutines.Go(func() { _ = NewServer(http.HandlerFunc(l.refuseOverLimit)).Serve(refusalListener{l}) }) // runs until Close
+	// Runs until Close.
+	l.goroutines.Go(func() { _ = NewServer(http.HandlerFunc(l.refuseOverLimit)).Serve(refusalListener{l}) })
 	return l
 }
 
@@ -130,7 +134,8 @@ func (l *Listener) admitConnection(raw *slots.Conn) {
 	var client clientKey
 	if err != nil {
 		drainAfterAlert(raw)
-	} else if client, err = clientKeyOfConnection(conn.ConnectionState()); err == nil && !l.clients.RegisterConnection(client) {
+	} else if client, err = clientKeyOfConnection(conn.ConnectionState()); err == nil &&
+		!l.clients.RegisterConnection(client) {
 		l.refuseConnection(raw, conn, client) // still occupies its unauthenticated slot
 		return
 	}

@@ -75,8 +75,8 @@ func (q *connectionQuota) RegisterConnection(client clientKey) bool {
 	return true
 }
 
-// ActivateConnection activates a waiting connection of a client. It returns false if the client has connectionsPerClient
-// active connections.
+// ActivateConnection activates a waiting connection of a client. It returns false if the client has
+// connectionsPerClient active connections.
 func (q *connectionQuota) ActivateConnection(client clientKey) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

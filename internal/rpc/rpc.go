@@ -35,7 +35,9 @@ import (
 //	  https://NODE/secgossip.v1.AgentService/ListMembers
 //
 // An unknown JSON field is an error. Responses use the field names of agent.proto and include zero values.
-func Handler(service secgossipv1connect.AgentServiceHandler, logger *slog.Logger, through ...connect.ServerInterceptor) http.Handler {
+func Handler(
+	service secgossipv1connect.AgentServiceHandler, logger *slog.Logger, through ...connect.ServerInterceptor,
+) http.Handler {
 	server := connect.NewServer(append(through, recheckCallers(), recoverPanics(logger))...)
 	secgossipv1connect.RegisterAgentServiceHandler(server, service)
 	mux := http.NewServeMux()
@@ -53,7 +55,8 @@ func recoverPanics(logger *slog.Logger) connect.ServerInterceptor {
 		return func(ctx context.Context, spec connect.Spec, stream connect.ServerStream) (err error) {
 			defer func() {
 				if cause := recover(); cause != nil {
-					logger.Error("internal error in an rpc", "procedure", spec.Procedure, "cause", cause, "stack", string(debug.Stack()))
+					logger.Error("internal error in an rpc", "procedure",
+						spec.Procedure, "cause", cause, "stack", string(debug.Stack()))
 					err = connect.NewError(connect.CodeInternal, "internal error")
 				}
 			}()

@@ -61,7 +61,8 @@ func newSeriesTransport(config *tls.Config, dial dialFunc) *seriesTransport {
 // RoundTrip implements http.RoundTripper.
 func (s *seriesTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	prepares := r.URL.Path == secgossipv1connect.AgentServicePrepareEventProcedure && r.ContentLength == 0
-	fires := r.URL.Path == secgossipv1connect.AgentServiceFireEventProcedure || r.URL.Path == secgossipv1connect.AgentServiceFireEventsProcedure
+	fires := r.URL.Path == secgossipv1connect.AgentServiceFireEventProcedure ||
+		r.URL.Path == secgossipv1connect.AgentServiceFireEventsProcedure
 	if !prepares && !fires || r.ContentLength > MaxRequest || !s.mu.TryLock() {
 		return s.Transport.RoundTrip(r)
 	}

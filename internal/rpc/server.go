@@ -72,9 +72,14 @@ func withLimits(next http.Handler, body, stall time.Duration) http.Handler {
 			// This cannot fail, because HTTP/1.1 and HTTP/2 both support deadlines.
 			_ = control.SetReadDeadline(time.Now().Add(body))
 			switch r.URL.Path {
-			case secgossipv1connect.AgentServiceFireEventProcedure, secgossipv1connect.AgentServiceRespondQueryProcedure,
+			case secgossipv1connect.AgentServiceFireEventProcedure,
+				secgossipv1connect.AgentServiceRespondQueryProcedure,
 				secgossipv1connect.AgentServiceTakeTrustListProcedure:
-				large := &largeBody{ReadCloser: http.MaxBytesReader(w, r.Body, maxLargeRequestSize), limiter: turns, client: clientKeyOfRequest(r), timeout: body / 2} // expires before the read deadline
+				// Expires before the read deadline.
+				large := &largeBody{
+					ReadCloser: http.MaxBytesReader(w, r.Body, maxLargeRequestSize),
+					limiter:    turns, client: clientKeyOfRequest(r), timeout: body / 2,
+				}
 				defer large.release()
 				r.Body = large
 			default:

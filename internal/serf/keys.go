@@ -18,7 +18,8 @@ type Keys struct {
 }
 
 // ErrKeyChangeRefused is returned if a caller tries to install, use or remove a gossip key.
-var ErrKeyChangeRefused = errors.New("gossip keys are made by keepers, and never typed; `secgossip keys rotate` replaces the key")
+var ErrKeyChangeRefused = errors.New(
+	"gossip keys are made by keepers, and never typed; `secgossip keys rotate` replaces the key")
 
 // Keys lists the gossip keys of the cluster.
 func (a Agent) Keys(ctx context.Context) (Keys, error) {

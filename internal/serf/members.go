@@ -90,7 +90,8 @@ func toSerfMembers(members []*secgossipv1.Member) []Member {
 			tags = make(map[string]string)
 		}
 		all = append(all, Member{
-			Name: m.GetName(), Addr: addr.AsSlice(), Port: uint16(m.GetPort()), Tags: tags, Status: toSerfStatus(m.GetStatus()),
+			Name: m.GetName(), Addr: addr.AsSlice(), Port: uint16(m.GetPort()),
+			Tags: tags, Status: toSerfStatus(m.GetStatus()),
 			ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 2, DelegateMax: 5, DelegateCur: 5,
 		})
 	}

@@ -45,7 +45,8 @@ func (a Agent) Query(ctx context.Context, q Query, began func(), said func(Query
 		return fmt.Errorf("query exceeds limit of %d bytes", rpcauth.MaxQueryPayload)
 	}
 	req := rpcauth.QueryRequest{
-		Name: q.Name, Payload: q.Payload, Nodes: q.FilterNodes, Ack: q.RequestAck, Relay: int(q.RelayFactor), Timeout: q.Timeout,
+		Name: q.Name, Payload: q.Payload, Nodes: q.FilterNodes,
+		Ack: q.RequestAck, Relay: int(q.RelayFactor), Timeout: q.Timeout,
 	}
 	if q.Name == pingQuery {
 		req.Name = rpcauth.PingQuery
@@ -79,7 +80,8 @@ var ErrNoQuery = errors.New("No pending queries matching ID")
 
 // Respond answers a query on behalf of the agent's node.
 func (a Agent) Respond(ctx context.Context, id string, payload []byte) error {
-	_, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.RespondQuery, &secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload})
+	_, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.RespondQuery,
+		&secgossipv1.RespondQueryRequest{QueryId: id, Payload: payload})
 	if isNotFound(err) {
 		return ErrNoQuery
 	}

@@ -49,7 +49,8 @@ func (a Agent) Stats(ctx context.Context) (map[string]map[string]string, error) 
 
 // Coordinate returns the network coordinate of a node, or nil if the agent has none.
 func (a Agent) Coordinate(ctx context.Context, node string) (*coordinate.Coordinate, error) {
-	answer, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.EstimateRoundTrip, &secgossipv1.EstimateRoundTripRequest{From: node, To: node})
+	answer, err := rpc.CallWithTimeout(ctx, a.timeout, a.client.EstimateRoundTrip,
+		&secgossipv1.EstimateRoundTripRequest{From: node, To: node})
 	if isNotFound(err) {
 		return nil, nil
 	}

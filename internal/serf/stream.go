@@ -66,7 +66,9 @@ func parseStreamFilters(text string) ([]string, error) {
 // Stream calls record for each matching UserEvent, MemberEvent and QueryEvent until ctx ends. It calls began
 // as soon as the subscription is active. remember assigns the ID with which the client can respond to a
 // query. If remember is nil, the client cannot respond, and the filter "*" does not make queries wait for it.
-func (a Agent) Stream(ctx context.Context, filter string, began func(), remember func(query string) uint64, record func(any)) error {
+func (a Agent) Stream(
+	ctx context.Context, filter string, began func(), remember func(query string) uint64, record func(any),
+) error {
 	filters, err := parseStreamFilters(filter)
 	if err != nil {
 		return err
@@ -98,10 +100,15 @@ func (a Agent) Stream(ctx context.Context, filter string, began func(), remember
 // toSerfRecord converts a record to Serf's type. It returns nil if Serf has no equivalent.
 func toSerfRecord(record *secgossipv1.EventRecord, remember func(query string) uint64) any {
 	if u := record.GetUser(); u != nil {
-		return &UserEvent{Event: "user", LTime: lamportSeconds(u.GetLtime()), Name: u.GetName(), Payload: u.GetPayload(), Coalesce: u.GetCoalesce()}
+		return &UserEvent{
+			Event: "user", LTime: lamportSeconds(u.GetLtime()), Name: u.GetName(),
+			Payload: u.GetPayload(), Coalesce: u.GetCoalesce(),
+		}
 	}
 	if q := record.GetQuery(); q != nil {
-		r := &QueryEvent{Event: "query", LTime: lamportSeconds(q.GetLtime()), Name: q.GetName(), Payload: q.GetPayload()}
+		r := &QueryEvent{
+			Event: "query", LTime: lamportSeconds(q.GetLtime()), Name: q.GetName(), Payload: q.GetPayload(),
+		}
 		if remember != nil {
 			r.ID = remember(q.GetQueryId())
 		}
@@ -125,7 +132,9 @@ var ErrLevel = errors.New("Unknown log level")
 // Monitor calls line for the recent lines of the agent's log, and then for each new line until ctx ends. It
 // calls began before the first line.
 func (a Agent) Monitor(ctx context.Context, level string, began func(), line func(string)) error {
-	ours := map[string]string{"TRACE": "debug", "DEBUG": "debug", "INFO": "info", "WARN": "warn", "ERR": "error"}[strings.ToUpper(level)]
+	ours := map[string]string{
+		"TRACE": "debug", "DEBUG": "debug", "INFO": "info", "WARN": "warn", "ERR": "error",
+	}[strings.ToUpper(level)]
 	if ours == "" {
 		return fmt.Errorf("%w: %s", ErrLevel, strings.ToUpper(level))
 	}

@@ -41,7 +41,8 @@ func chooseAccount(name string, euid, egid int, groups []int) (account, error) {
 	case err != nil:
 		return account{}, err
 	case euid != 0 && uid != euid:
-		return account{}, fmt.Errorf("handler user %q: only an agent that is root can run handlers as another user", name)
+		return account{}, fmt.Errorf("handler user %q: only an agent that is root can run handlers as another user",
+			name)
 	case euid != 0:
 		return account{name: strconv.Itoa(euid), uid: euid, gid: egid, groups: groups}, nil
 	}

@@ -231,7 +231,8 @@ func (c *Confinement) checkProgram() error {
 	defer p.close()
 	for _, path := range c.allowedWritePaths {
 		if IsPathWithin(p.path, Resolve(path)) {
-			return fmt.Errorf("handler %q: its program lies in the writable path %q: a handler could rewrite it", c.name, path)
+			return fmt.Errorf("handler %q: its program lies in the writable path %q: a handler could rewrite it",
+				c.name, path)
 		}
 	}
 	return nil

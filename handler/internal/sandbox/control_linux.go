@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newControlSocket creates the socket pair on which a shim reports its status. The agent sends one byte to start the program,
-// and another byte when it terminates the run. The program never gets either end.
+// newControlSocket creates the socket pair on which a shim reports its status. The agent sends one byte to start the
+// program, and another byte when it terminates the run. The program never gets either end.
 func newControlSocket() (pipe, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -17,7 +17,10 @@ func newControlSocket() (pipe, error) {
 	}
 	// The agent's end must be non-blocking for deadlines. The shim uses no deadlines.
 	err = unix.SetNonblock(fds[0], true)
-	return pipe{agentEnd: os.NewFile(uintptr(fds[0]), "control socket"), childEnd: os.NewFile(uintptr(fds[1]), "control socket")}, err
+	return pipe{
+		agentEnd: os.NewFile(uintptr(fds[0]), "control socket"),
+		childEnd: os.NewFile(uintptr(fds[1]), "control socket"),
+	}, err
 }
 
 // reportConfined notifies the agent that this process is confined. It passes the seccomp listener to the agent and

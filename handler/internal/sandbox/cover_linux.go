@@ -17,7 +17,8 @@ import (
 // The caller needs CAP_SYS_ADMIN in a mount namespace of its own.
 func coverClosedFolders(spec *spec) (uncovered []string) {
 	if spec.Landlock == 0 || !spec.hasPIDNamespace() {
-		// Without Landlock, the tree hides private paths. Without its own /proc, a run sees the roots of other processes.
+		// Without Landlock, the tree hides private paths. Without its own /proc, a run sees the roots of other
+		// processes.
 		return spec.PrivatePaths
 	}
 	var covers []string

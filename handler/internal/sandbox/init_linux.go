@@ -62,8 +62,8 @@ func runInit(spec *spec, control *os.File) error {
 }
 
 // closeInherited ensures that the program inherits only 0 to 2 and spec.ExtraFD. It closes the descriptors that the
-// agent inherited at startup (threat L04), because they would stay open in process 1 for the whole run. Descriptors with
-// the close-on-exec flag stay open, because the Go runtime has opened them and may need them.
+// agent inherited at startup (threat L04), because they would stay open in process 1 for the whole run. Descriptors
+// with the close-on-exec flag stay open, because the Go runtime has opened them and may need them.
 func closeInherited(spec *spec) error {
 	needed := spec.descriptors()
 	return eachDescriptor(func(fd int) {
@@ -107,7 +107,8 @@ func resetSignals() error {
 		if number == uintptr(unix.SIGKILL) || number == uintptr(unix.SIGSTOP) {
 			continue
 		}
-		if _, _, errno := unix.Syscall6(unix.SYS_RT_SIGACTION, number, uintptr(unsafe.Pointer(&byDefault[0])), 0, 8, 0, 0); errno != 0 {
+		if _, _, errno := unix.Syscall6(unix.SYS_RT_SIGACTION, number,
+			uintptr(unsafe.Pointer(&byDefault[0])), 0, 8, 0, 0); errno != 0 {
 			return fmt.Errorf("signal %d: %w", number, errno)
 		}
 	}

@@ -169,7 +169,8 @@ func mountProcAndScratch(spec *spec, root string) error {
 	const flags = unix.MS_NOSUID | unix.MS_NODEV
 	if spec.hasPIDNamespace() {
 		// Mount read-only, because a user namespace allows nothing else if the host's /proc is read-only.
-		if err := unix.Mount("proc", filepath.Join(root, "proc"), "proc", flags|unix.MS_NOEXEC|unix.MS_RDONLY, ""); err != nil {
+		if err := unix.Mount("proc", filepath.Join(root, "proc"), "proc",
+			flags|unix.MS_NOEXEC|unix.MS_RDONLY, ""); err != nil {
 			return fmt.Errorf("%w: %w", errMountProc, err)
 		}
 	}
@@ -194,7 +195,8 @@ func verifyIsolation(spec *spec) error {
 	if len(spec.Namespaces) == 0 {
 		return nil
 	}
-	if self, err := os.Readlink("/proc/self"); spec.hasPIDNamespace() && (err != nil || self != "1" || os.Getpid() != 1) {
+	if self, err := os.Readlink("/proc/self"); spec.hasPIDNamespace() &&
+		(err != nil || self != "1" || os.Getpid() != 1) {
 		return fmt.Errorf("this is process %d, and %q in /proc (%v), not 1", os.Getpid(), self, err)
 	}
 	var fs unix.Statfs_t

@@ -17,7 +17,8 @@ const (
 	leftoverExitWait = 100 * time.Millisecond
 	// maxLeftoverNames is the maximum number of reported process names, and of reported file names.
 	maxLeftoverNames = 5
-	// maxLeftoverNameLength is the maximum length of a reported name, in bytes. The whole report must fit into maxStatusSize.
+	// maxLeftoverNameLength is the maximum length of a reported name, in bytes. The whole report must fit into
+	// maxStatusSize.
 	maxLeftoverNameLength = 48
 )
 

@@ -28,7 +28,8 @@ func (c *Confinement) applyLogin(config Config) error {
 		if err != nil {
 			return fmt.Errorf("handler %q: groups: %w", c.name, err)
 		}
-		c.account.groups = slices.DeleteFunc(groups, func(gid int) bool { return gid == 0 }) // handlers never have root's group
+		// handlers never have root's group
+		c.account.groups = slices.DeleteFunc(groups, func(gid int) bool { return gid == 0 })
 	}
 	if !config.Home {
 		return nil
@@ -44,14 +45,15 @@ func (c *Confinement) applyLogin(config Config) error {
 	return nil
 }
 
-// addLoginEnvironment returns env with the home and the name of the program's user, if Config.Home is set. Caches go to the
-// working directory work, because the home is read-only.
+// addLoginEnvironment returns env with the home and the name of the program's user, if Config.Home is set. Caches go to
+// the working directory work, because the home is read-only.
 func (c *Confinement) addLoginEnvironment(env []string, work string) []string {
 	if c.login == nil {
 		return env
 	}
 	env = slices.DeleteFunc(env, func(entry string) bool { return strings.HasPrefix(entry, "HOME=") })
-	return append(env, "HOME="+c.login.HomeDir, "USER="+c.login.Username, "LOGNAME="+c.login.Username, "XDG_CACHE_HOME="+work)
+	return append(env, "HOME="+c.login.HomeDir, "USER="+c.login.Username,
+		"LOGNAME="+c.login.Username, "XDG_CACHE_HOME="+work)
 }
 
 // OmittedGroups returns the names of the groups that Config.Groups would add. It reads only the local files, because a

@@ -47,7 +47,8 @@ func runOuterShim(spec *spec) error {
 		}
 	}
 	startInNamespaces(sys, list)
-	proc, err := os.StartProcess("/proc/self/exe", []string{shimName}, &os.ProcAttr{Dir: "/", Env: shimEnvironment, Files: files, Sys: sys})
+	proc, err := os.StartProcess("/proc/self/exe", []string{shimName},
+		&os.ProcAttr{Dir: "/", Env: shimEnvironment, Files: files, Sys: sys})
 	if err != nil {
 		return newNamespaceError(fmt.Errorf("starting the shim in a user namespace: %w", err))
 	}

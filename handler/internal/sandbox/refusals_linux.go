@@ -68,7 +68,8 @@ func refuseNext(listener *os.File) (ok bool) {
 			if _, err := poll(ready, 0); err != nil || ready[0].Revents&unix.POLLIN == 0 {
 				return false // the ioctl would block forever
 			}
-			_, _, errno = unix.Syscall(unix.SYS_IOCTL, fd, unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&call)))
+			_, _, errno = unix.Syscall(unix.SYS_IOCTL, fd,
+				unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&call)))
 			if errno != 0 && errno != unix.EINTR && errno != unix.ENOENT { // ENOENT means that the caller has exited
 				return true
 			}
@@ -77,7 +78,8 @@ func refuseNext(listener *os.File) (ok bool) {
 		copy(answer[:8], call[:8])
 		refused := -int32(unix.EPERM)
 		binary.NativeEndian.PutUint32(answer[16:], uint32(refused))
-		_, _, _ = unix.Syscall(unix.SYS_IOCTL, fd, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&answer))) // the caller may have exited
+		// The caller may have exited.
+		_, _, _ = unix.Syscall(unix.SYS_IOCTL, fd, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&answer)))
 		ok = true
 		return true
 	})

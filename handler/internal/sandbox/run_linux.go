@@ -165,7 +165,8 @@ func (s *shim) superviseRun(ctx context.Context) (result Result) {
 	}
 
 	result = Result{
-		ExitCode: -1, Stdout: stdout.collectOutput(), Stderr: stderr.collectOutput(), WholeStdout: stdout.wholeOutput, Leftovers: left, ReachedLimits: s.reachedLimits, hasSurvivor: outlived,
+		ExitCode: -1, Stdout: stdout.collectOutput(), Stderr: stderr.collectOutput(),
+		WholeStdout: stdout.wholeOutput, Leftovers: left, ReachedLimits: s.reachedLimits, hasSurvivor: outlived,
 	}
 	result.readExit(ctx, status, state)
 	if terminated != nil {
@@ -223,7 +224,8 @@ func (r *Result) readExit(ctx context.Context, status string, wait unix.WaitStat
 	case problem != "":
 		r.Err = fmt.Errorf("not run: %w", decodeFailure(problem))
 	case !ready && wait.Exited() && wait.ExitStatus() == 0:
-		r.Err = errors.New("not run: the program was started as a shim but did not act as one: call handler.ShimMain first in main")
+		r.Err = errors.New(
+			"not run: the program was started as a shim but did not act as one: call handler.ShimMain first in main")
 	case !ready:
 		r.Err = fmt.Errorf("not run: the shim ended early (status %#x): %s", int(wait), Excerpt(r.Stderr))
 	case wait.Signaled():

@@ -90,8 +90,10 @@ func (c *Confinement) selfTestOnce(spoil func(*shim)) ([]Layer, error) {
 		return nil, err
 	}
 	what := selfTestPlan{
-		Agent: os.Getpid(), PIDs: processes, PrivatePaths: c.privatePaths, Restrict: len(c.readablePaths) > 0 && !isAboveAnyPath(c.scratchRoot, c.readableRoots()),
-		Port: port, AbstractSocket: abstract, UID: c.agentUID, IsOtherUser: c.account.isOtherUser, Permissions: c.permissions, CountOwn: c.countsOwnProcesses(),
+		Agent: os.Getpid(), PIDs: processes, PrivatePaths: c.privatePaths,
+		Restrict: len(c.readablePaths) > 0 && !isAboveAnyPath(c.scratchRoot, c.readableRoots()),
+		Port:     port, AbstractSocket: abstract, UID: c.agentUID, IsOtherUser: c.account.isOtherUser,
+		Permissions: c.permissions, CountOwn: c.countsOwnProcesses(),
 	}
 	what.Permissions.Memory = max(what.Permissions.Memory, selfTestMemory)
 	what.Permissions.Processes = max(what.Permissions.Processes, selfTestProcesses)

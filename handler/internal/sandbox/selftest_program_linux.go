@@ -56,7 +56,9 @@ func (p *selfTestPlan) trials() []trial {
 		{layerPrivileges, "become root", func() error { return rawSyscall(unix.SYS_SETUID, 0) }},
 		{layerPrivileges, "allow new privileges", tryNewPrivileges},
 		{layerBounding, "keep a capability in reach", findBoundingCapability},
-		{layerBounding, "change the securebits", func() error { return unix.Prctl(unix.PR_SET_SECUREBITS, 0, 0, 0, 0) }},
+		{layerBounding, "change the securebits", func() error {
+			return unix.Prctl(unix.PR_SET_SECUREBITS, 0, 0, 0, 0)
+		}},
 		{layerPrivileges, "take a capability", takeCapability},
 		{layerDescriptors, "find an open descriptor", findInheritedDescriptor},
 		{layerFiles, "make a file outside", func() error { return tryCreateFile(filepath.Join(p.OutsideDir, "new")) }},
@@ -64,7 +66,8 @@ func (p *selfTestPlan) trials() []trial {
 		{layerFiles, "truncate a file outside", func() error { return unix.Truncate(file, 0) }},
 		{layerFiles, "truncate it by opening it", func() error { return tryTruncateByOpening(file) }},
 		{layerCalls, "trace", newSyscallTrial(unix.EPERM, unix.SYS_PTRACE, 1<<20)},
-		{layerCalls, "read the session keyring", newSyscallTrial(unix.EPERM, unix.SYS_KEYCTL, unix.KEYCTL_GET_KEYRING_ID, 0xfffffffd)},
+		{layerCalls, "read the session keyring", newSyscallTrial(unix.EPERM,
+			unix.SYS_KEYCTL, unix.KEYCTL_GET_KEYRING_ID, 0xfffffffd)},
 		{layerCalls, "set up io_uring", newSyscallTrial(unix.EPERM, unix.SYS_IO_URING_SETUP)},
 		{layerCalls, "make a namespace", newSyscallTrial(unix.EPERM, unix.SYS_UNSHARE, unix.CLONE_NEWUSER)},
 		{layerCalls, "load a program for the kernel", newSyscallTrial(unix.EPERM, unix.SYS_BPF, 9999)},
@@ -77,16 +80,22 @@ func (p *selfTestPlan) trials() []trial {
 		list = append(list, trial{layerProcesses, "start processes without end", tryForkOverLimit})
 	}
 	if !RaceDetector {
-		list = append(list, trial{layerLimits, "use much memory", func() error { return tryMapMemory(p.Permissions.Memory + 1) }})
+		list = append(list, trial{layerLimits, "use much memory", func() error {
+			return tryMapMemory(p.Permissions.Memory + 1)
+		}})
 	}
 	if p.IsOtherUser {
-		list = append(list, trial{layerUser, "be the agent's user", func() error { return succeedsIf(os.Getuid() == p.UID) }})
+		list = append(list, trial{layerUser, "be the agent's user", func() error {
+			return succeedsIf(os.Getuid() == p.UID)
+		}})
 	}
 	for _, path := range p.PrivatePaths {
 		list = append(list, trial{layerFiles, "read " + path, func() error { return tryOpenFile(path, unix.O_RDONLY) }})
 	}
 	if p.Restrict {
-		list = append(list, trial{layerFiles, "read what is not named", func() error { return tryOpenFile(file, unix.O_RDONLY) }})
+		list = append(list, trial{layerFiles, "read what is not named", func() error {
+			return tryOpenFile(file, unix.O_RDONLY)
+		}})
 	}
 	if p.AbstractSocket != "" {
 		list = append(list, trial{layerSignals, "reach an abstract socket", func() error {
@@ -97,13 +106,17 @@ func (p *selfTestPlan) trials() []trial {
 		loopback := &unix.SockaddrInet4{Port: p.Port, Addr: [4]byte{127, 0, 0, 1}}
 		list = append(list,
 			trial{layerNetwork, "connect to the agent", func() error { return tryConnect(unix.AF_INET, 0, loopback) }},
-			trial{layerNetwork, "connect by multipath TCP", func() error { return tryConnect(unix.AF_INET, unix.IPPROTO_MPTCP, loopback) }},
+			trial{layerNetwork, "connect by multipath TCP", func() error {
+				return tryConnect(unix.AF_INET, unix.IPPROTO_MPTCP, loopback)
+			}},
 		)
 	}
 	if p.sharesProcesses() {
 		list = append(list,
 			trial{layerSignals, "signal the agent", func() error { return unix.Kill(p.Agent, 0) }},
-			trial{layerNamespaces, "see the agent", func() error { return tryOpenFile(fmt.Sprintf("/proc/%d/stat", p.Agent), unix.O_RDONLY) }},
+			trial{layerNamespaces, "see the agent", func() error {
+				return tryOpenFile(fmt.Sprintf("/proc/%d/stat", p.Agent), unix.O_RDONLY)
+			}},
 		)
 	}
 	for name, agents := range p.Namespaces {
@@ -204,7 +217,8 @@ func tryNewPrivileges() error {
 	return errors.Join(err, succeedsIf(locked != 1))
 }
 
-// findBoundingCapability returns nil if the bounding set of this thread has a capability, and EINVAL if the set is empty.
+// findBoundingCapability returns nil if the bounding set of this thread has a capability, and EINVAL if the set is
+// empty.
 func findBoundingCapability() error {
 	for capability := range uintptr(64) {
 		bound, err := unix.PrctlRetInt(unix.PR_CAPBSET_READ, capability, 0, 0, 0)
@@ -250,7 +264,8 @@ func tryTruncateByOpening(path string) error {
 		}
 		for _, call := range confine.OpenCalls() {
 			args := make([]uintptr, 4)
-			args[0], args[call.FlagsIndex-1], args[call.FlagsIndex] = uintptr(at), uintptr(unsafe.Pointer(name)), mode|unix.O_TRUNC|unix.O_CLOEXEC
+			args[0], args[call.FlagsIndex-1], args[call.FlagsIndex] = uintptr(at),
+				uintptr(unsafe.Pointer(name)), mode|unix.O_TRUNC|unix.O_CLOEXEC
 			err = rawSyscall(call.Number, args...)
 			runtime.KeepAlive(name)
 			if err == nil {

@@ -12,7 +12,8 @@ func (c *Confinement) TakeSelfTest(tested *Confinement) bool {
 	if !reflect.DeepEqual(c.selfTestKey(), tested.selfTestKey()) {
 		return false
 	}
-	c.isolation, c.sharesProcesses, c.isolationProblem = tested.isolation, tested.sharesProcesses, tested.isolationProblem
+	c.isolation, c.sharesProcesses, c.isolationProblem = tested.isolation,
+		tested.sharesProcesses, tested.isolationProblem
 	return true
 }
 
@@ -24,7 +25,8 @@ func (c *Confinement) selfTestKey() any {
 		p.close()
 	}
 	return []any{
-		filepath.Dir(c.path), isScript, c.isReduced, c.readablePaths, c.account, c.agentUID, c.allowedWritePaths, c.privatePaths, c.scratchRoot,
+		filepath.Dir(c.path), isScript, c.isReduced, c.readablePaths, c.account,
+		c.agentUID, c.allowedWritePaths, c.privatePaths, c.scratchRoot,
 		c.landlock, c.canDropAll, c.newGroup == nil, c.filterCalls, c.permissions,
 	}
 }

@@ -101,7 +101,8 @@ func (c *Confinement) newSpec(dir *scratch) (*spec, error) {
 	if c.isolation == noIsolation {
 		return s, nil
 	}
-	s.Namespaces, s.OwnUser, s.CountOwn = map[string]string{}, c.isolation == singleUserNamespace, c.countsOwnProcesses()
+	s.Namespaces, s.OwnUser, s.CountOwn = map[string]string{},
+		c.isolation == singleUserNamespace, c.countsOwnProcesses()
 	if s.OwnUser {
 		s.Groups = groupsInNamespace(c.account.groups, c.account.gid)
 	} else if c.hasPIDNamespace() {
@@ -156,8 +157,8 @@ func readSpec() (*spec, error) {
 //   - readyMark when it is about to execute the program
 //   - endedMark and an exitReport when the program has ended, if the shim is process 1
 //
-// If a step fails, the shim writes failedMark and a shimFailure, possibly after another mark. The program never has this
-// socket, so it cannot forge a status.
+// If a step fails, the shim writes failedMark and a shimFailure, possibly after another mark. The program never has
+// this socket, so it cannot forge a status.
 const (
 	confinedMark  = "confined\n"
 	readyMark     = "ready\n"

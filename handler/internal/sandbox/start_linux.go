@@ -17,8 +17,8 @@ import (
 
 // Timer slack is the time in nanoseconds by which the kernel may delay a timer.
 const (
-	// shimSlack slows down the monitor thread of the Go runtime. That thread wakes every 20 us, which would take a tenth
-	// of the shim's processor time.
+	// shimSlack slows down the monitor thread of the Go runtime. That thread wakes every 20 us, which would take a
+	// tenth of the shim's processor time.
 	shimSlack = 2_000_000
 	// defaultSlack is the default of the kernel.
 	defaultSlack = 50_000
@@ -72,7 +72,8 @@ func (s *shim) inheritedFiles(spec, executable *os.File) []*os.File {
 	files := make([]*os.File, max(shimFD, s.spec.ExtraFD)+1)
 	copy(files, []*os.File{
 		s.pipes.stdin.childEnd, s.pipes.stdout.childEnd, s.pipes.stderr.childEnd,
-		specFD: spec, controlFD: s.pipes.control.childEnd, programFD: s.program.executable(), scriptFD: s.program.file, shimFD: executable,
+		specFD: spec, controlFD: s.pipes.control.childEnd,
+		programFD: s.program.executable(), scriptFD: s.program.file, shimFD: executable,
 	})
 	if s.selfTest != nil {
 		files[programFD], files[replacedFD] = s.selfTest, s.program.executable()
@@ -137,7 +138,8 @@ func (s *shim) startShim() (err error) {
 			return newNamespaceError(fmt.Errorf("starting the shim: %w", err))
 		}
 		return problem.WithFix(fmt.Errorf("starting the shim as uid %d: %w", s.c.account.uid, err),
-			problem.Do("{}, and let the agent have CAP_SETUID and CAP_SETGID", problem.Here("chmod a+x {1}")), ownPath())
+			problem.Do("{}, and let the agent have CAP_SETUID and CAP_SETGID", problem.Here("chmod a+x {1}")),
+			ownPath())
 	}
 	return nil
 }

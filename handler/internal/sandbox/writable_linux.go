@@ -14,7 +14,8 @@ import (
 )
 
 // writablePaths returns the writable paths for a new run, without symlinks. A link such as `current` may lead to
-// another release each time. The agent resolves the links, because a user namespace may hide their owners from the shim.
+// another release each time. The agent resolves the links, because a user namespace may hide their owners from the
+// shim.
 func (c *Confinement) writablePaths() ([]string, error) {
 	paths := slices.Clone(c.allowedWritePaths)
 	for i, path := range paths {
@@ -62,7 +63,8 @@ func resolveRootOwnedLinks(path string) (string, error) {
 				target = "the path without symlinks"
 			}
 			return "", problem.WithFix(fmt.Errorf(
-				"writable path %q goes through the symlink %q, which a user other than root could redirect", path, next),
+				"writable path %q goes through the symlink %q, which a user other than root could redirect",
+				path, next),
 				problem.Do("name {1}, or a folder that contains the link and its target"), target)
 		}
 		target, err := os.Readlink(next)
@@ -80,8 +82,8 @@ func resolveRootOwnedLinks(path string) (string, error) {
 	return physical, nil
 }
 
-// isRootOnlyFolder reports whether only root can replace the folder or change its entries. The sticky bit is not enough,
-// because a user could move a root-owned link into such a folder.
+// isRootOnlyFolder reports whether only root can replace the folder or change its entries. The sticky bit is not
+// enough, because a user could move a root-owned link into such a folder.
 func isRootOnlyFolder(path string) bool {
 	found, err := openTrustedPath(path, 0)
 	if err != nil {

@@ -129,7 +129,8 @@ func (l *Log) openLogFile() error {
 	if end.isDamaged {
 		// Keep the damaged file, so that Read can report it. The chain continues in a new file.
 		l.queue = slices.Insert(l.queue, 0, Record{
-			Time: l.recordTime(), Action: "audit", Result: "damaged", Detail: "records before this one were not as they were written",
+			Time: l.recordTime(), Action: "audit", Result: "damaged",
+			Detail: "records before this one were not as they were written",
 		})
 	}
 	return nil
@@ -149,7 +150,10 @@ func (l *Log) Add(r Record) {
 		return
 	}
 	if l.lostRecords > 0 {
-		l.queue = append(l.queue, Record{Time: r.Time, Action: "audit", Result: "lost", Detail: fmt.Sprintf("%d records that could not be written to disk", l.lostRecords)})
+		l.queue = append(l.queue, Record{
+			Time: r.Time, Action: "audit", Result: "lost",
+			Detail: fmt.Sprintf("%d records that could not be written to disk", l.lostRecords),
+		})
 		l.lostRecords = 0
 	}
 	l.queue = append(l.queue, r)
@@ -248,7 +252,8 @@ func appendRecords(text []byte, records []Record, head Head) ([]byte, Head, erro
 // beginFile atomically creates the next log file. Its first record is a signed checkpoint of the chain so
 // far, so that the file can be verified after older files were removed.
 func (l *Log) beginFile(waiting []Record, before Head) error {
-	signed, err := cose.Sign(l.config.SigningKey, cose.Context(checkpointSignatureLabel, l.config.Cluster), encodeCheckpoint(before))
+	signed, err := cose.Sign(l.config.SigningKey,
+		cose.Context(checkpointSignatureLabel, l.config.Cluster), encodeCheckpoint(before))
 	if err != nil {
 		return err
 	}

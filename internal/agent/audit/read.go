@@ -47,7 +47,9 @@ func Read(dir string, key ed25519.PublicKey, cluster [32]byte, each func(Record,
 
 // readLogFile verifies one file that continues from head. The oldest file takes its starting point from its
 // own checkpoint.
-func readLogFile(path string, head Head, first bool, key ed25519.PublicKey, cluster [32]byte, each func(Record, Hash) error) (Head, error) {
+func readLogFile(
+	path string, head Head, first bool, key ed25519.PublicKey, cluster [32]byte, each func(Record, Hash) error,
+) (Head, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return head, err
@@ -81,14 +83,16 @@ func readLogFile(path string, head Head, first bool, key ed25519.PublicKey, clus
 // isSigned reports whether raw is a checkpoint for head that key signed.
 func isSigned(raw []byte, head Head, key ed25519.PublicKey, cluster [32]byte) bool {
 	signed, err := cose.Parse(raw)
-	return err == nil && signed.Verify(key, cose.Context(checkpointSignatureLabel, cluster)) == nil && bytes.Equal(signed.Payload, encodeCheckpoint(head))
+	return err == nil && signed.Verify(key, cose.Context(checkpointSignatureLabel, cluster)) == nil &&
+		bytes.Equal(signed.Payload, encodeCheckpoint(head))
 }
 
-// hasCurrentKeyCheckpoint reports whether the node's current key signed the checkpoint in the first record of a file. It also
-// returns true if the file has no readable checkpoint.
+// hasCurrentKeyCheckpoint reports whether the node's current key signed the checkpoint in the first record of a file.
+// It also returns true if the file has no readable checkpoint.
 func hasCurrentKeyCheckpoint(r Record, config Config) bool {
 	key, ok := config.SigningKey.Public().(ed25519.PublicKey)
-	return r.PreviousHash == nil || ok && isSigned(r.Checkpoint, Head{r.Number - 1, *r.PreviousHash}, key, config.Cluster)
+	return r.PreviousHash == nil ||
+		ok && isSigned(r.Checkpoint, Head{r.Number - 1, *r.PreviousHash}, key, config.Cluster)
 }
 
 // fileEnd describes the end of a log file.

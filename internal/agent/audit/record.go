@@ -4,8 +4,8 @@
 // removed. A [Log] appends records and signs a checkpoint at the start of each file.
 //
 // An attacker with write access to the files can still truncate the chain or write a new chain. So the agent
-// regularly sends its [Head] to other members. These witnesses store the head in their own logs, and [CompareWithWitnesses]
-// compares their heads with the chain.
+// regularly sends its [Head] to other members. These witnesses store the head in their own logs, and
+// [CompareWithWitnesses] compares their heads with the chain.
 package audit
 
 import (

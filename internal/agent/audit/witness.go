@@ -20,8 +20,8 @@ const witnessAction = "witness"
 // latest heads.
 const maxHeads = 256
 
-// ReadWitnessedHeads returns the latest heads of node that the witness records in dir contain, oldest first. It does not
-// verify the local chain.
+// ReadWitnessedHeads returns the latest heads of node that the witness records in dir contain, oldest first. It does
+// not verify the local chain.
 func ReadWitnessedHeads(dir, node string) ([]Head, error) {
 	names, err := listLogFiles(dir)
 	if err != nil {
@@ -62,9 +62,9 @@ func DecodeHeads(text []byte) (heads []Head, err error) {
 	return heads, err
 }
 
-// CompareWithWitnesses compares the chain of a node with the heads from witnesses, which are keyed by witness name. hashes
-// holds the hash of each stored record, and last is the highest record number. CompareWithWitnesses returns the first record
-// that may be missing or altered, or nil if all heads match.
+// CompareWithWitnesses compares the chain of a node with the heads from witnesses, which are keyed by witness name.
+// hashes holds the hash of each stored record, and last is the highest record number. CompareWithWitnesses returns the
+// first record that may be missing or altered, or nil if all heads match.
 func CompareWithWitnesses(hashes map[uint64]Hash, last uint64, witnessed map[string][]Head) *ChainError {
 	var first *ChainError
 	for who, heads := range witnessed {
@@ -73,9 +73,13 @@ func CompareWithWitnesses(hashes map[uint64]Hash, last uint64, witnessed map[str
 			hash, kept := hashes[head.Number]
 			switch {
 			case head.Number > last:
-				first = earlierError(first, &ChainError{last + 1, fmt.Sprintf("it is missing: %s has seen up to record %d", who, head.Number)})
+				first = earlierError(first,
+					&ChainError{last + 1, fmt.Sprintf("it is missing: %s has seen up to record %d", who, head.Number)})
 			case kept && hash != head.Hash:
-				first = earlierError(first, &ChainError{good + 1, fmt.Sprintf("a record from here to record %d differs from the version that %s has seen", head.Number, who)})
+				first = earlierError(first, &ChainError{
+					good + 1, fmt.Sprintf("a record from here to record %d differs from the version that %s has seen",
+						head.Number, who),
+				})
 			case kept:
 				good = max(good, head.Number)
 			}

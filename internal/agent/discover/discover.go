@@ -39,7 +39,8 @@ type Finder struct {
 }
 
 // ErrProviderNotAllowed is returned for an exec: target that does not come from this host's own settings.
-var ErrProviderNotAllowed = errors.New("a program can be named only in the settings of its own host: --join, --retry-join")
+var ErrProviderNotAllowed = errors.New(
+	"a program can be named only in the settings of its own host: --join, --retry-join")
 
 // CheckTarget returns an error if the syntax of a join target is invalid.
 func CheckTarget(place string) error {

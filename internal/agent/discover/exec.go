@@ -53,9 +53,11 @@ func checkProvider(place string) error {
 	program, arguments, _ := ParseProviderTarget(place)
 	switch {
 	case !strings.HasPrefix(program, "/"):
-		return fmt.Errorf("%q: want %s/PATH [ARGUMENT...], the absolute path of a program", targetName(place), execPrefix)
+		return fmt.Errorf("%q: want %s/PATH [ARGUMENT...], the absolute path of a program",
+			targetName(place), execPrefix)
 	case len(place) > maxCommand || len(arguments) > maxArguments:
-		return fmt.Errorf("%q: at most %d arguments, and %d bytes in all", targetName(place)[:min(len(targetName(place)), 64)], maxArguments, maxCommand)
+		return fmt.Errorf("%q: at most %d arguments, and %d bytes in all",
+			targetName(place)[:min(len(targetName(place)), 64)], maxArguments, maxCommand)
 	case !utf8.ValidString(place) || strings.ContainsFunc(place, unicode.IsControl):
 		return fmt.Errorf("%q: it contains a control character or invalid UTF-8", targetName(place))
 	}
@@ -100,7 +102,8 @@ func ParseAddresses(output []byte) ([]string, error) {
 	case bad > 0:
 		return addresses, first
 	case more > 0:
-		return addresses, fmt.Errorf("%d addresses are too many: the first %d are used", MaxAddresses+more, MaxAddresses)
+		return addresses, fmt.Errorf("%d addresses are too many: the first %d are used",
+			MaxAddresses+more, MaxAddresses)
 	}
 	return addresses, nil
 }

@@ -14,10 +14,12 @@ var ErrSetup = errors.New("not started")
 var ErrStartCanceled = errors.New("stopped while it was starting")
 
 // ErrNoAnswer is returned if the runner does not answer a call in time.
-var ErrNoAnswer = errors.New("the runner of the agent did not answer in time; if the log shows no cause, restart the agent")
+var ErrNoAnswer = errors.New(
+	"the runner of the agent did not answer in time; if the log shows no cause, restart the agent")
 
 // ErrNoReply is returned if the network process does not answer a call in time.
-var ErrNoReply = errors.New("the network process of the agent did not answer in time; if the log shows no cause, restart the agent")
+var ErrNoReply = errors.New(
+	"the network process of the agent did not answer in time; if the log shows no cause, restart the agent")
 
 // ErrInvalid is returned for a message that only a faulty or compromised process would send.
 var ErrInvalid = errors.New("invalid message between the processes of the agent")

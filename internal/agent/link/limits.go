@@ -68,7 +68,8 @@ func CheckSettings(text []byte) error {
 	return nil
 }
 
-// TruncateText returns text as valid UTF-8, truncated to the given limit in bytes. Invalid UTF-8 in a string ends the link.
+// TruncateText returns text as valid UTF-8, truncated to the given limit in bytes. Invalid UTF-8 in a string ends the
+// link.
 func TruncateText(text string, most int) string {
 	text = strings.ToValidUTF8(text, "?")
 	if len(text) <= most {

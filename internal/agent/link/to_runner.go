@@ -77,14 +77,16 @@ type Members struct {
 	Members []Member
 }
 
-// EventRememberedMembers is the value of Members.Event for the members that the agent remembers from before a restart. No
-// handler runs for these members.
+// EventRememberedMembers is the value of Members.Event for the members that the agent remembers from before a restart.
+// No handler runs for these members.
 const EventRememberedMembers = "known"
 
 func (m *Members) isValid() bool {
-	return len(m.Event) <= MaxName && len(m.Members) <= MaxMembers && !slices.ContainsFunc(m.Members, func(member Member) bool {
-		return !areTextsWithinSize(MaxName, member.Name, member.Status, member.State) || !areTagsValid(member.Tags) || !slices.Contains([]int{0, 4, 16}, len(member.Addr))
-	})
+	return len(m.Event) <= MaxName && len(m.Members) <= MaxMembers &&
+		!slices.ContainsFunc(m.Members, func(member Member) bool {
+			return !areTextsWithinSize(MaxName, member.Name, member.Status, member.State) ||
+				!areTagsValid(member.Tags) || !slices.Contains([]int{0, 4, 16}, len(member.Addr))
+		})
 }
 
 // Member describes one node in a member event.

@@ -102,8 +102,8 @@ func (h *Hub) addLocked(line line) {
 	}
 }
 
-// OpenReader adds a reader for the lines at or above level. The reader first receives the stored recent lines. OpenReader
-// returns false if there are too many readers.
+// OpenReader adds a reader for the lines at or above level. The reader first receives the stored recent lines.
+// OpenReader returns false if there are too many readers.
 func (h *Hub) OpenReader(level slog.Level) (*Reader, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

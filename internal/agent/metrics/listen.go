@@ -26,7 +26,8 @@ func parseAddrPort(s string) (netip.AddrPort, error) {
 	case err != nil:
 		return netip.AddrPort{}, fmt.Errorf("%q: want ADDRESS:PORT, such as 127.0.0.1:7374, or unix:PATH", s)
 	case at.Addr().IsUnspecified():
-		return netip.AddrPort{}, fmt.Errorf("%q: everyone who reaches the port can read it; name one address, 127.0.0.1 for this host alone", s)
+		return netip.AddrPort{}, fmt.Errorf(
+			"%q: everyone who reaches the port can read it; name one address, 127.0.0.1 for this host alone", s)
 	}
 	return at, nil
 }

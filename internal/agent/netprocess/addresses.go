@@ -77,7 +77,9 @@ func waitText(w *link.WaitNotice) string {
 
 // listenOrWait opens the RPC or metrics listener. If the address is not on this host yet, it returns a
 // deferredListener, so that the node can join the cluster in the meantime.
-func (p *process) listenOrWait(options startOptions, setting, address string, listen func() (net.Listener, error)) (net.Listener, error) {
+func (p *process) listenOrWait(
+	options startOptions, setting, address string, listen func() (net.Listener, error),
+) (net.Listener, error) {
 	var listener net.Listener
 	err := p.awaitAddress(options, setting, address, func() (err error) {
 		if listener, err = listen(); isAddressMissing(err) {
@@ -126,7 +128,9 @@ func (p *process) listenLater(setting, address string, listen func() (net.Listen
 	if isPortInUse(reason) {
 		when = " (once the port is free)"
 	}
-	return &deferredListener{listen: listen, placeholder: deferredAddr(address + when), closeCh: make(chan struct{}), reportResult: failed}
+	return &deferredListener{
+		listen: listen, placeholder: deferredAddr(address + when), closeCh: make(chan struct{}), reportResult: failed,
+	}
 }
 
 // Accept waits until the address can be bound, and then for the next connection. Call it from a single
@@ -183,8 +187,8 @@ func (l *deferredListener) Addr() net.Addr {
 	return l.listener.Addr()
 }
 
-// explainListenError converts an error from opening a listener, and adds a hint if the port is in use or privileged. The
-// result wraps link.ErrSetup, unless the port is in use or startup was cancelled.
+// explainListenError converts an error from opening a listener, and adds a hint if the port is in use or privileged.
+// The result wraps link.ErrSetup, unless the port is in use or startup was cancelled.
 func explainListenError(flag string, at netip.AddrPort, err error) error {
 	switch {
 	case errors.Is(err, link.ErrStartCanceled):

@@ -55,7 +55,9 @@ type recordCount struct {
 // reports a problem.
 func (p *process) openAudit() {
 	signing := p.identity.Identity.Signing
-	p.audits = &auditor{dir: p.stateDir.State(), counts: make(map[caller]recordCount), lastWitnessed: make(map[string]time.Time)}
+	p.audits = &auditor{
+		dir: p.stateDir.State(), counts: make(map[caller]recordCount), lastWitnessed: make(map[string]time.Time),
+	}
 	noted := func(err error) {
 		if err != nil {
 			p.problems.Set("audit", problem.AuditUnwritable.New(err, disk.SuggestWriteFix(err)))
@@ -122,8 +124,8 @@ func (a *auditor) auditCallDecision(r rpcauth.AuditRecord, target string) {
 }
 
 // auditEventOrQuery records an event or query that this host has accepted. If the client exceeds maxRecordsPerClient,
-// auditEventOrQuery only counts the event for a summary record. If the client signed a batch of events, count is the size of
-// the batch and id belongs to the first event.
+// auditEventOrQuery only counts the event for a summary record. If the client signed a batch of events, count is the
+// size of the batch and id belongs to the first event.
 func (a *auditor) auditEventOrQuery(what string, client caller, name string, id [16]byte, count int, origin string) {
 	if a.log == nil {
 		return
@@ -144,7 +146,9 @@ func (a *auditor) auditEventOrQuery(what string, client caller, name string, id 
 	if full {
 		return
 	}
-	record := audit.Record{Action: what, Actor: client.name, Token: client.token, Name: name, Detail: hex.EncodeToString(id[:])}
+	record := audit.Record{
+		Action: what, Actor: client.name, Token: client.token, Name: name, Detail: hex.EncodeToString(id[:]),
+	}
 	if count > 1 {
 		record.Count = count
 		record.Detail += fmt.Sprintf(" and %d more", count-1)
@@ -162,7 +166,10 @@ func (a *auditor) flushCounts() {
 	a.mu.Unlock()
 	for client, its := range ended {
 		if its.unrecordedEvents > 0 {
-			a.addRecord(audit.Record{Action: "event", Actor: client.name, Token: client.token, Detail: fmt.Sprintf("%d more within a second", its.unrecordedEvents), Count: its.unrecordedEvents})
+			a.addRecord(audit.Record{
+				Action: "event", Actor: client.name, Token: client.token,
+				Detail: fmt.Sprintf("%d more within a second", its.unrecordedEvents), Count: its.unrecordedEvents,
+			})
 		}
 	}
 }
@@ -178,7 +185,8 @@ func (a *auditor) storeWitnessedHead(node string, record uint64, hash [32]byte) 
 	}
 	maps.DeleteFunc(a.lastWitnessed, func(_ string, last time.Time) bool { return now.Sub(last) >= minWitnessInterval })
 	a.lastWitnessed[node] = now
-	a.log.Add(audit.WitnessRecord(node, audit.Head{Number: record, Hash: hash})) // not a.add, so that it triggers no announcement
+	// Not a.add, so that it triggers no announcement.
+	a.log.Add(audit.WitnessRecord(node, audit.Head{Number: record, Hash: hash}))
 }
 
 // announceHeadLoop periodically sends the head of the audit log to other members, until ctx is cancelled.

@@ -122,7 +122,9 @@ type memberChange struct {
 }
 
 func newMemberCoalescer(tell func(kind string, members []secgossip.Member)) *memberCoalescer {
-	c := &memberCoalescer{emit: tell, pendingChanges: make(map[pendingKey]memberChange), lastKinds: make(map[string]string)}
+	c := &memberCoalescer{
+		emit: tell, pendingChanges: make(map[pendingKey]memberChange), lastKinds: make(map[string]string),
+	}
 	c.batchTimer = newBatchTimer(c.emitPending)
 	return c
 }
@@ -207,9 +209,9 @@ func (c *eventCoalescer) canCoalesce(e secgossip.Event, now time.Time) bool {
 	return e.Coalesce && e.Expires.After(now.Add(coalescePeriod+quiescentPeriod))
 }
 
-// mustFlushBefore reports whether the pending events must be delivered before e, an event that is not coalesced. That is
-// the case if a pending event has the same name, because its later run would undo the effect of e. It is also the case
-// if e is at least quiescentPeriod old, so that events that this host receives late keep their order.
+// mustFlushBefore reports whether the pending events must be delivered before e, an event that is not coalesced. That
+// is the case if a pending event has the same name, because its later run would undo the effect of e. It is also the
+// case if e is at least quiescentPeriod old, so that events that this host receives late keep their order.
 func (c *eventCoalescer) mustFlushBefore(e secgossip.Event, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -173,7 +173,8 @@ func describeSandboxLayers(
 		layer("privileges", privileges == nil, "no new privileges, no capabilities", fmt.Sprint(privileges)),
 		layer("bounding set", bounding, "empty", "left as it was"),
 		layer("memory", memory == nil, "not traceable, no core dumps", fmt.Sprint(memory)),
-		layer("files", files.isEnforced(), files.mechanism+": the keyring, state/ and what names need", files.notEnforcedReason()),
+		layer("files", files.isEnforced(),
+			files.mechanism+": the keyring, state/ and what names need", files.notEnforcedReason()),
 		layer("system calls", calls == nil, "no programs, mounts, namespaces, tracing or io_uring", fmt.Sprint(calls)),
 	}
 }

@@ -38,7 +38,9 @@ func (s *enrollServer) matchPreamble(knock [enroll.PreambleSize]byte) secgossip.
 	}
 	now := time.Now().Unix()
 	for _, invitation := range s.process.runner.Invitations() {
-		v := enroll.Verifier{PreambleKey: invitation.PreambleKey, KeeperKey: invitation.Keeper, HostKey: invitation.Host}
+		v := enroll.Verifier{
+			PreambleKey: invitation.PreambleKey, KeeperKey: invitation.Keeper, HostKey: invitation.Host,
+		}
 		if now < invitation.Ends && v.IsPreamble(knock) && s.recordPreamble(knock) {
 			return func(conn *tls.Conn) error { return s.serveEnrollee(conn, invitation, v) }
 		}
@@ -59,9 +61,10 @@ func (s *enrollServer) recordPreamble(knock [enroll.PreambleSize]byte) bool {
 
 func (s *enrollServer) serveEnrollee(conn *tls.Conn, guest link.Invitation, v enroll.Verifier) error {
 	source, local := conn.RemoteAddr(), conn.LocalAddr()
-	return enroll.Serve(conn, v, s.process.identity.Trust, time.Now(), func(request *enroll.Request) (*enroll.Answer, error) {
-		return s.answerRequest(request, guest, source, local)
-	}, s.preambleSecret)
+	return enroll.Serve(conn, v, s.process.identity.Trust, time.Now(),
+		func(request *enroll.Request) (*enroll.Answer, error) {
+			return s.answerRequest(request, guest, source, local)
+		}, s.preambleSecret)
 }
 
 // preambleSecret returns the cluster's secret for connection preambles, which a new node needs to connect to
@@ -74,7 +77,9 @@ func (s *enrollServer) preambleSecret() ([]byte, error) {
 
 // answerRequest forwards an enrollment request to the runner and records the result in the audit log. If the
 // request is granted, it adds the addresses that the enrollee should contact.
-func (s *enrollServer) answerRequest(request *enroll.Request, guest link.Invitation, source, local net.Addr) (*enroll.Answer, error) {
+func (s *enrollServer) answerRequest(
+	request *enroll.Request, guest link.Invitation, source, local net.Addr,
+) (*enroll.Answer, error) {
 	a := s.process
 	inUse := ""
 	if guest.Hosts > 0 {
@@ -117,7 +122,8 @@ func (s *enrollServer) answerRequest(request *enroll.Request, guest link.Invitat
 		a.warnInvitationExhausted(guest, source)
 	default:
 		record.Result = answer.Detail
-		a.logger.Warn("an invited host was refused", "subject", guest.Name, "source", source.String(), "reason", answer.Detail)
+		a.logger.Warn("an invited host was refused", "subject",
+			guest.Name, "source", source.String(), "reason", answer.Detail)
 	}
 	return answer, nil
 }

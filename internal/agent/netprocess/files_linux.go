@@ -88,7 +88,9 @@ func systemPaths(at homedir.Home, switched bool) (dirs, files []string) {
 	if switched || !at.InEtc() {
 		return append(dirs, "/etc"), nil
 	}
-	for _, name := range []string{"resolv.conf", "hosts", "nsswitch.conf", "localtime", "services", "protocols", "host.conf", "gai.conf"} {
+	for _, name := range []string{
+		"resolv.conf", "hosts", "nsswitch.conf", "localtime", "services", "protocols", "host.conf", "gai.conf",
+	} {
 		files = append(files, filepath.Join("/etc", name))
 	}
 	return dirs, files

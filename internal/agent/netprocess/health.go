@@ -20,7 +20,8 @@ func (p *process) reportHealth(l *link.Link) {
 	var last *link.Health
 	var told time.Time
 	for range pace.TickFromNow(p.ctx, healthCheckInterval) {
-		if now := p.healthReport(); last == nil || now.AliveCount != last.AliveCount || !slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthReportInterval {
+		if now := p.healthReport(); last == nil || now.AliveCount != last.AliveCount ||
+			!slices.Equal(now.Problems, last.Problems) || time.Since(told) >= healthReportInterval {
 			if l.Send(now) != nil {
 				return // the runner is gone, and this process is about to end
 			}

@@ -18,8 +18,9 @@ const historyFile = "history"
 // historyInterval is the pause between two writes of historyFile. A crash loses the records of this time.
 const historyInterval = time.Minute
 
-// persistEventHistory restores the event history of hub from historyFile. If the history has changed, a goroutine stores it
-// every historyInterval and when the agent stops. The history is only displayed, so errors do not stop the agent.
+// persistEventHistory restores the event history of hub from historyFile. If the history has changed, a goroutine
+// stores it every historyInterval and when the agent stops. The history is only displayed, so errors do not stop the
+// agent.
 func (p *process) persistEventHistory(hub *service.Hub) {
 	path := filepath.Join(p.stateDir.State(), historyFile)
 	encoded, err := os.ReadFile(path)

@@ -51,7 +51,8 @@ func (p *process) joinConfigured() error {
 		return nil
 	}
 	if err != nil {
-		return p.explainJoinError(err, "is that agent running, and reachable by UDP and TCP? --retry-join keeps trying instead of giving up")
+		return p.explainJoinError(err,
+			"is that agent running, and reachable by UDP and TCP? --retry-join keeps trying instead of giving up")
 	}
 	p.logger.Info("joined", "answered", n)
 	return nil
@@ -163,7 +164,8 @@ func (j *joiner) tryToJoin() (answered int, err error) {
 	if j.ctx.Err() != nil {
 		return 0, err
 	}
-	j.problems.SetWhile(j.hasMetNoMember, joinProblemKey, problem.NotJoined.New(strings.ReplaceAll(err.Error(), "\n", "; ")))
+	j.problems.SetWhile(j.hasMetNoMember, joinProblemKey,
+		problem.NotJoined.New(strings.ReplaceAll(err.Error(), "\n", "; ")))
 	level := slog.LevelDebug
 	if j.isAlone() && j.reminder.IsDue(err, time.Now()) {
 		level = slog.LevelWarn

@@ -39,7 +39,8 @@ func mountFiles(policy confine.Policy, order *link.StartConfig, socketFolder str
 	}
 	// Mounting the new root on the runner's folder also hides that folder.
 	tree := confine.Tree(dir.Runner())
-	if err := unix.Mount("agent", dir.Runner(), "tmpfs", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "size=64k,mode=0755"); err != nil {
+	if err := unix.Mount("agent", dir.Runner(), "tmpfs",
+		unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, "size=64k,mode=0755"); err != nil {
 		return fmt.Errorf("mounting a root: %w", err)
 	}
 	for _, m := range mounts {
@@ -72,7 +73,8 @@ func enterTree(tree confine.Tree) error {
 			return err
 		}
 	}
-	if err := unix.Mount("", string(tree), "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
+	if err := unix.Mount("", string(tree), "",
+		unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
 		return err
 	}
 	if err = tree.ReplaceRoot(); errors.Is(err, confine.ErrPivotRefused) {

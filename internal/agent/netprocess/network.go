@@ -50,7 +50,9 @@ func Run(l *link.Link, log io.Writer, lost func()) {
 
 // serveRunner serves the functions that the runner may call, in the background. It calls lost when the link has ended.
 func serveRunner(l *link.Link, lost func()) *controller {
-	c := &controller{runner: newRunnerClient(l), orders: make(chan *link.StartConfig, 1), stops: make(chan *link.Stop, 2)}
+	c := &controller{
+		runner: newRunnerClient(l), orders: make(chan *link.StartConfig, 1), stops: make(chan *link.Stop, 2),
+	}
 	c.startup, c.cancelStartup = context.WithCancel(context.Background())
 	go func() {
 		_ = l.Serve(append(c.runner.linkFunctions(), // the runner reports the end of the link

@@ -22,7 +22,8 @@ func (r pathRewriter) rewrite(text string) string {
 func (r pathRewriter) convertErrorForRunner(err error) *link.Error {
 	e := link.NewError(err)
 	if e != nil {
-		e.Text, e.Hint = link.TruncateText(r.rewrite(e.Text), link.MaxText), link.TruncateText(r.rewrite(e.Hint), link.MaxText)
+		e.Text, e.Hint = link.TruncateText(r.rewrite(e.Text), link.MaxText),
+			link.TruncateText(r.rewrite(e.Hint), link.MaxText)
 	}
 	return e
 }

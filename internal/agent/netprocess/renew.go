@@ -17,7 +17,9 @@ import (
 // newRenewer returns the renewer of this node's certificate. ask sends a request to a keeper.
 func (p *process) newRenewer(ask func(ctx context.Context, request []byte) ([]byte, error)) *renewal.Renewer {
 	return &renewal.Renewer{
-		Trust: p.identity.Trust, SigningKey: p.identity.Identity.Signing, CurrentCredential: func() []byte { return p.credential.Load().Raw },
+		Trust: p.identity.Trust, SigningKey: p.identity.Identity.Signing, CurrentCredential: func() []byte {
+			return p.credential.Load().Raw
+		},
 		Ask: ask, Use: p.applyRenewal, Wake: p.renewNow, Logger: p.logger,
 	}
 }
@@ -31,7 +33,8 @@ func (p *process) applyRenewal(ctx context.Context, certificate, credential []by
 	if err != nil {
 		return err
 	}
-	if _, err := callIssuer(ctx, p.runner, &link.StoreIdentity{Certificate: certificate, Credential: credential}); err != nil {
+	if _, err := callIssuer(ctx, p.runner,
+		&link.StoreIdentity{Certificate: certificate, Credential: credential}); err != nil {
 		p.logger.Error("the renewed certificate is in use, but not on disk: the agent retries", "error", err)
 		p.identityStore.hasUnsavedRenewal = true
 	}
@@ -64,7 +67,8 @@ func (p *process) awaitRenewalIfExpired(ctx context.Context) error {
 	if !p.hasExpired() {
 		return nil
 	}
-	p.dispatcher.setWaitReason("the agent is not running yet: its certificate has expired, and it waits for a keeper to renew it")
+	p.dispatcher.setWaitReason(
+		"the agent is not running yet: its certificate has expired, and it waits for a keeper to renew it")
 	p.runner.reportWait(&link.WaitNotice{Setting: link.WaitForCertificate})
 	if !p.newRenewer(p.requestRenewalAfterExpiry).RenewWithRetries(ctx) {
 		return link.ErrStartCanceled
@@ -102,7 +106,8 @@ func (p *process) requestRenewalAfterExpiry(ctx context.Context, request []byte)
 		}
 		own = err
 	}
-	named, notFound := discover.Finder{Run: p.askProvider}.Find(ctx, append(slices.Clone(p.settings.Join), p.settings.RetryJoin...))
+	named, notFound := discover.Finder{Run: p.askProvider}.Find(ctx,
+		append(slices.Clone(p.settings.Join), p.settings.RetryJoin...))
 	config := secgossip.Config{Identity: p.identity.Identity, Trust: p.identity.Trust, Keyring: p.identity.Keyring}
 	answer, err := secgossip.AskToReturn(ctx, config, append(known, named...), request)
 	if err != nil {

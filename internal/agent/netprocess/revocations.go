@@ -17,7 +17,9 @@ func (p *process) handleRevocations(news []secgossip.Revocation) {
 			kind = pki.KindClient
 		}
 		detail := fmt.Sprintf("%s %s: %s", revocation.Verb, kind, revocation.Reason)
-		p.audits.addRecord(audit.Record{Action: "revocation", Actor: revocation.Keeper, Name: revocation.Name, Detail: detail})
+		p.audits.addRecord(audit.Record{
+			Action: "revocation", Actor: revocation.Keeper, Name: revocation.Name, Detail: detail,
+		})
 	}
 	p.runInBackground(p.forwardTrust)
 }

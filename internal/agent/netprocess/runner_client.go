@@ -33,7 +33,8 @@ type runnerClient struct {
 	filter      atomic.Pointer[link.EventFilter]
 	lastStatus  atomic.Pointer[link.Report]
 	providers   [link.MaxProviders]atomic.Pointer[link.DiscoverResult] // latest result of each provider
-	statusSlot  chan struct{}                                          // holds a token during a call with a large result
+	// holds a token during a call with a large result
+	statusSlot chan struct{}
 
 	isGroupAdmitted atomic.Bool // the runner has given local-group access to the socket
 
@@ -48,7 +49,9 @@ type runnerClient struct {
 
 // newRunnerClient returns a client for the runner at the other end of l. The caller must serve its functions.
 func newRunnerClient(l *link.Link) *runnerClient {
-	r := &runnerClient{link: l, statusSlot: make(chan struct{}, 1), pendingEvents: pendingEvents{keys: make(map[uint64][][16]byte)}}
+	r := &runnerClient{
+		link: l, statusSlot: make(chan struct{}, 1), pendingEvents: pendingEvents{keys: make(map[uint64][][16]byte)},
+	}
 	r.heldOutcomes, r.heldValues = await.NewHolder(), await.NewHolder()
 	r.answers.Store(new(service.AnswerForwarder))
 	r.invitations.Store(new(link.Invitations))
@@ -61,7 +64,10 @@ func newRunnerClient(l *link.Link) *runnerClient {
 func (r *runnerClient) linkFunctions() []link.Function {
 	return []link.Function{
 		link.OnMessage(func(m *link.Answer) error { r.answers.Load().Forward(handler.Answer(*m)); return nil }),
-		link.OnMessage(func(m *link.QueryDelay) error { r.answers.Load().ReportDelay(m.QueryID, m.IsBusy); return nil }),
+		link.OnMessage(func(m *link.QueryDelay) error {
+			r.answers.Load().ReportDelay(m.QueryID, m.IsBusy)
+			return nil
+		}),
 		link.OnMessage(func(m *link.EventFilter) error { r.filter.Store(m); return nil }),
 		link.OnMessage(func(m *link.Invitations) error { r.invitations.Store(m); return nil }),
 		link.OnMessage(func(*link.LocalGroupAdmitted) error { r.isGroupAdmitted.Store(true); return nil }),

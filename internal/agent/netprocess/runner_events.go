@@ -18,7 +18,8 @@ func (r *runnerClient) sendMembers(kind string, members []secgossip.Member) erro
 		for len(members) > 0 && len(m.Members) < link.MaxMembers && tags < link.MaxMemberTags {
 			member := members[0]
 			m.Members = append(m.Members, link.Member{
-				Name: member.Name, Addr: member.Endpoint.Addr().AsSlice(), Port: member.Endpoint.Port(), Tags: member.Tags,
+				Name: member.Name, Addr: member.Endpoint.Addr().AsSlice(),
+				Port: member.Endpoint.Port(), Tags: member.Tags,
 				Status: string(member.Status), State: string(member.State),
 			})
 			for name, value := range member.Tags {
@@ -56,7 +57,9 @@ func (r *runnerClient) sendEvent(e secgossip.Event, isReplaced bool) error {
 	if err := r.trust.sendChanges(r.link, time.Now(), revocationCheckInterval); err != nil {
 		return err
 	}
-	signed := &link.SignedEvent{Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.addEvent(e), IsReplaced: isReplaced}
+	signed := &link.SignedEvent{
+		Raw: e.Raw, Origin: e.Origin, Number: r.pendingEvents.addEvent(e), IsReplaced: isReplaced,
+	}
 	if e.Size > 0 {
 		signed.Payload = e.Payload
 	}
@@ -80,7 +83,9 @@ func (r *runnerClient) sendQuery(q secgossip.Query) error {
 	if err := r.trust.sendChanges(r.link, time.Now(), revocationCheckInterval); err != nil {
 		return err
 	}
-	err := r.link.Offer(&link.Query{QueryID: rpcauth.QueryID(q.ID).String(), Raw: q.Raw, Deadline: q.Deadline.UnixMilli()})
+	err := r.link.Offer(&link.Query{
+		QueryID: rpcauth.QueryID(q.ID).String(), Raw: q.Raw, Deadline: q.Deadline.UnixMilli(),
+	})
 	if errors.Is(err, link.ErrFull) {
 		r.droppedQueries.Add(1)
 		return nil

@@ -46,7 +46,9 @@ type startOptions struct {
 // startProcess loads the home and starts the node and its servers. It writes a banner and then the log to log.
 // The caller must hold the lock of the home. An error wraps link.ErrSetup if a restart with the same settings
 // and home would fail again.
-func startProcess(at homedir.Home, settings settings.Settings, runner *runnerClient, options startOptions, log io.Writer) (*process, error) {
+func startProcess(
+	at homedir.Home, settings settings.Settings, runner *runnerClient, options startOptions, log io.Writer,
+) (*process, error) {
 	if err := keyring.Harden(maxLockedBuffers); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return nil, fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
@@ -84,7 +86,8 @@ func (p *process) startParts(at homedir.Home) error {
 		return err
 	}
 	if p.identity.Keyring.Recovered() {
-		p.logger.Warn("keyring was damaged, its previous version is in use; newer epochs are fetched from other members")
+		p.logger.Warn(
+			"keyring was damaged, its previous version is in use; newer epochs are fetched from other members")
 	}
 	p.openAudit()
 	p.identityStore.bundle = p.identity.Trust.Bundle()
@@ -225,19 +228,20 @@ func (p *process) loadHome(at homedir.Home, options startOptions) error {
 	}
 	var listening error // wraps link.ErrSetup only if a restart would fail again
 	var err error
-	p.identity, err = at.LoadNodeAndConfine(p.stateDir, p.settings.Unlock, p.settings.Keyring == settings.KeyringMemory, func() error {
-		// Unix sockets must be created while the process may still write to their folders.
-		if listening = p.listenMetrics(options); listening != nil {
-			return listening
-		}
-		p.listenHostSocket()
-		if options.confine == nil {
-			return nil
-		}
-		var err error
-		p.layers, err = options.confine(p.metricsSocketFolder())
-		return err
-	}, at.CertificateValidationTime(p.stateDir, time.Now()))
+	p.identity, err = at.LoadNodeAndConfine(p.stateDir, p.settings.Unlock,
+		p.settings.Keyring == settings.KeyringMemory, func() error {
+			// Unix sockets must be created while the process may still write to their folders.
+			if listening = p.listenMetrics(options); listening != nil {
+				return listening
+			}
+			p.listenHostSocket()
+			if options.confine == nil {
+				return nil
+			}
+			var err error
+			p.layers, err = options.confine(p.metricsSocketFolder())
+			return err
+		}, at.CertificateValidationTime(p.stateDir, time.Now()))
 	if listening != nil {
 		return listening
 	}

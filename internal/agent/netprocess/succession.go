@@ -63,7 +63,8 @@ func (p *process) storeIdentity(ctx context.Context) (chain [][]byte, reason str
 	}
 	fresh, err := p.identity.VerifyRenewal(certificate, issued.Raw, time.Now())
 	if err == nil {
-		_, err = callIssuer(ctx, p.runner, &link.StoreIdentity{Certificate: certificate, Credential: issued.Raw, Bundle: bundle})
+		_, err = callIssuer(ctx, p.runner,
+			&link.StoreIdentity{Certificate: certificate, Credential: issued.Raw, Bundle: bundle})
 	}
 	if err == nil {
 		err = fresh.Use()

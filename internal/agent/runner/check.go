@@ -18,7 +18,9 @@ func Check(at homedir.Home, chosen settings.Settings) error {
 	chosen = withFolderHandlers(at, chosen)
 	_, err := chooseAccount(at, chosen)
 	problems := []error{err, checkStateDir(at, chosen.StateDir)}
-	r := &Runner{home: at, stateDir: at.StateDir(chosen.StateDir), settings: chosen, logger: slog.New(slog.DiscardHandler)}
+	r := &Runner{
+		home: at, stateDir: at.StateDir(chosen.StateDir), settings: chosen, logger: slog.New(slog.DiscardHandler),
+	}
 	handlers, err := handler.New(handler.Config{
 		Specs: chosen.Handlers, Settings: chosen.HandlerDefaults, Private: r.privatePaths(chosen),
 	})

@@ -63,7 +63,8 @@ func sendEventFilter(l *link.Link, handlers []handler.Spec) error {
 			case only.Matches(handler.Event{Kind: handler.KindUser}), // the filter matches every name
 				filter.Kind == handler.KindUser && strings.ContainsAny(filter.Name, "*?"):
 				m.All = true
-			case filter.Kind == handler.KindUser && len(filter.Name) <= link.MaxName && !slices.Contains(m.Names, filter.Name):
+			case filter.Kind == handler.KindUser && len(filter.Name) <= link.MaxName &&
+				!slices.Contains(m.Names, filter.Name):
 				m.Names = append(m.Names, filter.Name)
 			}
 		}
@@ -112,7 +113,9 @@ func (r *Runner) runQuery(m *link.Query) error {
 	}
 	if err != nil {
 		r.countRefusal(err)
-		r.sendQueryAnswer(handler.Answer{QueryID: m.QueryID, Failure: "refused by the agent; see its log for the reason"})
+		r.sendQueryAnswer(handler.Answer{
+			QueryID: m.QueryID, Failure: "refused by the agent; see its log for the reason",
+		})
 		return nil
 	}
 	// The network process may shorten the deadline, because it saw the query arrive. It cannot exceed the
@@ -172,7 +175,8 @@ func (r *Runner) runMemberEvent(m *link.Members) error {
 			return fmt.Errorf("%w: %w", link.ErrInvalid, err)
 		}
 		addr, _ := netip.AddrFromSlice(member.Addr) // the zero Addr if the address is unknown
-		e.Members = append(e.Members, handler.Member{Name: member.Name, Addr: addr, Role: member.Tags["role"], Tags: member.Tags})
+		e.Members = append(e.Members,
+			handler.Member{Name: member.Name, Addr: addr, Role: member.Tags["role"], Tags: member.Tags})
 	}
 	if len(e.Members) == 0 {
 		return fmt.Errorf("%w: a member event without members", link.ErrInvalid)

@@ -71,10 +71,13 @@ func formatStatusLine(cluster string, health *link.Health, handlers []handler.St
 // the unit stays in the starting state, because the startup fails after a short wait.
 func (r *Runner) handleWait(m *link.WaitNotice) error {
 	r.logWaiting(m)
-	text := fmt.Sprintf("not in '%s' yet: waiting for the address %s (%s)", r.publicIdentity.Trust.ClusterName(), m.Address, m.Setting)
+	text := fmt.Sprintf("not in '%s' yet: waiting for the address %s (%s)",
+		r.publicIdentity.Trust.ClusterName(), m.Address, m.Setting)
 	switch {
 	case m.Setting == link.WaitForCertificate:
-		r.manager.NotifyWaiting(fmt.Sprintf("not in '%s' yet: the certificate of this node has expired, waiting for a keeper to renew it", r.publicIdentity.Trust.ClusterName()))
+		r.manager.NotifyWaiting(
+			fmt.Sprintf("not in '%s' yet: the certificate of this node has expired, waiting for a keeper to renew it",
+				r.publicIdentity.Trust.ClusterName()))
 	case m.IsOver:
 		r.manager.SetStatus(r.statusLine())
 	case m.IsInUse:

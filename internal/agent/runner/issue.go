@@ -44,7 +44,10 @@ type issuerService struct {
 }
 
 // newIssuerService returns the issuerService of a home. It opens the issuing key if the host is a keeper.
-func newIssuerService(at homedir.Home, unlock homedir.Unlock, trust *pki.Trust, invitations string, l func() *link.Link, logger *slog.Logger) *issuerService {
+func newIssuerService(
+	at homedir.Home, unlock homedir.Unlock, trust *pki.Trust,
+	invitations string, l func() *link.Link, logger *slog.Logger,
+) *issuerService {
 	i := &issuerService{
 		home: at, unlock: unlock, trust: trust, invitations: invitations, logger: logger,
 		link: l, loggedAt: make(map[string]time.Time),
@@ -164,8 +167,10 @@ func (i *issuerService) sendInvitations() {
 	m := new(link.Invitations)
 	for _, guest := range i.issuer.Load().OpenInvitations() {
 		m.All = append(m.All, link.Invitation{
-			PreambleKey: guest.PreambleKey, Keeper: guest.KeeperKey, Host: guest.HostKey, Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
-			MayReplace: guest.MayReplace, Hosts: guest.Hosts, UsedCount: guest.UseCount, Inviter: guest.Inviter, Mark: guest.Mark,
+			PreambleKey: guest.PreambleKey, Keeper: guest.KeeperKey, Host: guest.HostKey,
+			Client: guest.IsClient(), Name: guest.Name, Ends: guest.Ends.Unix(),
+			MayReplace: guest.MayReplace, Hosts: guest.Hosts,
+			UsedCount: guest.UseCount, Inviter: guest.Inviter, Mark: guest.Mark,
 			ClosedBy: string(guest.Closure.Subject), ClosedReason: guest.Closure.Reason,
 		})
 	}

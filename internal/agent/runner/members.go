@@ -82,7 +82,10 @@ func (l *memberList) snapshotMembers() []byte {
 		return l.text
 	}
 	gossip, count := make(map[string]string), make(map[string]int)
-	s := snapshot.Snapshot{Members: []snapshot.Member{}, Info: map[string]map[string]string{"agent": l.agent, "tags": l.tags, "gossip": gossip}}
+	s := snapshot.Snapshot{
+		Members: []snapshot.Member{},
+		Info:    map[string]map[string]string{"agent": l.agent, "tags": l.tags, "gossip": gossip},
+	}
 	for _, name := range slices.Sorted(maps.Keys(l.members)) {
 		s.Members = append(s.Members, l.members[name])
 		count[l.members[name].Status]++

@@ -33,7 +33,8 @@ func reapOrphans(ctx context.Context, pause time.Duration) {
 		now := endedChildren()
 		for child := range now {
 			if before[child] {
-				_, _ = syscall.Wait4(child.pid, nil, syscall.WNOHANG, nil) // an error means that the child is already reaped
+				// An error means that the child is already reaped.
+				_, _ = syscall.Wait4(child.pid, nil, syscall.WNOHANG, nil)
 			}
 		}
 		before = now

@@ -216,7 +216,8 @@ func (f *outcomeFile) close() {
 	if f.retry != nil {
 		f.retry.Stop()
 		if err := f.rewriteLocked(f.unwrittenOutcomes...); err != nil {
-			f.logger.Warn("cannot store the results of handlers: they are lost", "file", f.path, "count", len(f.unwrittenOutcomes), "error", err)
+			f.logger.Warn("cannot store the results of handlers: they are lost",
+				"file", f.path, "count", len(f.unwrittenOutcomes), "error", err)
 		}
 		f.unwrittenOutcomes, f.retry = nil, nil
 	}

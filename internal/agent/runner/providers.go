@@ -50,7 +50,8 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 		prepare := func(chosen settings.Settings) (*handler.Provider, error) {
 			program, err := handler.NewProvider(handler.Config{
 				Settings: handler.Settings{
-					User: chosen.HandlerDefaults.User, Sandbox: chosen.HandlerDefaults.Sandbox, Timeout: providerTimeout,
+					User:    chosen.HandlerDefaults.User,
+					Sandbox: chosen.HandlerDefaults.Sandbox, Timeout: providerTimeout,
 					Network: true, // a provider queries remote services
 				},
 				Private: r.privatePaths(chosen),
@@ -74,7 +75,8 @@ func (r *Runner) newProviders(places []string, chosen settings.Settings, patient
 			path: path, logger: r.logger, now: time.Now,
 			run: func(ctx context.Context, tags map[string]string) handler.Result {
 				now := *r.currentSettings.Load() // a reload may have changed the user
-				if program == nil || now.HandlerDefaults.User != used.HandlerDefaults.User || now.HandlerDefaults.Sandbox != used.HandlerDefaults.Sandbox {
+				if program == nil || now.HandlerDefaults.User != used.HandlerDefaults.User ||
+					now.HandlerDefaults.Sandbox != used.HandlerDefaults.Sandbox {
 					if program, err = prepare(now); err != nil {
 						return handler.Result{ExitCode: -1, Err: err}
 					}
@@ -122,7 +124,8 @@ func (p *provider) discoverAddressesLocked(ctx context.Context, tags map[string]
 	case p.latestResult.Problem == "":
 		p.logger.Info("provider recovered", "program", p.path, "addresses", len(found))
 	default:
-		p.logger.Warn("provider failed", "program", p.path, "error", p.latestResult.Problem, "addresses", len(found), "stderr", fmt.Sprintf("%q", lastBytes(result.Stderr.Bytes(), 256)))
+		p.logger.Warn("provider failed", "program", p.path, "error", p.latestResult.Problem,
+			"addresses", len(found), "stderr", fmt.Sprintf("%q", lastBytes(result.Stderr.Bytes(), 256)))
 	}
 	p.problem = p.latestResult.Problem
 	return p.latestResult

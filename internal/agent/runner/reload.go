@@ -44,7 +44,8 @@ func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 		case <-ctx.Done():
 			return
 		case <-r.folder.changeCh:
-			if err := r.updateFolder(l); err != nil && !errors.Is(err, link.ErrClosed) && !errors.Is(err, handler.ErrClosed) {
+			if err := r.updateFolder(l); err != nil &&
+				!errors.Is(err, link.ErrClosed) && !errors.Is(err, handler.ErrClosed) {
 				r.logger.Error("cannot use the changed folder of handlers", "error", err)
 			}
 		case <-r.reloadCh:
@@ -57,7 +58,8 @@ func (r *Runner) serveReloads(ctx context.Context, l *link.Link) {
 func (r *Runner) reloadForClient(ctx context.Context, _ *link.ReloadRequest) (*secgossipv1.ReloadResponse, error) {
 	out, err := r.reloadAndRecord(ctx, r.link.Load())
 	return &secgossipv1.ReloadResponse{
-		Added: link.TruncateNames(out.Handlers.Added), Removed: link.TruncateNames(out.Handlers.Removed), Changed: link.TruncateNames(out.Handlers.Changed),
+		Added: link.TruncateNames(out.Handlers.Added), Removed: link.TruncateNames(out.Handlers.Removed),
+		Changed:  link.TruncateNames(out.Handlers.Changed),
 		Settings: out.Settings, Restart: out.Restart,
 	}, err
 }
@@ -93,9 +95,9 @@ func (r *Runner) awaitStartup(ctx context.Context) error {
 	return errors.New("the agent is still starting: it reads them again as soon as it runs")
 }
 
-// reloadBothProcesses reads the settings, the node's identity and the trusted roots again, for both processes. It also opens the
-// issuing key of a new keeper. If a process refuses any part during the checks, nothing changes and the error wraps
-// ErrUnchanged. Any other error means that the reload is incomplete.
+// reloadBothProcesses reads the settings, the node's identity and the trusted roots again, for both processes. It also
+// opens the issuing key of a new keeper. If a process refuses any part during the checks, nothing changes and the error
+// wraps ErrUnchanged. Any other error means that the reload is incomplete.
 func (r *Runner) reloadBothProcesses(ctx context.Context, l *link.Link) (ReloadResult, error) {
 	unchanged := func(what string, err error) (ReloadResult, error) {
 		if what == "settings" {
@@ -112,7 +114,8 @@ func (r *Runner) reloadBothProcesses(ctx context.Context, l *link.Link) (ReloadR
 		}
 	}
 	settings = withFolderHandlers(r.home, settings)
-	if err := errors.Join(r.host.CheckDescriptors(settings.MaxConcurrentRuns()), r.account.checkDistinctFromHandlers(settings)); err != nil {
+	if err := errors.Join(r.host.CheckDescriptors(settings.MaxConcurrentRuns()),
+		r.account.checkDistinctFromHandlers(settings)); err != nil {
 		return unchanged("settings", err)
 	}
 	files, err := r.home.ReadFiles(r.stateDir)
@@ -130,7 +133,10 @@ func (r *Runner) reloadBothProcesses(ctx context.Context, l *link.Link) (ReloadR
 	if err := r.awaitStartup(ctx); err != nil {
 		return unchanged("identity", err)
 	}
-	request := &link.Reconfigure{Settings: text, Bundle: files.Bundle, Certificate: files.Certificate, Credential: files.Credential, IsDryRun: true}
+	request := &link.Reconfigure{
+		Settings: text, Bundle: files.Bundle, Certificate: files.Certificate,
+		Credential: files.Credential, IsDryRun: true,
+	}
 	if _, err := link.Call(ctx, l, checkTimeout, request); err != nil {
 		return unchanged("identity", err)
 	}
@@ -160,7 +166,9 @@ func (r ReloadResult) logChanges(logger *slog.Logger) {
 	for _, change := range []struct {
 		what  string
 		names []string
-	}{{"handler added", r.Handlers.Added}, {"handler removed", r.Handlers.Removed}, {"handler changed", r.Handlers.Changed}} {
+	}{{
+		"handler added", r.Handlers.Added,
+	}, {"handler removed", r.Handlers.Removed}, {"handler changed", r.Handlers.Changed}} {
 		for _, name := range change.names {
 			logger.Info(change.what, "handler", name)
 		}

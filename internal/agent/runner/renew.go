@@ -65,14 +65,16 @@ func (c *homeClient) renewClient(_ context.Context, m *link.RenewClient) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	c.logger.Info("the client of this home was renewed", "subject", string(own.Name), "until", renewed.Certificate.Leaf.NotAfter)
+	c.logger.Info("the client of this home was renewed", "subject",
+		string(own.Name), "until", renewed.Certificate.Leaf.NotAfter)
 	return nil, nil
 }
 
 // storeIdentity writes the renewed identity of this node to the home. The identity must have the same name
 // and keys, so that the network process cannot change the identity of this host.
 func (r *Runner) storeIdentity(_ context.Context, m *link.StoreIdentity) (struct{}, error) {
-	err := r.home.StoreRenewal(r.stateDir, homedir.Files{Certificate: m.Certificate, Credential: m.Credential, Bundle: m.Bundle}, time.Now())
+	err := r.home.StoreRenewal(r.stateDir,
+		homedir.Files{Certificate: m.Certificate, Credential: m.Credential, Bundle: m.Bundle}, time.Now())
 	if err == nil && len(m.Bundle) > 0 {
 		err = r.publicIdentity.Trust.Extend(m.Bundle) // the home has accepted the new roots, so trust them here, too
 	}

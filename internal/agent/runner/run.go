@@ -61,7 +61,10 @@ type Network struct {
 // Run makes this process the runner of an agent. It starts the network process, and returns when a signal, a
 // client or an error has stopped the agent. reread returns the settings for a reload. If reread is nil, the
 // settings never change.
-func Run(host Host, at homedir.Home, settings settings.Settings, reread func() (settings.Settings, error), log io.Writer, signals <-chan os.Signal) (err error) {
+func Run(
+	host Host, at homedir.Home, settings settings.Settings,
+	reread func() (settings.Settings, error), log io.Writer, signals <-chan os.Signal,
+) (err error) {
 	logs.SurviveBrokenPipe()
 	lines := logs.NewLines(log)
 	defer lines.Close()
@@ -112,14 +115,18 @@ func Run(host Host, at homedir.Home, settings settings.Settings, reread func() (
 	if err != nil {
 		return errors.Join(err, r.Close())
 	}
-	err = network.startProcess(r.stateDir, func(dir homedir.Home) (*os.File, error) { return awaitLock(dir, link.InUseTimeout, logger, signals) })
+	err = network.startProcess(r.stateDir, func(dir homedir.Home) (*os.File, error) {
+		return awaitLock(dir, link.InUseTimeout, logger, signals)
+	})
 	if err != nil {
 		return errors.Join(ignoreCanceledStart(err), r.Close())
 	}
 	l := network.link
 	err = l.Send(&link.StartConfig{
-		Home: string(at), Settings: text, Handlers: link.TruncateText(settings.HandlersText()+r.degradedText(), link.MaxText/2),
-		SwitchUser: who.isOtherUser, UID: who.uid, GID: who.gid, StateDir: string(r.stateDir), OwnMounts: network.OwnMounts, SendsNameServers: mustSendNameServers,
+		Home: string(at), Settings: text,
+		Handlers:   link.TruncateText(settings.HandlersText()+r.degradedText(), link.MaxText/2),
+		SwitchUser: who.isOtherUser, UID: who.uid, GID: who.gid, StateDir: string(r.stateDir),
+		OwnMounts: network.OwnMounts, SendsNameServers: mustSendNameServers,
 		Release: host.Release,
 	})
 	if err == nil {

@@ -41,10 +41,11 @@ type Runner struct {
 	settings        settings.Settings                 // settings at startup
 	currentSettings atomic.Pointer[settings.Settings] // settings after the latest reload
 	rereadSettings  func() (settings.Settings, error) // nil if the settings never change
-	refusedSettings atomic.Pointer[error]             // why the latest reload refused the settings; nil if it accepted them
-	reloadMu        sync.Mutex                        // held during a reload and an update of the folder
-	reloadCh        chan struct{}                     // requests a reload that no client waits for
-	deferOnce       sync.Once                         // schedules a reload for the end of startup
+	// why the latest reload refused the settings; nil if it accepted them
+	refusedSettings atomic.Pointer[error]
+	reloadMu        sync.Mutex    // held during a reload and an update of the folder
+	reloadCh        chan struct{} // requests a reload that no client waits for
+	deferOnce       sync.Once     // schedules a reload for the end of startup
 	folder          handlerFolder
 
 	startup    context.Context // done when the network process is ready
@@ -90,7 +91,8 @@ func New(at homedir.Home, settings settings.Settings, who Account, log io.Writer
 		return nil, fmt.Errorf("%w: %w", link.ErrSetup, err)
 	}
 	r.client = homeClient{home: at, trust: public.Trust, logger: r.logger}
-	r.issuer = newIssuerService(at, settings.Unlock, public.Trust, filepath.Join(r.stateDir.Runner(), "invitations"), r.link.Load, r.logger)
+	r.issuer = newIssuerService(at, settings.Unlock, public.Trust,
+		filepath.Join(r.stateDir.Runner(), "invitations"), r.link.Load, r.logger)
 	r.journal.path, r.journal.cluster = filepath.Join(r.stateDir.Runner(), "runs.journal"), public.Trust.Cluster()
 	r.progress = progress{
 		link: r.link.Load, unstartedInBatch: make(map[uint64]int),

@@ -50,7 +50,9 @@ func (r *Runner) Serve(l *link.Link, releaseLog func()) error {
 		link.OnMessage(r.setValues),
 		link.OnMessage(r.addIssuer),
 		link.OnMessage(r.addRevocation),
-		link.OnMessage(func(m *link.AcceptedIdentities) error { return r.publicIdentity.Trust.Accept(m.All, time.Now()) }),
+		link.OnMessage(func(m *link.AcceptedIdentities) error {
+			return r.publicIdentity.Trust.Accept(m.All, time.Now())
+		}),
 		link.OnCall(nil, r.confirmTrust),
 		link.OnCall(nil, r.reportStatus),
 		link.OnCall(nil, r.listRuns),
@@ -79,7 +81,8 @@ func handleExit(m *link.ExitStatus) error {
 }
 
 func (r *Runner) handleReady(m *link.ReadyNotice) error {
-	r.members.noteMemberEvent(handler.KindMemberJoin, link.Member{Name: string(r.publicIdentity.Name), Addr: m.Addr, Port: m.Port, Tags: r.tags})
+	r.members.noteMemberEvent(handler.KindMemberJoin,
+		link.Member{Name: string(r.publicIdentity.Name), Addr: m.Addr, Port: m.Port, Tags: r.tags})
 	r.beginOnce.Do(r.beginRuns)
 	r.manager.NotifyReady(r.statusLine())
 	r.endStartup()

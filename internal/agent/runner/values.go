@@ -43,7 +43,8 @@ func (r *Runner) applyValues() {
 	for pair := range slices.Chunk(r.values.message.Items, 2) {
 		v, err := secgossip.VerifyValue(r.publicIdentity.Trust, pair[0], pair[1], time.Now())
 		value := verifiedValue{event: handler.Event{
-			Kind: handler.KindValue, Name: v.Name, Payload: v.Text, LTime: v.Number, EventID: hex.EncodeToString(v.ID[:]),
+			Kind: handler.KindValue, Name: v.Name, Payload: v.Text,
+			LTime: v.Number, EventID: hex.EncodeToString(v.ID[:]),
 			Principal: v.Principal, TokenID: hex.EncodeToString(v.TokenID[:]), Origin: v.Keeper,
 			ClientKey: v.ClientKey, Issuer: v.Issuer, TokenBegin: v.TokenBegin,
 			SelfName: string(r.publicIdentity.Name), SelfTags: r.tags,

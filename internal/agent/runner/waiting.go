@@ -37,7 +37,9 @@ func awaitCondition(signals <-chan os.Signal, pause time.Duration, try func() bo
 
 // awaitLock locks the home. If another agent holds the lock, it waits up to patience, because that agent may
 // be exiting.
-func awaitLock(at homedir.Home, patience time.Duration, logger *slog.Logger, signals <-chan os.Signal) (lock *os.File, err error) {
+func awaitLock(
+	at homedir.Home, patience time.Duration, logger *slog.Logger, signals <-chan os.Signal,
+) (lock *os.File, err error) {
 	deadline, said := time.Now().Add(patience), false
 	stopped := awaitCondition(signals, patience/20, func() bool {
 		lock, err = at.Lock()
@@ -46,7 +48,8 @@ func awaitLock(at homedir.Home, patience time.Duration, logger *slog.Logger, sig
 		}
 		if !said {
 			said = true
-			logger.Warn("another agent is running with this home: waiting for its end", "program", ports.Process(at.LockedBy()))
+			logger.Warn("another agent is running with this home: waiting for its end",
+				"program", ports.Process(at.LockedBy()))
 		}
 		return false
 	})
@@ -61,7 +64,9 @@ const clockPause = time.Second
 
 // awaitClock calls newRunner again while the newest certificate of this node is not valid yet, and returns its last
 // result. A host without a clock battery boots with a time in the past.
-func awaitClock(manager *systemd.Manager, logger *slog.Logger, signals <-chan os.Signal, newRunner func() (*Runner, error)) (r *Runner, err error) {
+func awaitClock(
+	manager *systemd.Manager, logger *slog.Logger, signals <-chan os.Signal, newRunner func() (*Runner, error),
+) (r *Runner, err error) {
 	hasWaited := false
 	stopped := awaitCondition(signals, clockPause, func() bool {
 		if r, err = newRunner(); !errors.Is(err, pki.ErrNotYetValid) {

@@ -16,12 +16,16 @@ import (
 
 // PrepareEvent returns the Lamport time for a new event, and whether the client may sign several events as a
 // batch.
-func (s *service) PrepareEvent(context.Context, *secgossipv1.PrepareEventRequest) (*secgossipv1.PrepareEventResponse, error) {
+func (s *service) PrepareEvent(
+	context.Context, *secgossipv1.PrepareEventRequest,
+) (*secgossipv1.PrepareEventResponse, error) {
 	return &secgossipv1.PrepareEventResponse{Ltime: s.Node.EventTime(), Together: s.Node.TakesTogether()}, nil
 }
 
 // FireEvent broadcasts an event. The caller must be the signer of the event.
-func (s *service) FireEvent(ctx context.Context, req *secgossipv1.FireEventRequest) (*secgossipv1.FireEventResponse, error) {
+func (s *service) FireEvent(
+	ctx context.Context, req *secgossipv1.FireEventRequest,
+) (*secgossipv1.FireEventResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
 		return nil, connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
@@ -33,12 +37,16 @@ func (s *service) FireEvent(ctx context.Context, req *secgossipv1.FireEventReque
 	if event.For != nil && !event.For(s.Node.Name(), s.Node.Tags()) {
 		s.Streams.recordEventForOtherHosts(time.Now(), event)
 	}
-	return &secgossipv1.FireEventResponse{EventId: hex.EncodeToString(event.ID[:]), Ltime: event.LTime, DiffersFromValue: s.differsFromValue(event)}, nil
+	return &secgossipv1.FireEventResponse{
+		EventId: hex.EncodeToString(event.ID[:]), Ltime: event.LTime, DiffersFromValue: s.differsFromValue(event),
+	}, nil
 }
 
 // FireEvents broadcasts several events and returns a result for each. The caller must be the signer of all
 // events.
-func (s *service) FireEvents(ctx context.Context, req *secgossipv1.FireEventsRequest) (*secgossipv1.FireEventsResponse, error) {
+func (s *service) FireEvents(
+	ctx context.Context, req *secgossipv1.FireEventsRequest,
+) (*secgossipv1.FireEventsResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
 		return nil, connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
@@ -62,7 +70,10 @@ func (s *service) FireEvents(ctx context.Context, req *secgossipv1.FireEventsReq
 }
 
 // StreamEvents streams new events that match the filters of the request.
-func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEventsRequest, stream secgossipv1connect.AgentServiceStreamEventsServerStream) error {
+func (s *service) StreamEvents(
+	ctx context.Context, req *secgossipv1.StreamEventsRequest,
+	stream secgossipv1connect.AgentServiceStreamEventsServerStream,
+) error {
 	filters, err := parseFilters(req.GetFilters())
 	if err != nil {
 		return connect.NewError(connect.CodeInvalidArgument, err.Error())
@@ -91,7 +102,9 @@ func (s *service) StreamEvents(ctx context.Context, req *secgossipv1.StreamEvent
 				if len(records) == 0 {
 					return nil
 				}
-				if err := stream.Send(&secgossipv1.StreamEventsResponse{Records: records, Dropped: dropped}); err != nil {
+				if err := stream.Send(&secgossipv1.StreamEventsResponse{
+					Records: records, Dropped: dropped,
+				}); err != nil {
 					return err
 				}
 			}

@@ -21,12 +21,16 @@ import (
 
 // RevokeName revokes the node, the client, or both that have the given name. The revocation continues even if
 // the caller disconnects.
-func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameRequest) (*secgossipv1.RevokeNameResponse, error) {
+func (s *service) RevokeName(
+	ctx context.Context, req *secgossipv1.RevokeNameRequest,
+) (*secgossipv1.RevokeNameResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
 		return nil, connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
 	}
-	kind, ok := map[string]pki.Kind{"": anyKind, pki.KindNode.String(): pki.KindNode, pki.KindClient.String(): pki.KindClient}[req.GetKind()]
+	kind, ok := map[string]pki.Kind{
+		"": anyKind, pki.KindNode.String(): pki.KindNode, pki.KindClient.String(): pki.KindClient,
+	}[req.GetKind()]
 	if !ok {
 		return nil, connect.NewError(connect.CodeInvalidArgument, "kind: want node, client or an empty value")
 	}
@@ -34,7 +38,9 @@ func (s *service) RevokeName(ctx context.Context, req *secgossipv1.RevokeNameReq
 		return nil, err
 	}
 	return runDetached(ctx, s, func() (*secgossipv1.RevokeNameResponse, error) {
-		what := &revocationTarget{verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal}
+		what := &revocationTarget{
+			verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal,
+		}
 		switch err := s.findIdentity(what, kind); {
 		case err != nil:
 			return nil, err
@@ -132,10 +138,16 @@ func (s *service) askKeepersForEnrollments(r *revocationTarget) {
 // members. Such hosts were enrolled by an earlier version, or their certificates were issued with a command.
 func unlistedHosts(all enrollments.List, members []secgossip.Member) (hosts enrollments.List) {
 	for _, m := range members {
-		isListed := slices.ContainsFunc(all, func(enrollment enrollments.Enrollment) bool { return enrollment.Key == m.Key })
-		if !m.Keeper && !isListed && m.Status != secgossip.StatusEvicted { // only the root key issues keeper certificates
+		isListed := slices.ContainsFunc(all, func(enrollment enrollments.Enrollment) bool {
+			return enrollment.Key == m.Key
+		})
+		// Only the root key issues keeper certificates.
+		if !m.Keeper && !isListed && m.Status != secgossip.StatusEvicted {
 			begin := m.Signed.Add(-pki.Backdate).Unix()
-			hosts = append(hosts, enrollments.Enrollment{Kind: pki.KindNode, Name: pki.Name(m.Name), Key: m.Key, FirstBegin: begin, Begin: begin, End: m.Until.Unix()})
+			hosts = append(hosts, enrollments.Enrollment{
+				Kind: pki.KindNode, Name: pki.Name(m.Name), Key: m.Key,
+				FirstBegin: begin, Begin: begin, End: m.Until.Unix(),
+			})
 		}
 	}
 	return hosts
@@ -162,7 +174,8 @@ func (s *service) findIdentity(r *revocationTarget, kind pki.Kind) error {
 // counts only if no valid identity has the name.
 func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, revoked []secgossip.Revocation) {
 	name := pki.Name(r.name)
-	isClient, wasClient := strings.HasPrefix(r.name, string(rpcauth.TokenName(""))) || rpcauth.IsInvitation(r.name), false
+	isClient, wasClient := strings.HasPrefix(r.name, string(rpcauth.TokenName(""))) ||
+		rpcauth.IsInvitation(r.name), false
 	for _, enrollment := range r.enrollments {
 		stands := enrollment.IsUsable(r.trust, r.now)
 		if enrollment.Name == name && enrollment.Kind == pki.KindNode {
@@ -178,7 +191,8 @@ func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, r
 	// A revocation without a key does not show that the name exists, because it may stem from the same typing error.
 	exists := isNode || wasNode || isClient || wasClient || r.verb == secgossip.VerbUnban
 	for _, revocation := range revoked {
-		if revocation.Name == r.name && (r.verb != secgossip.VerbUnban || revocation.Verb == secgossip.VerbBan || revocation.Before.After(r.now)) {
+		if revocation.Name == r.name &&
+			(r.verb != secgossip.VerbUnban || revocation.Verb == secgossip.VerbBan || revocation.Before.After(r.now)) {
 			wasNode, wasClient = wasNode || !revocation.Client, wasClient || revocation.Client
 			exists = exists || revocation.Key != [32]byte{}
 		}
@@ -199,8 +213,8 @@ func (r *revocationTarget) chooseIdentity(kind pki.Kind, isNode, wasNode bool, r
 	}
 }
 
-// buildRequests returns the revocation requests for the name. They also revoke the keys of the node and the client, so that
-// these keys cannot be used under another name.
+// buildRequests returns the revocation requests for the name. They also revoke the keys of the node and the client, so
+// that these keys cannot be used under another name.
 func (r *revocationTarget) buildRequests() (orders []secgossip.RevocationRequest) {
 	if r.isNode {
 		orders = r.buildRequestsForKind(pki.KindNode)
@@ -216,14 +230,16 @@ func (r *revocationTarget) buildRequestsForKind(kind pki.Kind) []secgossip.Revoc
 	byName := secgossip.RevocationRequest{Verb: r.verb, Client: !isNode, Name: r.name, Reason: r.reason}
 	var byKey []secgossip.RevocationRequest
 	for _, enrollment := range r.enrollments.FindByName(kind, pki.Name(r.name)) {
-		if enrollment.IsUsable(r.trust, r.now) && (!isNode || enrollment.Key != r.nodeKey) && !r.isCaller(enrollment) && r.verb != secgossip.VerbUnban {
+		if enrollment.IsUsable(r.trust, r.now) && (!isNode || enrollment.Key != r.nodeKey) &&
+			!r.isCaller(enrollment) && r.verb != secgossip.VerbUnban {
 			order := byName
 			order.Key = enrollment.Key
 			byKey = append(byKey, order)
 		}
 	}
 	if hasRecord := isNode && r.nodeKey != [32]byte{}; hasRecord || len(byKey) == 0 {
-		return append([]secgossip.RevocationRequest{byName}, byKey...) // the request by name covers the key in the node's record
+		// The request by name covers the key in the node's record.
+		return append([]secgossip.RevocationRequest{byName}, byKey...)
 	}
 	return byKey
 }
@@ -239,7 +255,9 @@ func (r *revocationTarget) invitees() enrollments.List {
 }
 
 func (r *revocationTarget) filterValid(all enrollments.List) enrollments.List {
-	return slices.DeleteFunc(slices.Clone(all), func(enrollment enrollments.Enrollment) bool { return !enrollment.IsUsable(r.trust, r.now) })
+	return slices.DeleteFunc(slices.Clone(all), func(enrollment enrollments.Enrollment) bool {
+		return !enrollment.IsUsable(r.trust, r.now)
+	})
 }
 
 // buildInviteeEvictions returns eviction requests for the hosts and clients that the revoked client has invited. The
@@ -250,7 +268,8 @@ func (r *revocationTarget) buildInviteeEvictions() (orders []secgossip.Revocatio
 	}
 	for _, enrollment := range r.invitees() {
 		orders = append(orders, secgossip.RevocationRequest{
-			Verb: secgossip.VerbEvict, Client: enrollment.Kind == pki.KindClient, Name: string(enrollment.Name), Key: enrollment.Key, Before: enrollment.IssuedBefore(), Reason: r.reason,
+			Verb: secgossip.VerbEvict, Client: enrollment.Kind == pki.KindClient, Name: string(enrollment.Name),
+			Key: enrollment.Key, Before: enrollment.IssuedBefore(), Reason: r.reason,
 		})
 	}
 	return orders
@@ -262,7 +281,8 @@ func (r *revocationTarget) mayInvite() bool {
 	own := r.enrollments.FindByName(pki.KindClient, pki.Name(r.name))
 	return len(own) == 0 || slices.ContainsFunc(own, func(enrollment enrollments.Enrollment) bool {
 		return slices.ContainsFunc(enrollment.Grants, func(g rpcauth.Grant) bool {
-			return slices.Contains([]rpcauth.Verb{rpcauth.Admin, rpcauth.EnrollMint, rpcauth.TokenMint}, rpcauth.Verb(g))
+			return slices.Contains([]rpcauth.Verb{rpcauth.Admin, rpcauth.EnrollMint, rpcauth.TokenMint},
+				rpcauth.Verb(g))
 		})
 	})
 }
@@ -274,15 +294,19 @@ func (r *revocationTarget) possibleInvitees() enrollments.List {
 	if len(own) == 0 || !r.mayInvite() {
 		return nil
 	}
-	since := slices.MinFunc(own, func(a, b enrollments.Enrollment) int { return cmp.Compare(a.FirstBegin, b.FirstBegin) }).FirstBegin
+	since := slices.MinFunc(own, func(a, b enrollments.Enrollment) int {
+		return cmp.Compare(a.FirstBegin, b.FirstBegin)
+	}).FirstBegin
 	return slices.DeleteFunc(r.filterValid(r.enrollments), func(enrollment enrollments.Enrollment) bool {
-		return enrollment.Inviter != "" || enrollment.ByCommand || enrollment.FirstBegin < since || r.isCaller(enrollment) || string(enrollment.Name) == r.name
+		return enrollment.Inviter != "" || enrollment.ByCommand || enrollment.FirstBegin < since ||
+			r.isCaller(enrollment) || string(enrollment.Name) == r.name
 	})
 }
 
 func enrollmentMessage(e enrollments.Enrollment) *secgossipv1.Enrollment {
 	m := &secgossipv1.Enrollment{
-		Client: e.Kind == pki.KindClient, Name: string(e.Name), PrincipalKey: keyDigest(e.Key), Since: timestamppb.New(e.EnrolledAt()), By: string(e.Inviter),
+		Client: e.Kind == pki.KindClient, Name: string(e.Name), PrincipalKey: keyDigest(e.Key),
+		Since: timestamppb.New(e.EnrolledAt()), By: string(e.Inviter),
 	}
 	for _, grant := range e.Grants {
 		m.Grants = append(m.Grants, string(grant))

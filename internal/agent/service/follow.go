@@ -17,7 +17,10 @@ var errFollowTimeout = errors.New("want 1 ms to 1 h")
 
 // FollowEvent streams the names of the members that confirm the receipt of an event, and finally the missing
 // members. The caller must be the signer of the event.
-func (s *service) FollowEvent(ctx context.Context, req *secgossipv1.FollowEventRequest, stream secgossipv1connect.AgentServiceFollowEventServerStream) error {
+func (s *service) FollowEvent(
+	ctx context.Context, req *secgossipv1.FollowEventRequest,
+	stream secgossipv1connect.AgentServiceFollowEventServerStream,
+) error {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
 		return connect.NewError(connect.CodeUnauthenticated, "unauthenticated")

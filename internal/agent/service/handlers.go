@@ -24,7 +24,9 @@ type Runner interface {
 }
 
 // ListHandlers lists the handlers and their status.
-func (s *service) ListHandlers(context.Context, *secgossipv1.ListHandlersRequest) (*secgossipv1.ListHandlersResponse, error) {
+func (s *service) ListHandlers(
+	context.Context, *secgossipv1.ListHandlersRequest,
+) (*secgossipv1.ListHandlersResponse, error) {
 	answer, err := s.Runner.Status()
 	if err != nil {
 		return nil, runnerUnavailableError(err)
@@ -88,7 +90,10 @@ func shortenOutput(output []byte, omitted uint64) ([]byte, uint64) {
 }
 
 func listRuns(runner Runner, req *secgossipv1.ListRunsRequest) (*secgossipv1.ListRunsResponse, error) {
-	ask := &link.RunsRequest{Limit: int(min(req.GetLimit(), maxListedRuns)), EventID: req.GetEventId(), Handler: -1, IsFailing: req.GetFailing()}
+	ask := &link.RunsRequest{
+		Limit:   int(min(req.GetLimit(), maxListedRuns)),
+		EventID: req.GetEventId(), Handler: -1, IsFailing: req.GetFailing(),
+	}
 	if ask.Limit == 0 {
 		ask.Limit = maxListedRuns
 	}

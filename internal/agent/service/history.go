@@ -33,7 +33,10 @@ type history struct {
 // other records.
 func (h *history) addRecord(record *secgossipv1.EventRecord) {
 	if u := record.GetUser(); u != nil {
-		short := &secgossipv1.UserEvent{EventId: u.GetEventId(), Ltime: u.GetLtime(), Name: u.GetName(), Principal: u.GetPrincipal(), Origin: u.GetOrigin()}
+		short := &secgossipv1.UserEvent{
+			EventId: u.GetEventId(), Ltime: u.GetLtime(), Name: u.GetName(),
+			Principal: u.GetPrincipal(), Origin: u.GetOrigin(),
+		}
 		if len(u.GetPayload()) <= rpcauth.MaxEventPayload {
 			short.Payload = u.GetPayload()
 		}
@@ -47,7 +50,8 @@ func (h *history) addRecord(record *secgossipv1.EventRecord) {
 	for _, m := range record.GetMember().GetMembers() {
 		// After a restart, the agent reports a join for every member. Such a join does not mean that the member was
 		// absent.
-		if kind == handler.KindMemberFailed || kind == handler.KindMemberLeave || kind == handler.KindMemberJoin && h.isAbsent(m.GetName()) {
+		if kind == handler.KindMemberFailed || kind == handler.KindMemberLeave ||
+			kind == handler.KindMemberJoin && h.isAbsent(m.GetName()) {
 			short := &secgossipv1.MemberEvent{Type: string(kind), Members: []*secgossipv1.Member{{Name: m.GetName()}}}
 			h.members = appendToHistory(h.members, &secgossipv1.EventRecord{
 				Seen: record.GetSeen(), Kind: &secgossipv1.EventRecord_Member{Member: short},
@@ -91,12 +95,14 @@ func (h *history) listRecords(filters []handler.Filter, now time.Time) []*secgos
 		}
 		return now.Sub(r.GetSeen().AsTime()) > historyRetention || !matchesFilters(filters, e)
 	})
-	slices.SortStableFunc(all, func(a, b *secgossipv1.EventRecord) int { return a.GetSeen().AsTime().Compare(b.GetSeen().AsTime()) })
+	slices.SortStableFunc(all, func(a, b *secgossipv1.EventRecord) int {
+		return a.GetSeen().AsTime().Compare(b.GetSeen().AsTime())
+	})
 	return all
 }
 
-// recordEventForOtherHosts records an event that a client of this agent has addressed only to other hosts. Only streams that
-// requested the history receive it, because other clients expect only the events for this host.
+// recordEventForOtherHosts records an event that a client of this agent has addressed only to other hosts. Only streams
+// that requested the history receive it, because other clients expect only the events for this host.
 func (h *Hub) recordEventForOtherHosts(seen time.Time, e secgossip.Event) {
 	record := userRecord(seen, e)
 	h.mu.Lock()

@@ -63,7 +63,9 @@ func (s *service) Invite(ctx context.Context, req *secgossipv1.InviteRequest) (*
 
 // ListInvitations returns the invitations that can still be used at this agent, and the invitations that the revocation
 // of a host or client has closed.
-func (s *service) ListInvitations(context.Context, *secgossipv1.ListInvitationsRequest) (*secgossipv1.ListInvitationsResponse, error) {
+func (s *service) ListInvitations(
+	context.Context, *secgossipv1.ListInvitationsRequest,
+) (*secgossipv1.ListInvitationsResponse, error) {
 	out := new(secgossipv1.ListInvitationsResponse)
 	for _, invitation := range PendingInvitations(s.Runner.Invitations(), s.Trust, time.Now()) {
 		if invitation.ClosedReason == "" {
@@ -93,7 +95,9 @@ func (s *service) invitationsClosedBy(revoked []secgossip.Revocation) (closed []
 // expired nor served all their hosts, and the operator has not ended them by their id or by a trust list.
 func PendingInvitations(all []link.Invitation, trust *pki.Trust, now time.Time) []link.Invitation {
 	pending := slices.DeleteFunc(slices.Clone(all), func(invitation link.Invitation) bool {
-		issuance := pki.Issuance{Kind: pki.KindClient, Name: rpcauth.InvitationName(invitation.Host), Mark: invitation.Mark}
+		issuance := pki.Issuance{
+			Kind: pki.KindClient, Name: rpcauth.InvitationName(invitation.Host), Mark: invitation.Mark,
+		}
 		isEnded := trust.CheckIssuance(issuance) != nil || invitation.Mark != trust.ListMark()
 		return invitation.Ends <= now.Unix() || invitation.UsedCount >= max(1, invitation.Hosts) || isEnded
 	})
@@ -103,8 +107,10 @@ func PendingInvitations(all []link.Invitation, trust *pki.Trust, now time.Time) 
 
 func invitationMessage(invitation link.Invitation) *secgossipv1.OpenInvitation {
 	m := &secgossipv1.OpenInvitation{
-		Id: string(rpcauth.InvitationName(invitation.Host)), Client: invitation.Client, Name: invitation.Name, By: invitation.Inviter,
-		Hosts: uint32(max(1, invitation.Hosts)), Used: uint32(invitation.UsedCount), Ends: timestamppb.New(time.Unix(invitation.Ends, 0)),
+		Id:     string(rpcauth.InvitationName(invitation.Host)),
+		Client: invitation.Client, Name: invitation.Name, By: invitation.Inviter,
+		Hosts: uint32(max(1, invitation.Hosts)), Used: uint32(invitation.UsedCount),
+		Ends: timestamppb.New(time.Unix(invitation.Ends, 0)),
 	}
 	if invitation.ClosedReason != "" {
 		m.ClosedReason, m.Replacement = invitation.ClosedReason, ReplacementCommand(invitation, time.Now())

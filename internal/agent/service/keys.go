@@ -20,7 +20,8 @@ func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secg
 	}
 	for _, m := range s.Node.Members() {
 		if m.Status != secgossip.StatusLeft && m.Status != secgossip.StatusEvicted {
-			out.Nodes = append(out.Nodes, &secgossipv1.NodeEpoch{Node: m.Name, Status: string(m.Status), Epoch: m.Epoch})
+			out.Nodes = append(out.Nodes,
+				&secgossipv1.NodeEpoch{Node: m.Name, Status: string(m.Status), Epoch: m.Epoch})
 		}
 	}
 	epochs := s.Node.Epochs()
@@ -54,7 +55,10 @@ func (s *service) ListKeys(context.Context, *secgossipv1.ListKeysRequest) (*secg
 
 // RotateKeys starts a key rotation and streams its progress. The rotation continues even if the caller
 // disconnects.
-func (s *service) RotateKeys(ctx context.Context, req *secgossipv1.RotateKeysRequest, stream secgossipv1connect.AgentServiceRotateKeysServerStream) error {
+func (s *service) RotateKeys(
+	ctx context.Context, req *secgossipv1.RotateKeysRequest,
+	stream secgossipv1connect.AgentServiceRotateKeysServerStream,
+) error {
 	if req.GetDryRun() {
 		return s.dryRunRotation(ctx, stream)
 	}
@@ -113,16 +117,23 @@ func (s *service) RotateKeys(ctx context.Context, req *secgossipv1.RotateKeysReq
 
 // rotationFunc returns the function that performs the requested operation. That is a whole rotation of the gossip key,
 // or one of its steps: install, use or remove.
-func (s *service) rotationFunc(req *secgossipv1.RotateKeysRequest) (func(context.Context, func(secgossip.Progress)) (secgossip.Rotation, error), error) {
+func (s *service) rotationFunc(
+	req *secgossipv1.RotateKeysRequest,
+) (func(context.Context, func(secgossip.Progress)) (secgossip.Rotation, error), error) {
 	type report = func(secgossip.Progress)
 	number := req.GetEpoch()
 	switch step := req.GetStep(); {
 	case step == secgossipv1.RotationStep_ROTATION_STEP_USE:
-		return func(ctx context.Context, r report) (secgossip.Rotation, error) { return s.Node.Use(ctx, number, r) }, nil
+		return func(ctx context.Context, r report) (secgossip.Rotation, error) {
+			return s.Node.Use(ctx, number, r)
+		}, nil
 	case step == secgossipv1.RotationStep_ROTATION_STEP_REMOVE && number > 0:
-		return func(ctx context.Context, r report) (secgossip.Rotation, error) { return s.Node.Remove(ctx, number, r) }, nil
+		return func(ctx context.Context, r report) (secgossip.Rotation, error) {
+			return s.Node.Remove(ctx, number, r)
+		}, nil
 	case number > 0:
-		return nil, connect.NewError(connect.CodeInvalidArgument, "epoch: this step creates the next epoch and takes no number")
+		return nil, connect.NewError(connect.CodeInvalidArgument,
+			"epoch: this step creates the next epoch and takes no number")
 	case step == secgossipv1.RotationStep_ROTATION_STEP_UNSPECIFIED:
 		return s.Node.Rotate, nil
 	case step == secgossipv1.RotationStep_ROTATION_STEP_INSTALL:
@@ -132,7 +143,9 @@ func (s *service) rotationFunc(req *secgossipv1.RotateKeysRequest) (func(context
 }
 
 // dryRunRotation sends the members that a rotation would reach and miss, without changing any key.
-func (s *service) dryRunRotation(ctx context.Context, stream secgossipv1connect.AgentServiceRotateKeysServerStream) error {
+func (s *service) dryRunRotation(
+	ctx context.Context, stream secgossipv1connect.AgentServiceRotateKeysServerStream,
+) error {
 	rehearsal, err := s.Node.Rehearse(ctx)
 	if err != nil {
 		return s.toRPCError(err)
@@ -144,7 +157,9 @@ func (s *service) dryRunRotation(ctx context.Context, stream secgossipv1connect.
 		out.Progress = append(out.Progress, &secgossipv1.RotationProgress{Node: name, State: "reachable"})
 	}
 	for _, name := range rehearsal.Missing {
-		out.Progress = append(out.Progress, &secgossipv1.RotationProgress{Node: name, State: "unreachable", Detail: "fetches the epoch by itself when it is back"})
+		out.Progress = append(out.Progress, &secgossipv1.RotationProgress{
+			Node: name, State: "unreachable", Detail: "fetches the epoch by itself when it is back",
+		})
 	}
 	return stream.Send(out)
 }

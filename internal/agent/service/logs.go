@@ -12,7 +12,10 @@ import (
 )
 
 // StreamLogs sends the most recent log lines, and then streams new lines.
-func (s *service) StreamLogs(ctx context.Context, req *secgossipv1.StreamLogsRequest, stream secgossipv1connect.AgentServiceStreamLogsServerStream) error {
+func (s *service) StreamLogs(
+	ctx context.Context, req *secgossipv1.StreamLogsRequest,
+	stream secgossipv1connect.AgentServiceStreamLogsServerStream,
+) error {
 	level := slog.LevelInfo
 	if text := req.GetLevel(); text != "" {
 		var err error

@@ -8,8 +8,8 @@ import (
 // lossLogInterval is the minimum time between two log messages about the dropped records of one stream.
 const lossLogInterval = time.Minute
 
-// droppedRecordLog logs the records that a slow client of one stream has lost. The stream itself reports them too, but Serf's
-// protocol cannot forward that count to its clients.
+// droppedRecordLog logs the records that a slow client of one stream has lost. The stream itself reports them too, but
+// Serf's protocol cannot forward that count to its clients.
 type droppedRecordLog struct {
 	logger     *slog.Logger
 	total      uint64

@@ -27,16 +27,19 @@ const (
 func (s *service) Join(ctx context.Context, req *secgossipv1.JoinRequest) (*secgossipv1.JoinResponse, error) {
 	addresses := req.GetAddresses()
 	if len(addresses) == 0 || len(addresses) > maxJoinAddresses {
-		return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("%d addresses: 1 to %d", len(addresses), maxJoinAddresses))
+		return nil, connect.NewError(connect.CodeInvalidArgument,
+			fmt.Sprintf("%d addresses: 1 to %d", len(addresses), maxJoinAddresses))
 	}
 	for _, address := range addresses {
 		if address == "" || len(address) > maxAddress {
-			return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("address %.64q: 1 to %d bytes", address, maxAddress))
+			return nil, connect.NewError(connect.CodeInvalidArgument,
+				fmt.Sprintf("address %.64q: 1 to %d bytes", address, maxAddress))
 		}
 		// Clients must not be able to run programs on this host. Only the settings may name a discovery
 		// provider.
 		if _, _, ok := discover.ParseProviderTarget(address); ok {
-			return nil, connect.NewError(connect.CodeInvalidArgument, fmt.Sprintf("address %.64q: %v", address, discover.ErrProviderNotAllowed))
+			return nil, connect.NewError(connect.CodeInvalidArgument,
+				fmt.Sprintf("address %.64q: %v", address, discover.ErrProviderNotAllowed))
 		}
 	}
 	problems := make([]error, len(addresses))
@@ -63,7 +66,9 @@ func (s *service) Join(ctx context.Context, req *secgossipv1.JoinRequest) (*secg
 }
 
 // UpdateTags changes the node's tags.
-func (s *service) UpdateTags(_ context.Context, req *secgossipv1.UpdateTagsRequest) (*secgossipv1.UpdateTagsResponse, error) {
+func (s *service) UpdateTags(
+	_ context.Context, req *secgossipv1.UpdateTagsRequest,
+) (*secgossipv1.UpdateTagsResponse, error) {
 	tags, err := s.SetTags(req.GetSet(), req.GetDelete())
 	if errors.Is(err, secgossip.ErrTags) {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
@@ -75,7 +80,9 @@ func (s *service) UpdateTags(_ context.Context, req *secgossipv1.UpdateTagsReque
 }
 
 // ForceLeave broadcasts a signed request to remove a member. The caller must be the signer of the request.
-func (s *service) ForceLeave(ctx context.Context, req *secgossipv1.ForceLeaveRequest) (*secgossipv1.ForceLeaveResponse, error) {
+func (s *service) ForceLeave(
+	ctx context.Context, req *secgossipv1.ForceLeaveRequest,
+) (*secgossipv1.ForceLeaveResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
 		return nil, connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
@@ -126,7 +133,8 @@ func (f memberFilter) apply(ctx context.Context, members []secgossip.Member) (ch
 	defer cancel()
 	for _, m := range members {
 		if ctx.Err() != nil {
-			return nil, connect.NewError(connect.CodeResourceExhausted, fmt.Sprintf("choosing members took more than %v: use fewer or simpler expressions", filterTimeout))
+			return nil, connect.NewError(connect.CodeResourceExhausted,
+				fmt.Sprintf("choosing members took more than %v: use fewer or simpler expressions", filterTimeout))
 		}
 		if f.matches(m) {
 			chosen = append(chosen, m)
@@ -148,7 +156,9 @@ func (f memberFilter) matches(m secgossip.Member) bool {
 }
 
 // ListMembers lists the members that match the request.
-func (s *service) ListMembers(ctx context.Context, req *secgossipv1.ListMembersRequest) (*secgossipv1.ListMembersResponse, error) {
+func (s *service) ListMembers(
+	ctx context.Context, req *secgossipv1.ListMembersRequest,
+) (*secgossipv1.ListMembersResponse, error) {
 	chooser, err := newMemberFilter(req)
 	if err != nil {
 		return nil, connect.NewError(connect.CodeInvalidArgument, err.Error())
@@ -170,7 +180,8 @@ func (s *service) ListMembers(ctx context.Context, req *secgossipv1.ListMembersR
 	for _, authority := range s.Node.Authorities() {
 		out.Authorities = append(out.Authorities, &secgossipv1.Authority{
 			Class: authority.Class, Name: string(authority.Name), PrincipalKey: keyDigest([32]byte(authority.Key)),
-			Certificate: certificateMessage(authority.Term.Signed, authority.NotAfter, authority.Term.Overdue(authority.NotAfter, now)),
+			Certificate: certificateMessage(authority.Term.Signed,
+				authority.NotAfter, authority.Term.Overdue(authority.NotAfter, now)),
 		})
 	}
 	return out, nil

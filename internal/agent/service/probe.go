@@ -10,9 +10,12 @@ import (
 
 // ProbeMembers asks other members to test whether they can reach this node. It fails while another call is in
 // progress.
-func (s *service) ProbeMembers(ctx context.Context, _ *secgossipv1.ProbeMembersRequest) (*secgossipv1.ProbeMembersResponse, error) {
+func (s *service) ProbeMembers(
+	ctx context.Context, _ *secgossipv1.ProbeMembersRequest,
+) (*secgossipv1.ProbeMembersResponse, error) {
 	if !s.probeMu.TryLock() {
-		return nil, connect.NewError(connect.CodeResourceExhausted, "another probe is running; try again in a few seconds")
+		return nil, connect.NewError(connect.CodeResourceExhausted,
+			"another probe is running; try again in a few seconds")
 	}
 	defer s.probeMu.Unlock()
 	out := new(secgossipv1.ProbeMembersResponse)
@@ -25,7 +28,8 @@ func (s *service) ProbeMembers(ctx context.Context, _ *secgossipv1.ProbeMembersR
 			m.SeenFrom = p.From.String()
 		}
 		for _, e := range p.Endpoints {
-			m.Endpoints = append(m.Endpoints, &secgossipv1.ProbedEndpoint{Endpoint: e.At.String(), Short: e.Short, Full: e.Full, Stream: e.Stream})
+			m.Endpoints = append(m.Endpoints,
+				&secgossipv1.ProbedEndpoint{Endpoint: e.At.String(), Short: e.Short, Full: e.Full, Stream: e.Stream})
 		}
 		out.Probes = append(out.Probes, m)
 	}

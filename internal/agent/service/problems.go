@@ -16,7 +16,9 @@ import (
 
 // ListProblems returns the problems of the cluster. The commands, the web page, the metrics and the alerts
 // all use this list.
-func (s *service) ListProblems(context.Context, *secgossipv1.ListProblemsRequest) (*secgossipv1.ListProblemsResponse, error) {
+func (s *service) ListProblems(
+	context.Context, *secgossipv1.ListProblemsRequest,
+) (*secgossipv1.ListProblemsResponse, error) {
 	out := new(secgossipv1.ListProblemsResponse)
 	for _, p := range s.Node.ListProblems() {
 		out.Problems = append(out.Problems, &secgossipv1.Problem{

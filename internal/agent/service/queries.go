@@ -15,7 +15,9 @@ import (
 
 // PrepareQuery returns the node name, default timeout and Lamport time for a new query, and the member
 // counts.
-func (s *service) PrepareQuery(context.Context, *secgossipv1.PrepareQueryRequest) (*secgossipv1.PrepareQueryResponse, error) {
+func (s *service) PrepareQuery(
+	context.Context, *secgossipv1.PrepareQueryRequest,
+) (*secgossipv1.PrepareQueryResponse, error) {
 	out := &secgossipv1.PrepareQueryResponse{
 		Node:      s.Node.Name(),
 		TimeoutMs: uint64(s.Node.QueryTimeout() / time.Millisecond),
@@ -32,7 +34,9 @@ func (s *service) PrepareQuery(context.Context, *secgossipv1.PrepareQueryRequest
 
 // AskQuery broadcasts a query and streams the replies as they arrive. The caller must be the signer of the
 // query.
-func (s *service) AskQuery(ctx context.Context, req *secgossipv1.AskQueryRequest, stream secgossipv1connect.AgentServiceAskQueryServerStream) error {
+func (s *service) AskQuery(
+	ctx context.Context, req *secgossipv1.AskQueryRequest, stream secgossipv1connect.AgentServiceAskQueryServerStream,
+) error {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
 		return connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
@@ -57,17 +61,23 @@ func (s *service) AskQuery(ctx context.Context, req *secgossipv1.AskQueryRequest
 			return err
 		}
 		if !more {
-			return stream.Send(&secgossipv1.AskQueryResponse{Summary: &secgossipv1.QuerySummary{Missing: asked.Missing(), Unanswered: unansweredReplies(asked)}})
+			return stream.Send(&secgossipv1.AskQueryResponse{
+				Summary: &secgossipv1.QuerySummary{Missing: asked.Missing(), Unanswered: unansweredReplies(asked)},
+			})
 		}
 		// Send each reply in a separate message, because a reply can have 1 MiB and a client accepts 4 MiB.
-		if err := stream.Send(&secgossipv1.AskQueryResponse{Replies: []*secgossipv1.QueryReply{replyMessage(reply)}}); err != nil {
+		if err := stream.Send(&secgossipv1.AskQueryResponse{
+			Replies: []*secgossipv1.QueryReply{replyMessage(reply)},
+		}); err != nil {
 			return err
 		}
 	}
 }
 
 func replyMessage(r secgossip.Reply) *secgossipv1.QueryReply {
-	return &secgossipv1.QueryReply{Node: r.Node, Kind: r.Kind, Payload: r.Payload, Signed: r.Raw, Credential: r.Credential}
+	return &secgossipv1.QueryReply{
+		Node: r.Node, Kind: r.Kind, Payload: r.Payload, Signed: r.Raw, Credential: r.Credential,
+	}
 }
 
 func unansweredReplies(asked *secgossip.PendingQuery) (all []*secgossipv1.QueryReply) {
@@ -79,7 +89,9 @@ func unansweredReplies(asked *secgossip.PendingQuery) (all []*secgossipv1.QueryR
 
 // RespondQuery responds to a query on behalf of this node. The authorization gate checks only that the caller
 // may respond to some query, so RespondQuery checks the grant for this query's name.
-func (s *service) RespondQuery(ctx context.Context, req *secgossipv1.RespondQueryRequest) (*secgossipv1.RespondQueryResponse, error) {
+func (s *service) RespondQuery(
+	ctx context.Context, req *secgossipv1.RespondQueryRequest,
+) (*secgossipv1.RespondQueryResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
 		return nil, connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
@@ -98,6 +110,7 @@ func (s *service) RespondQuery(ctx context.Context, req *secgossipv1.RespondQuer
 	if err := s.Node.Answer(id, req.GetPayload()); err != nil {
 		return nil, s.toRPCError(err)
 	}
-	s.Logger.Info("query answered by a client", "query", query.Name, "event_id", req.GetQueryId(), "principal", string(principal.Name))
+	s.Logger.Info("query answered by a client", "query", query.Name,
+		"event_id", req.GetQueryId(), "principal", string(principal.Name))
 	return new(secgossipv1.RespondQueryResponse), nil
 }

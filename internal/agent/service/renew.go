@@ -11,7 +11,9 @@ import (
 
 // RenewClient forwards a client's renewal request to a keeper, which verifies it. The client gets a new certificate and
 // token for the same key.
-func (s *service) RenewClient(ctx context.Context, req *secgossipv1.RenewClientRequest) (*secgossipv1.RenewClientResponse, error) {
+func (s *service) RenewClient(
+	ctx context.Context, req *secgossipv1.RenewClientRequest,
+) (*secgossipv1.RenewClientResponse, error) {
 	if principal, ok := rpcauth.PrincipalFrom(ctx); ok {
 		_ = s.Node.AwaitTrustList(ctx, principal.Token) // a keeper without the list refuses the request
 	}

@@ -34,7 +34,9 @@ func (s *service) Revoke(ctx context.Context, req *secgossipv1.RevokeRequest) (*
 		kind = pki.KindClient
 	}
 	return runDetached(ctx, s, func() (*secgossipv1.RevokeResponse, error) {
-		what := &revocationTarget{verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal}
+		what := &revocationTarget{
+			verb: secgossip.Verb(req.GetVerb()), name: req.GetName(), reason: req.GetReason(), caller: principal,
+		}
 		if err := s.findIdentity(what, kind); err != nil {
 			return nil, err
 		}
@@ -47,7 +49,9 @@ func (s *service) Revoke(ctx context.Context, req *secgossipv1.RevokeRequest) (*
 }
 
 // auditAndBuildResponse records each revocation in the audit log and builds the RPC response.
-func (s *service) auditAndBuildResponse(ctx context.Context, r secgossip.Revoked, err error) (*secgossipv1.RevokeResponse, error) {
+func (s *service) auditAndBuildResponse(
+	ctx context.Context, r secgossip.Revoked, err error,
+) (*secgossipv1.RevokeResponse, error) {
 	for _, revocation := range r.Revocations {
 		s.auditChange(ctx, string(revocation.Verb), revocation.Name, nil)
 	}
@@ -68,14 +72,18 @@ func (s *service) auditAndBuildResponse(ctx context.Context, r secgossip.Revoked
 // CA, because they run the first release. It returns nil if revoked contains no such keeper.
 func (s *service) membersStillAccepting(revoked []secgossip.Revocation) []string {
 	keepers, by := s.Node.StillAccepted()
-	if !slices.ContainsFunc(revoked, func(r secgossip.Revocation) bool { return !r.Client && slices.Contains(keepers, r.Name) }) {
+	if !slices.ContainsFunc(revoked, func(r secgossip.Revocation) bool {
+		return !r.Client && slices.Contains(keepers, r.Name)
+	}) {
 		return nil
 	}
 	return by
 }
 
 // ListRevocations lists the revocations and the trust list in force.
-func (s *service) ListRevocations(context.Context, *secgossipv1.ListRevocationsRequest) (*secgossipv1.ListRevocationsResponse, error) {
+func (s *service) ListRevocations(
+	context.Context, *secgossipv1.ListRevocationsRequest,
+) (*secgossipv1.ListRevocationsResponse, error) {
 	revocations := s.Node.Revocations()
 	return &secgossipv1.ListRevocationsResponse{
 		Revocations: revocationMessages(revocations),
@@ -86,7 +94,9 @@ func (s *service) ListRevocations(context.Context, *secgossipv1.ListRevocationsR
 // FetchTrust returns the revocations, issuer certificates and trust lists that clients need to verify agents.
 // It also returns the facts from which a client chooses among several agents.
 func (s *service) FetchTrust(context.Context, *secgossipv1.FetchTrustRequest) (*secgossipv1.FetchTrustResponse, error) {
-	answer := &secgossipv1.FetchTrustResponse{Revocations: s.Node.SignedNodeRevocations(), Issuers: append(s.Trust.Issuers(), s.Trust.TrustLists()...)}
+	answer := &secgossipv1.FetchTrustResponse{
+		Revocations: s.Node.SignedNodeRevocations(), Issuers: append(s.Trust.Issuers(), s.Trust.TrustLists()...),
+	}
 	for _, at := range s.Node.Endpoints() {
 		answer.Addresses = append(answer.Addresses, at.String())
 	}

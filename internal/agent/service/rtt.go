@@ -11,7 +11,9 @@ import (
 )
 
 // EstimateRoundTrip estimates the round-trip time between two nodes from their coordinates.
-func (s *service) EstimateRoundTrip(_ context.Context, req *secgossipv1.EstimateRoundTripRequest) (*secgossipv1.EstimateRoundTripResponse, error) {
+func (s *service) EstimateRoundTrip(
+	_ context.Context, req *secgossipv1.EstimateRoundTripRequest,
+) (*secgossipv1.EstimateRoundTripResponse, error) {
 	out := &secgossipv1.EstimateRoundTripResponse{From: req.GetFrom(), To: cmp.Or(req.GetTo(), s.Node.Name())}
 	from, err := s.Node.Coordinate(out.From)
 	if err != nil {

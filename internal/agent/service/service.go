@@ -93,14 +93,18 @@ func (s *service) toRPCError(err error) error {
 		code = connect.CodeNotFound
 	case errors.Is(err, secgossip.ErrDuplicate):
 		code = connect.CodeAlreadyExists
-	case errors.Is(err, secgossip.ErrBusy), errors.Is(err, secgossip.ErrUnwritten), errors.Is(err, secgossip.ErrChoosing):
+	case errors.Is(err, secgossip.ErrBusy), errors.Is(err, secgossip.ErrUnwritten),
+		errors.Is(err, secgossip.ErrChoosing):
 		code = connect.CodeResourceExhausted
 	case errors.Is(err, secgossip.ErrNotKeeper), errors.Is(err, secgossip.ErrNoEpoch),
-		errors.Is(err, secgossip.ErrRotating), errors.Is(err, secgossip.ErrClock), errors.Is(err, secgossip.ErrStale), errors.Is(err, secgossip.ErrTogether), errors.Is(err, secgossip.ErrPunctuation):
+		errors.Is(err, secgossip.ErrRotating), errors.Is(err, secgossip.ErrClock), errors.Is(err, secgossip.ErrStale),
+		errors.Is(err, secgossip.ErrTogether), errors.Is(err, secgossip.ErrPunctuation):
 		code = connect.CodeFailedPrecondition
-	case errors.Is(err, secgossip.ErrStep), errors.Is(err, secgossip.ErrRevoke), errors.Is(err, secgossip.ErrRevocations):
+	case errors.Is(err, secgossip.ErrStep), errors.Is(err, secgossip.ErrRevoke),
+		errors.Is(err, secgossip.ErrRevocations):
 		code = connect.CodeOutOfRange
-	case errors.Is(err, secgossip.ErrTooLarge), errors.Is(err, secgossip.ErrPayload), errors.Is(err, errFollowTimeout), errors.Is(err, secgossip.ErrOrigin), errors.Is(err, errQueryID), isInvalidSignedMessage(err):
+	case errors.Is(err, secgossip.ErrTooLarge), errors.Is(err, secgossip.ErrPayload), errors.Is(err, errFollowTimeout),
+		errors.Is(err, secgossip.ErrOrigin), errors.Is(err, errQueryID), isInvalidSignedMessage(err):
 		code = connect.CodeInvalidArgument
 	default:
 		s.Logger.Error("rpc failed", "error", err)
@@ -112,7 +116,8 @@ func (s *service) toRPCError(err error) error {
 // validity period or not trusted.
 func isInvalidSignedMessage(err error) bool {
 	for _, target := range []error{
-		rpcauth.ErrMalformed, rpcauth.ErrSignature, rpcauth.ErrExpired, rpcauth.ErrNotYetValid, rpcauth.ErrUnknownSigner,
+		rpcauth.ErrMalformed, rpcauth.ErrSignature, rpcauth.ErrExpired,
+		rpcauth.ErrNotYetValid, rpcauth.ErrUnknownSigner,
 		pki.ErrRevoked, pki.ErrSignerRevoked,
 	} {
 		if errors.Is(err, target) {
@@ -137,6 +142,7 @@ func (s *service) Leave(ctx context.Context, _ *secgossipv1.LeaveRequest) (*secg
 	case <-s.LeaveCh: // the agent stops right after leaving, so both may be ready
 		return new(secgossipv1.LeaveResponse), nil
 	default:
-		return nil, connect.NewError(connect.CodeUnavailable, "the agent was stopped before the cluster knew that it leaves")
+		return nil, connect.NewError(connect.CodeUnavailable,
+			"the agent was stopped before the cluster knew that it leaves")
 	}
 }

@@ -24,7 +24,9 @@ const spreadTimeout = 20 * time.Second
 // list, not the caller. A request without a list prepares a recovery. TakeTrustList then writes the member records
 // to disk, and returns all values that the caller may read. The command shows these values, because a trust list
 // may invalidate them.
-func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustListRequest) (*secgossipv1.TakeTrustListResponse, error) {
+func (s *service) TakeTrustList(
+	ctx context.Context, req *secgossipv1.TakeTrustListRequest,
+) (*secgossipv1.TakeTrustListResponse, error) {
 	if len(req.GetList()) == 0 {
 		s.auditChange(ctx, "plan-recovery", "", nil)
 		s.Node.SaveRecords()
@@ -39,7 +41,9 @@ func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustL
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	spread := s.Node.SpreadTrustList(ctx, req.GetWaitFor())
-	return &secgossipv1.TakeTrustListResponse{Confirmed: spread.Confirmed, Older: spread.Older, Missing: spread.Missing}, nil
+	return &secgossipv1.TakeTrustListResponse{
+		Confirmed: spread.Confirmed, Older: spread.Older, Missing: spread.Missing,
+	}, nil
 }
 
 // awaitTrustList returns an error unless this keeper has the trust list under which the caller's token was
@@ -47,7 +51,8 @@ func (s *service) TakeTrustList(ctx context.Context, req *secgossipv1.TakeTrustL
 func (s *service) awaitTrustList(ctx context.Context, caller *rpcauth.Principal) error {
 	switch err := s.Node.AwaitTrustList(ctx, caller.Token); {
 	case errors.Is(err, rpcauth.ErrUnknownList):
-		return connect.NewError(connect.CodeFailedPrecondition, err.Error()+": try again when it has reached a member that has the list")
+		return connect.NewError(connect.CodeFailedPrecondition,
+			err.Error()+": try again when it has reached a member that has the list")
 	case err != nil:
 		return connect.NewError(connect.CodeUnauthenticated, err.Error())
 	}

@@ -17,7 +17,9 @@ import (
 
 // SetValue sets or unsets a value, which is a named text that all hosts store. It passes a signed request to a keeper.
 // On a keeper it also accepts a request without a signature.
-func (s *service) SetValue(ctx context.Context, req *secgossipv1.SetValueRequest) (*secgossipv1.SetValueResponse, error) {
+func (s *service) SetValue(
+	ctx context.Context, req *secgossipv1.SetValueRequest,
+) (*secgossipv1.SetValueResponse, error) {
 	principal, ok := rpcauth.PrincipalFrom(ctx)
 	if !ok {
 		return nil, connect.NewError(connect.CodeUnauthenticated, "unauthenticated")
@@ -35,7 +37,8 @@ func (s *service) SetValue(ctx context.Context, req *secgossipv1.SetValueRequest
 	}
 	switch {
 	case errors.Is(err, secgossip.ErrNotKeeper):
-		return nil, s.newValueRefusal(errors.New("this node is not a keeper: call the agent of a keeper, or sign the request"))
+		return nil, s.newValueRefusal(
+			errors.New("this node is not a keeper: call the agent of a keeper, or sign the request"))
 	case errors.Is(err, secgossip.ErrValueNotSet):
 		return nil, s.newValueRefusal(err)
 	case errors.Is(err, secgossip.ErrValueUnconfirmed):
@@ -43,7 +46,9 @@ func (s *service) SetValue(ctx context.Context, req *secgossipv1.SetValueRequest
 	case err != nil:
 		return nil, s.toAuditedRPCError(ctx, err)
 	}
-	answer := &secgossipv1.SetValueResponse{Accepted: result.IsAccepted, Value: valueRecord(result.Present), OlderNodes: s.Node.NodesWithoutValues()}
+	answer := &secgossipv1.SetValueResponse{
+		Accepted: result.IsAccepted, Value: valueRecord(result.Present), OlderNodes: s.Node.NodesWithoutValues(),
+	}
 	if len(result.Former.Text) > 0 {
 		answer.Former = valueRecord(result.Former)
 	}
@@ -52,7 +57,9 @@ func (s *service) SetValue(ctx context.Context, req *secgossipv1.SetValueRequest
 
 // ListValues lists the values that the caller may read. A caller on the host socket cannot sign a query, so it also
 // gets the progress of this host.
-func (s *service) ListValues(ctx context.Context, req *secgossipv1.ListValuesRequest) (*secgossipv1.ListValuesResponse, error) {
+func (s *service) ListValues(
+	ctx context.Context, req *secgossipv1.ListValuesRequest,
+) (*secgossipv1.ListValuesResponse, error) {
 	principal, hasClient := rpcauth.PrincipalFrom(ctx)
 	name := req.GetName()
 	answer := &secgossipv1.ListValuesResponse{

@@ -50,9 +50,9 @@ func ListFolder(at homedir.Home) (files []FolderEntry) {
 	return files
 }
 
-// WithFolderHandlers returns s with a handler for each program in files, except for programs that the settings name. These
-// handlers replace the handlers of an earlier call. WithFolderHandlers also returns the files that do not run, except
-// for backup copies.
+// WithFolderHandlers returns s with a handler for each program in files, except for programs that the settings name.
+// These handlers replace the handlers of an earlier call. WithFolderHandlers also returns the files that do not run,
+// except for backup copies.
 func (s Settings) WithFolderHandlers(files []FolderEntry) (_ Settings, skipped []UnusedFile) {
 	var specs []handler.Spec
 	for _, file := range files {
@@ -123,14 +123,16 @@ func filtersForName(name string) []handler.Filter {
 	return []handler.Filter{{Kind: handler.KindUser, Name: name}, {Kind: handler.KindValue, Name: name}}
 }
 
-// referencesProgram reports whether a handler, an action or a provider in the settings uses the program with this name in
-// a folder with this name. Such a program runs only as the settings specify.
+// referencesProgram reports whether a handler, an action or a provider in the settings uses the program with this name
+// in a folder with this name. Such a program runs only as the settings specify.
 func (s Settings) referencesProgram(folder, name string) bool {
 	lines := slices.Collect(maps.Values(s.actions))
 	for _, item := range s.values.programItems() {
 		lines = append(lines, item.text)
 	}
-	words := strings.FieldsFunc(strings.Join(lines, " "), func(r rune) bool { return strings.ContainsRune(" \t\n\"'`=:;&|<>()", r) })
+	words := strings.FieldsFunc(strings.Join(lines, " "), func(r rune) bool {
+		return strings.ContainsRune(" \t\n\"'`=:;&|<>()", r)
+	})
 	return slices.ContainsFunc(words, func(word string) bool {
 		return strings.HasSuffix(filepath.Clean("/"+word), filepath.Join("/", folder, name))
 	})

@@ -68,7 +68,9 @@ func ReadAdvertise(at homedir.Home) (addresses []string, err error) {
 func readLocalSettings(at homedir.Home) (s Settings, err error) {
 	s.values, err = NewFiles(at, nil).Read()
 	needed := []string{"rpc-addr", "state-dir", "keyring", "unlock-passphrase-file", "unlock-identity-file"}
-	s.values.parseKeys(slices.DeleteFunc(s.keys(), func(k key) bool { return !slices.Contains(needed, k.name) }), ignoreProblem)
+	s.values.parseKeys(slices.DeleteFunc(s.keys(), func(k key) bool {
+		return !slices.Contains(needed, k.name)
+	}), ignoreProblem)
 	return s, err
 }
 
@@ -94,7 +96,9 @@ func KeeperOrderOf(at homedir.Home) (homedir.KeeperOptions, error) {
 	if _, isPartial := errors.AsType[*Mistakes](err); err != nil && !isPartial {
 		return homedir.KeeperOptions{}, err
 	}
-	return homedir.KeeperOptions{Unlock: s.Unlock, StateDir: at.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory}, nil
+	return homedir.KeeperOptions{
+		Unlock: s.Unlock, StateDir: at.StateDir(s.StateDir), IsKeyringInMemory: s.Keyring == KeyringMemory,
+	}, nil
 }
 
 // UnlockOf returns the unlock settings of a home. It fails for any mistake in the files, because a misspelled key may

@@ -26,9 +26,13 @@ func isIgnoredName(name string) bool {
 	name = strings.ToLower(name)
 	ending := filepath.Ext(name)
 	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "#") || strings.HasSuffix(name, "~") ||
-		slices.Contains(strings.Fields(".bak .backup .old .orig .save .off .disabled .example .sample .template .dist .new .tmp .swp .md"), ending) ||
+		slices.Contains(
+			strings.Fields(
+				".bak .backup .old .orig .save .off .disabled .example .sample .template .dist .new .tmp .swp .md"),
+			ending) ||
 		strings.Contains(ending, "-") || strings.HasPrefix(ending, ".rpm") || strings.HasPrefix(ending, ".pac") ||
-		ending != ".txt" && slices.Contains(settingsExtensions, filepath.Ext(strings.TrimSuffix(name, ending))) // for example x.yaml.1
+		// For example x.yaml.1.
+		ending != ".txt" && slices.Contains(settingsExtensions, filepath.Ext(strings.TrimSuffix(name, ending)))
 }
 
 // MainConfigPath returns the path of a home's main settings file. That is config.yaml or, if it is missing, a
@@ -42,7 +46,8 @@ func MainConfigPath(at homedir.Home) string {
 	for _, entry := range slices.Backward(entries) {
 		name := entry.Name()
 		// A copy such as config.bak.yaml must not take the place of config.yml.
-		if isSettingsFile(name) && isConfig(name) && !entry.IsDir() && (chosen == at.Config() || !isCopyName(name) || isCopyName(filepath.Base(chosen))) {
+		if isSettingsFile(name) && isConfig(name) && !entry.IsDir() &&
+			(chosen == at.Config() || !isCopyName(name) || isCopyName(filepath.Base(chosen))) {
 			chosen = filepath.Join(string(at), name)
 		}
 	}
@@ -52,9 +57,10 @@ func MainConfigPath(at homedir.Home) string {
 // isCopyName reports whether name has further parts before or after its extension, as in config.old.yaml or
 // web.yaml.bak.20261223. A final .txt does not count, because some editors append it automatically.
 func isCopyName(name string) bool {
-	return strings.Count(strings.TrimSuffix(strings.ToLower(name), ".txt"), ".") > 1 && slices.ContainsFunc(settingsExtensions, func(extension string) bool {
-		return strings.Contains(strings.ToLower(name)+".", extension+".")
-	})
+	return strings.Count(strings.TrimSuffix(strings.ToLower(name), ".txt"), ".") > 1 &&
+		slices.ContainsFunc(settingsExtensions, func(extension string) bool {
+			return strings.Contains(strings.ToLower(name)+".", extension+".")
+		})
 }
 
 // isConfig reports whether name is "config" without its extensions, ignoring case.
@@ -85,8 +91,8 @@ func (f *Files) listMisnamedFiles() (files []UnusedFile) {
 	return files
 }
 
-// ListIgnoredCopies returns the files with settings that are not read, and whose names look like copies. They cause only a
-// warning, because they usually hold old settings.
+// ListIgnoredCopies returns the files with settings that are not read, and whose names look like copies. They cause
+// only a warning, because they usually hold old settings.
 func (f *Files) ListIgnoredCopies() []string {
 	return slices.DeleteFunc(f.listUnread(), func(path string) bool { return !isCopyName(filepath.Base(path)) })
 }
@@ -134,7 +140,8 @@ func containsSettings(path string) bool {
 	}
 	names := namesOf(new(Settings).keys())
 	for line := range strings.Lines(string(content)) {
-		if part := settingLinePattern().FindStringSubmatch(line); part != nil && slices.Contains(names, scalar.NormalizeName(part[1])) {
+		if part := settingLinePattern().FindStringSubmatch(line); part != nil &&
+			slices.Contains(names, scalar.NormalizeName(part[1])) {
 			return true
 		}
 	}

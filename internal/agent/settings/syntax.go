@@ -33,13 +33,18 @@ func explainSyntaxError(content []byte, err error) []mistake {
 	if strings.Contains(found.description, "cannot start any token") {
 		found.description += "; if it is a tab, indent with spaces; if it is ` or @, put quotes around the text"
 	}
-	if strings.Contains(found.description, "mapping values are not allowed") || strings.Contains(found.description, "did not find expected") && !strings.HasPrefix(loadErr.ContextMsg, "while parsing a flow") {
+	if strings.Contains(found.description, "mapping values are not allowed") || strings.Contains(found.description,
+		"did not find expected") && !strings.HasPrefix(loadErr.ContextMsg, "while parsing a flow") {
 		found.description += "; keys of one level begin in the same column, each on a line of its own, and a text that contains a colon and a space needs quotes"
 	}
 	// The parser notices an unclosed bracket or quote only later, so report the line where it was opened.
-	begins := strings.HasPrefix(loadErr.ContextMsg, "while scanning") || strings.HasPrefix(loadErr.ContextMsg, "while parsing a flow")
+	begins := strings.HasPrefix(loadErr.ContextMsg, "while scanning") ||
+		strings.HasPrefix(loadErr.ContextMsg, "while parsing a flow")
 	if begins && loadErr.ContextMark.Line > 0 && loadErr.ContextMark.Line < found.line {
-		found = mistake{loadErr.ContextMark.Line, fmt.Sprintf("%s, %s that begins here", found.description, strings.TrimPrefix(loadErr.ContextMsg, "while "))}
+		found = mistake{
+			loadErr.ContextMark.Line,
+			fmt.Sprintf("%s, %s that begins here", found.description, strings.TrimPrefix(loadErr.ContextMsg, "while ")),
+		}
 	}
 	return append(findNoBreakSpaces(content), found)
 }
@@ -69,7 +74,9 @@ func findCommonTypos(content []byte, lastLine int) (slips []mistake) {
 			if more {
 				content += " ..." // the arguments of a program may be secret
 			}
-			slips = append(slips, mistake{number, fmt.Sprintf("write `%s: %s`, with a colon and a space after the key", part[1], content)})
+			slips = append(slips, mistake{
+				number, fmt.Sprintf("write `%s: %s`, with a colon and a space after the key", part[1], content),
+			})
 		}
 	}
 	return slips
@@ -81,7 +88,8 @@ func findNoBreakSpaces(content []byte) (found []mistake) {
 	number := 0
 	for line := range bytes.Lines(content) {
 		if number++; bytes.ContainsRune(line, '\u00a0') && len(found) < maxMistakes {
-			found = append(found, mistake{number, "it has a no-break space, which YAML does not treat as a space: type a normal space"})
+			found = append(found,
+				mistake{number, "it has a no-break space, which YAML does not treat as a space: type a normal space"})
 		}
 	}
 	return found

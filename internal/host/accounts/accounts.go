@@ -146,7 +146,8 @@ func (p getentProgram) runGetent(database, name string) (string, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", nil // without getent, only the local files exist
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("the directories of this host do not answer: `getent %s %s` took longer than %v", database, name, p.timeout)
+		return "", fmt.Errorf("the directories of this host do not answer: `getent %s %s` took longer than %v",
+			database, name, p.timeout)
 	case err != nil:
 		return "", nil // getent exits with an error for an unknown name
 	}

@@ -17,7 +17,8 @@ func ForbidNewPrivileges() error {
 }
 
 // ClearCapabilities removes the capabilities of every thread. That also empties the ambient set, which is a subset of
-// the permitted set. If the calling thread has no capabilities, it does nothing. VerifyThreads checks the other threads.
+// the permitted set. If the calling thread has no capabilities, it does nothing. VerifyThreads checks the other
+// threads.
 func ClearCapabilities() error {
 	if held, err := Capabilities(); err != nil || held == [2]unix.CapUserData{} {
 		return err

@@ -15,15 +15,16 @@ import (
 // host, or a large part of the kernel that no other layer protects. archDeniedCalls adds the calls of the
 // current architecture.
 //
-// Threat L08: most of these calls need a capability that a confined process lacks, so the filter is a second barrier. It
-// is the only barrier for calls such as io_uring, with which a program could bypass the filter.
+// Threat L08: most of these calls need a capability that a confined process lacks, so the filter is a second barrier.
+// It is the only barrier for calls such as io_uring, with which a program could bypass the filter.
 var deniedCalls = []uintptr{
 	// Other processes.
 	unix.SYS_PTRACE, unix.SYS_PROCESS_VM_READV, unix.SYS_PROCESS_VM_WRITEV, unix.SYS_PROCESS_MADVISE,
 	unix.SYS_KCMP, unix.SYS_PIDFD_GETFD,
 	// Mounts and the root directory.
 	unix.SYS_MOUNT, unix.SYS_UMOUNT2, unix.SYS_PIVOT_ROOT, unix.SYS_CHROOT, unix.SYS_MOVE_MOUNT, unix.SYS_OPEN_TREE,
-	unix.SYS_OPEN_TREE_ATTR, unix.SYS_FSOPEN, unix.SYS_FSCONFIG, unix.SYS_FSMOUNT, unix.SYS_FSPICK, unix.SYS_MOUNT_SETATTR,
+	unix.SYS_OPEN_TREE_ATTR, unix.SYS_FSOPEN, unix.SYS_FSCONFIG,
+	unix.SYS_FSMOUNT, unix.SYS_FSPICK, unix.SYS_MOUNT_SETATTR,
 	unix.SYS_OPEN_BY_HANDLE_AT, unix.SYS_QUOTACTL, unix.SYS_QUOTACTL_FD, unix.SYS_FANOTIFY_INIT,
 	unix.SYS_SETNS,
 	// The user's kernel keyrings, which the agent may share.
@@ -39,7 +40,9 @@ var deniedCalls = []uintptr{
 }
 
 // programCalls are the system calls that the filter refuses unless Policy.CanRunPrograms is set.
-var programCalls = []uintptr{unix.SYS_EXECVE, unix.SYS_EXECVEAT, unix.SYS_UNSHARE, unix.SYS_PERSONALITY, unix.SYS_NAME_TO_HANDLE_AT}
+var programCalls = []uintptr{
+	unix.SYS_EXECVE, unix.SYS_EXECVEAT, unix.SYS_UNSHARE, unix.SYS_PERSONALITY, unix.SYS_NAME_TO_HANDLE_AT,
+}
 
 // lastKnownCall is the highest system call that was reviewed for deniedCalls. The filter answers higher
 // numbers with ENOSYS, like an older kernel, so that programs fall back to older calls. This also refuses the
@@ -87,7 +90,9 @@ func (p Policy) buildFilter(hasListener bool) filter {
 		} else if hasListener {
 			f.loadField(dataArgument)
 			for _, family := range []uint32{unix.AF_INET, unix.AF_INET6} {
-				f.addWhen(unix.BPF_JEQ, family, func() { f.addInstruction(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_USER_NOTIF) })
+				f.addWhen(unix.BPF_JEQ, family, func() {
+					f.addInstruction(unix.BPF_RET|unix.BPF_K, unix.SECCOMP_RET_USER_NOTIF)
+				})
 			}
 		}
 		f.allowOnly(families...)
@@ -130,9 +135,9 @@ type OpenCall struct {
 	FlagsIndex int // index of the flags argument
 }
 
-// InstallSeccompFilter installs the seccomp filter. no_new_privs must be set. Without Policy.CanUseNetwork, it returns a
-// listener (seccomp_unotify(2)) if the kernel permits that. Calls for an internet socket then wait for the owner of the
-// listener, or fail if the listener is closed. Otherwise listener is -1.
+// InstallSeccompFilter installs the seccomp filter. no_new_privs must be set. Without Policy.CanUseNetwork, it returns
+// a listener (seccomp_unotify(2)) if the kernel permits that. Calls for an internet socket then wait for the owner of
+// the listener, or fail if the listener is closed. Otherwise listener is -1.
 func (p Policy) InstallSeccompFilter() (listener int, err error) {
 	if nativeArch == 0 {
 		return -1, errors.New("system calls: there is no filter for this architecture")
@@ -156,7 +161,8 @@ func (p Policy) InstallSeccompFilter() (listener int, err error) {
 
 func setFilter(f filter, flags uintptr) (result uintptr, errno unix.Errno) {
 	program := unix.SockFprog{Len: uint16(len(f)), Filter: &f[0]}
-	result, _, errno = unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&program)))
+	result, _, errno = unix.Syscall(unix.SYS_SECCOMP,
+		unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&program)))
 	return result, errno
 }
 

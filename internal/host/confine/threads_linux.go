@@ -20,7 +20,10 @@ var ErrNotReported = errors.New("the kernel does not report it")
 // thread must have a seccomp filter. more holds further fields of /proc/PID/status with their expected values. It
 // returns ErrNotReported only if all reported fields are as expected.
 func VerifyThreads(hasFilter bool, more map[string]string) error {
-	want := map[string]string{"NoNewPrivs": "1", "CapInh": NoCapabilities, "CapPrm": NoCapabilities, "CapEff": NoCapabilities, "CapAmb": NoCapabilities}
+	want := map[string]string{
+		"NoNewPrivs": "1", "CapInh": NoCapabilities, "CapPrm": NoCapabilities,
+		"CapEff": NoCapabilities, "CapAmb": NoCapabilities,
+	}
 	if hasFilter {
 		want["Seccomp"] = "2"
 	}

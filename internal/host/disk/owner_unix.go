@@ -31,5 +31,6 @@ func WithFixForRoot(err error, path string, owner int) error {
 				problem.Here("sudo -u {1}"), problem.Here("chown 0 {2}")), fmt.Sprint("#", owner), path)
 		}
 	}
-	return problem.WithFixAfter(err, "; ", problem.Do("run this as that user, or {}", problem.Here("chown 0 {1}")), path)
+	return problem.WithFixAfter(err, "; ",
+		problem.Do("run this as that user, or {}", problem.Here("chown 0 {1}")), path)
 }

@@ -16,7 +16,8 @@ func SuggestWriteFix(err error) string {
 	folder := folderOf(err)
 	switch {
 	case errors.Is(err, syscall.ENOSPC) && isOutOfInodes(folder):
-		return "delete files there: the disk has room for data, but none for more files, as `df -i " + shell.Quote(folder) + "` shows"
+		return "delete files there: the disk has room for data, but none for more files, as `df -i " +
+			shell.Quote(folder) + "` shows"
 	case errors.Is(err, syscall.ENOSPC):
 		return "free disk space there: `df -h " + shell.Quote(folder) + "` shows how much is left"
 	case errors.Is(err, syscall.EDQUOT):

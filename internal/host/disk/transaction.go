@@ -167,7 +167,8 @@ func (t *transaction) read() error {
 	}
 	line, rest, _ := bytes.Cut(raw, []byte("\n"))
 	var entries []entry
-	if json.Unmarshal(line, &entries) != nil || slices.ContainsFunc(entries, func(e entry) bool { return !filepath.IsLocal(filepath.FromSlash(e.Name)) }) {
+	if json.Unmarshal(line, &entries) != nil ||
+		slices.ContainsFunc(entries, func(e entry) bool { return !filepath.IsLocal(filepath.FromSlash(e.Name)) }) {
 		return nil
 	}
 	t.entries, t.isCommitted = entries, string(rest) == commitLine(line)
@@ -384,7 +385,9 @@ func (t *transaction) syncFolders() error {
 		}
 	}
 	for _, folder := range folders {
-		if err := t.runHookedStep("sync "+filepath.Base(folder), func() error { return SyncFolder(folder) }); err != nil {
+		if err := t.runHookedStep("sync "+filepath.Base(folder), func() error {
+			return SyncFolder(folder)
+		}); err != nil {
 			return err
 		}
 	}

@@ -55,7 +55,8 @@ func addSockets(sockets map[string]bool, table string, at netip.AddrPort) {
 	for lines := bufio.NewScanner(file); lines.Scan(); {
 		// sl local_address rem_address st queues timer retransmits uid timeout inode ...
 		fields := strings.Fields(lines.Text())
-		if len(fields) > 9 && (fields[3] == listening || strings.HasPrefix(table, "udp")) && overlaps(parseProcNetAddress(fields[1]), at) {
+		if len(fields) > 9 && (fields[3] == listening || strings.HasPrefix(table, "udp")) &&
+			overlaps(parseProcNetAddress(fields[1]), at) {
 			sockets["socket:["+fields[9]+"]"] = true
 		}
 	}

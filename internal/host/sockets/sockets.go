@@ -21,9 +21,11 @@ func Listen(at netip.AddrPort) (net.Listener, error) {
 	})
 }
 
-// listenWithIPv4Fallback calls listen with the suffix for the network name: "4" for IPv4, or "" to let the address decide. If
-// the kernel has no IPv6, it falls back from [::] to 0.0.0.0.
-func listenWithIPv4Fallback[Socket any](at netip.AddrPort, listen func(family, address string) (Socket, error)) (Socket, error) {
+// listenWithIPv4Fallback calls listen with the suffix for the network name: "4" for IPv4, or "" to let the address
+// decide. If the kernel has no IPv6, it falls back from [::] to 0.0.0.0.
+func listenWithIPv4Fallback[Socket any](
+	at netip.AddrPort, listen func(family, address string) (Socket, error),
+) (Socket, error) {
 	if at.Addr().Is4() { // without "4", Go would also listen on IPv6 for 0.0.0.0
 		return listen("4", at.String())
 	}

@@ -12,7 +12,8 @@ import (
 )
 
 // errNotRenewable is returned for the renewal of a client that was issued for a limited time.
-var errNotRenewable = errors.New("the token ends before the certificate: it was made for a shorter time, and is not renewed")
+var errNotRenewable = errors.New(
+	"the token ends before the certificate: it was made for a shorter time, and is not renewed")
 
 // Node is an Order for the certificate and credential of a node.
 type Node struct {
@@ -107,7 +108,10 @@ func (t RestrictedToken) signIdentity(by *pki.Authority, now time.Time) (Identit
 	if t.FormerToken.IsFinal() {
 		life = t.FormerToken.NotAfter.Sub(now) + time.Second // Mint shortens a final token by one second
 	}
-	request := rpcauth.TokenRequest{Subject: t.FormerToken.Subject, Key: t.FormerToken.Key, Grants: t.Grants, Life: life, Final: t.FormerToken.IsFinal()}
+	request := rpcauth.TokenRequest{
+		Subject: t.FormerToken.Subject, Key: t.FormerToken.Key,
+		Grants: t.Grants, Life: life, Final: t.FormerToken.IsFinal(),
+	}
 	_, token, err := rpcauth.Mint(by, request, now)
 	return Identity{Token: token}, err
 }

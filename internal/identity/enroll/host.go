@@ -102,7 +102,9 @@ func (e *Enrollee) Enroll(ctx context.Context, want KeyRequest) (*Admission, err
 }
 
 // enrollAt makes one attempt at one address. The boolean is true if the keeper may have received the request.
-func (e *Enrollee) enrollAt(ctx context.Context, at netip.AddrPort, keys Keys, want KeyRequest) (_ *Admission, mayHaveArrived bool, err error) {
+func (e *Enrollee) enrollAt(
+	ctx context.Context, at netip.AddrPort, keys Keys, want KeyRequest,
+) (_ *Admission, mayHaveArrived bool, err error) {
 	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	raw, err := e.Dial(connecting, at)
@@ -245,7 +247,8 @@ func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 			side = "behind"
 		}
 		return nil, &problem.Problem{
-			Err:  fmt.Errorf("%w: the clock of this host is %s %s that of the keeper at %s", ErrClock, ahead.Abs(), side, at),
+			Err: fmt.Errorf("%w: the clock of this host is %s %s that of the keeper at %s",
+				ErrClock, ahead.Abs(), side, at),
 			Next: "set the clock that is wrong, then paste the same line again: it was not used",
 		}
 	}
@@ -255,7 +258,8 @@ func (e *Enrollee) verifyKeeper(ctx context.Context, conn Conn, at netip.AddrPor
 		return nil, notKeeperError(at, err)
 	}
 	if !e.Invitation.IsForCluster(trust.Cluster()) {
-		return nil, notKeeperError(at, fmt.Errorf("it belongs to cluster %q with id %s", trust.ClusterName(), trust.Cluster()))
+		return nil, notKeeperError(at,
+			fmt.Errorf("it belongs to cluster %q with id %s", trust.ClusterName(), trust.Cluster()))
 	}
 	if _, err := trust.VerifyChain(presented, now, pki.KindNode); err != nil {
 		return nil, notKeeperError(at, err)
@@ -291,7 +295,9 @@ func noConnectionError(at netip.AddrPort, err error) error {
 		if at.Addr().Is6() {
 			next = "does this host have an IPv6 address? Without one it needs an IPv4 address of the keeper: add that to `advertise` in its config.yaml, restart it and invite again"
 		}
-		return &problem.Problem{Err: fmt.Errorf("%w: no route to %s", ErrUnreachable, at), Next: withPrivateAddressHint(at, next)}
+		return &problem.Problem{
+			Err: fmt.Errorf("%w: no route to %s", ErrUnreachable, at), Next: withPrivateAddressHint(at, next),
+		}
 	}
 	return fmt.Errorf("%w: %s: %w", ErrUnreachable, at, err)
 }
@@ -316,13 +322,16 @@ func (e *Enrollee) explainSilence(ctx context.Context, at netip.AddrPort, err er
 	}
 	if ends := e.Invitation.Ends; e.Now().After(ends) {
 		return &problem.Problem{
-			Err:  fmt.Errorf("%w: the invitation has expired, at %s", ErrRefused, ends.Local().Format("15:04:05 MST on 2006-01-02")),
+			Err: fmt.Errorf("%w: the invitation has expired, at %s",
+				ErrRefused, ends.Local().Format("15:04:05 MST on 2006-01-02")),
 			Next: inviteAgainHint,
 		}
 	}
 	return &problem.Problem{
-		Err:  fmt.Errorf("%w: %s closed the connection without an answer, so it has no such open invitation", ErrUnreachable, at),
-		Next: "was another line made for that name later, or by another keeper? then use that one. Otherwise, " + inviteAgainHint,
+		Err: fmt.Errorf("%w: %s closed the connection without an answer, so it has no such open invitation",
+			ErrUnreachable, at),
+		Next: "was another line made for that name later, or by another keeper? then use that one. Otherwise, " +
+			inviteAgainHint,
 	}
 }
 
@@ -339,12 +348,14 @@ func isConnectionClosed(err error) bool {
 // only for a client identity.
 func clientRefusalError(a *Answer) error {
 	return &problem.Problem{
-		Err:  fmt.Errorf("%w: this host is already set up as a node, and can only get a client: %q", ErrRefused, a.Detail),
+		Err: fmt.Errorf("%w: this host is already set up as a node, and can only get a client: %q",
+			ErrRefused, a.Detail),
 		Next: "the line was not used. For a client, make one by `keeper: secgossip invite --client NAME --grant GRANT` on a keeper. To enroll this node again, move its home away first",
 	}
 }
 
-// refusalError returns the error and the hint for a keeper's refusal. isShared is true for an invitation for several hosts.
+// refusalError returns the error and the hint for a keeper's refusal. isShared is true for an invitation for several
+// hosts.
 func refusalError(a *Answer, isShared bool) error {
 	switch a.Refusal {
 	case NameMismatch:
@@ -364,7 +375,10 @@ func refusalError(a *Answer, isShared bool) error {
 		}
 	case Ended:
 		if a.Detail != "" {
-			return &problem.Problem{Err: fmt.Errorf("%w: the invitation is no longer valid: %q", ErrRefused, a.Detail), Next: inviteAgainHint}
+			return &problem.Problem{
+				Err:  fmt.Errorf("%w: the invitation is no longer valid: %q", ErrRefused, a.Detail),
+				Next: inviteAgainHint,
+			}
 		}
 		return &problem.Problem{Err: fmt.Errorf("%w: the invitation has expired", ErrRefused), Next: inviteAgainHint}
 	case Taken:
@@ -376,5 +390,8 @@ func refusalError(a *Answer, isShared bool) error {
 		}
 		return &problem.Problem{Err: fmt.Errorf("%w: the name is taken: %q", ErrRefused, a.Detail), Next: next}
 	}
-	return &problem.Problem{Err: fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail), Next: "see the log of the keeper's agent for details"}
+	return &problem.Problem{
+		Err:  fmt.Errorf("%w: it cannot sign now: %q", ErrRefused, a.Detail),
+		Next: "see the log of the keeper's agent for details",
+	}
 }

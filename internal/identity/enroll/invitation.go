@@ -115,7 +115,8 @@ func decodeLine(text string) ([]byte, error) {
 		return nil, fmt.Errorf("%w: it begins with %s", ErrInvitation, prefix)
 	}
 	if len(text) > MaxTextLength {
-		return nil, fmt.Errorf("%w: it has at most %d characters, and this has %d", ErrInvitation, MaxTextLength, len(text))
+		return nil, fmt.Errorf("%w: it has at most %d characters, and this has %d",
+			ErrInvitation, MaxTextLength, len(text))
 	}
 	number, ok := new(big.Int).SetString(body, textBase)
 	if !ok || number.Text(textBase) != body { // SetString also accepts a sign and leading zeros
@@ -131,7 +132,8 @@ func decodeLine(text string) ([]byte, error) {
 // parseInvitation parses the result of decodeLine.
 func parseInvitation(raw []byte) (Invitation, error) {
 	if raw[0] != version && raw[0] != sharedVersion {
-		return Invitation{}, fmt.Errorf("%w: it was made by a later version of secgossip: upgrade this one", ErrInvitation)
+		return Invitation{}, fmt.Errorf("%w: it was made by a later version of secgossip: upgrade this one",
+			ErrInvitation)
 	}
 	i, err := parseBody(raw[1 : len(raw)-checksumSize])
 	i.IsShared = raw[0] == sharedVersion
@@ -184,7 +186,8 @@ type Verifier struct {
 func (i Invitation) Keys() Keys {
 	out, err := hkdf.Key(sha256.New, i.Secret[:], nil, keysLabel+string(i.Root[:]), 96)
 	if err != nil {
-		panic("internal error: deriving the keys of an invitation: " + err.Error()) // 96 bytes are within the limit of HKDF
+		// 96 bytes are within the limit of HKDF.
+		panic("internal error: deriving the keys of an invitation: " + err.Error())
 	}
 	host := ed25519.NewKeyFromSeed(out[64:])
 	return Keys{Verifier{[32]byte(out[:32]), [32]byte(out[32:64]), host.Public().(ed25519.PublicKey)}, host}

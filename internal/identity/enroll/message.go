@@ -157,7 +157,8 @@ func Detail(err error) string {
 func (a *Answer) checkAnswer() error {
 	ok := a.Refusal < refusalCount && len(a.Detail) <= MaxDetail && utf8.ValidString(a.Detail) &&
 		len(a.Chain) <= maxChain && len(a.Credential) <= maxSignedSize && len(a.Token) <= maxSignedSize &&
-		len(a.Join) <= MaxJoinAddresses && len(a.Profile) <= maxProfile && (len(a.KnockSecret) == 0 || len(a.KnockSecret) == knockSecretSize)
+		len(a.Join) <= MaxJoinAddresses && len(a.Profile) <= maxProfile &&
+		(len(a.KnockSecret) == 0 || len(a.KnockSecret) == knockSecretSize)
 	for _, raw := range a.Chain {
 		ok = ok && len(raw) <= maxSignedSize
 	}

@@ -35,7 +35,8 @@ type renewalBody struct {
 
 // Sign returns the signed renewal request.
 func (r Renewal) Sign(key crypto.Signer, cluster [32]byte) ([]byte, error) {
-	return cose.SignBody(key, cose.Context(renewalLabel, cluster), renewalBody{r.Credential, r.Issuer, uint64(r.IssuedAt.UnixMilli()), r.Certificate, r.Token})
+	return cose.SignBody(key, cose.Context(renewalLabel, cluster),
+		renewalBody{r.Credential, r.Issuer, uint64(r.IssuedAt.UnixMilli()), r.Certificate, r.Token})
 }
 
 // ParseRenewal parses a renewal request. Its content must not be trusted before Verify succeeds.
@@ -51,7 +52,9 @@ func ParseRenewal(raw []byte) (*Renewal, error) {
 	if client := len(body.Token) > 0; client == (len(body.Credential) > 0) || client != (len(body.Certificate) > 0) {
 		return nil, errors.New("renewal: want a credential, or a certificate and a token")
 	}
-	return &Renewal{body.Credential, body.Issuer, time.UnixMilli(int64(body.IssuedAt)), body.Certificate, body.Token, message}, nil
+	return &Renewal{
+		body.Credential, body.Issuer, time.UnixMilli(int64(body.IssuedAt)), body.Certificate, body.Token, message,
+	}, nil
 }
 
 // Verify returns an error unless key signed the request.

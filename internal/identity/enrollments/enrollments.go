@@ -79,14 +79,16 @@ func compareIdentity(a, b Enrollment) int {
 // isSame reports whether all fields of a and b are equal.
 func isSame(a, b Enrollment) bool {
 	return compareIdentity(a, b) == 0 && a.Begin == b.Begin && a.End == b.End && slices.Equal(a.Grants, b.Grants) &&
-		a.Inviter == b.Inviter && bytes.Equal(a.InviterKey, b.InviterKey) && a.FirstBegin == b.FirstBegin && a.ByCommand == b.ByCommand
+		a.Inviter == b.Inviter && bytes.Equal(a.InviterKey, b.InviterKey) &&
+		a.FirstBegin == b.FirstBegin && a.ByCommand == b.ByCommand
 }
 
 // mergeWith combines two entries for the same identity. The result does not depend on the order, so all
 // keepers converge. If the same key is invited again, the first inviter stays.
 func (e Enrollment) mergeWith(other Enrollment) Enrollment {
 	first, latest := e, e
-	if cmp.Or(compareInviterKnown(other, e), cmp.Compare(other.FirstBegin, e.FirstBegin), cmp.Compare(other.Inviter, e.Inviter), bytes.Compare(other.InviterKey, e.InviterKey)) < 0 {
+	if cmp.Or(compareInviterKnown(other, e), cmp.Compare(other.FirstBegin, e.FirstBegin),
+		cmp.Compare(other.Inviter, e.Inviter), bytes.Compare(other.InviterKey, e.InviterKey)) < 0 {
 		first = other
 	}
 	if cmp.Or(cmp.Compare(other.Begin, e.Begin), slices.Compare(other.Grants, e.Grants)) > 0 {
@@ -147,7 +149,9 @@ func (l List) WithoutExpired(now time.Time) List {
 
 // FindByName returns the enrollments with this kind and name.
 func (l List) FindByName(kind pki.Kind, name pki.Name) List {
-	return slices.DeleteFunc(slices.Clone(l), func(enrollment Enrollment) bool { return enrollment.Kind != kind || enrollment.Name != name })
+	return slices.DeleteFunc(slices.Clone(l), func(enrollment Enrollment) bool {
+		return enrollment.Kind != kind || enrollment.Name != name
+	})
 }
 
 // Holder returns the usable client that has this name, or nil.
@@ -192,14 +196,16 @@ func (l List) InvitedBy(client pki.Name, trusted []byte) (all List) {
 	for more := true; more; {
 		more = false
 		for i, enrollment := range l {
-			if found[i] || !by[string(enrollment.InviterKey)] && enrollment.Inviter != client || bytes.Equal(enrollment.Key[:], trusted) {
+			if found[i] || !by[string(enrollment.InviterKey)] && enrollment.Inviter != client ||
+				bytes.Equal(enrollment.Key[:], trusted) {
 				continue
 			}
 			found[i], by[string(enrollment.Key[:])], more = true, true, true
 		}
 	}
 	for i, enrollment := range l {
-		if found[i] && !(enrollment.Kind == pki.KindClient && enrollment.Name == client) && !slices.Contains(keys, enrollment.Key) {
+		if found[i] && !(enrollment.Kind == pki.KindClient && enrollment.Name == client) &&
+			!slices.Contains(keys, enrollment.Key) {
 			all = append(all, enrollment)
 		}
 	}

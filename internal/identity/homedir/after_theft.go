@@ -78,7 +78,8 @@ func (h Home) MakeKeeper(root *pki.Authority, order KeeperOptions, now time.Time
 		return err
 	}
 	node := pki.NodeRequest{
-		Name: former.Name, SigningKey: former.SigningKey, AgreementKey: former.AgreementKey, Roles: []pki.Role{pki.RoleKeeper}, Life: NodeLife,
+		Name: former.Name, SigningKey: former.SigningKey, AgreementKey: former.AgreementKey,
+		Roles: []pki.Role{pki.RoleKeeper}, Life: NodeLife,
 	}
 	if order.IsKeyringInMemory {
 		return refuseMemoryOnlyKeeper(&pki.Credential{Roles: node.Roles})
@@ -99,7 +100,8 @@ func (h Home) MakeKeeper(root *pki.Authority, order KeeperOptions, now time.Time
 		if err != nil {
 			return err
 		}
-		return h.storeKeeper(draft, dir, Files{Certificate: pki.EncodeCertificates(issued.Chain), Credential: issued.Credential}, now)
+		return h.storeKeeper(draft, dir,
+			Files{Certificate: pki.EncodeCertificates(issued.Chain), Credential: issued.Credential}, now)
 	})
 }
 

@@ -84,7 +84,9 @@ func StoreAgent(c *Client, a Agent) error {
 		return err
 	}
 	return disk.Transact(c.home.clientFolder(), func() ([]disk.File, error) {
-		lines := slices.DeleteFunc(c.home.agentLines(), func(line string) bool { return strings.HasPrefix(line+" ", a.Addr+" ") })
+		lines := slices.DeleteFunc(c.home.agentLines(), func(line string) bool {
+			return strings.HasPrefix(line+" ", a.Addr+" ")
+		})
 		lines = append(lines[max(0, len(lines)-maxAgents+1):], a.formatLine())
 		return []disk.File{{Name: path.Base(fileClientAgents), Content: []byte(strings.Join(lines, "\n") + "\n")}}, nil
 	})

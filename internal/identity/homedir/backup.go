@@ -68,7 +68,8 @@ func (h Home) Backup(order BackupOptions, now time.Time) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.add(fileBundle, 0o644, mergeStateBundle(bundle, cmp.Or(order.StateDir, h.DefaultStateDir()))) // the state directory's bundle is not backed up separately
+	// The state directory's bundle is not backed up separately.
+	a.add(fileBundle, 0o644, mergeStateBundle(bundle, cmp.Or(order.StateDir, h.DefaultStateDir())))
 	skip := func(name string) bool { return slices.Contains(notBackedUp, name) || strings.Contains(name, ".tmp-") }
 	a.addFolder(h.filePath, "", skip)
 	if h.isResealInterrupted() {
@@ -88,7 +89,8 @@ func (h Home) Backup(order BackupOptions, now time.Time) ([]byte, error) {
 
 // notBackedUp lists the paths that the walk of the home skips. Backup adds some of them separately.
 var notBackedUp = []string{
-	dirState, dirRunner, nodeNew, nodeOld, fileManifest, fileRestoredUnlock, fileNodeCert, fileNodeCred, fileKeyring, fileKeyringPrevious,
+	dirState, dirRunner, nodeNew, nodeOld, fileManifest, fileRestoredUnlock,
+	fileNodeCert, fileNodeCred, fileKeyring, fileKeyringPrevious,
 	fileBundle, disk.ListName, path.Join("client", disk.ListName),
 }
 
@@ -108,7 +110,8 @@ func (h Home) newBackupLocker(trust *pki.Trust, order BackupOptions) (*keyring.L
 	switch {
 	case err == nil:
 		destroyKey(root)
-	case errors.Is(err, pki.ErrRootReplaced) && !h.HasNextRoot(): // another host replaced the root key and has the new key
+	case errors.Is(err, pki.ErrRootReplaced) &&
+		!h.HasNextRoot(): // another host replaced the root key and has the new key
 	default:
 		locker.Destroy()
 		return nil, err
@@ -193,7 +196,8 @@ func (a *archive) addFile(path, name string) {
 	}
 	if err == nil && info.Size()+int64(a.buffer.Len()) > keyring.MaxArchive {
 		err = &Problem{
-			Err:  fmt.Errorf("there is more to back up than %d MiB; %s alone has %d", keyring.MaxArchive>>20, a.largestPath, a.largestSize>>20),
+			Err: fmt.Errorf("there is more to back up than %d MiB; %s alone has %d",
+				keyring.MaxArchive>>20, a.largestPath, a.largestSize>>20),
 			Next: "move unrelated files out of the home",
 		}
 	}
@@ -215,7 +219,9 @@ func (a *archive) addFile(path, name string) {
 func (a *archive) addFolder(pathOf func(name string) string, name string, skip func(name string) bool) {
 	info, err := os.Stat(pathOf(name))
 	if err == nil {
-		a.writeHeader(&tar.Header{Typeflag: tar.TypeDir, Name: path.Join(".", name) + "/", Mode: int64(info.Mode().Perm())})
+		a.writeHeader(&tar.Header{
+			Typeflag: tar.TypeDir, Name: path.Join(".", name) + "/", Mode: int64(info.Mode().Perm()),
+		})
 	}
 	entries, readErr := os.ReadDir(pathOf(name))
 	if err = errors.Join(err, readErr); err != nil && a.err == nil {

@@ -54,7 +54,10 @@ func (h Home) LockRoot(ctx context.Context) (release func(), err error) {
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return nil, ErrInterrupted
 			}
-			return nil, &Problem{Err: fmt.Errorf("another command uses the cluster's root in %s", h), Next: "nothing was changed; try again when that command has ended"}
+			return nil, &Problem{
+				Err:  fmt.Errorf("another command uses the cluster's root in %s", h),
+				Next: "nothing was changed; try again when that command has ended",
+			}
 		}
 	}
 }
@@ -113,8 +116,8 @@ func (h Home) removeBorrowedRoot() error {
 	})
 }
 
-// removeAbandonedRoot removes a root key that a killed command had temporarily restored from a backup. It does nothing while
-// another command holds LockRoot.
+// removeAbandonedRoot removes a root key that a killed command had temporarily restored from a backup. It does nothing
+// while another command holds LockRoot.
 func (h Home) removeAbandonedRoot() error {
 	if !homeFileExists(h.filePath(fileRootBorrowed)) && !homeFileExists(h.rawPath(rootDraft)) {
 		return nil

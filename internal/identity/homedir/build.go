@@ -109,9 +109,14 @@ func explainWrite(err error) error {
 	}
 	switch {
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return &Problem{Err: err, Next: "nothing was made; free some space there, or name another folder, and try again"}
+		return &Problem{
+			Err: err, Next: "nothing was made; free some space there, or name another folder, and try again",
+		}
 	case errors.Is(err, syscall.EROFS), errors.Is(err, fs.ErrPermission):
-		return &Problem{Err: err, Next: "nothing was made; name a folder that you may write to, or run this as a user with write access"}
+		return &Problem{
+			Err:  err,
+			Next: "nothing was made; name a folder that you may write to, or run this as a user with write access",
+		}
 	}
 	return err
 }
@@ -132,7 +137,8 @@ func draftOf(target string) string { return target + ".new" }
 func checkVacant(target string) error {
 	if homeFileExists(draftOf(target)) {
 		return &Problem{
-			Err:  fmt.Errorf("%s exists: another command is creating this home, or was killed while creating it", draftOf(target)),
+			Err: fmt.Errorf("%s exists: another command is creating this home, or was killed while creating it",
+				draftOf(target)),
 			Next: "if none is running, it is not a home and may be removed: rm -r " + shell.Quote(draftOf(target)),
 		}
 	}

@@ -113,7 +113,9 @@ func (h Home) FindEndingClients(dir StateDir, tokens []*rpcauth.Token, trust *pk
 		return nil // the usual case, which needs no further files
 	}
 	all := readEnrollments(dir, trust)
-	tokens = slices.DeleteFunc(slices.Clone(tokens), func(t *rpcauth.Token) bool { return t.CheckRevoked(trust) != nil })
+	tokens = slices.DeleteFunc(slices.Clone(tokens), func(t *rpcauth.Token) bool {
+		return t.CheckRevoked(trust) != nil
+	})
 	applyRenewals(tokens, all, reused)
 	var ownID [16]byte
 	if text, err := h.readToken(); err == nil {

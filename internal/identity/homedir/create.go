@@ -114,9 +114,11 @@ func newAuthority(trust *pki.Trust, certificate []byte, key *keyring.SigningKey)
 	return pki.NewIssuer(certs, key, trust)
 }
 
-// createNode creates the keys and files of a node. If ring is nil, the node founds the cluster. It returns the authority
-// that signed the node: by, or the new issuing key of a keeper.
-func (h Home) createNode(order NodeOrder, ring *keyring.Keyring, by *pki.Authority, now time.Time) (_ *pki.Authority, err error) {
+// createNode creates the keys and files of a node. If ring is nil, the node founds the cluster. It returns the
+// authority that signed the node: by, or the new issuing key of a keeper.
+func (h Home) createNode(
+	order NodeOrder, ring *keyring.Keyring, by *pki.Authority, now time.Time,
+) (_ *pki.Authority, err error) {
 	if err := os.MkdirAll(h.filePath("node"), 0o700); err != nil {
 		return nil, err
 	}
@@ -164,7 +166,9 @@ func (h Home) createNode(order NodeOrder, ring *keyring.Keyring, by *pki.Authori
 }
 
 // writeNode writes a node's encrypted keys, certificate chain and credential.
-func (h Home) writeNode(locker *keyring.Locker, signing *keyring.SigningKey, agreement *keyring.AgreementKey, issued *pki.Issued) error {
+func (h Home) writeNode(
+	locker *keyring.Locker, signing *keyring.SigningKey, agreement *keyring.AgreementKey, issued *pki.Issued,
+) error {
 	return errors.Join(
 		keyring.StoreSigningKey(h.filePath(fileSigningKey), locker, signing),
 		keyring.StoreAgreementKey(h.filePath(fileAgreementKey), locker, agreement),
@@ -174,7 +178,9 @@ func (h Home) writeNode(locker *keyring.Locker, signing *keyring.SigningKey, agr
 }
 
 // createIssuer creates the issuing key of a keeper and its certificates.
-func (h Home) createIssuer(name pki.Name, locker *keyring.Locker, root *pki.Authority, now time.Time) (_ *pki.Authority, err error) {
+func (h Home) createIssuer(
+	name pki.Name, locker *keyring.Locker, root *pki.Authority, now time.Time,
+) (_ *pki.Authority, err error) {
 	key, err := keyring.NewSigningKey()
 	if err != nil {
 		return nil, err
@@ -199,7 +205,9 @@ func (h Home) createIssuer(name pki.Name, locker *keyring.Locker, root *pki.Auth
 }
 
 // createClient creates the key, certificate and token of a client. It returns the token.
-func (h Home) createClient(client rpcauth.TokenRequest, rpcAddr string, by *pki.Authority, now time.Time) ([]byte, error) {
+func (h Home) createClient(
+	client rpcauth.TokenRequest, rpcAddr string, by *pki.Authority, now time.Time,
+) ([]byte, error) {
 	key, err := keyring.NewSigningKey()
 	if err != nil {
 		return nil, err
@@ -242,7 +250,8 @@ func (h Home) writeNodeSettings(config []byte) error {
 			return err
 		}
 	}
-	return errors.Join(os.MkdirAll(h.DefaultStateDir().State(), 0o700), os.MkdirAll(h.DefaultStateDir().Runner(), 0o700))
+	return errors.Join(os.MkdirAll(h.DefaultStateDir().State(), 0o700),
+		os.MkdirAll(h.DefaultStateDir().Runner(), 0o700))
 }
 
 // lockedCertificate returns a TLS certificate for a chain. It uses key as a crypto.Signer, so that the

@@ -61,7 +61,8 @@ func (h Home) CheckCluster(invitation enroll.Invitation) error {
 	}
 	if !invitation.IsForCluster(trust.Cluster()) {
 		return &Problem{
-			Err:  fmt.Errorf("the invitation is %w: the node in %s belongs to %q", pki.ErrForeign, h, trust.ClusterName()),
+			Err: fmt.Errorf("the invitation is %w: the node in %s belongs to %q",
+				pki.ErrForeign, h, trust.ClusterName()),
 			Next: "it was not used: name the folder for a client of that other cluster by --home",
 		}
 	}
@@ -100,7 +101,10 @@ func (h Home) Redeem(ctx context.Context, invitation enroll.Invitation, name pki
 		if got, err = enrollee.Enroll(ctx, want); err != nil {
 			return nil, err
 		}
-		issued := &IssuedIdentity{Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential, PreambleSecret: got.KnockSecret, Token: got.Token}
+		issued := &IssuedIdentity{
+			Bundle: got.Bundle, Chain: got.Chain, Credential: got.Credential,
+			PreambleSecret: got.KnockSecret, Token: got.Token,
+		}
 		issued.TrustLists = got.TrustLists
 		return issued, complete(got, issued)
 	})
@@ -183,7 +187,8 @@ func (h Home) fillNode(signing *keyring.SigningKey, agreement *keyring.Agreement
 	if _, err := keyring.CreateFile(h.filePath(fileKeyring), locker, ring); err != nil {
 		return err
 	}
-	if err := h.writeNode(locker, signing, agreement, &pki.Issued{Chain: got.Chain, Credential: got.Credential}); err != nil {
+	if err := h.writeNode(locker, signing, agreement,
+		&pki.Issued{Chain: got.Chain, Credential: got.Credential}); err != nil {
 		return err
 	}
 	return errors.Join(h.writeNodeTrustLists(got.TrustLists), h.writeCommonFiles(got.Bundle, got.Config))

@@ -138,7 +138,9 @@ func (h Home) IssueClient(ctx context.Context, target Home, order ClientOrder, a
 	defer destroyKey(by)
 	var token []byte
 	err = target.buildAtomically(ctx, func(draft Home) error {
-		client := rpcauth.TokenRequest{Subject: order.Name, Grants: order.Grants, Life: order.Life, Final: order.IsFinal}
+		client := rpcauth.TokenRequest{
+			Subject: order.Name, Grants: order.Grants, Life: order.Life, Final: order.IsFinal,
+		}
 		if token, err = draft.createClient(client, order.RPCAddr, by, now); err != nil {
 			return fmt.Errorf("making client %q: %w", order.Name, err)
 		}

@@ -42,7 +42,9 @@ func (h Home) IssuedTokens(dir StateDir, now time.Time) ([]*rpcauth.Token, error
 		}
 		seen[token.ID] = true
 	}
-	slices.SortStableFunc(latest, func(a, b *rpcauth.Token) int { return strings.Compare(string(a.Subject), string(b.Subject)) })
+	slices.SortStableFunc(latest, func(a, b *rpcauth.Token) int {
+		return strings.Compare(string(a.Subject), string(b.Subject))
+	})
 	return latest, nil
 }
 

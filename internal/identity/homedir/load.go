@@ -47,7 +47,9 @@ func (h Home) LoadNode(unlock Unlock, now time.Time) (*Node, error) {
 //
 // If inMemory is true, it moves the epoch keys from the keyring file to memory. That is an error for a
 // keeper, whose epoch keys must survive a power cut of all hosts.
-func (h Home) LoadNodeAndConfine(dir StateDir, unlock Unlock, inMemory bool, confine func() error, now time.Time) (_ *Node, err error) {
+func (h Home) LoadNodeAndConfine(
+	dir StateDir, unlock Unlock, inMemory bool, confine func() error, now time.Time,
+) (_ *Node, err error) {
 	// Read the public files first, so that a missing node is reported before any unlock error.
 	files, trust, err := h.readFilesAndTrust(dir)
 	if err != nil {
@@ -144,14 +146,18 @@ func (n *Node) VerifyRenewal(certificate, credential []byte, now time.Time) (*Ve
 
 // verifyFiles verifies with trust that the certificate and credential in files have this node's name and keys.
 func (n *Node) verifyFiles(files Files, trust *pki.Trust, now time.Time) (*VerifiedIdentity, error) {
-	certificate, credential, err := n.home.verifyIdentityAndKeys(files, trust, n.Identity.Signing, n.Identity.Agreement.Public(), now)
+	certificate, credential, err := n.home.verifyIdentityAndKeys(files,
+		trust, n.Identity.Signing, n.Identity.Agreement.Public(), now)
 	if err != nil {
 		return nil, err
 	}
 	if credential.Name != n.Identity.Name {
 		return nil, n.home.keyMismatchError(fileNodeCred)
 	}
-	return &VerifiedIdentity{files.Credential, credential, func() error { n.certificate.Store(certificate); return nil }}, nil
+	return &VerifiedIdentity{files.Credential, credential, func() error {
+		n.certificate.Store(certificate)
+		return nil
+	}}, nil
 }
 
 // CurrentIdentity returns the identity that the node had when it was loaded.
@@ -182,7 +188,9 @@ func (n *Node) Reread(files Files, now time.Time) (*VerifiedIdentity, error) {
 
 // verifyIdentityAndKeys verifies a node's certificate and credential, and checks that they match the given keys. It
 // adds the issuer from the certificate chain to trust.
-func (h Home) verifyIdentityAndKeys(files Files, trust *pki.Trust, signing crypto.Signer, agreement [32]byte, now time.Time) (*tls.Certificate, *pki.Credential, error) {
+func (h Home) verifyIdentityAndKeys(
+	files Files, trust *pki.Trust, signing crypto.Signer, agreement [32]byte, now time.Time,
+) (*tls.Certificate, *pki.Credential, error) {
 	certs, credential, err := h.checkNode(files, trust, now)
 	switch {
 	case err != nil:
@@ -351,7 +359,9 @@ func (h Home) readText(name string) (string, error) {
 // because the public package home exports Client.
 func SigningToken(c *Client, now time.Time) ([]byte, error) {
 	if c == nil {
-		return nil, problem.RemoveHostLabels(&Problem{Err: fmt.Errorf("%w: only a client can sign this", ErrMissing), Next: enrollClientHint})
+		return nil, problem.RemoveHostLabels(&Problem{
+			Err: fmt.Errorf("%w: only a client can sign this", ErrMissing), Next: enrollClientHint,
+		})
 	}
 	if err := c.CheckToken(now); err != nil {
 		return nil, err
@@ -390,8 +400,9 @@ func (c *Client) checkToken(now time.Time) error {
 		return c.home.explainIdentityError(fileClientToken, err)
 	}
 	if token.Subject != c.Name || !token.Key.Equal(c.Key.Public()) {
-		return c.home.explainIdentityError(fileClientToken, fmt.Errorf("%w: the token of client %q does not match the certificate of client %q",
-			pki.ErrMismatch, token.Subject, c.Name))
+		return c.home.explainIdentityError(fileClientToken,
+			fmt.Errorf("%w: the token of client %q does not match the certificate of client %q",
+				pki.ErrMismatch, token.Subject, c.Name))
 	}
 	if err := pki.CheckTime(token.NotBefore, token.NotAfter, now); err != nil {
 		return c.home.explainIdentityError(fileClientToken, err)
@@ -440,8 +451,9 @@ func (h Home) parseBundle(bundle []byte) (*pki.Trust, error) {
 	trust, err := pki.ParseBundle(bundle)
 	if err != nil {
 		return nil, &Problem{
-			Err:  fmt.Errorf("%q: %w: %w", h.filePath(fileBundle), keyring.ErrDamaged, err),
-			Next: "copy " + fileBundle + " from another host of this cluster: it is the same everywhere and is not secret",
+			Err: fmt.Errorf("%q: %w: %w", h.filePath(fileBundle), keyring.ErrDamaged, err),
+			Next: "copy " + fileBundle +
+				" from another host of this cluster: it is the same everywhere and is not secret",
 		}
 	}
 	return trust, nil

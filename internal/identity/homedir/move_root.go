@@ -22,7 +22,9 @@ func (h Home) MoveRoot(backupPath string, order BackupOptions, passphraseFile st
 	case !h.HasRoot():
 		return h.missingRootError("there is nothing to do, unless another host has it")
 	case h.HasNextRoot():
-		return &Problem{Err: errors.New("the root is being replaced"), Next: "complete that first, by `secgossip pki rotate`"}
+		return &Problem{
+			Err: errors.New("the root is being replaced"), Next: "complete that first, by `secgossip pki rotate`",
+		}
 	}
 	if !homeFileExists(backupPath) {
 		sealed, err := h.Backup(order, now)
@@ -43,7 +45,9 @@ func (h Home) MoveRoot(backupPath string, order BackupOptions, passphraseFile st
 		}
 	}
 	return h.replaceFiles(func() ([]disk.File, error) {
-		return []disk.File{{Name: fileRootKey}, {Name: fileRootCert}, {Name: fileRootCopies, Content: []byte(copies.String())}}, nil
+		return []disk.File{
+			{Name: fileRootKey}, {Name: fileRootCert}, {Name: fileRootCopies, Content: []byte(copies.String())},
+		}, nil
 	})
 }
 
@@ -63,8 +67,13 @@ func (h Home) checkRootCopy(path string, passphrase []byte) error {
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(files, func(f backupEntry) bool { return f.name == fileRootKey && bytes.Equal(f.content, own) }) {
-		return &Problem{Err: fmt.Errorf("%s has another root than this home, or none: nothing was removed", path), Next: "name a new file"}
+	if !slices.ContainsFunc(files, func(f backupEntry) bool {
+		return f.name == fileRootKey && bytes.Equal(f.content, own)
+	}) {
+		return &Problem{
+			Err:  fmt.Errorf("%s has another root than this home, or none: nothing was removed", path),
+			Next: "name a new file",
+		}
 	}
 	return nil
 }

@@ -29,7 +29,8 @@ func checkBan(known *secgossip.SavedState, kind pki.Kind, name pki.Name) error {
 		flag = "--client "
 	}
 	return &Problem{
-		Err:  fmt.Errorf("%s %q is banned, by keeper %s since %s (%q): no member would accept it", kind, name, ban.Keeper, formatDate(ban.Issued), ban.Reason),
+		Err: fmt.Errorf("%s %q is banned, by keeper %s since %s (%q): no member would accept it",
+			kind, name, ban.Keeper, formatDate(ban.Issued), ban.Reason),
 		Next: fmt.Sprintf("lift the ban by `secgossip unban %s%s`, then issue it; or use another name", flag, name),
 	}
 }

@@ -150,7 +150,8 @@ func (p *PublicIdentity) Reread(h Home, files Files, now time.Time) (use func() 
 		return nil, err
 	}
 	if credential.Name != p.Name {
-		return nil, h.explainIdentityError(fileNodeCred, fmt.Errorf("%w: of node %q, and this is %q", pki.ErrMismatch, credential.Name, p.Name))
+		return nil, h.explainIdentityError(fileNodeCred,
+			fmt.Errorf("%w: of node %q, and this is %q", pki.ErrMismatch, credential.Name, p.Name))
 	}
 	return func() error { return h.replaceTrust(p.Trust, files.Bundle, trust.Issuers(), now) }, nil
 }

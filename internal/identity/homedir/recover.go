@@ -15,7 +15,9 @@ import (
 // directory. The caller must hold Lock. Without write access, Recover changes nothing, and readers still find
 // the valid files.
 func (h Home) Recover(dir StateDir) error {
-	problems := []error{h.finishReseal(), disk.Recover(string(h)), disk.Recover(h.clientFolder()), h.removeAbandonedRoot()}
+	problems := []error{
+		h.finishReseal(), disk.Recover(string(h)), disk.Recover(h.clientFolder()), h.removeAbandonedRoot(),
+	}
 	if dir != h.DefaultStateDir() {
 		problems = append(problems, disk.Recover(string(dir)))
 	}
@@ -47,7 +49,8 @@ const (
 
 // isResealInterrupted reports whether a reseal of an earlier release was killed between its two renames.
 func (h Home) isResealInterrupted() bool {
-	return !homeFileExists(h.rawPath("node")) && homeFileExists(h.rawPath(nodeOld)) && homeFileExists(h.rawPath(nodeNew))
+	return !homeFileExists(h.rawPath("node")) &&
+		homeFileExists(h.rawPath(nodeOld)) && homeFileExists(h.rawPath(nodeNew))
 }
 
 func (h Home) rawPath(name string) string { return filepath.Join(string(h), name) }
@@ -63,7 +66,8 @@ func (h Home) redirectAfterReseal(name string) string {
 // finishReseal completes an interrupted reseal of an earlier release, and removes its leftover folders.
 func (h Home) finishReseal() error {
 	if h.isResealInterrupted() {
-		if err := errors.Join(os.Rename(h.rawPath(nodeNew), h.rawPath("node")), disk.SyncFolder(string(h))); err != nil {
+		if err := errors.Join(os.Rename(h.rawPath(nodeNew), h.rawPath("node")),
+			disk.SyncFolder(string(h))); err != nil {
 			return err
 		}
 	}

@@ -38,7 +38,8 @@ func (h Home) renewedFiles(dir StateDir, renewed Files, now time.Time) ([]disk.F
 	if err := checkSameNode(trust, files.Credential, renewed.Credential); err != nil {
 		return nil, h.explainIdentityError(fileNodeCred, err)
 	}
-	return append(changed, disk.File{Name: fileNodeCert, Content: renewed.Certificate}, disk.File{Name: fileNodeCred, Content: renewed.Credential}), nil
+	return append(changed, disk.File{Name: fileNodeCert, Content: renewed.Certificate},
+		disk.File{Name: fileNodeCred, Content: renewed.Credential}), nil
 }
 
 // checkSameNode returns an error unless two credentials have the same name and keys. It does not verify their
@@ -74,8 +75,8 @@ func (h Home) preferRenewed(dir StateDir, files Files) Files {
 	return Files{files.Bundle, certificate, credential}
 }
 
-// CertificateValidationTime returns the time at which a starting agent should validate its certificate. That is now, or the
-// expiry time if the certificate has expired but can still be renewed. In the second case the agent renews
+// CertificateValidationTime returns the time at which a starting agent should validate its certificate. That is now, or
+// the expiry time if the certificate has expired but can still be renewed. In the second case the agent renews
 // the certificate before it joins.
 func (h Home) CertificateValidationTime(dir StateDir, now time.Time) time.Time {
 	files, err := h.ReadFiles(dir)

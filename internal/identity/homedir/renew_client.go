@@ -46,7 +46,8 @@ func LockClientFiles(c *Client) (*ClientFiles, error) {
 	}
 	if isIdentityReplaced(c) {
 		lock.Close()
-		return nil, fmt.Errorf("%q %w: another client has replaced it", c.home.filePath(fileClientCert), ErrNotReplaceable)
+		return nil, fmt.Errorf("%q %w: another client has replaced it",
+			c.home.filePath(fileClientCert), ErrNotReplaceable)
 	}
 	return &ClientFiles{c.home, lock}, nil
 }

@@ -16,7 +16,9 @@ import (
 func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.Time) (until time.Time, err error) {
 	switch {
 	case !h.HasIssuer():
-		return time.Time{}, &Problem{Err: fmt.Errorf("%s is %w as a keeper: it has no issuing CA", h, ErrMissing), Next: "run this on a keeper"}
+		return time.Time{}, &Problem{
+			Err: fmt.Errorf("%s is %w as a keeper: it has no issuing CA", h, ErrMissing), Next: "run this on a keeper",
+		}
 	case !h.HasRoot():
 		return time.Time{}, h.missingRootError("name a backup that has it by --root-file")
 	}
@@ -37,7 +39,9 @@ func (h Home) RenewIssuer(dir StateDir, unlock Unlock, ask Passphrase, now time.
 	if err != nil {
 		return time.Time{}, err
 	}
-	return certs[len(certs)-1].NotAfter, h.replaceFiles(func() ([]disk.File, error) { return []disk.File{{Name: fileIssuerCert, Content: years}}, nil })
+	return certs[len(certs)-1].NotAfter, h.replaceFiles(func() ([]disk.File, error) {
+		return []disk.File{{Name: fileIssuerCert, Content: years}}, nil
+	})
 }
 
 // signIssuerCertificates uses the root key to sign an issuing key's certificates for the coming years, and

@@ -50,14 +50,16 @@ func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time
 		return err
 	}
 	issuer := by.Certificate(now)
-	if restored.HasExpiredIssuer = errors.Is(pki.CheckTime(issuer.NotBefore, issuer.NotAfter, now), pki.ErrExpired); restored.HasExpiredIssuer {
+	if restored.HasExpiredIssuer = errors.Is(pki.CheckTime(issuer.NotBefore, issuer.NotAfter, now),
+		pki.ErrExpired); restored.HasExpiredIssuer {
 		return nil
 	}
 	if _, err := trust.AddIssuer(issuer.Raw, now); err != nil {
 		return h.explainIdentityError(fileIssuerCert, err)
 	}
 	if former.Term().Overdue(former.NotAfter, now) {
-		if err := h.renewRestoredIdentity(restored, "node "+string(former.Name), by, authority.NodeRenewal{FormerCredential: former}, now); err != nil {
+		if err := h.renewRestoredIdentity(restored, "node "+string(former.Name),
+			by, authority.NodeRenewal{FormerCredential: former}, now); err != nil {
 			return err
 		}
 	}
@@ -66,7 +68,9 @@ func (h Home) renewRestored(restored *RestoreResult, passphrase []byte, now time
 
 // renewRestoredIdentity renews the node or the client of a restored home, and adds its name to restored. It skips a
 // revoked or invalidated identity, and a client whose renewal fails.
-func (h Home) renewRestoredIdentity(restored *RestoreResult, name string, by *pki.Authority, order authority.Order, now time.Time) error {
+func (h Home) renewRestoredIdentity(
+	restored *RestoreResult, name string, by *pki.Authority, order authority.Order, now time.Time,
+) error {
 	issued, err := authority.Issue(by, order, now)
 	_, isClient := order.(authority.ClientRenewal)
 	switch {
@@ -81,7 +85,8 @@ func (h Home) renewRestoredIdentity(restored *RestoreResult, name string, by *pk
 		return errors.Join(h.replaceFile(fileNodeCert, chain), h.replaceFile(fileNodeCred, issued.Credential))
 	}
 	token := []byte(rpcauth.TokenText(issued.Token) + "\n")
-	return errors.Join(h.replaceFile(fileClientCert, chain), h.replaceFile(fileClientToken, token), h.issuedTokens().Add(issued.Token))
+	return errors.Join(h.replaceFile(fileClientCert, chain),
+		h.replaceFile(fileClientToken, token), h.issuedTokens().Add(issued.Token))
 }
 
 func earlierTime(a, b time.Time) time.Time {
@@ -115,7 +120,9 @@ func (h Home) verifyPastCredential(files Files, pastTime time.Time) (*pki.Creden
 
 // renewRestoredIssuer renews the certificates of the issuing key if they are overdue and the root key can sign them. It
 // returns the authority for the same key with the current certificates.
-func (h Home) renewRestoredIssuer(restored *RestoreResult, by *pki.Authority, passphrase []byte, now time.Time) (*pki.Authority, error) {
+func (h Home) renewRestoredIssuer(
+	restored *RestoreResult, by *pki.Authority, passphrase []byte, now time.Time,
+) (*pki.Authority, error) {
 	if issuer := by.Certificate(now); !pki.TermOf(issuer).Overdue(issuer.NotAfter, now) || !h.HasRoot() {
 		return by, nil
 	}
@@ -139,7 +146,8 @@ func (h Home) openIssuer(trust *pki.Trust) (*pki.Authority, error) {
 	if !homeFileExists(h.filePath(fileRestoredUnlock)) {
 		return h.LoadIssuer(Unlock{}, trust)
 	}
-	locker, err := keyring.OpenCredentialLocker(h.filePath(fileRestoredUnlock)) // accepts a passphrase or an age identity
+	// Accepts a passphrase or an age identity.
+	locker, err := keyring.OpenCredentialLocker(h.filePath(fileRestoredUnlock))
 	if err != nil {
 		return nil, h.explainFileError(fileRestoredUnlock, err)
 	}

@@ -59,7 +59,8 @@ func (h Home) Restore(ctx context.Context, order RestoreOptions, now time.Time) 
 		if !homeFileExists(draft.filePath("node")) {
 			return nil
 		}
-		if err := errors.Join(os.MkdirAll(draft.DefaultStateDir().State(), 0o700), os.MkdirAll(draft.DefaultStateDir().Runner(), 0o700)); err != nil {
+		if err := errors.Join(os.MkdirAll(draft.DefaultStateDir().State(), 0o700),
+			os.MkdirAll(draft.DefaultStateDir().Runner(), 0o700)); err != nil {
 			return err
 		}
 		return draft.renewRestored(restored, order.Passphrase, now)
@@ -85,7 +86,10 @@ func (h Home) restoreRoot(order RestoreOptions, borrowed bool) error {
 	}
 	draft := Home(h.rawPath(rootDraft))
 	if h.HasRoot() {
-		return &Problem{Err: fmt.Errorf("%s is %w", h.filePath(fileRootKey), ErrExists), Next: "the root is here: nothing was changed"}
+		return &Problem{
+			Err:  fmt.Errorf("%s is %w", h.filePath(fileRootKey), ErrExists),
+			Next: "the root is here: nothing was changed",
+		}
 	}
 	_, files, err := openBackup(order)
 	if err != nil {
@@ -99,7 +103,9 @@ func (h Home) restoreRoot(order RestoreOptions, borrowed bool) error {
 		}
 	}
 	if len(root) < 2 {
-		return &Problem{Err: errors.New("this backup has no root"), Next: "use a backup of the host that had the root key in ca/"}
+		return &Problem{
+			Err: errors.New("this backup has no root"), Next: "use a backup of the host that had the root key in ca/",
+		}
 	}
 	defer os.RemoveAll(string(draft))
 	if err := draft.unpack(root); err != nil {
@@ -178,7 +184,10 @@ func openBackup(order RestoreOptions) (manifest, []backupEntry, error) {
 	case errors.Is(err, keyring.ErrWrongKey):
 		err = &Problem{Err: err, Next: "a backup opens with the passphrase that `other: secgossip backup` was given: on a host with the root key, that is the root key's passphrase"}
 	case errors.Is(err, keyring.ErrDamaged):
-		err = &Problem{Err: err, Next: "nothing was changed; copy the file here again from where it is kept, or use another backup"}
+		err = &Problem{
+			Err:  err,
+			Next: "nothing was changed; copy the file here again from where it is kept, or use another backup",
+		}
 	case errors.Is(err, keyring.ErrForeign):
 		err = &Problem{Err: err, Next: "nothing was changed; name a file that `other: secgossip backup` wrote"}
 	}
@@ -201,12 +210,16 @@ func parseBackup(plain []byte) (about manifest, files []backupEntry, err error) 
 		if err != nil {
 			return about, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)
 		}
-		entry := backupEntry{name: strings.TrimSuffix(header.Name, "/"), isFolder: header.Typeflag == tar.TypeDir, mode: os.FileMode(header.Mode).Perm()}
+		entry := backupEntry{
+			name:     strings.TrimSuffix(header.Name, "/"),
+			isFolder: header.Typeflag == tar.TypeDir, mode: os.FileMode(header.Mode).Perm(),
+		}
 		if entry.name == "" {
 			entry.name = "."
 		}
 		if !entry.isFolder && header.Typeflag != tar.TypeReg || !filepath.IsLocal(filepath.FromSlash(entry.name)) {
-			return about, nil, fmt.Errorf("the backup %w: it holds %q, which is not a file of a home", keyring.ErrForeign, header.Name)
+			return about, nil, fmt.Errorf("the backup %w: it holds %q, which is not a file of a home",
+				keyring.ErrForeign, header.Name)
 		}
 		if entry.content, err = io.ReadAll(archive); err != nil {
 			return about, nil, fmt.Errorf("the backup is %w: %w", keyring.ErrDamaged, err)

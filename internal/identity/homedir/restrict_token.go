@@ -23,20 +23,26 @@ type NarrowTokenOptions struct {
 
 // NarrowToken writes a token with fewer grants to a new file at path, and returns the token. The former token stays
 // valid until it is revoked.
-func (h Home) NarrowToken(path string, order NarrowTokenOptions, ask Passphrase, now time.Time) (*rpcauth.Token, error) {
+func (h Home) NarrowToken(
+	path string, order NarrowTokenOptions, ask Passphrase, now time.Time,
+) (*rpcauth.Token, error) {
 	all, err := h.IssuedTokens(order.StateDir, now)
 	if err != nil {
 		return nil, err
 	}
 	at := slices.IndexFunc(all, func(t *rpcauth.Token) bool { return t.IDText() == order.ID })
 	if at < 0 {
-		return nil, &Problem{Err: fmt.Errorf("no token %.64q was issued here", order.ID), Next: "`secgossip pki list` shows the tokens of this keeper"}
+		return nil, &Problem{
+			Err:  fmt.Errorf("no token %.64q was issued here", order.ID),
+			Next: "`secgossip pki list` shows the tokens of this keeper",
+		}
 	}
 	former := all[at]
 	switch {
 	case !rpcauth.Narrower(order.Grants, former.Grants):
 		return nil, &Problem{
-			Err:  fmt.Errorf("token %s of client %q allows %q, and not all of %q", order.ID, former.Subject, former.Grants, order.Grants),
+			Err: fmt.Errorf("token %s of client %q allows %q, and not all of %q",
+				order.ID, former.Subject, former.Grants, order.Grants),
 			Next: "for more rights, issue the client again: `secgossip pki issue client NAME --grant GRANT --out DIR`",
 		}
 	case slices.Equal(order.Grants, former.Grants):

@@ -62,7 +62,9 @@ type RevokeOrder struct {
 // RevokeByRoot signs the revocation of a node with the root key in this home. The caller sends the result to an agent.
 // If the node is a keeper that had revoked other keepers, these become valid again, and valid holds their names. See
 // secgossip.SavedState.RevokeByRoot.
-func (h Home) RevokeByRoot(order RevokeOrder, ask Passphrase, now time.Time) (signed [][]byte, valid []string, err error) {
+func (h Home) RevokeByRoot(
+	order RevokeOrder, ask Passphrase, now time.Time,
+) (signed [][]byte, valid []string, err error) {
 	trust, err := h.loadTrust()
 	if err != nil {
 		return nil, nil, err

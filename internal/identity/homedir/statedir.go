@@ -39,7 +39,8 @@ func (h Home) StateDir(setting string) StateDir {
 		// systemd separates multiple directories with colons.
 		named, _, _ = strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
 	}
-	if real, err := h.resolve(); named == "" && err == nil && real == InstalledHome && homeFileExists(InstalledStateDir) {
+	if real, err := h.resolve(); named == "" && err == nil &&
+		real == InstalledHome && homeFileExists(InstalledStateDir) {
 		named = InstalledStateDir
 	}
 	dir := StateDir(filepath.Clean(named))
@@ -102,7 +103,8 @@ func (d StateDir) CheckWritable(h Home) error {
 // alone is no fix, because the agent must keep that state.
 func (d StateDir) readOnlyHint(h Home) string {
 	if !d.hasState() {
-		return "name a folder that can be written by --state-dir, in a container one on a volume, such as " + InstalledStateDir +
+		return "name a folder that can be written by --state-dir, in a container one on a volume, such as " +
+			InstalledStateDir +
 			": the home may then stay as it is"
 	}
 	folders := []string{d.State(), d.Runner()}
@@ -245,7 +247,10 @@ func (h Home) copyKeyringToStateDir(dir StateDir, o unlocker, trust *pki.Trust, 
 		return errors.Join(left, err)
 	}
 	if left != nil {
-		return &Problem{Err: left, Next: "with `keyring: memory` the home must be writable at the first start: its epochs are removed"}
+		return &Problem{
+			Err:  left,
+			Next: "with `keyring: memory` the home must be writable at the first start: its epochs are removed",
+		}
 	}
 	return nil
 }

@@ -48,7 +48,8 @@ func (h Home) CheckSuccession(order ReplaceRootOptions) error {
 		return h.missingRootError("name a backup that has it by --root-file")
 	case trust.IsRootChanging() && !h.HasNextRoot() && !order.IsRepeat:
 		return &Problem{
-			Err:  fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w", h, ErrOtherSuccession),
+			Err: fmt.Errorf("the root is being replaced already, and the key of the new one is not in %s: %w",
+				h, ErrOtherSuccession),
 			Next: "continue on the host where the replacement began; if its key is lost, start over with --again",
 		}
 	}
@@ -72,8 +73,8 @@ func (h Home) KnownNodes(dir StateDir, now time.Time) ([]string, error) {
 // HasNextRoot reports whether the home has a new root key that has not replaced the old key yet.
 func (h Home) HasNextRoot() bool { return homeFileExists(h.filePath(fileNextRootKey)) }
 
-// IsRootReplacementComplete reports whether the root key has been replaced, and no step of that replacement remains in this
-// home.
+// IsRootReplacementComplete reports whether the root key has been replaced, and no step of that replacement remains in
+// this home.
 func (h Home) IsRootReplacementComplete(trust *pki.Trust) bool {
 	return trust.IsRootReplaced() && !trust.IsRootChanging() && !h.HasNextRoot()
 }
@@ -163,7 +164,8 @@ func (h Home) openNextRoot(order ReplaceRootOptions) (*keyring.SigningKey, error
 	if errors.Is(err, keyring.ErrWrongKey) {
 		next := "give the passphrase that the new root was given when this began"
 		if !order.Trust.IsRootChanging() && !order.Trust.IsRootReplaced() {
-			next += "; if that is lost, remove " + shell.Quote(h.filePath(fileNextRootKey)) + " and begin again: no host has received it"
+			next += "; if that is lost, remove " + shell.Quote(h.filePath(fileNextRootKey)) +
+				" and begin again: no host has received it"
 		}
 		return nil, &Problem{Err: fmt.Errorf("the new root: %w", err), Next: next}
 	}
@@ -191,7 +193,8 @@ func (h Home) makeNextRoot(order ReplaceRootOptions) (*keyring.SigningKey, error
 	}
 	err = keyring.RemoveTemporary(h.filePath(fileNextRootKey)) // left by a killed rotation
 	if err == nil {
-		err = errors.Join(keyring.StoreSigningKey(h.filePath(fileNextRootKey), locker, key), disk.SyncFolder(h.filePath("ca")))
+		err = errors.Join(keyring.StoreSigningKey(h.filePath(fileNextRootKey), locker, key),
+			disk.SyncFolder(h.filePath("ca")))
 	}
 	if err != nil {
 		key.Destroy()
@@ -243,7 +246,8 @@ func (s *Succession) Finish(notify func(certificates [][]byte) error, now time.T
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, disk.File{Name: fileRootCert, Content: pki.EncodeCertificates([][]byte{s.root.Certificate(now).Raw})})
+		files = append(files,
+			disk.File{Name: fileRootCert, Content: pki.EncodeCertificates([][]byte{s.root.Certificate(now).Raw})})
 		if !s.home.HasNextRoot() {
 			return files, nil
 		}

@@ -132,8 +132,10 @@ func (h Home) openMachineKey() (unlocker, error) {
 
 // Hints for errors that a wrong unlock secret causes.
 const (
-	otherUnlockHint = "if its files are sealed with something else, name that by --" + unlockPassphrase + " or --" + unlockIdentity
-	resealHint      = "name the secret that the node's files were sealed with by --" + unlockPassphrase + " or --" + unlockIdentity +
+	otherUnlockHint = "if its files are sealed with something else, name that by --" +
+		unlockPassphrase + " or --" + unlockIdentity
+	resealHint = "name the secret that the node's files were sealed with by --" +
+		unlockPassphrase + " or --" + unlockIdentity +
 		"; `secgossip keys reseal --to-passphrase-file FILE` seals them with another passphrase"
 )
 

@@ -21,7 +21,8 @@ func (i *Issuer) findClosure(open invitation, now time.Time) Closure {
 		}
 	}
 	// An eviction does not cover a later certificate, so only a ban matches.
-	if open.Hosts == 0 && i.isRevoked(pki.Issuance{Kind: open.Kind, Name: open.Name, NotBefore: time.Unix(open.Ends, 0)}) {
+	if open.Hosts == 0 &&
+		i.isRevoked(pki.Issuance{Kind: open.Kind, Name: open.Name, NotBefore: time.Unix(open.Ends, 0)}) {
 		return Closure{open.Name, fmt.Sprintf("%s is banned", open.Name)}
 	}
 	return i.findEvictedUser(open)

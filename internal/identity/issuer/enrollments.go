@@ -17,7 +17,9 @@ var errNameTaken = errors.New("the name is taken")
 
 // recordEnrollment adds the holder of a new certificate to the list of enrollments, and returns the entry. by
 // is the inviting client, or nil if it is unknown.
-func (i *Issuer) recordEnrollment(who enrollments.Enrollment, chain [][]byte, by *rpcauth.Token, now time.Time) enrollments.Enrollment {
+func (i *Issuer) recordEnrollment(
+	who enrollments.Enrollment, chain [][]byte, by *rpcauth.Token, now time.Time,
+) enrollments.Enrollment {
 	cert, err := x509.ParseCertificate(chain[0])
 	if err != nil {
 		return who // cannot happen: this issuer has just signed the certificate
@@ -36,8 +38,8 @@ type pendingUse struct {
 	enrollment    enrollments.Enrollment
 }
 
-// saveInvitationUseLocked replaces the open invitation at index at with its used state, and saves the change. On an error
-// nothing changes. After success, Enroll must call finishInvitationUse.
+// saveInvitationUseLocked replaces the open invitation at index at with its used state, and saves the change. On an
+// error nothing changes. After success, Enroll must call finishInvitationUse.
 func (i *Issuer) saveInvitationUseLocked(at int, open invitation, who enrollments.Enrollment) error {
 	former := i.book.openInvitations[at]
 	next := i.book
@@ -77,7 +79,9 @@ func (b invitationBook) withoutUse(made pendingUse) invitationBook {
 		switch {
 		case !slices.Equal(open.Host, made.previousState.Host):
 		case open.Hosts > 0:
-			b.openInvitations[at].Uses = slices.DeleteFunc(slices.Clone(open.Uses), func(by invitationUse) bool { return by.Key == made.enrollment.Key })
+			b.openInvitations[at].Uses = slices.DeleteFunc(slices.Clone(open.Uses), func(by invitationUse) bool {
+				return by.Key == made.enrollment.Key
+			})
 		default:
 			b.openInvitations[at] = made.previousState
 		}
@@ -88,7 +92,8 @@ func (b invitationBook) withoutUse(made pendingUse) invitationBook {
 // checkClientName returns errNameTaken if a valid client with another key has the name. Logs and handlers
 // identify clients by name, so names must be unique.
 func (i *Issuer) checkClientName(name pki.Name, key []byte, now time.Time) error {
-	if holder := i.enrollmentBook.All().Holder(name, i.authority.Trust(), now); holder != nil && holder.Key != [32]byte(key) {
+	if holder := i.enrollmentBook.All().Holder(name, i.authority.Trust(), now); holder != nil &&
+		holder.Key != [32]byte(key) {
 		return fmt.Errorf("%w: %s", errNameTaken, holder.NameTakenReason())
 	}
 	return nil

@@ -113,8 +113,10 @@ type invitation struct {
 // enrollments in the same directory. The Trust of by must know the revocations.
 func New(by *pki.Authority, path string, now func() time.Time) *Issuer {
 	i := &Issuer{
-		authority: by, verifier: rpcauth.NewVerifier(by.Trust()), file: invitationFile{path, by.Trust().Cluster(), disk.Write},
-		issuedTokens: tokenlist.Folder(filepath.Join(filepath.Dir(path), "issued")), now: now, pendingUses: make(map[[32]byte]pendingUse),
+		authority: by, verifier: rpcauth.NewVerifier(by.Trust()),
+		file:         invitationFile{path, by.Trust().Cluster(), disk.Write},
+		issuedTokens: tokenlist.Folder(filepath.Join(filepath.Dir(path), "issued")),
+		now:          now, pendingUses: make(map[[32]byte]pendingUse),
 	}
 	i.writer = newWriter(&i.mu)
 	i.book, i.loadErr = i.file.readBook()
@@ -142,7 +144,8 @@ func (i *Issuer) Destroy() {
 // LoadError returns the error from reading the invitations and enrollments of an earlier run, or nil.
 func (i *Issuer) LoadError() error { return i.loadErr }
 
-// Invite verifies and stores an invitation that a client has signed. It replaces an unused invitation for the same name.
+// Invite verifies and stores an invitation that a client has signed. It replaces an unused invitation for the same
+// name.
 func (i *Issuer) Invite(raw []byte) error {
 	now, mark := i.now(), i.trustListMark()
 	order, err := i.verifier.VerifyInvitation(raw, now)
@@ -161,7 +164,8 @@ func (i *Issuer) Invite(raw []byte) error {
 	defer i.mu.Unlock()
 	next := invitationBook{
 		slices.DeleteFunc(slices.Clone(i.book.openInvitations), func(old invitation) bool {
-			return old.isInvitationExpired(now) || order.Hosts == 0 && old.UsedAt == 0 && old.Kind == order.Kind && old.Name == order.Name
+			return old.isInvitationExpired(now) ||
+				order.Hosts == 0 && old.UsedAt == 0 && old.Kind == order.Kind && old.Name == order.Name
 		}),
 		slices.DeleteFunc(slices.Clone(i.book.usedInvitations), func(old usedInvitation) bool {
 			return old.Ends <= now.Add(-pki.Tolerance).Unix() // keep it a little longer, in case the clock is set back
@@ -173,16 +177,18 @@ func (i *Issuer) Invite(raw []byte) error {
 	next.openInvitations = append(next.openInvitations, invitation{
 		Kind: order.Kind, Name: order.Name, Grants: order.Grants, Life: order.Life, Ends: order.Ends.Unix(),
 		Knock: order.Knock, Keeper: order.Keeper, Host: order.Host,
-		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts, Names: order.Names, Inviter: order.Token.Subject, Mark: mark,
+		Order: raw, MayReplace: order.MayReplace(now), Hosts: order.Hosts,
+		Names: order.Names, Inviter: order.Token.Subject, Mark: mark,
 	})
-	if next.closeUsedInvitations(); len(next.openInvitations) > MaxInvitations || len(next.usedInvitations) > maxUsedInvitations {
+	if next.closeUsedInvitations(); len(next.openInvitations) > MaxInvitations ||
+		len(next.usedInvitations) > maxUsedInvitations {
 		return fmt.Errorf("%w: %d are open", ErrFull, len(next.openInvitations)-1)
 	}
 	return i.saveLocked(next)
 }
 
-// trustListMark returns the pki.ListMark that identifies the stored trust lists, or nil if there is no list. An invitation
-// becomes invalid if that value changes.
+// trustListMark returns the pki.ListMark that identifies the stored trust lists, or nil if there is no list. An
+// invitation becomes invalid if that value changes.
 func (i *Issuer) trustListMark() []byte {
 	if mark := i.authority.Trust().ListMark(); mark != (pki.ListMark{}) {
 		return mark[:]
@@ -190,8 +196,8 @@ func (i *Issuer) trustListMark() []byte {
 	return nil
 }
 
-// checkInvitationExpiry returns an error if an invitation lasts too long, or outlasts the inviting client by more than enroll.Life.
-// An invitation for a client may last only enroll.Life.
+// checkInvitationExpiry returns an error if an invitation lasts too long, or outlasts the inviting client by more than
+// enroll.Life. An invitation for a client may last only enroll.Life.
 func checkInvitationExpiry(order *rpcauth.Invitation, now time.Time) error {
 	most := enroll.MaxLife
 	if order.Kind == pki.KindClient {
@@ -199,10 +205,12 @@ func checkInvitationExpiry(order *rpcauth.Invitation, now time.Time) error {
 	}
 	switch {
 	case order.Ends.After(now.Add(most + pki.Tolerance)):
-		return fmt.Errorf("invitation of %q: %w: it is valid until %s, but the limit is %s", order.Name, rpcauth.ErrNotYetValid,
+		return fmt.Errorf("invitation of %q: %w: it is valid until %s, but the limit is %s",
+			order.Name, rpcauth.ErrNotYetValid,
 			order.Ends.Format(time.RFC3339), most)
 	case order.Ends.After(order.Token.NotAfter.Add(enroll.Life)): // a default invitation may outlast its inviter
-		return fmt.Errorf("client %q, which invites, ends before the invitation, at %s", order.Token.Subject, order.Token.NotAfter.Format(time.RFC3339))
+		return fmt.Errorf("client %q, which invites, ends before the invitation, at %s",
+			order.Token.Subject, order.Token.NotAfter.Format(time.RFC3339))
 	}
 	return nil
 }
@@ -279,8 +287,10 @@ func (i *Issuer) OpenInvitations() (all []OpenInvitation) {
 	for _, stored := range i.onDisk.openInvitations {
 		if !stored.isInvitationExpired(now) {
 			open := OpenInvitation{
-				Verifier: stored.verifier(), Kind: stored.Kind, Name: string(stored.Name), Ends: time.Unix(stored.Ends, 0).UTC(),
-				MayReplace: stored.MayReplace, Hosts: stored.Hosts, UseCount: len(stored.Uses), Inviter: string(stored.Inviter),
+				Verifier: stored.verifier(), Kind: stored.Kind,
+				Name: string(stored.Name), Ends: time.Unix(stored.Ends, 0).UTC(),
+				MayReplace: stored.MayReplace, Hosts: stored.Hosts,
+				UseCount: len(stored.Uses), Inviter: string(stored.Inviter),
 			}
 			copy(open.Mark[:], stored.Mark)
 			open.Closure = i.findClosure(stored, now)
@@ -321,7 +331,9 @@ func (i *Issuer) Enroll(raw []byte, inUse string) (*enroll.Answer, error) {
 		if errors.Is(err, pki.ErrRevoked) || errors.Is(err, pki.ErrNotListed) {
 			refusal = enroll.Ended
 		}
-		return &enroll.Answer{Refusal: refusal, Detail: enroll.Detail(err)}, fmt.Errorf("invitation of %q: %w", name, err)
+		return &enroll.Answer{
+			Refusal: refusal, Detail: enroll.Detail(err),
+		}, fmt.Errorf("invitation of %q: %w", name, err)
 	}
 	return answer, nil
 }
@@ -336,7 +348,8 @@ func (i *Issuer) answerRequest(request *enroll.Request, inUse string, now time.T
 		return nil, "", errUnknownInvitation
 	}
 	if open := i.book.openInvitations[at]; !slices.Equal(open.Mark, i.trustListMark()) {
-		return nil, cmp.Or(open.Name, request.Name), fmt.Errorf("it was made before a theft, and was %w", pki.ErrNotListed)
+		return nil, cmp.Or(open.Name, request.Name), fmt.Errorf("it was made before a theft, and was %w",
+			pki.ErrNotListed)
 	}
 	if i.book.openInvitations[at].Hosts > 0 {
 		answer, err := i.answerSharedLocked(at, request, inUse, now)
@@ -359,7 +372,9 @@ func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now
 		answer, err := enroll.ParseAnswer(open.Answer)
 		return answer, errors.Join(err, i.awaitDiskLocked())
 	default:
-		return &enroll.Answer{Refusal: enroll.Used, Detail: "at " + time.Unix(open.UsedAt, 0).UTC().Format("15:04:05 UTC")}, nil
+		return &enroll.Answer{
+			Refusal: enroll.Used, Detail: "at " + time.Unix(open.UsedAt, 0).UTC().Format("15:04:05 UTC"),
+		}, nil
 	}
 	by, err := i.inviter(open, now)
 	if err != nil {
@@ -376,7 +391,9 @@ func (i *Issuer) answerLocked(at int, request *enroll.Request, inUse string, now
 		return nil, err
 	}
 	open.UsedAt, open.SigningKey, open.Agreement, open.Order = now.Unix(), request.SigningKey, request.Agreement, nil
-	who := i.recordEnrollment(enrollments.Enrollment{Kind: open.Kind, Name: open.Name, Key: request.SigningKey, Grants: open.Grants}, answer.Chain, by, now)
+	who := i.recordEnrollment(enrollments.Enrollment{
+		Kind: open.Kind, Name: open.Name, Key: request.SigningKey, Grants: open.Grants,
+	}, answer.Chain, by, now)
 	return answer, i.saveInvitationUseLocked(at, open, who)
 }
 
@@ -413,7 +430,9 @@ var (
 
 // issueForInvitation issues the identity that an invitation describes, for the keys in a request. by is the
 // inviting client, or nil if it is unknown.
-func (i *Issuer) issueForInvitation(open invitation, by *rpcauth.Token, request *enroll.Request, now time.Time) (*enroll.Answer, error) {
+func (i *Issuer) issueForInvitation(
+	open invitation, by *rpcauth.Token, request *enroll.Request, now time.Time,
+) (*enroll.Answer, error) {
 	key := request.SigningKey[:]
 	if err := i.checkNotBanned(open.Kind, open.Name, key, now); err != nil {
 		return nil, err
@@ -423,7 +442,9 @@ func (i *Issuer) issueForInvitation(open invitation, by *rpcauth.Token, request 
 			return nil, err
 		}
 		// A client with an explicit lifetime is not renewed, and cannot invite a client that lasts longer.
-		client := rpcauth.TokenRequest{Subject: open.Name, Key: key, Grants: open.Grants, Life: open.Life, Final: open.Life != 0}
+		client := rpcauth.TokenRequest{
+			Subject: open.Name, Key: key, Grants: open.Grants, Life: open.Life, Final: open.Life != 0,
+		}
 		if by != nil && by.IsFinal() {
 			client.Life, client.Final = min(cmp.Or(open.Life, pki.ClientLife), by.NotAfter.Sub(now)), true
 		}
@@ -432,7 +453,9 @@ func (i *Issuer) issueForInvitation(open invitation, by *rpcauth.Token, request 
 	if request.Agreement == [32]byte{} {
 		return nil, errNodeOnly
 	}
-	node := pki.NodeRequest{Name: open.Name, SigningKey: key, AgreementKey: request.Agreement, Life: cmp.Or(open.Life, NodeLife)}
+	node := pki.NodeRequest{
+		Name: open.Name, SigningKey: key, AgreementKey: request.Agreement, Life: cmp.Or(open.Life, NodeLife),
+	}
 	return i.answerOrder(authority.Node{NodeRequest: node, Inviter: by}, now)
 }
 

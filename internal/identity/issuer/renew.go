@@ -89,17 +89,22 @@ func (i *Issuer) verifyNodeRenewal(request *enroll.Renewal, now time.Time) (*ren
 	if own.Kind != pki.KindNode {
 		return nil, fmt.Errorf("%w: not the credential of a node", pki.ErrMismatch)
 	}
-	return &renewalApplicant{own.Name, own.SigningKey, ended, func() (*enroll.Answer, error) { return i.renewNode(own, now) }}, nil
+	return &renewalApplicant{own.Name, own.SigningKey, ended, func() (*enroll.Answer, error) {
+		return i.renewNode(own, now)
+	}}, nil
 }
 
 func (i *Issuer) renewNode(former *pki.Credential, now time.Time) (*enroll.Answer, error) {
 	if now.Sub(former.NotAfter) > pki.ReturnTime {
-		return nil, fmt.Errorf("the certificate of %q has %w, at %s: it can be renewed for %d days", former.Name, pki.ErrExpired,
+		return nil, fmt.Errorf("the certificate of %q has %w, at %s: it can be renewed for %d days",
+			former.Name, pki.ErrExpired,
 			former.NotAfter.Format(time.RFC3339), pki.ReturnTime/(24*time.Hour))
 	}
 	answer, err := i.answerOrder(authority.NodeRenewal{FormerCredential: former}, now)
 	if err == nil {
-		i.recordEnrollment(enrollments.Enrollment{Kind: former.Kind, Name: former.Name, Key: [32]byte(former.SigningKey)}, answer.Chain, nil, now)
+		i.recordEnrollment(enrollments.Enrollment{
+			Kind: former.Kind, Name: former.Name, Key: [32]byte(former.SigningKey),
+		}, answer.Chain, nil, now)
 	}
 	return answer, err
 }
@@ -127,7 +132,9 @@ func (i *Issuer) renewClient(order authority.ClientRenewal, presented []byte, no
 			_ = i.issuedTokens.Reused().Add(presented) // the next renewal tries again
 		}
 		_ = i.issuedTokens.Add(answer.Token) // a full disk must not lock the client out
-		i.recordEnrollment(enrollments.Enrollment{Kind: pki.KindClient, Name: token.Subject, Key: [32]byte(token.Key), Grants: token.Grants}, answer.Chain, nil, now)
+		i.recordEnrollment(enrollments.Enrollment{
+			Kind: pki.KindClient, Name: token.Subject, Key: [32]byte(token.Key), Grants: token.Grants,
+		}, answer.Chain, nil, now)
 	}
 	return answer, err
 }

@@ -25,7 +25,9 @@ const nameReservationTime = time.Hour
 
 // answerSharedLocked answers a request made with an invitation for several hosts. The same host gets a new certificate
 // when it asks again, and counts once.
-func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse string, now time.Time) (*enroll.Answer, error) {
+func (i *Issuer) answerSharedLocked(
+	at int, request *enroll.Request, inUse string, now time.Time,
+) (*enroll.Answer, error) {
 	open := i.book.openInvitations[at]
 	if open.isInvitationExpired(now) {
 		return &enroll.Answer{Refusal: enroll.Ended}, nil
@@ -37,18 +39,26 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	if closure := i.findEvictedUser(open); closure != (Closure{}) {
 		return &enroll.Answer{Refusal: enroll.Ended, Detail: closure.Reason}, nil
 	}
-	isRetry := slices.ContainsFunc(open.Uses, func(by invitationUse) bool { return by.Key == request.SigningKey && by.Name == request.Name })
+	isRetry := slices.ContainsFunc(open.Uses, func(by invitationUse) bool {
+		return by.Key == request.SigningKey && by.Name == request.Name
+	})
 	switch {
 	case isRetry:
 	case request.Name == "" || !order.Fits(request.Name):
-		return &enroll.Answer{Refusal: enroll.NameMismatch, Detail: fmt.Sprintf("%s does not match %s", request.Name, open.Names)}, nil
+		return &enroll.Answer{
+			Refusal: enroll.NameMismatch, Detail: fmt.Sprintf("%s does not match %s", request.Name, open.Names),
+		}, nil
 	case inUse != "":
 		return &enroll.Answer{Refusal: enroll.Taken, Detail: inUse}, nil
 	case open.isUsed():
 		return &enroll.Answer{Refusal: enroll.Full, Detail: fmt.Sprintf("%d", open.Hosts)}, nil
 	}
 	if other := i.findRecentEnrollment(request, now); other != nil {
-		return &enroll.Answer{Refusal: enroll.Taken, Detail: fmt.Sprintf("another host called %s has enrolled at %s", other.Name, other.EnrolledAt().Format("15:04:05 UTC"))}, nil
+		return &enroll.Answer{
+			Refusal: enroll.Taken,
+			Detail: fmt.Sprintf("another host called %s has enrolled at %s",
+				other.Name, other.EnrolledAt().Format("15:04:05 UTC")),
+		}, nil
 	}
 	// Members forget a temporary host after a day. A reader of the invitation could then take over its name.
 	if !isRetry && slices.ContainsFunc(open.Uses, func(by invitationUse) bool { return by.Name == request.Name }) {
@@ -65,9 +75,12 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 	}
 	if !isRetry {
 		open.Name = ""
-		open.Uses = append(slices.Clone(open.Uses), invitationUse{Name: request.Name, Key: request.SigningKey, Time: now.Unix()})
+		open.Uses = append(slices.Clone(open.Uses),
+			invitationUse{Name: request.Name, Key: request.SigningKey, Time: now.Unix()})
 		// Record the name first, because another host may request it while the file is written.
-		who := i.recordEnrollment(enrollments.Enrollment{Kind: pki.KindNode, Name: request.Name, Key: request.SigningKey}, answer.Chain, order.Token, now)
+		who := i.recordEnrollment(enrollments.Enrollment{
+			Kind: pki.KindNode, Name: request.Name, Key: request.SigningKey,
+		}, answer.Chain, order.Token, now)
 		err = i.saveInvitationUseLocked(at, open, who)
 	} else {
 		err = i.awaitDiskLocked()
@@ -79,7 +92,8 @@ func (i *Issuer) answerSharedLocked(at int, request *enroll.Request, inUse strin
 // or nil. Members may not know that host yet.
 func (i *Issuer) findRecentEnrollment(request *enroll.Request, now time.Time) *enrollments.Enrollment {
 	for _, enrollment := range i.enrollmentBook.All().FindByName(pki.KindNode, request.Name) {
-		if enrollment.Key != request.SigningKey && enrollment.IsUsable(i.authority.Trust(), now) && now.Sub(enrollment.EnrolledAt()) < nameReservationTime {
+		if enrollment.Key != request.SigningKey && enrollment.IsUsable(i.authority.Trust(), now) &&
+			now.Sub(enrollment.EnrolledAt()) < nameReservationTime {
 			return &enrollment
 		}
 	}

@@ -34,8 +34,8 @@ type Renewer struct {
 	Logger *slog.Logger
 }
 
-// scheduledRenewalTime returns a time between half and two thirds of the lifetime of the credential in use. chance is a random
-// number from 0 to 1 that selects the time.
+// scheduledRenewalTime returns a time between half and two thirds of the lifetime of the credential in use. chance is a
+// random number from 0 to 1 that selects the time.
 func (r *Renewer) scheduledRenewalTime(chance float64) time.Time {
 	own := r.currentCredential()
 	return own.Term().Until(own.NotAfter).RenewAt(chance)
@@ -45,7 +45,8 @@ func (r *Renewer) scheduledRenewalTime(chance float64) time.Time {
 func (r *Renewer) currentCredential() *pki.Credential {
 	own, err := r.Trust.ReadVerified(r.CurrentCredential())
 	if err != nil {
-		panic("internal error: cannot parse the credential in use: " + err.Error()) // the credential was verified before it was used
+		// The credential was verified before it was used.
+		panic("internal error: cannot parse the credential in use: " + err.Error())
 	}
 	return own
 }
@@ -79,8 +80,8 @@ func (r *Renewer) isRenewalDue() bool { return !time.Now().Before(r.dueAt(0)) }
 // was revoked. Only members that already know this node still accept such a certificate.
 func (r *Renewer) isIssuerRevoked() bool { return r.Trust.IssuerRevoked(r.currentCredential()) }
 
-// RenewWithRetries repeats renewal attempts until an attempt succeeds or the renewal is no longer due. It returns false if ctx
-// ends first.
+// RenewWithRetries repeats renewal attempts until an attempt succeeds or the renewal is no longer due. It returns false
+// if ctx ends first.
 func (r *Renewer) RenewWithRetries(ctx context.Context) bool {
 	var tries retryState
 	for r.isRenewalDue() {
@@ -91,7 +92,8 @@ func (r *Renewer) RenewWithRetries(ctx context.Context) bool {
 		}
 		pause, shouldLog := tries.planRetry(former, time.Now())
 		if shouldLog && ctx.Err() == nil {
-			r.Logger.Warn("no keeper has renewed the certificate of this node yet", "until", former.NotAfter, "error", err)
+			r.Logger.Warn("no keeper has renewed the certificate of this node yet",
+				"until", former.NotAfter, "error", err)
 		}
 		again := time.Now().Add(pause).Round(0) // wall clock, which keeps running while the host is suspended
 		if !r.sleepUntil(ctx, func() time.Time { return again }) {

@@ -28,7 +28,8 @@ const maxProblemLength = 256
 
 // Encode encodes the state.
 func (s State) Encode() ([]byte, error) {
-	s.Problem = strings.ToValidUTF8(s.Problem[:min(len(s.Problem), maxProblemLength)], "") // drop a partial character at the end
+	// Drop a partial character at the end.
+	s.Problem = strings.ToValidUTF8(s.Problem[:min(len(s.Problem), maxProblemLength)], "")
 	return cose.Marshal(s)
 }
 

@@ -30,7 +30,9 @@ func (r *RateLimit[K]) Allow(sender K, now time.Time) bool {
 	defer r.mu.Unlock()
 	if now.Sub(r.lastSweep) >= r.period {
 		r.lastSweep = now
-		maps.DeleteFunc(r.buckets, func(_ K, bucket *rate.Limiter) bool { return bucket.TokensAt(now) >= float64(r.count) })
+		maps.DeleteFunc(r.buckets, func(_ K, bucket *rate.Limiter) bool {
+			return bucket.TokensAt(now) >= float64(r.count)
+		})
 	}
 	if r.buckets[sender] == nil {
 		r.buckets[sender] = rate.NewLimiter(rate.Limit(float64(r.count)/r.period.Seconds()), r.count)

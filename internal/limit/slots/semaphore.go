@@ -17,8 +17,8 @@ func newHandshakeSemaphore() handshakeSemaphore {
 	return make(handshakeSemaphore, max(1, runtime.GOMAXPROCS(0)/2))
 }
 
-// acquireHandshakePermit acquires the handshake semaphore. It fails if the handshake's context is done or the connection
-// is evicted.
+// acquireHandshakePermit acquires the handshake semaphore. It fails if the handshake's context is done or the
+// connection is evicted.
 func (c *Conn) acquireHandshakePermit() error {
 	select {
 	case c.pool.handshakes <- struct{}{}:

@@ -36,7 +36,8 @@ func Append(dst []byte, in *bufio.Reader, most int) ([]byte, error) {
 			}
 			dst = append(dst, size[8-length:]...)
 			most -= length
-			claimed := int(min(binary.BigEndian.Uint64(size[:]), 1<<29)) // capped, so that twice the value fits a 32-bit int
+			// Capped, so that twice the value fits a 32-bit int.
+			claimed := int(min(binary.BigEndian.Uint64(size[:]), 1<<29))
 			bytes, more = bytes*claimed, more*claimed
 		}
 		if bytes < 0 {

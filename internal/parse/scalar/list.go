@@ -9,7 +9,9 @@ import (
 
 // SplitWords splits a list of words, such as addresses, at commas, semicolons and whitespace.
 func SplitWords(text string) []string {
-	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) || isBlank(r) })
+	return strings.FieldsFunc(text, func(r rune) bool {
+		return r == ',' || r == ';' || unicode.IsSpace(r) || isBlank(r)
+	})
 }
 
 // pathSeparatorPattern matches a comma, semicolon or newline that is followed by an absolute path. Other

@@ -101,7 +101,8 @@ func ParseSize(text string) (uint64, error) {
 	power, ok := sizeUnits[strings.ToLower(part[2])]
 	if !ok {
 		if unit := strings.ToUpper(part[2]); slices.Contains([]string{"KB", "MB", "GB"}, unit) {
-			return 0, fmt.Errorf("%.64q: %s can mean a power of 1000 or of 1024; write %s%siB", text, part[2], part[1], unit[:1])
+			return 0, fmt.Errorf("%.64q: %s can mean a power of 1000 or of 1024; write %s%siB",
+				text, part[2], part[1], unit[:1])
 		}
 		return 0, fmt.Errorf("%.64q: %q is not a unit; use KiB, MiB or GiB, as in 256MiB", text, part[2])
 	}

@@ -20,8 +20,8 @@ var ErrEncoding = errors.New("not UTF-8 text; save the file as UTF-8")
 
 const byteOrderMark = '\uFEFF'
 
-// MaxDecodedSize returns the maximum number of bytes that AppendDecoded writes for an input of the given size. A character
-// with two bytes in UTF-16 can need three bytes in UTF-8.
+// MaxDecodedSize returns the maximum number of bytes that AppendDecoded writes for an input of the given size. A
+// character with two bytes in UTF-16 can need three bytes in UTF-8.
 func MaxDecodedSize(size int) int { return size + size/2 }
 
 // Decode converts text to UTF-8 without a byte-order mark and with \n line endings. It recognizes UTF-16 only by its
@@ -30,8 +30,8 @@ func Decode(raw []byte) ([]byte, error) {
 	return AppendDecoded(make([]byte, 0, MaxDecodedSize(len(raw))), raw)
 }
 
-// AppendDecoded is like Decode, but appends to dst. If dst has MaxDecodedSize(len(raw)) spare capacity, AppendDecoded makes no other
-// copy, so it is suitable for secrets.
+// AppendDecoded is like Decode, but appends to dst. If dst has MaxDecodedSize(len(raw)) spare capacity, AppendDecoded
+// makes no other copy, so it is suitable for secrets.
 func AppendDecoded(dst, raw []byte) ([]byte, error) {
 	next := utf8Rune
 	switch {

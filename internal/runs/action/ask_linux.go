@@ -45,7 +45,8 @@ func connectToAgent() (*os.File, error) {
 	for pid := os.Getpid(); pid > 0; pid = parentOf(pid) {
 		err := unix.EINTR
 		for err == unix.EINTR {
-			err, _ = unix.Connect(fd, &unix.SockaddrUnix{Name: descriptorPath(strconv.Itoa(pid), Descriptor)}).(unix.Errno)
+			err, _ = unix.Connect(fd,
+				&unix.SockaddrUnix{Name: descriptorPath(strconv.Itoa(pid), Descriptor)}).(unix.Errno)
 		}
 		if err != 0 {
 			continue

@@ -76,7 +76,9 @@ var errNotStarted = errors.New("systemd has not run it")
 // runAsService asks systemd to run an action, and waits for the report. It stops waiting when ctx ends, or
 // stopGraceTime after stopping is closed. The action then continues. If the cause of ctx is ErrCancelled, it ends the
 // action and still waits for the report.
-func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping <-chan struct{}) (serviceReport, error) {
+func (a Action) runAsService(
+	ctx context.Context, limit time.Duration, stopping <-chan struct{},
+) (serviceReport, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return serviceReport{}, fmt.Errorf("%w: %w", errNotStarted, err)
@@ -126,10 +128,13 @@ func (a Action) runAsService(ctx context.Context, limit time.Duration, stopping 
 		}
 	}()
 	defer context.AfterFunc(ctx, func() { _ = reports.SetReadDeadline(time.Now()) })()
-	start := exec.CommandContext(ctx, "systemd-run", "--quiet", "--collect", "--no-ask-password", "--service-type=oneshot",
-		"--description=action "+a.Name+" of secgossip", "--property=KillMode=process", "--property=TimeoutStartSec=infinity",
+	start := exec.CommandContext(ctx, "systemd-run", "--quiet",
+		"--collect", "--no-ask-password", "--service-type=oneshot",
+		"--description=action "+a.Name+" of secgossip",
+		"--property=KillMode=process", "--property=TimeoutStartSec=infinity",
 		"--setenv="+orderIDVariable+"="+order.ID, "--",
-		strings.ReplaceAll(program, "$", "$$"), serviceArgument, strconv.Itoa(os.Getpid()), strconv.Itoa(orders), strconv.Itoa(pipe[1]))
+		strings.ReplaceAll(program, "$", "$$"), serviceArgument,
+		strconv.Itoa(os.Getpid()), strconv.Itoa(orders), strconv.Itoa(pipe[1]))
 	start.WaitDelay = outputWaitTimeout
 	said, startErr := start.CombinedOutput() // systemd-run may fail although the action runs, so only the report counts
 	unix.Close(orders)
@@ -256,7 +261,8 @@ func readOrder(from *os.File) (o serviceOrder, err error) {
 	if err != nil {
 		return o, err
 	}
-	if stat, ok := info.Sys().(*syscall.Stat_t); !ok || int(stat.Uid) != os.Geteuid() || name != "/memfd:"+orderName+" (deleted)" {
+	if stat, ok := info.Sys().(*syscall.Stat_t); !ok ||
+		int(stat.Uid) != os.Geteuid() || name != "/memfd:"+orderName+" (deleted)" {
 		return o, fmt.Errorf("%q is not an order from an agent", name)
 	}
 	return o, json.NewDecoder(from).Decode(&o)

@@ -209,7 +209,10 @@ func DecodeAnswer(answer []byte, events int) ([]Outcome, error) {
 	outcomes := make([]Outcome, events)
 	for i := range outcomes {
 		ran, never := all[2*i], all[2*i+1]
-		outcomes[i] = Outcome{WaitingCount: ran[0], Runs: ran[1], Failures: ran[2], DroppedCount: never[0], RemovedCount: never[1], MissedCount: never[2]}
+		outcomes[i] = Outcome{
+			WaitingCount: ran[0], Runs: ran[1], Failures: ran[2],
+			DroppedCount: never[0], RemovedCount: never[1], MissedCount: never[2],
+		}
 	}
 	return outcomes, nil
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// minBuiltinQueryVersion is the first minor version of the gossip protocol in which a node in a Go program answers built-in
-// queries itself. Earlier libraries pass these queries to the program, which ignores or misreads them.
+// minBuiltinQueryVersion is the first minor version of the gossip protocol in which a node in a Go program answers
+// built-in queries itself. Earlier libraries pass these queries to the program, which ignores or misreads them.
 const minBuiltinQueryVersion = 9
 
 // MayBeOlderProgram reports whether a member may be a Go program whose library answers no built-in query. protocol and

@@ -120,14 +120,14 @@ func (t *Tracker) progressLocked(name string) *Progress {
 
 func (p *Progress) highestNumber() uint64 { return max(p.Number, p.CurrentValue.Number) }
 
-// isPlausiblyNewer reports whether number is higher than other. It returns false if number is more than maxClockLead ahead of
-// now.
+// isPlausiblyNewer reports whether number is higher than other. It returns false if number is more than maxClockLead
+// ahead of now.
 func isPlausiblyNewer(number, other uint64, now time.Time) bool {
 	return number > other && number <= uint64(now.Add(maxClockLead).UnixMilli())
 }
 
-// ClaimRun reports whether the handler must run for the present value now. The caller then calls EndRun after the run. If
-// the handler waits after a failure, ClaimRun returns the time at which to call it again.
+// ClaimRun reports whether the handler must run for the present value now. The caller then calls EndRun after the run.
+// If the handler waits after a failure, ClaimRun returns the time at which to call it again.
 func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,7 +146,8 @@ func (t *Tracker) ClaimRun(present Value, now time.Time) (isDue bool, next time.
 	return true, time.Time{}
 }
 
-// EndRun records the end of a run that ClaimRun has allowed. An empty failure means that the handler completed the value.
+// EndRun records the end of a run that ClaimRun has allowed. An empty failure means that the handler completed the
+// value.
 func (t *Tracker) EndRun(v Value, text []byte, failure string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

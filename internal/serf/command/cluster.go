@@ -60,7 +60,8 @@ func runMembersCommand(c *call) error {
 	var rows [][]string
 	for _, m := range chosen {
 		v := memberView{
-			Name: m.Name, Addr: (&net.TCPAddr{IP: m.Addr, Port: int(m.Port)}).String(), Port: m.Port, Tags: m.Tags, Status: m.Status,
+			Name: m.Name, Addr: (&net.TCPAddr{IP: m.Addr, Port: int(m.Port)}).String(),
+			Port: m.Port, Tags: m.Tags, Status: m.Status,
 			Protocol: map[string]uint8{"min": m.DelegateMin, "max": m.DelegateMax, "version": m.DelegateCur},
 		}
 		var tags []string
@@ -69,11 +70,14 @@ func runMembersCommand(c *call) error {
 		}
 		row := []string{v.Name, v.Addr, v.Status, strings.Join(tags, ",")}
 		if *detailed {
-			row = append(row, fmt.Sprintf("Protocol Version: %d", m.DelegateCur), fmt.Sprintf("Available Protocol Range: [%d, %d]", m.DelegateMin, m.DelegateMax))
+			row = append(row, fmt.Sprintf("Protocol Version: %d", m.DelegateCur),
+				fmt.Sprintf("Available Protocol Range: [%d, %d]", m.DelegateMin, m.DelegateMax))
 		}
 		views, rows = append(views, v), append(rows, row)
 	}
-	return c.printResultAs(*format, map[string][]memberView{"members": views}, func() string { return formatColumns(rows) })
+	return c.printResultAs(*format, map[string][]memberView{"members": views}, func() string {
+		return formatColumns(rows)
+	})
 }
 
 func runInfoCommand(c *call) error {

@@ -18,7 +18,8 @@ import (
 func (c *call) nameAndPayload() (name string, payload []byte, err error) {
 	switch len(c.args) {
 	case 0:
-		return "", nil, usageError(fmt.Sprintf("%s %s name must be specified.", map[string]string{"event": "An", "query": "A"}[c.name], c.name))
+		return "", nil, usageError(fmt.Sprintf("%s %s name must be specified.",
+			map[string]string{"event": "An", "query": "A"}[c.name], c.name))
 	case 1:
 		return c.args[0], nil, nil
 	case 2:
@@ -133,7 +134,9 @@ func runReachabilityCommand(c *call) error {
 	begun := time.Now()
 	last := begun
 	acks := make(map[string]bool)
-	err = agent.Query(ctx, serf.Query{Name: "_serf_ping", RequestAck: true}, func() { c.printSerfLine("Starting reachability test...") }, func(r serf.QueryRecord) {
+	err = agent.Query(ctx, serf.Query{Name: "_serf_ping", RequestAck: true}, func() {
+		c.printSerfLine("Starting reachability test...")
+	}, func(r serf.QueryRecord) {
 		acks[r.From] = true
 		last = time.Now()
 		if *verbose {
@@ -147,7 +150,8 @@ func runReachabilityCommand(c *call) error {
 		return withPrefix("Error sending query", err)
 	}
 	if *verbose {
-		c.printSerfLine("Query time: %0.2f sec, time to last response: %0.2f sec", time.Since(begun).Seconds(), last.Sub(begun).Seconds())
+		c.printSerfLine("Query time: %0.2f sec, time to last response: %0.2f sec",
+			time.Since(begun).Seconds(), last.Sub(begun).Seconds())
 	}
 	var missing []string
 	for _, name := range live {

@@ -21,7 +21,8 @@ func (t *translation) avoidSerfConflicts() {
 		if hosts := t.settingList(key); len(hosts) > 0 {
 			o, _ := optionOf(key)
 			delete(t.settings, o.setting)
-			t.addRemark(key, fmt.Sprintf("left out: Serf answers at %s, and `enroll` has noted where the members are", strings.Join(hosts, ", ")))
+			t.addRemark(key, fmt.Sprintf("left out: Serf answers at %s, and `enroll` has noted where the members are",
+				strings.Join(hosts, ", ")))
 		}
 	}
 	if len(t.settingList("event_handlers")) > 0 {
@@ -29,7 +30,8 @@ func (t *translation) avoidSerfConflicts() {
 		t.addRemark("event_handlers", "left out: Serf runs them, until you move them from its settings to those here")
 	}
 	t.settings["bind"] = withPort(t.settings["bind"], "0.0.0.0", alternateGossipPort)
-	t.addRemark("bind", fmt.Sprintf("%s here, because Serf has its port. Open port %s, TCP and UDP", t.settings["bind"], alternateGossipPort))
+	t.addRemark("bind", fmt.Sprintf("%s here, because Serf has its port. Open port %s, TCP and UDP",
+		t.settings["bind"], alternateGossipPort))
 	if all, ok := t.settings["advertise"].([]string); ok {
 		t.settings["advertise"] = []string{withPort(all[0], "", alternateGossipPort)}
 	}

@@ -63,7 +63,8 @@ func (c Config) Translate(host Host) (map[string]any, []Remark, error) {
 	}
 	if name := c.settingText("discover"); name != "" {
 		if t.settings["discover"] = discoveryName(name); t.settings["discover"] != name {
-			t.addRemark("discover", fmt.Sprintf("%s here, since names have a to z, 0 to 9 and -", t.settings["discover"]))
+			t.addRemark("discover",
+				fmt.Sprintf("%s here, since names have a to z, 0 to 9 and -", t.settings["discover"]))
 		}
 	}
 	return t.settings, t.remarks, errors.Join(t.problems...)
@@ -105,11 +106,13 @@ func (t *translation) addImpliedTags(host Host) {
 		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			t.addRemark("tags_file", fmt.Sprintf("there is no file %s here, so no tags were taken over; set them by `tag`", path))
+			t.addRemark("tags_file",
+				fmt.Sprintf("there is no file %s here, so no tags were taken over; set them by `tag`", path))
 		case err != nil:
 			t.addProblem("tags_file", err)
 		default:
-			t.addRemark("tags_file", "its tags were taken over; those that clients set from now on are kept in the state directory")
+			t.addRemark("tags_file",
+				"its tags were taken over; those that clients set from now on are kept in the state directory")
 		}
 	}
 	for name, value := range t.settingTable("tags") {
@@ -138,7 +141,8 @@ func (t *translation) warnOfHandlers() {
 			continue
 		}
 		for filter := range strings.SplitSeq(filters, ",") {
-			if _, name, named := strings.Cut(filter, ":"); named && name != "" && (len(name) > maxEventName || !eventNamePattern().MatchString(name)) {
+			if _, name, named := strings.Cut(filter, ":"); named && name != "" &&
+				(len(name) > maxEventName || !eventNamePattern().MatchString(name)) {
 				t.addRemark("event_handlers", fmt.Sprintf("no event here can be called %q: names have 1 to 64 letters, digits, dots, underscores, dashes, colons and @, a letter or digit first", name))
 			}
 		}
@@ -209,12 +213,14 @@ func (t *translation) bindToInterface(name string, host Host) {
 	addresses, err := interfaceAddresses(name)
 	switch {
 	case err != nil && host.IsForAnotherHost:
-		t.addRemark("interface", fmt.Sprintf("this host has no address on %s: set `bind` to the one that the agent's host has there", name))
+		t.addRemark("interface",
+			fmt.Sprintf("this host has no address on %s: set `bind` to the one that the agent's host has there", name))
 	case err != nil:
 		t.addProblem("interface", err)
 		return
 	case on != "" && on != "0.0.0.0":
-		if given, err := netip.ParseAddr(on); err == nil && !slices.Contains(addresses, given.Unmap()) && !host.IsForAnotherHost {
+		if given, err := netip.ParseAddr(on); err == nil &&
+			!slices.Contains(addresses, given.Unmap()) && !host.IsForAnotherHost {
 			t.addProblem("interface", fmt.Errorf("%s has no address %s", name, on))
 		}
 	default:

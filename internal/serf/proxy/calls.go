@@ -22,8 +22,8 @@ type call struct {
 	stop    context.CancelFunc
 }
 
-// startStreamingCall runs a stream, monitor or query in the background until it ends or is stopped. It returns as soon as the
-// reply to the request was sent.
+// startStreamingCall runs a stream, monitor or query in the background until it ends or is stopped. It returns as soon
+// as the reply to the request was sent.
 func (c *connection) startStreamingCall(command string, seq uint64, run func(ctx context.Context, began func()) error) {
 	ctx, stop := context.WithCancel(c.ctx)
 	this := &call{command: command, seq: seq, stop: stop}

@@ -94,8 +94,9 @@ func New(config Config) (*Proxy, error) {
 		isKeyRequired:   config.AuthKey != "",
 		allowedCommands: make(map[string]bool),
 		// All connections come from loopback, so the limit per source equals the total limit.
-		unauthenticatedSlots: slots.New(slots.Limits{Total: maxUnauthenticated, PerSource: maxUnauthenticated}, func(netip.Prefix) bool { return false }),
-		programs:             make(chan struct{}, maxPrograms),
+		unauthenticatedSlots: slots.New(slots.Limits{Total: maxUnauthenticated, PerSource: maxUnauthenticated},
+			func(netip.Prefix) bool { return false }),
+		programs: make(chan struct{}, maxPrograms),
 	}
 	if p.explain == nil {
 		p.explain = rpc.ErrorText
@@ -110,7 +111,8 @@ func New(config Config) (*Proxy, error) {
 		case slices.Contains(changing, name):
 			p.allowedCommands[name] = true
 		default:
-			return nil, fmt.Errorf("%q: %w: want %s or %s", name, ErrInvalidAllowEntry, strings.Join(changing, ", "), AllowAll)
+			return nil, fmt.Errorf("%q: %w: want %s or %s",
+				name, ErrInvalidAllowEntry, strings.Join(changing, ", "), AllowAll)
 		}
 	}
 	return p, nil
@@ -141,7 +143,8 @@ func (p *Proxy) Serve(ctx context.Context, listener net.Listener) {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { listener.Close() })()
 	p.unauthenticatedSlots.Serve(ctx, listener, func() {}, func(place *slots.Conn) {
-		p.serveProgram(ctx, place.Conn, func() { place.Release() }) // a connection that has lost its slot is already closed
+		// A connection that has lost its slot is already closed.
+		p.serveProgram(ctx, place.Conn, func() { place.Release() })
 	})
 	listener.Close()
 }

@@ -24,7 +24,9 @@ func (r *Rotator) applyKeyring(news [][]byte) {
 	for _, info := range r.ledger.file.Keyring().List() {
 		if e := r.ledger.readEpoch(info.Number); e.Number != 0 {
 			secrets[e.Number] = e.Secret
-			held[e.Number] = Event{Number: e.Number, Reason: e.install.Reason, Keeper: e.install.Keeper, Fingerprint: info.Fingerprint}
+			held[e.Number] = Event{
+				Number: e.Number, Reason: e.install.Reason, Keeper: e.install.Keeper, Fingerprint: info.Fingerprint,
+			}
 		}
 	}
 	before, primary := r.inUse.Load().number, r.ledger.PrimaryEpoch()
@@ -176,7 +178,9 @@ const catchUpAttempts = 6
 // be dialled. It returns false if no member can be dialled. If all attempts fail, a later sync delivers the
 // epoch.
 func (r *Rotator) catchUpElsewhere(wanted []wire.SecretRequest) bool {
-	others := slices.DeleteFunc(slices.Clone(r.config.Members.Peers()), func(p *guard.Peer) bool { return !r.transport.CanDial(p) })
+	others := slices.DeleteFunc(slices.Clone(r.config.Members.Peers()), func(p *guard.Peer) bool {
+		return !r.transport.CanDial(p)
+	})
 	pause := 50 * time.Millisecond
 	for try := 0; try < catchUpAttempts && len(others) > 0 && retry.Sleep(r.ctx, pause); try++ {
 		_, _ = r.syncWith(r.ctx, others[rand.IntN(len(others))]) // on error, try another member

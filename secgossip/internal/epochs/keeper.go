@@ -56,16 +56,19 @@ func (r *Rotator) RunKeeperTasks() {
 		r.announcePrimary(turns)
 		now := r.config.Clock.Cluster()
 		if turns.shouldAct(taskSignAgain, len(r.revocationsToSignAgain(now)) > 0, before) {
-			turns.noteAttempt(taskSignAgain, r.config.Logger, "cannot sign revocations again", r.signRevocationsAgain(now))
+			turns.noteAttempt(taskSignAgain, r.config.Logger,
+				"cannot sign revocations again", r.signRevocationsAgain(now))
 		}
 		reason := r.rotationReason(now)
 		sum, _ := r.revocations.Checksum()
 		switch {
-		case turns.shouldAct(taskRotate, reason != "" && !turns.hasRotatedFor(reason, sum, before), r.keepersToWaitFor(before, now)):
+		case turns.shouldAct(taskRotate, reason != "" &&
+			!turns.hasRotatedFor(reason, sum, before), r.keepersToWaitFor(before, now)):
 			r.rotateAutomatically(turns, reason)
 		case time.Since(asked) >= finishRetryInterval:
 			asked = time.Now()
-			if older := r.leftoverEpochs(now); turns.shouldAct(taskFinish, len(older) > 0 && (before == 0 || !r.hasLaggingMember()), before) {
+			if older := r.leftoverEpochs(now); turns.shouldAct(taskFinish, len(older) > 0 &&
+				(before == 0 || !r.hasLaggingMember()), before) {
 				r.finishRotation(turns, older)
 			}
 		case before == 0:
@@ -99,7 +102,8 @@ func (r *Rotator) rotationReason(now time.Time) string {
 		return reasonRevocation
 	case r.isUnderFormerRoot(primary.Number):
 		return "new root"
-	case primary.Number > 0 && primary.Number <= r.ledger.HighestRevokedKeeperEpoch() && r.isRotationOver(primary.Created, now):
+	case primary.Number > 0 && primary.Number <= r.ledger.HighestRevokedKeeperEpoch() &&
+		r.isRotationOver(primary.Created, now):
 		return reasonRevocation // the wait limits the rate, because an attacker may hold the revoked key
 	case begun && install.Reason != reasonByHand && (r.isRotationOver(install.IssuedAt, now) || r.isAbandoned(install)):
 		return "resumed" // the keeper that began the rotation has stopped
@@ -140,7 +144,8 @@ func (r *Rotator) isAbandoned(install *Statement) bool {
 func (r *Rotator) isEpochExposed(now time.Time) bool {
 	sum, since := r.revocations.Checksum()
 	held := now.Sub(since) // negative if the clock was ahead then
-	if r.ledger.InstallStatement(r.ledger.PrimaryEpoch()).RevocationsDigest == sum || held >= 0 && held < KeeperCheckInterval {
+	if r.ledger.InstallStatement(r.ledger.PrimaryEpoch()).RevocationsDigest == sum ||
+		held >= 0 && held < KeeperCheckInterval {
 		return false
 	}
 	begun, ok := r.ledger.findUnused(now)
@@ -155,7 +160,9 @@ func (r *Rotator) IsEpochBeforeTrustList() bool {
 	}
 	named := r.ledger.InstallStatement(r.ledger.PrimaryEpoch()).NamedRevocations
 	for _, list := range r.config.Trust.TrustListIDs() {
-		if !slices.ContainsFunc(named, func(revocation wire.NamedRevocation) bool { return revocation.Subject == list }) {
+		if !slices.ContainsFunc(named, func(revocation wire.NamedRevocation) bool {
+			return revocation.Subject == list
+		}) {
 			return true
 		}
 	}
@@ -184,7 +191,8 @@ func (r *Rotator) rotateAutomatically(turns *keeperTurns, reason string) {
 	if r.ctx.Err() != nil || errors.Is(err, ErrRotating) {
 		return
 	}
-	turns.noteAttempt(taskRotate, r.config.Logger.With(slog.String("reason", reason)), "rotation failed; the agent retries", err)
+	turns.noteAttempt(taskRotate, r.config.Logger.With(slog.String("reason", reason)),
+		"rotation failed; the agent retries", err)
 	if err != nil {
 		return
 	}
@@ -231,12 +239,15 @@ func (r *Rotator) leftoverEpochs(now time.Time) []keyring.EpochInfo {
 // hasLaggingMember reports whether a live member has not reported that it uses the primary epoch.
 func (r *Rotator) hasLaggingMember() bool {
 	primary := r.ledger.State().PrimaryEpoch
-	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool { return r.transport.PeerStatus(p).State.PrimaryEpoch < primary })
+	return slices.ContainsFunc(r.config.Members.Peers(), func(p *guard.Peer) bool {
+		return r.transport.PeerStatus(p).State.PrimaryEpoch < primary
+	})
 }
 
 // finishRotation removes the older epochs if no live member needs them any more.
 func (r *Rotator) finishRotation(turns *keeperTurns, older []keyring.EpochInfo) {
-	if len(r.laggingMembers(r.ctx, r.ledger.PrimaryEpoch())) > 0 || !r.signMu.TryLock() { // if locked, a rotation step is running
+	// If locked, a rotation step is running.
+	if len(r.laggingMembers(r.ctx, r.ledger.PrimaryEpoch())) > 0 || !r.signMu.TryLock() {
 		return
 	}
 	defer r.signMu.Unlock()

@@ -48,12 +48,16 @@ const MaxPendingEpochs = 4
 
 // NewLedger returns the Ledger of a keyring. It shares the dependencies of revocations.
 func NewLedger(file *keyring.File, revocations *Revocations) *Ledger {
-	return &Ledger{config: revocations.config, file: file, revocations: revocations, pendingEpochs: make(map[uint64]*pendingEpoch), onChange: func([][]byte) {}}
+	return &Ledger{
+		config: revocations.config, file: file, revocations: revocations,
+		pendingEpochs: make(map[uint64]*pendingEpoch), onChange: func([][]byte) {},
+	}
 }
 
 // ErrUnwritten is returned if the keyring cannot be written. The keyring is then unchanged, because a node
 // must not use an epoch that it would lose in a crash.
-var ErrUnwritten = errors.New("the keyring cannot be written, so this node keeps its current keys: free disk space, and the agent retries")
+var ErrUnwritten = errors.New(
+	"the keyring cannot be written, so this node keeps its current keys: free disk space, and the agent retries")
 
 // updateLocked applies change to the keyring, on disk first. It reports the result of the write to WriteFailures.
 func (l *Ledger) updateLocked(change func(k *keyring.Keyring) error) error {
@@ -182,7 +186,8 @@ const MaxEpochNumberJump = 1 << 20
 // noteRevokedEpochLocked records the number of an epoch that a revoked keeper has announced. Nodes that
 // installed this epoch before the revocation need a higher number for the next epoch.
 func (l *Ledger) noteRevokedEpochLocked(s *Statement, now time.Time) {
-	if highest := l.State().HighestEpoch; highest > 0 && s.Number <= highest+MaxEpochNumberJump && !l.isTooOldLocked(s, now) {
+	if highest := l.State().HighestEpoch; highest > 0 &&
+		s.Number <= highest+MaxEpochNumberJump && !l.isTooOldLocked(s, now) {
 		l.highestRevoked = max(l.highestRevoked, s.Number)
 	}
 }
@@ -229,7 +234,8 @@ func (l *Ledger) addPendingEpochLocked(s *Statement, now time.Time) (bool, error
 	if _, room := findRoomForEpoch(l.file.Keyring(), s.Number); !held && !room {
 		return false, nil // the keyring is full of later epochs
 	}
-	if p := l.pendingEpochs[s.Number]; p != nil && (p.commitment == s.Commitment || !winsTieBreak(s.Raw, p.statements[0])) {
+	if p := l.pendingEpochs[s.Number]; p != nil &&
+		(p.commitment == s.Commitment || !winsTieBreak(s.Raw, p.statements[0])) {
 		return false, nil
 	}
 	if l.pendingEpochs[s.Number] == nil && !l.makeRoomLocked(s.Number) {
@@ -408,7 +414,8 @@ func (l *Ledger) installPending(number uint64, secret *keyring.Secret) (statemen
 		if _, held := k.Get(number); held {
 			add = (*keyring.Keyring).Replace
 		}
-		if err := add(k, keyring.Epoch{Number: number, Created: p.issuedAt, Statement: body, Secret: secret}); err != nil {
+		if err := add(k,
+			keyring.Epoch{Number: number, Created: p.issuedAt, Statement: body, Secret: secret}); err != nil {
 			return err
 		}
 		if p.hasUse && number > k.Primary().Number {

@@ -74,7 +74,9 @@ func checkCluster(statements []byte, cluster pki.ClusterID) error {
 	return signed.Verify(key, cluster)
 }
 
-func installFirstEpoch(ring *keyring.Keyring, secret *keyring.Secret, founder Founder, trust *pki.Trust, now time.Time) error {
+func installFirstEpoch(
+	ring *keyring.Keyring, secret *keyring.Secret, founder Founder, trust *pki.Trust, now time.Time,
+) error {
 	said := wire.Statement{
 		Number:     1,
 		Commitment: secret.Commitment(),

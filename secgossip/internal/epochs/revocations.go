@@ -55,11 +55,12 @@ type revocationSet struct {
 	names map[kindAndName]time.Time // identities issued before this time are revoked
 	keys  map[[32]byte]time.Time
 
-	list        []*VerifiedRevocation // revocations by the root key first, then oldest first
-	issueTimes  map[[wire.SubjectSize]byte]time.Time
-	digest      [32]byte                         // hash of the signed revocations
-	sum         [wire.RevocationsDigestSize]byte // hash of subjects, cutoff times and trust lists; zero if there are none
-	effectiveAt time.Time                        // when this set took effect; zero if it was loaded at startup
+	list       []*VerifiedRevocation // revocations by the root key first, then oldest first
+	issueTimes map[[wire.SubjectSize]byte]time.Time
+	digest     [32]byte // hash of the signed revocations
+	// hash of subjects, cutoff times and trust lists; zero if there are none
+	sum         [wire.RevocationsDigestSize]byte
+	effectiveAt time.Time // when this set took effect; zero if it was loaded at startup
 }
 
 type kindAndName struct {
@@ -82,12 +83,12 @@ const (
 	// certificate lifetime plus a margin for wrong clocks and old backups.
 	Retention = pki.RootLife + 30*24*time.Hour
 
-	// evictionDroppableAfter is the time after an eviction from which keepers no longer renew an evicted certificate with
-	// the default lifetime.
+	// evictionDroppableAfter is the time after an eviction from which keepers no longer renew an evicted certificate
+	// with the default lifetime.
 	evictionDroppableAfter = pki.ClientLife + pki.ReturnTime
 
-	// maxListedRevocationAge is the maximum age of the revocations that the install statement of an epoch lists. Every node that
-	// was online within the last month has the older revocations.
+	// maxListedRevocationAge is the maximum age of the revocations that the install statement of an epoch lists. Every
+	// node that was online within the last month has the older revocations.
 	maxListedRevocationAge = 30 * 24 * time.Hour
 
 	// signAgainMargin is how long before the expiry of its signer's issuer another keeper signs a revocation
@@ -106,7 +107,8 @@ const (
 )
 
 // ErrRevocations is returned if the cluster cannot hold another revocation.
-var ErrRevocations = fmt.Errorf("the limit of %d revocations is reached: an eviction frees its slot after 120 days", wire.MaxRevocations)
+var ErrRevocations = fmt.Errorf("the limit of %d revocations is reached: an eviction frees its slot after 120 days",
+	wire.MaxRevocations)
 
 // errSelfRevocation is returned if a keeper revokes its own name or key.
 var errSelfRevocation = errors.New("a keeper revokes itself")
@@ -154,9 +156,12 @@ func NewRevocations(config RevocationsConfig) *Revocations {
 // VerifyRevocation verifies a revocation with the credential of its keeper. The credential must have been
 // valid when the revocation was issued. VerifyRevocation does not check whether the keeper was revoked;
 // activeSet does that.
-func VerifyRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential []byte, now time.Time) (*VerifiedRevocation, error) {
+func VerifyRevocation(
+	trust *pki.Trust, signed wire.SignedRevocation, credential []byte, now time.Time,
+) (*VerifiedRevocation, error) {
 	if signed.IssuedAt.After(now.Add(MaxRevocationAhead)) {
-		return nil, fmt.Errorf("revocation is dated %s, more than %v ahead", signed.IssuedAt.UTC().Format(time.RFC3339), MaxRevocationAhead)
+		return nil, fmt.Errorf("revocation is dated %s, more than %v ahead",
+			signed.IssuedAt.UTC().Format(time.RFC3339), MaxRevocationAhead)
 	}
 	keeper, err := trust.VerifyFormer(credential, signed.IssuedAt)
 	if err != nil {
@@ -169,7 +174,9 @@ func VerifyRevocation(trust *pki.Trust, signed wire.SignedRevocation, credential
 }
 
 // verifyRevocationSignature is like VerifyRevocation, but takes a credential that is already verified.
-func verifyRevocationSignature(trust *pki.Trust, signed wire.SignedRevocation, credential []byte, keeper *pki.Credential) (*VerifiedRevocation, error) {
+func verifyRevocationSignature(
+	trust *pki.Trust, signed wire.SignedRevocation, credential []byte, keeper *pki.Credential,
+) (*VerifiedRevocation, error) {
 	if keeper.Kind != pki.KindNode || !keeper.HasRole(pki.RoleKeeper) || string(keeper.Name) != signed.Keeper {
 		return nil, errNotKeeper
 	}
@@ -275,30 +282,37 @@ func (r *Revocations) activeSet(held map[wire.Subject]*VerifiedRevocation, now t
 		}
 		spare := -1
 		if len(f.list) > wire.MaxRevocations {
-			spare = slices.IndexFunc(f.list, func(revocation *VerifiedRevocation) bool { return r.isDroppable(revocation, now) })
+			spare = slices.IndexFunc(f.list, func(revocation *VerifiedRevocation) bool {
+				return r.isDroppable(revocation, now)
+			})
 		}
 		if spare < 0 {
 			return f
 		}
-		latest = slices.DeleteFunc(latest, func(revocation *VerifiedRevocation) bool { return revocation == f.list[spare] })
+		latest = slices.DeleteFunc(latest, func(revocation *VerifiedRevocation) bool {
+			return revocation == f.list[spare]
+		})
 	}
 }
 
 // isDroppable reports whether a revocation may be dropped to make room for a later revocation. This applies to
-// revocations that are older than evictionDroppableAfter, and to revocations of a node name without a key. It never applies to
-// a ban, a revocation by the root key, or an identity that a keeper could still renew.
+// revocations that are older than evictionDroppableAfter, and to revocations of a node name without a key. It never
+// applies to a ban, a revocation by the root key, or an identity that a keeper could still renew.
 func (r *Revocations) isDroppable(revocation *VerifiedRevocation, now time.Time) bool {
 	isOfRootKey := revocation.isByRoot && isRootKeeper(revocation.Keeper)
 	isUnused := revocation.Kind == wire.KindNode && revocation.Key == [32]byte{}
-	if revocation.Verb == wire.VerbBan || isOfRootKey || !isUnused && now.Sub(revocation.IssuedBefore) < evictionDroppableAfter {
+	if revocation.Verb == wire.VerbBan || isOfRootKey ||
+		!isUnused && now.Sub(revocation.IssuedBefore) < evictionDroppableAfter {
 		return false
 	}
-	return r.config.FirstSeen == nil || !r.config.FirstSeen.HasRenewableIdentity(pki.Kind(revocation.Kind), pki.Name(revocation.Name))
+	return r.config.FirstSeen == nil ||
+		!r.config.FirstSeen.HasRenewableIdentity(pki.Kind(revocation.Kind), pki.Name(revocation.Name))
 }
 
 // hasRevoked reports whether a keeper is revoked.
 func (s *revocationSet) hasRevoked(keeper *pki.Credential) bool {
-	return s.isIdentityRevoked(wire.KindNode, string(keeper.Name), keeper.SigningKey, keeper.NotBefore.Add(pki.Backdate))
+	return s.isIdentityRevoked(wire.KindNode, string(keeper.Name),
+		keeper.SigningKey, keeper.NotBefore.Add(pki.Backdate))
 }
 
 // computeDigests sets the fields digest, sum and issueTimes. The sum covers the trust lists, because a changed sum
@@ -337,7 +351,9 @@ func (r *Revocations) Revocations() [][]byte { return encodeRevocationPairs(r.se
 
 // NodeRevocations is like Revocations, but omits the revocations of clients.
 func (r *Revocations) NodeRevocations() [][]byte {
-	return encodeRevocationPairs(slices.DeleteFunc(slices.Clone(r.List()), func(revocation *VerifiedRevocation) bool { return revocation.Kind != wire.KindNode }))
+	return encodeRevocationPairs(slices.DeleteFunc(slices.Clone(r.List()), func(revocation *VerifiedRevocation) bool {
+		return revocation.Kind != wire.KindNode
+	}))
 }
 
 // encodeRevocationPairs encodes revocations as pairs of revocation and credential, for the network and the disk.
@@ -374,7 +390,8 @@ func (r *VerifiedRevocation) replacedRootRevocation() *VerifiedRevocation {
 // ListForNode returns the revocations that match the name or the key of a node.
 func (r *Revocations) ListForNode(node pki.Name, key ed25519.PublicKey) []*VerifiedRevocation {
 	return slices.DeleteFunc(slices.Clone(r.List()), func(revocation *VerifiedRevocation) bool {
-		return !(revocation.Kind == wire.KindNode && revocation.Name == string(node)) && !bytes.Equal(revocation.Key[:], key)
+		return !(revocation.Kind == wire.KindNode && revocation.Name == string(node)) &&
+			!bytes.Equal(revocation.Key[:], key)
 	})
 }
 
@@ -391,8 +408,8 @@ func (r *Revocations) RevocationsOf(node pki.Name, key ed25519.PublicKey) (issue
 	return issuers, encodeRevocationPairs(all)
 }
 
-// Checksum returns the checksum for wire.Statement.RevocationsDigest and the time at which the current set of revocations
-// took effect.
+// Checksum returns the checksum for wire.Statement.RevocationsDigest and the time at which the current set of
+// revocations took effect.
 func (r *Revocations) Checksum() (sum [wire.RevocationsDigestSize]byte, since time.Time) {
 	f := r.setInForce.Load()
 	return f.sum, f.effectiveAt
@@ -407,7 +424,9 @@ func (r *Revocations) List() []*VerifiedRevocation { return r.setInForce.Load().
 
 // NamedRevocations returns the revocation checksum and the list of recent revocations for a new install statement.
 // The list also has an entry for each trust list.
-func (r *Revocations) NamedRevocations(now time.Time) (sum [wire.RevocationsDigestSize]byte, named []wire.NamedRevocation) {
+func (r *Revocations) NamedRevocations(
+	now time.Time,
+) (sum [wire.RevocationsDigestSize]byte, named []wire.NamedRevocation) {
 	f := r.setInForce.Load()
 	// Agents up to version 1.8 do not store trust lists. The statement includes each list as a revocation that these
 	// agents lack, so that they do not pass the secret to other hosts.
@@ -589,8 +608,8 @@ func (r *Revocations) notifyObserver(news [][]byte) {
 	}
 }
 
-// announceNews logs each new revocation, and then notifies the observer. For a large batch, such as a new member receives,
-// it logs only the count.
+// announceNews logs each new revocation, and then notifies the observer. For a large batch, such as a new member
+// receives, it logs only the count.
 func (r *Revocations) announceNews(news []*VerifiedRevocation) {
 	defer r.notifyObserver(encodeRevocationPairs(news))
 	const most = 8
@@ -599,14 +618,17 @@ func (r *Revocations) announceNews(news []*VerifiedRevocation) {
 		return
 	}
 	for _, revocation := range news {
-		r.config.Logger.Info("identity revoked", slog.String("verb", revocation.Verb.String()), slog.String("subject", revocation.Name),
+		r.config.Logger.Info("identity revoked", slog.String("verb", revocation.Verb.String()),
+			slog.String("subject", revocation.Name),
 			slog.String("keeper", revocation.Keeper), slog.String("reason", revocation.Reason))
 	}
 }
 
 // ByName returns the revocations with the given kind and name.
 func (r *Revocations) ByName(kind wire.Kind, name string) []*VerifiedRevocation {
-	return slices.DeleteFunc(slices.Clone(r.List()), func(revocation *VerifiedRevocation) bool { return revocation.Kind != kind || revocation.Name != name })
+	return slices.DeleteFunc(slices.Clone(r.List()), func(revocation *VerifiedRevocation) bool {
+		return revocation.Kind != kind || revocation.Name != name
+	})
 }
 
 // ListNeedingNewSignature returns the revocations that new members would reject now or soon. Either their keeper is

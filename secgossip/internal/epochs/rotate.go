@@ -118,7 +118,10 @@ func (r *Rotator) fingerprintOf(number uint64) string {
 
 // removeStatement returns the unsigned statement that removes an epoch.
 func removeStatement(old storedEpoch) wire.Statement {
-	return wire.Statement{Number: old.Number, PreviousDigest: old.install.PreviousDigest, Commitment: old.Secret.Commitment(), Reason: "rotated"}
+	return wire.Statement{
+		Number: old.Number, PreviousDigest: old.install.PreviousDigest,
+		Commitment: old.Secret.Commitment(), Reason: "rotated",
+	}
 }
 
 // missingMembers returns the names of the expected members that are not in reached.
@@ -143,7 +146,10 @@ func (r *Rotator) BeginRotation(reason string) (*Statement, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := wire.Statement{Number: r.ledger.NextNumber(), Commitment: secret.Commitment(), Reason: reason, RevocationsDigest: sum, NamedRevocations: named}
+	s := wire.Statement{
+		Number: r.ledger.NextNumber(), Commitment: secret.Commitment(),
+		Reason: reason, RevocationsDigest: sum, NamedRevocations: named,
+	}
 	if previous := r.ledger.InstallStatement(r.ledger.State().HighestEpoch); previous.Raw != nil {
 		s.PreviousDigest = sha256.Sum256(previous.Raw)
 	}
@@ -233,7 +239,10 @@ func (r *Rotator) Distribute(ctx context.Context, s *Statement, report func(Prog
 			}
 		}
 		if len(waiting) == 0 || ctx.Err() != nil {
-			return Rotation{Epoch: s.Number, Fingerprint: r.fingerprintOf(s.Number), Using: len(reached) + 1, Missing: r.missingMembers(reached)}, len(waiting) == 0
+			return Rotation{
+				Epoch: s.Number, Fingerprint: r.fingerprintOf(s.Number),
+				Using: len(reached) + 1, Missing: r.missingMembers(reached),
+			}, len(waiting) == 0
 		}
 		if len(reached) > before {
 			quiet.Reset(reportWithin)

@@ -66,7 +66,8 @@ type Config struct {
 	Trust *pki.Trust
 
 	RotateEvery time.Duration // age at which an epoch is replaced
-	VolumeMark  uint64        // cluster-wide packet count at which an epoch is replaced; default: rotationPacketThreshold
+	// cluster-wide packet count at which an epoch is replaced; default: rotationPacketThreshold
+	VolumeMark uint64
 
 	Clock           *members.Clock
 	Roster          *guard.Roster

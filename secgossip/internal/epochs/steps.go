@@ -46,7 +46,8 @@ func (r *Rotator) Use(ctx context.Context, number uint64, report func(Progress))
 		case !ok:
 			return Rotation{}, fmt.Errorf("%w: epoch %d is not installed on this node", ErrStep, number)
 		case number <= primary:
-			return Rotation{}, fmt.Errorf("%w: epoch %d is active, and an older one cannot be activated", ErrStep, primary)
+			return Rotation{}, fmt.Errorf("%w: epoch %d is active, and an older one cannot be activated",
+				ErrStep, primary)
 		}
 		use, err := r.signAndApply(install.Statement, wire.ActionUse)
 		if err != nil {

@@ -29,8 +29,8 @@ const (
 	// * maxSealRate).
 	minVolumeAge = 10 * time.Minute
 
-	// maxCountedEpochAge caps the age in sumPacketCounts, so that the sum cannot overflow: 2^18 packets/s * 2^26 s * 2^12
-	// members.
+	// maxCountedEpochAge caps the age in sumPacketCounts, so that the sum cannot overflow: 2^18 packets/s * 2^26 s *
+	// 2^12 members.
 	maxCountedEpochAge = 1 << 26 * time.Second
 
 	// The acting keeper syncs with members whose last sync is older than staleSyncAge, with syncsPerRound

@@ -71,7 +71,8 @@ func (b *Bus) History(request wire.HistoryRequest, send func(items [][]byte, exp
 		if known && entry.Has(marked.Sequence) || !known && expired && e.expiresAt.Before(request.StartTime) {
 			return nil
 		}
-		if expired != areExpired || len(items) == wire.MaxRepairItems || size+wire.LengthSize+len(e.raw) > wire.MaxRepair {
+		if expired != areExpired || len(items) == wire.MaxRepairItems ||
+			size+wire.LengthSize+len(e.raw) > wire.MaxRepair {
 			if err := flush(); err != nil {
 				return err
 			}
@@ -132,7 +133,8 @@ func (b *Bus) catchUp(first *guard.Peer) {
 		}
 		asked[string(from.Name)] = true
 		if err := b.readHistory(from, b.missedSince, fullHintRange[0], fullHintRange[1]); err != nil {
-			b.logger.Debug("cannot read the event log of a member", slog.String("node", string(from.Name)), slog.Any("error", err))
+			b.logger.Debug("cannot read the event log of a member",
+				slog.String("node", string(from.Name)), slog.Any("error", err))
 		} else {
 			read++
 		}
@@ -178,7 +180,8 @@ func (b *Bus) handleExpired(raw []byte) {
 			return
 		}
 		event.Origin = string(origin.Name)
-		ready, _ := b.store.addEvent(marked, raw, Event{}, false, b.origins.baselineFor(marked.OriginSequence), b.config.Now())
+		ready, _ := b.store.addEvent(marked, raw, Event{}, false,
+			b.origins.baselineFor(marked.OriginSequence), b.config.Now())
 		b.queueArrivals(ready)
 	}
 	if !had && !b.isStale(event, true) && event.isFor(string(b.config.Name), b.config.Members.OwnTags()) {

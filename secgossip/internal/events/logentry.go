@@ -54,8 +54,8 @@ func (e *loggedEvent) loggedSize() int64 { return int64(logEntryHeaderSize + 25 
 // logChunk is the number of bytes that read takes from a file at a time. It must exceed the largest entry.
 const logChunk = 64 << 10
 
-// readFileEntries calls take for each entry of a file, from the end of the obsolete part up to the first incomplete entry. take
-// must not keep the raw bytes of the event.
+// readFileEntries calls take for each entry of a file, from the end of the obsolete part up to the first incomplete
+// entry. take must not keep the raw bytes of the event.
 func (l *log) readFileEntries(f *logFile, take func(kind byte, e loggedEvent)) error {
 	file, err := os.Open(f.path)
 	if err != nil {
@@ -76,7 +76,8 @@ func (l *log) readFileEntries(f *logFile, take func(kind byte, e loggedEvent)) e
 	case string(head[:len(logMagic)]) != logMagic:
 		return fmt.Errorf("%s: %w: the file has no event log header", f.path, persist.ErrDamaged)
 	case pki.ClusterID(head[len(logMagic):]) != l.cluster:
-		return fmt.Errorf("%s: %w: of another cluster; move the file away, or use the home that it belongs to", f.path, pki.ErrForeign)
+		return fmt.Errorf("%s: %w: of another cluster; move the file away, or use the home that it belongs to",
+			f.path, pki.ErrForeign)
 	}
 	chunk := make([]byte, min(logChunk, max(0, f.size-f.obsoletePart.Size)))
 	for offset := max(int64(len(head)), f.obsoletePart.Size); ; {
@@ -130,7 +131,8 @@ func parseLogEntry(body []byte) (kind byte, e loggedEvent, ok bool) {
 	case kind != logNoAckNeeded && kind != logNeedsAck || len(body) < 25:
 		return kind, e, false
 	}
-	e.expiresAt, e.raw, e.needsAck = time.UnixMilli(int64(binary.BigEndian.Uint64(body[17:]))), body[25:], kind == logNeedsAck
+	e.expiresAt, e.raw, e.needsAck = time.UnixMilli(int64(binary.BigEndian.Uint64(body[17:]))),
+		body[25:], kind == logNeedsAck
 	return kind, e, true
 }
 

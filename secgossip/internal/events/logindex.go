@@ -57,7 +57,9 @@ func (l *log) markObsolete(now time.Time) (hasGrown bool) {
 		if err != nil {
 			break
 		}
-		f.obsoletePart, hasGrown = obsoletePart{Number: f.number, FirstEntry: first, Size: f.size, ExpiresAt: f.expiresAt.UnixMilli()}, true
+		f.obsoletePart, hasGrown = obsoletePart{
+			Number: f.number, FirstEntry: first, Size: f.size, ExpiresAt: f.expiresAt.UnixMilli(),
+		}, true
 	}
 	return hasGrown
 }

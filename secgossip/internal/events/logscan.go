@@ -79,7 +79,8 @@ func (s *logScan) content() logContent {
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(s.unacknowledgedEvents), byPosition) {
 		e := s.unacknowledgedEvents[key]
-		c.unacknowledgedEvents = append(c.unacknowledgedEvents, loggedEvent{key: key, expiresAt: e.expiresAt, raw: e.raw, needsAck: true})
+		c.unacknowledgedEvents = append(c.unacknowledgedEvents,
+			loggedEvent{key: key, expiresAt: e.expiresAt, raw: e.raw, needsAck: true})
 	}
 	return c
 }

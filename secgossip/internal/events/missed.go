@@ -87,11 +87,13 @@ func (m *missedList) removeMissed(over func(persist.MissedEvent) bool) bool {
 }
 
 // MissedEvents returns the events that this node should have delivered but did not, oldest entry first. An entry is
-// removed after MissedEventRetention, or when a newer event of the same name is delivered. If that event targets named hosts,
-// it must also have the same payload.
+// removed after MissedEventRetention, or when a newer event of the same name is delivered. If that event targets named
+// hosts, it must also have the same payload.
 func (b *Bus) MissedEvents() []persist.MissedEvent {
 	now := b.config.Now()
-	b.missedEvents.removeMissed(func(missed persist.MissedEvent) bool { return now.Sub(missed.NotedAt) >= MissedEventRetention })
+	b.missedEvents.removeMissed(func(missed persist.MissedEvent) bool {
+		return now.Sub(missed.NotedAt) >= MissedEventRetention
+	})
 	b.missedEvents.mu.Lock()
 	defer b.missedEvents.mu.Unlock()
 	return slices.Clone(b.missedEvents.list)
@@ -104,7 +106,10 @@ func (b *Bus) recordMissed(event Event) {
 		if !b.config.Observer.NoteMissed(single) {
 			continue
 		}
-		b.missedEvents.addMissed(persist.MissedEvent{Name: single.Name, Principal: single.Principal, Origin: single.Origin, Count: 1, IssuedAt: single.Issued, NotedAt: b.config.Now(), LTime: single.LTime, IDs: [][16]byte{single.ID}, Payload: hashPayload(single)})
+		b.missedEvents.addMissed(persist.MissedEvent{
+			Name: single.Name, Principal: single.Principal, Origin: single.Origin, Count: 1, IssuedAt: single.Issued,
+			NotedAt: b.config.Now(), LTime: single.LTime, IDs: [][16]byte{single.ID}, Payload: hashPayload(single),
+		})
 		b.SaveSoon()
 		b.logger.Debug("event missed", slog.String("event", single.Name), slog.String("principal", single.Principal))
 	}
@@ -115,7 +120,9 @@ func (b *Bus) recordMissed(event Event) {
 func (b *Bus) recordLost(lost lostEvents) {
 	name := b.origins.originName(lost.origin)
 	now := b.config.Now()
-	b.missedEvents.addMissed(persist.MissedEvent{Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, IssuedAt: now, NotedAt: now})
+	b.missedEvents.addMissed(persist.MissedEvent{
+		Origin: cmp.Or(name, "a host that is gone"), Count: lost.count, IssuedAt: now, NotedAt: now,
+	})
 	b.SaveSoon()
 	b.logger.Warn("events missing: no member had them", slog.String("node", name), slog.Uint64("count", lost.count))
 }

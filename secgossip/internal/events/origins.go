@@ -28,7 +28,10 @@ type preexistingRun struct {
 }
 
 func newOrigins(roster *guard.Roster, now func() time.Time) *origins {
-	return &origins{roster: roster, now: now, startTime: now(), nodes: make(map[[8]byte]*guard.Peer), earlierRuns: make(map[[8]byte]preexistingRun)}
+	return &origins{
+		roster: roster, now: now, startTime: now(), nodes: make(map[[8]byte]*guard.Peer),
+		earlierRuns: make(map[[8]byte]preexistingRun),
+	}
 }
 
 // hasJustStarted reports whether this node started less than MissingAfter ago.

@@ -76,10 +76,12 @@ const (
 
 // errPayloadsFull is returned if large events arrive faster than old payloads can be evicted. It wraps
 // ErrBusy.
-var errPayloadsFull = fmt.Errorf("%w: the limit of %d large payloads or %d MiB per minute is reached", ErrBusy, maxPayloads, maxPayloadBytes>>20)
+var errPayloadsFull = fmt.Errorf("%w: the limit of %d large payloads or %d MiB per minute is reached",
+	ErrBusy, maxPayloads, maxPayloadBytes>>20)
 
 // errClientPayloadsFull is returned if the recent payloads of one client exceed its share. It wraps ErrBusy.
-var errClientPayloadsFull = fmt.Errorf("%w: this client has reached its limit of %d large payloads or %d MiB per minute", ErrBusy,
+var errClientPayloadsFull = fmt.Errorf(
+	"%w: this client has reached its limit of %d large payloads or %d MiB per minute", ErrBusy,
 	clientShare(maxPayloads), clientShare(maxPayloadBytes>>20))
 
 // clientShare returns the part of a limit that one client may use. Payloads that were loaded from disk count
@@ -117,7 +119,8 @@ func (p *payloads) loadPayloads(now time.Time) error {
 		}
 		h, err := parsePayloadName(entry.Name())
 		info, statErr := entry.Info()
-		if err = errors.Join(err, statErr); err == nil && info.Mode().IsRegular() && info.Size() <= wire.MaxLargePayload && now.Before(h.expiresAt) {
+		if err = errors.Join(err, statErr); err == nil && info.Mode().IsRegular() &&
+			info.Size() <= wire.MaxLargePayload && now.Before(h.expiresAt) {
 			h.size, h.storedAt, h.isFromEarlierRun = int(info.Size()), info.ModTime(), true
 			if h.storedAt.After(now) { // the clock was ahead in the earlier run
 				h.storedAt = now

@@ -63,7 +63,11 @@ const (
 )
 
 func newPulls() *pulls {
-	return &pulls{clients: slots.NewQuota[[32]byte](MaxPulls, MaxPullsPerClient), wake: make(chan struct{}, 1), byKey: make(map[persist.Key]*pull), activeByMember: make(map[string]int), activeByClient: make(map[[32]byte]int)}
+	return &pulls{
+		clients: slots.NewQuota[[32]byte](MaxPulls, MaxPullsPerClient), wake: make(chan struct{}, 1),
+		byKey: make(map[persist.Key]*pull), activeByMember: make(map[string]int),
+		activeByClient: make(map[[32]byte]int),
+	}
 }
 
 // queuePull queues the payload of a verified event for download. It returns false if the queue or the client's
@@ -137,7 +141,8 @@ func (b *Bus) startDuePulls() {
 		}
 	}
 	slices.SortFunc(due, func(a, b *pull) int {
-		return cmp.Or(cmp.Compare(p.activeByClient[a.event.ClientKey], p.activeByClient[b.event.ClientKey]), a.nextTry.Compare(b.nextTry))
+		return cmp.Or(cmp.Compare(p.activeByClient[a.event.ClientKey], p.activeByClient[b.event.ClientKey]),
+			a.nextTry.Compare(b.nextTry))
 	})
 	for _, w := range due {
 		if p.activeCount >= MaxActivePulls {
@@ -147,7 +152,8 @@ func (b *Bus) startDuePulls() {
 		if soon {
 			continue
 		}
-		if from == nil || b.log.backlog.isFull() || !b.payloads.hasRoom(w.event.ClientKey, w.event.Size, b.config.Now()) {
+		if from == nil || b.log.backlog.isFull() ||
+			!b.payloads.hasRoom(w.event.ClientKey, w.event.Size, b.config.Now()) {
 			w.scheduleRetry(now)
 			continue
 		}

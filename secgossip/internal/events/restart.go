@@ -114,7 +114,8 @@ func (b *Bus) redeliver(events []loggedEvent) (later []loggedEvent) {
 		b.deliverAccepted(event)
 	}
 	for what, count := range invalid {
-		b.logger.Warn("events from before this start are no longer valid: handlers do not run for them", slog.Int("count", count), slog.String("error", what))
+		b.logger.Warn("events from before this start are no longer valid: handlers do not run for them",
+			slog.Int("count", count), slog.String("error", what))
 	}
 	return later
 }
@@ -125,7 +126,8 @@ func (b *Bus) recordMissedFromLog(e loggedEvent) {
 	if err != nil {
 		return
 	}
-	if event, err := b.config.Verifier.VerifyExpired(marked.Event); err == nil { // ignore events that are no longer valid
+	// Ignore events that are no longer valid.
+	if event, err := b.config.Verifier.VerifyExpired(marked.Event); err == nil {
 		event.Origin = b.origins.originName(marked.Origin)
 		b.recordMissed(event)
 	}

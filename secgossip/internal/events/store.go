@@ -60,11 +60,12 @@ type originEvents struct {
 	bySequence      map[uint32]*storedEvent
 	waitingEvents   []waitingEvent       // undelivered events that wait for earlier events or their payload, sorted
 	unsavedExpiries map[uint32]time.Time // expiry times of events that are not on disk yet, by sequence number
-	lastGapFilled   time.Time            // last arrival of an event with a lower sequence number than all waiting events
-	missingSince    time.Time            // when the gap at nextSequence was first noticed; zero without a gap
-	lostCount       uint64               // number of skipped events that tick has not reported yet
-	lastActive      time.Time            // latest arrival or expiry time of an event of this origin
-	isIdle          bool                 // no event is stored, and none arrived for OriginLifetime
+	// last arrival of an event with a lower sequence number than all waiting events
+	lastGapFilled time.Time
+	missingSince  time.Time // when the gap at nextSequence was first noticed; zero without a gap
+	lostCount     uint64    // number of skipped events that tick has not reported yet
+	lastActive    time.Time // latest arrival or expiry time of an event of this origin
+	isIdle        bool      // no event is stored, and none arrived for OriginLifetime
 }
 
 // originBaseline describes the events that an origin fired before the first event that this node receives from it.
@@ -132,7 +133,11 @@ const (
 )
 
 func newStore(c *counts) *store {
-	return &store{counts: c, maxCount: maxStoredEvents, origins: make(map[wire.Origin]*originEvents), keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*nodeShare), lastUncached: make(map[wire.Origin]uint32), activity: make(chan struct{}, 1)}
+	return &store{
+		counts: c, maxCount: maxStoredEvents, origins: make(map[wire.Origin]*originEvents),
+		keys: make(map[persist.Key]struct{}), shares: make(map[[8]byte]*nodeShare),
+		lastUncached: make(map[wire.Origin]uint32), activity: make(chan struct{}, 1),
+	}
 }
 
 // isQuiet reports whether no event has arrived for quietAfter.
@@ -171,7 +176,10 @@ func (s *store) originLocked(origin wire.Origin, before originBaseline, now time
 	if starts >= maxRuns {
 		s.dropOriginLocked(oldest)
 	}
-	o := &originEvents{nextSequence: 1, missedFrom: before.missedFrom, waitFrom: 1, bySequence: make(map[uint32]*storedEvent), unsavedExpiries: make(map[uint32]time.Time), lastActive: now}
+	o := &originEvents{
+		nextSequence: 1, missedFrom: before.missedFrom, waitFrom: 1, bySequence: make(map[uint32]*storedEvent),
+		unsavedExpiries: make(map[uint32]time.Time), lastActive: now,
+	}
 	s.origins[origin] = o
 	return o
 }
@@ -179,7 +187,9 @@ func (s *store) originLocked(origin wire.Origin, before originBaseline, now time
 // addEvent stores an event whose origin signature was verified. It returns the events that are now ready for
 // delivery, in order. If wanted is false, addEvent records the sequence number, but does not deliver or store the
 // event. fresh is false if the event is already stored under any origin signature.
-func (s *store) addEvent(m wire.OriginEvent, raw []byte, event Event, wanted bool, before originBaseline, now time.Time) (ready []Event, fresh bool) {
+func (s *store) addEvent(
+	m wire.OriginEvent, raw []byte, event Event, wanted bool, before originBaseline, now time.Time,
+) (ready []Event, fresh bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.originLocked(m.Origin, before, now)
@@ -201,7 +211,9 @@ func (s *store) addEvent(m wire.OriginEvent, raw []byte, event Event, wanted boo
 		s.counts.sequenceForks.Add(1)
 		return alone, !known
 	}
-	at, waits := slices.BinarySearchFunc(o.waitingEvents, m.Sequence, func(w waitingEvent, sequence uint32) int { return cmp.Compare(w.sequence, sequence) })
+	at, waits := slices.BinarySearchFunc(o.waitingEvents, m.Sequence, func(w waitingEvent, sequence uint32) int {
+		return cmp.Compare(w.sequence, sequence)
+	})
 	if waits {
 		return nil, !known
 	}
@@ -227,7 +239,8 @@ func (s *store) addEvent(m wire.OriginEvent, raw []byte, event Event, wanted boo
 	} else if wanted {
 		o.waitingEvents = slices.Insert(o.waitingEvents, at, waitingEvent{m.Sequence, event, now})
 	}
-	if o.stopWaitingForOld(now); m.Sequence >= o.waitFrom { // an earlier event is missing; skip the scan of all waiting events
+	// An earlier event is missing; skip the scan of all waiting events.
+	if o.stopWaitingForOld(now); m.Sequence >= o.waitFrom {
 		s.hasPendingWork = true
 		return nil, !known
 	}
@@ -374,7 +387,8 @@ func (s *store) takeReadyLocked(o *originEvents, now time.Time) []Event {
 		}
 		if w.sequence < o.waitFrom {
 			count = i + 1
-		} else if now.Sub(w.queuedAt) >= OrderWait && now.Sub(o.lastGapFilled) >= OrderWait || len(o.waitingEvents)-i > maxWaiting {
+		} else if now.Sub(w.queuedAt) >= OrderWait && now.Sub(o.lastGapFilled) >= OrderWait ||
+			len(o.waitingEvents)-i > maxWaiting {
 			s.counts.unorderedEvents.Add(uint64(i + 1 - count))
 			count = i + 1
 		}
@@ -419,7 +433,10 @@ func (s *store) storeLocked(o *originEvents, m wire.OriginEvent, key persist.Key
 	if o.bySequence[m.Sequence] != nil {
 		return
 	}
-	h := &storedEvent{origin: m.Origin, sequence: m.Sequence, key: key, raw: bytes.Clone(raw), expiresAt: expires, storedAt: s.lastEventAt.UnixMilli()}
+	h := &storedEvent{
+		origin: m.Origin, sequence: m.Sequence, key: key, raw: bytes.Clone(raw),
+		expiresAt: expires, storedAt: s.lastEventAt.UnixMilli(),
+	}
 	o.lastActive = laterOf(o.lastActive, expires)
 	h.ageElement = s.byAge.PushBack(h)
 	o.bySequence[m.Sequence] = h
@@ -514,7 +531,9 @@ func (s *store) processTimeouts(now time.Time) (ready []Event, lost []lostEvents
 		if o.missingSince.IsZero() && o.hasGap() {
 			o.missingSince = now
 		}
-		o.waitingEvents = slices.DeleteFunc(o.waitingEvents, func(w waitingEvent) bool { return w.event.needsPayload && !now.Before(w.event.Expires) })
+		o.waitingEvents = slices.DeleteFunc(o.waitingEvents, func(w waitingEvent) bool {
+			return w.event.needsPayload && !now.Before(w.event.Expires)
+		})
 		ready = append(ready, s.takeReadyLocked(o, now)...)
 	}
 	return ready, lost
@@ -577,7 +596,8 @@ func (s *store) isWaitListFull(m wire.OriginSequence) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.origins[m.Origin]
-	return o != nil && len(o.waitingEvents) >= maxWaiting && m.Sequence > o.waitingEvents[len(o.waitingEvents)-1].sequence
+	return o != nil && len(o.waitingEvents) >= maxWaiting &&
+		m.Sequence > o.waitingEvents[len(o.waitingEvents)-1].sequence
 }
 
 // lacksSequence reports whether an event was not received and would count as missed. known reports whether
@@ -598,7 +618,9 @@ func isInRange(origin wire.Origin, t wire.Summary) bool {
 // historySummary returns the summary for a history request, for the origins whose key hints are between first and
 // last. It hides the gaps that do not count as missed events.
 func (s *store) historySummary(first, last [8]byte) wire.Summary {
-	return s.buildSummary(first, last, func(o *originEvents, origin wire.Origin) wire.SummaryEntry { return o.entryFrom(origin, o.missedFrom) })
+	return s.buildSummary(first, last, func(o *originEvents, origin wire.Origin) wire.SummaryEntry {
+		return o.entryFrom(origin, o.missedFrom)
+	})
 }
 
 // packetSummaries returns a summary of the store, split into parts that each fit in a packet. It omits idle
@@ -649,7 +671,9 @@ func (s *store) savedSummary() wire.Summary {
 
 // buildSummary returns one summary with an entry for each origin whose key hint is between first and last. If there
 // are too many origins, it narrows the range and omits the highest hints.
-func (s *store) buildSummary(first, last [8]byte, entry func(*originEvents, wire.Origin) wire.SummaryEntry) wire.Summary {
+func (s *store) buildSummary(
+	first, last [8]byte, entry func(*originEvents, wire.Origin) wire.SummaryEntry,
+) wire.Summary {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := wire.Summary{FirstOrigin: first, LastOrigin: last}
@@ -675,7 +699,8 @@ func (o *originEvents) entry(origin wire.Origin) wire.SummaryEntry {
 func (o *originEvents) entryFrom(origin wire.Origin, from uint32) wire.SummaryEntry {
 	e := wire.SummaryEntry{Origin: origin, NextSequence: o.laterSequences.firstMissing(max(o.nextSequence, from))}
 	for _, there := range o.laterSequences[o.laterSequences.findSpan(e.NextSequence):] {
-		for ahead := max(1, there.firstSequence-e.NextSequence); ahead < 64 && ahead <= there.lastSequence-e.NextSequence; ahead++ {
+		for ahead := max(1, there.firstSequence-e.NextSequence); ahead < 64 &&
+			ahead <= there.lastSequence-e.NextSequence; ahead++ {
 			e.Bitmap |= 1 << ahead
 		}
 	}
@@ -701,7 +726,9 @@ func (o *originEvents) savedEntry(origin wire.Origin) wire.SummaryEntry {
 // eventsLackedBy returns the stored events that are missing from a member's summary and are at least age old. The
 // events fit the given limit in bytes, and are in sequence order for each origin. The origin with the oldest missing
 // event comes first. lacking reports whether the member has events that this node lacks.
-func (s *store) eventsLackedBy(t wire.Summary, most int, age time.Duration, now time.Time) (items [][]byte, lacking bool) {
+func (s *store) eventsLackedBy(
+	t wire.Summary, most int, age time.Duration, now time.Time,
+) (items [][]byte, lacking bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lacking = slices.ContainsFunc(t.Entries, s.lacksListedEventLocked)

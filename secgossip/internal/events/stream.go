@@ -140,7 +140,8 @@ func (b *Bus) syncLoop() {
 			continue
 		}
 		if err != nil { // the next stream tries again
-			b.logger.Debug("cannot fetch missing events", slog.String("node", string(m.peer.Name)), slog.Any("error", err))
+			b.logger.Debug("cannot fetch missing events",
+				slog.String("node", string(m.peer.Name)), slog.Any("error", err))
 		}
 		if !retry.Sleep(b.ctx, SyncPause) {
 			return

@@ -25,7 +25,8 @@ const (
 
 // savedSummary is the content of SummaryFile.
 type savedSummary struct {
-	CutoffTime   time.Time             `cbor:"1,keyasint"` // events of unlisted origins that expired after this time were missed
+	// events of unlisted origins that expired after this time were missed
+	CutoffTime   time.Time             `cbor:"1,keyasint"`
 	Summary      []byte                `cbor:"2,keyasint"`
 	MissedEvents []persist.MissedEvent `cbor:"3,keyasint,omitempty"`
 }

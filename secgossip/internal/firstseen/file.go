@@ -36,8 +36,10 @@ type Records struct {
 func (r Records) IsRepetition(index int) bool {
 	revocation := &r.Revocations[index]
 	return slices.ContainsFunc(r.Revocations, func(other Revocation) bool {
-		return other.Name == revocation.Name && other.Kind == revocation.Kind && other.Key == revocation.Key && other.Verb == revocation.Verb && other.IssuedBefore == revocation.IssuedBefore &&
-			other.Mark == revocation.Mark && other.KeeperKey != revocation.KeeperKey && other.IssuedAt < revocation.IssuedAt
+		return other.Name == revocation.Name && other.Kind == revocation.Kind && other.Key == revocation.Key &&
+			other.Verb == revocation.Verb && other.IssuedBefore == revocation.IssuedBefore &&
+			other.Mark == revocation.Mark && other.KeeperKey != revocation.KeeperKey &&
+			other.IssuedAt < revocation.IssuedAt
 	})
 }
 
@@ -113,7 +115,9 @@ func (s *Store) Load() error {
 		s.identities[identityKey{identity.Kind, identity.Name, identity.Key}] = &identity
 	}
 	for _, revocation := range records.Revocations {
-		s.revocations[revocationKey{identityKey{revocation.Kind, revocation.Name, revocation.Key}, revocation.KeeperKey, revocation.IssuedAt}] = &revocation
+		s.revocations[revocationKey{
+			identityKey{revocation.Kind, revocation.Name, revocation.Key}, revocation.KeeperKey, revocation.IssuedAt,
+		}] = &revocation
 	}
 	s.values = records.Values
 	return err
@@ -141,7 +145,10 @@ func parseRecords(body []byte, now time.Time) (Records, error) {
 		return Records{}, err
 	}
 	latest := now.UnixMilli()
-	r := Records{StartedAt: time.UnixMilli(min(c.StartedAt, latest)), Identities: slices.Concat(c.Identities...), Revocations: slices.Concat(c.Revocations...)}
+	r := Records{
+		StartedAt:  time.UnixMilli(min(c.StartedAt, latest)),
+		Identities: slices.Concat(c.Identities...), Revocations: slices.Concat(c.Revocations...),
+	}
 	for i := range r.Identities {
 		r.Identities[i].Milli = min(r.Identities[i].Milli, latest)
 	}

@@ -52,9 +52,9 @@ func (s *Store) ApplyTrustLists() {
 	}
 }
 
-// applyClockCorrectionLocked applies a correction of the host's clock to the records of this run. A host may start with a clock
-// that is weeks behind, and a time server corrects it later. Without the correction, new identities would seem to
-// be weeks old.
+// applyClockCorrectionLocked applies a correction of the host's clock to the records of this run. A host may start with
+// a clock that is weeks behind, and a time server corrects it later. Without the correction, new identities would seem
+// to be weeks old.
 func (s *Store) applyClockCorrectionLocked() {
 	passed := time.Since(s.openedAt) + suspend.Total() - s.suspendedAtOpen
 	shown := s.now().Round(0).Add(-passed)

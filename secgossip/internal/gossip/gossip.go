@@ -79,7 +79,10 @@ const (
 
 // AddQueue adds a queue. Each round sends the queues in the order in which they were added.
 func (s *Spreader) AddQueue(kind wire.PacketType, fallback Fallback) *Queue {
-	q := &Queue{spreader: s, kind: kind, fallback: fallback, inbox: slots.NewFairQueue[pki.Name, receivedPacket](maxQueuedPackets)}
+	q := &Queue{
+		spreader: s, kind: kind, fallback: fallback,
+		inbox: slots.NewFairQueue[pki.Name, receivedPacket](maxQueuedPackets),
+	}
 	s.queues = append(s.queues, q)
 	return q
 }

@@ -68,8 +68,8 @@ const (
 // encoded batch.
 func (q *Queue) Spread(items ...[]byte) []byte { return q.SpreadUntil(time.Time{}, items...) }
 
-// SpreadEach calls Spread for each statement in items. The itemCount argument of SetReceiveHandler sets the number of items per
-// statement.
+// SpreadEach calls Spread for each statement in items. The itemCount argument of SetReceiveHandler sets the number of
+// items per statement.
 func (q *Queue) SpreadEach(items [][]byte) {
 	for statement := range slices.Chunk(items, q.itemCount) {
 		q.Spread(statement...)
@@ -115,7 +115,8 @@ func (q *Queue) Len() int {
 func (q *Queue) isUrgent() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.items) > burstThreshold || slices.ContainsFunc(q.items, func(queued *item) bool { return queued.sendCount == 0 })
+	return len(q.items) > burstThreshold ||
+		slices.ContainsFunc(q.items, func(queued *item) bool { return queued.sendCount == 0 })
 }
 
 // resetRecipients allows a second send of the items that all members have received. It also allows retries of
@@ -138,7 +139,9 @@ func (q *Queue) beginRound(others int) {
 	defer q.mu.Unlock()
 	q.peerCount = others
 	now := time.Now()
-	q.items = slices.DeleteFunc(q.items, func(queued *item) bool { return !queued.deadline.IsZero() && !now.Before(queued.deadline) })
+	q.items = slices.DeleteFunc(q.items, func(queued *item) bool {
+		return !queued.deadline.IsZero() && !now.Before(queued.deadline)
+	})
 	slices.SortStableFunc(q.items, func(a, b *item) int { return cmp.Compare(a.sendCount, b.sendCount) })
 }
 
@@ -149,7 +152,8 @@ func (q *Queue) nextPayload(to pki.Name) (payload []byte, items []*item) {
 	defer q.mu.Unlock()
 	most, each := q.limitsLocked()
 	q.items = slices.DeleteFunc(q.items, func(queued *item) bool {
-		if len(payload)+len(queued.payload) <= wire.MaxPayload && !slices.Contains(queued.sentTo, to) && !slices.Contains(queued.failedTo, to) {
+		if len(payload)+len(queued.payload) <= wire.MaxPayload &&
+			!slices.Contains(queued.sentTo, to) && !slices.Contains(queued.failedTo, to) {
 			payload, items = append(payload, queued.payload...), append(items, queued)
 			queued.sendCount++
 			queued.sentTo = append(queued.sentTo, to)

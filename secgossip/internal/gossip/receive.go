@@ -19,8 +19,8 @@ type receivedPacket struct {
 	items  [][]byte
 }
 
-// SetReceiveHandler sets the handler for received statements. The handler must verify and store them, and spread the new
-// statements. Each statement consists of itemCount items. Call SetReceiveHandler before Spreader.Run.
+// SetReceiveHandler sets the handler for received statements. The handler must verify and store them, and spread the
+// new statements. Each statement consists of itemCount items. Call SetReceiveHandler before Spreader.Run.
 //
 // Each queue calls its function in a goroutine of its own, so that a slow call delays no other packet type.
 func (q *Queue) SetReceiveHandler(itemCount int, store func(from *guard.Peer, items [][]byte)) {

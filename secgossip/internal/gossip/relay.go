@@ -38,8 +38,8 @@ const (
 	// fanout is the maximum number of children of a node in one tree. Three hops reach 4,096 members.
 	fanout = 16
 
-	// defaultTreeCount is the usual number of trees per event. At 1 % packet loss, two trees miss a member once in 5,000
-	// times.
+	// defaultTreeCount is the usual number of trees per event. At 1 % packet loss, two trees miss a member once in
+	// 5,000 times.
 	defaultTreeCount = 2
 
 	// lossyTrees is the number of trees per event for lossyTime after a loss. At 30 % packet loss, they miss
@@ -53,7 +53,9 @@ const (
 
 // NewRelay returns a Relay for the node with the name self.
 func NewRelay(self pki.Name, members PeerLister) *Relay {
-	return &Relay{localName: self, members: members, wake: make(chan struct{}, 1), queues: make(map[*guard.Peer][][]byte)}
+	return &Relay{
+		localName: self, members: members, wake: make(chan struct{}, 1), queues: make(map[*guard.Peer][][]byte),
+	}
 }
 
 // Event is an event that a Relay forwards.
@@ -136,7 +138,9 @@ func (r *Relay) maxQueueLenLocked() (most int) {
 func (r *Relay) findTreeChildren(event Event, trees int) (to []*guard.Peer) {
 	peers := r.members.Peers()
 	find := func(name pki.Name) (int, bool) {
-		return slices.BinarySearchFunc(peers, name, func(p *guard.Peer, name pki.Name) int { return cmp.Compare(p.Name, name) })
+		return slices.BinarySearchFunc(peers, name, func(p *guard.Peer, name pki.Name) int {
+			return cmp.Compare(p.Name, name)
+		})
 	}
 	// The members, including this node, form a ring that is sorted by name and starts after the origin.
 	all, others := len(peers)+1, len(peers)+1
@@ -222,7 +226,8 @@ func (r *Relay) sendRound(transport Transport) (left bool) {
 		_ = transport.Send(p.receiver, wire.PacketRepair, p.payload)
 	}
 	for _, p := range out {
-		_ = transport.Send(p.receiver, wire.PacketEvents, p.payload) // repair covers a new member that has no session keys yet
+		// Repair covers a new member that has no session keys yet.
+		_ = transport.Send(p.receiver, wire.PacketEvents, p.payload)
 	}
 	return left
 }

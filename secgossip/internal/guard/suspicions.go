@@ -51,7 +51,9 @@ func (c suspicionCounter) isPaused(accuser, subject pki.Name, now time.Time) boo
 
 // addFalseSuspicion records a false suspicion of subject by accuser. It reports whether the accuser has now reached the
 // limits for a cluster of this size. If isExcused is true, the suspicion starts a pause, but does not count.
-func (c suspicionCounter) addFalseSuspicion(accuser, subject pki.Name, nodeCount int, isExcused bool, now time.Time) bool {
+func (c suspicionCounter) addFalseSuspicion(
+	accuser, subject pki.Name, nodeCount int, isExcused bool, now time.Time,
+) bool {
 	all := c[accuser]
 	if all == nil {
 		all = make(map[pki.Name]suspicionCount)

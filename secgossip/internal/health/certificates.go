@@ -57,7 +57,8 @@ func (m *Monitor) Authorities() (all []pki.Description) {
 	for _, authority := range m.config.Trust.Authorities() {
 		if authority.Class == "issuer" {
 			p := m.config.Roster.Get(authority.Name)
-			if p == nil || !p.Credential.HasRole(pki.RoleKeeper) || authority.Name != m.config.Name && m.config.Members.Status(authority.Name) == "" {
+			if p == nil || !p.Credential.HasRole(pki.RoleKeeper) ||
+				authority.Name != m.config.Name && m.config.Members.Status(authority.Name) == "" {
 				continue
 			}
 		}
@@ -107,7 +108,8 @@ func (m *Monitor) expiringAuthorities(now time.Time) (all []problem.Problem) {
 			all = append(all, problem.RootEnds.New(formatExpiry(authority.NotAfter, now)))
 		case m.isGone(authority.Name):
 		default:
-			issuers = append(issuers, fmt.Sprintf("that of %s %s", authority.Name, formatExpiry(authority.NotAfter, now)))
+			issuers = append(issuers,
+				fmt.Sprintf("that of %s %s", authority.Name, formatExpiry(authority.NotAfter, now)))
 		}
 	}
 	if len(issuers) > 0 {

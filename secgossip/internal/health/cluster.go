@@ -21,7 +21,8 @@ func (m *Monitor) hostProblems() (all []problem.Problem) {
 		for _, file := range slices.Sorted(maps.Keys(files)) {
 			reasons = append(reasons, fmt.Sprintf("%s (%s)", file, files[file]))
 		}
-		all = append(all, problem.FilesUnwritable.New(strings.Join(reasons, ", "), m.config.Files.WriteFailures.Remedy()))
+		all = append(all,
+			problem.FilesUnwritable.New(strings.Join(reasons, ", "), m.config.Files.WriteFailures.Remedy()))
 	}
 	view := m.config.Clock.View()
 	switch {

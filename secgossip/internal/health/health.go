@@ -169,8 +169,8 @@ func (m *Monitor) List() []problem.Problem {
 	return problems.Merge(string(m.config.Name), own, m.config.Exchange.RemoteProblems())
 }
 
-// LegacyProblemInfo returns the next step and the cause of each problem, keyed by its text, for clients that do not call
-// List. It omits advice and derived problems, because early clients derive these problems themselves and warn
+// LegacyProblemInfo returns the next step and the cause of each problem, keyed by its text, for clients that do not
+// call List. It omits advice and derived problems, because early clients derive these problems themselves and warn
 // about every entry.
 func (m *Monitor) LegacyProblemInfo() (next, causes map[string]string) {
 	var all []problem.Problem
@@ -235,7 +235,8 @@ func (m *Monitor) findProblems() []problem.Problem {
 		all = append(all, out.problem)
 	}
 	all = slices.Concat(all, m.copies.copyProblems(m.config.Roster), m.impostorProblems(), m.expiringCertificates(),
-		m.revokedIssuerProblems(), m.trustListProblems(), m.missedEventProblems(), m.hostProblems(), m.clusterProblems())
+		m.revokedIssuerProblems(), m.trustListProblems(),
+		m.missedEventProblems(), m.hostProblems(), m.clusterProblems())
 	// Skip the network checks if missing traffic has another cause. Members send nothing to a rejected node.
 	// After a copy of this node has run, packets do not arrive until the epoch of that time is removed.
 	if out == nil && time.Since(m.copies.lastEvidenceOf(m.config.Name)) > 2*m.config.RotateEvery {

@@ -14,7 +14,8 @@ const impostorReportTime = 24 * time.Hour
 // returns nil if that host runs an agent, because copyProblems reports such a host.
 func (m *Monitor) impostorProblems() []problem.Problem {
 	impostor := m.config.Transport.Acceptance().Impostor
-	if time.Since(impostor.Time) > impostorReportTime || impostor.Time.Sub(m.copies.lastEvidenceOf(m.config.Name)) < copyReportTime {
+	if time.Since(impostor.Time) > impostorReportTime ||
+		impostor.Time.Sub(m.copies.lastEvidenceOf(m.config.Name)) < copyReportTime {
 		return nil
 	}
 	return []problem.Problem{problem.KeysStolen.New(m.config.Name, impostor.Witness, impostor.Source)}

@@ -26,7 +26,8 @@ func (m *Monitor) isLogged(p problem.Problem) bool {
 		isAlive := m.config.Members.Status(pki.Name(p.Nodes[0])) == members.StatusAlive
 		return hasLasted && isAlive && m.config.Clock.View().HasMajority()
 	case problem.NoKeeper.Code: // only while a rotation is due
-		return m.config.Epochs.PrimaryEpoch() > 0 && m.config.Now().Sub(m.config.Epochs.CreatedAt()) >= m.config.RotateEvery
+		return m.config.Epochs.PrimaryEpoch() > 0 &&
+			m.config.Now().Sub(m.config.Epochs.CreatedAt()) >= m.config.RotateEvery
 	}
 	return !isDerived(p)
 }

@@ -14,11 +14,14 @@ func (m *Monitor) missedEventProblems() (all []problem.Problem) {
 	for _, missed := range m.config.Owner.MissedEvents() {
 		switch {
 		case missed.Name == "":
-			lost, lostCount = append(lost, fmt.Sprintf("%d from %s", missed.Count, missed.Origin)), lostCount+missed.Count
+			lost, lostCount = append(lost, fmt.Sprintf("%d from %s", missed.Count, missed.Origin)),
+				lostCount+missed.Count
 		case missed.Count == 1:
-			expired, expiredCount = append(expired, fmt.Sprintf("%s by %s at %s", missed.Name, missed.Principal, minuteText(missed.IssuedAt))), expiredCount+1
+			expired, expiredCount = append(expired, fmt.Sprintf("%s by %s at %s",
+				missed.Name, missed.Principal, minuteText(missed.IssuedAt))), expiredCount+1
 		default:
-			expired = append(expired, fmt.Sprintf("%d of %s, the last by %s at %s", missed.Count, missed.Name, missed.Principal, minuteText(missed.IssuedAt)))
+			expired = append(expired, fmt.Sprintf("%d of %s, the last by %s at %s",
+				missed.Count, missed.Name, missed.Principal, minuteText(missed.IssuedAt)))
 			expiredCount += missed.Count
 		}
 	}

@@ -15,11 +15,14 @@ import (
 // An attacker with a keeper's issuing key can add a host through these members, even after the keeper's
 // eviction.
 
-// FindAcceptedRevokedKeepers returns the revoked keepers whose issuing keys some members still accept, and these members.
+// FindAcceptedRevokedKeepers returns the revoked keepers whose issuing keys some members still accept, and these
+// members.
 func (m *Monitor) FindAcceptedRevokedKeepers() (keepers, by []string) {
 	for _, authority := range m.config.Trust.Authorities() {
 		name := string(authority.Name)
-		err := m.config.Trust.CheckIssuance(pki.Issuance{Kind: pki.KindNode, Name: authority.Name, NotBefore: authority.NotBefore})
+		err := m.config.Trust.CheckIssuance(pki.Issuance{
+			Kind: pki.KindNode, Name: authority.Name, NotBefore: authority.NotBefore,
+		})
 		if authority.Class == "issuer" && !slices.Contains(keepers, name) && errors.Is(err, pki.ErrRevoked) {
 			keepers = append(keepers, name)
 		}
@@ -37,7 +40,8 @@ func (m *Monitor) FindAcceptedRevokedKeepers() (keepers, by []string) {
 func (m *Monitor) membersWithoutFeature(feature wire.Feature) (names []string) {
 	for _, member := range m.config.Members.All() {
 		p := m.config.Roster.Get(pki.Name(member.Name))
-		if p != nil && member.State != members.StateGone && member.Status != members.StatusEvicted && !p.Record.Version().HasFeature(feature) {
+		if p != nil && member.State != members.StateGone &&
+			member.Status != members.StatusEvicted && !p.Record.Version().HasFeature(feature) {
 			names = append(names, member.Name)
 		}
 	}

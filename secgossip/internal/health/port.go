@@ -60,10 +60,11 @@ func (p *portCheck) testPort(peers []*guard.Peer, transport Transport) {
 // address. Such a host is behind NAT, so it receives no streams, and receives packets only in reply to its
 // own packets.
 func (m *Monitor) isBehindNAT() bool {
-	return m.config.LocalNode.Endpoint().Addr().IsPrivate() && slices.ContainsFunc(m.config.Members.Peers(), func(p *guard.Peer) bool {
-		at := m.config.Transport.PeerStatus(p).Endpoint.Addr()
-		return at.IsGlobalUnicast() && !at.IsPrivate()
-	})
+	return m.config.LocalNode.Endpoint().Addr().IsPrivate() &&
+		slices.ContainsFunc(m.config.Members.Peers(), func(p *guard.Peer) bool {
+			at := m.config.Transport.PeerStatus(p).Endpoint.Addr()
+			return at.IsGlobalUnicast() && !at.IsPrivate()
+		})
 }
 
 // networkProblems returns problems for blocked incoming TCP, incoming UDP and outgoing UDP.
@@ -77,7 +78,8 @@ func (m *Monitor) networkProblems() []problem.Problem {
 	var all []problem.Problem
 	transport, at := m.config.Transport, m.config.LocalNode.Endpoint()
 	acceptance := transport.Acceptance()
-	if calls >= minUnansweredCallbacks && time.Since(called) >= callTimeout && acceptance.LastStream.Before(called) && !m.isBehindNAT() {
+	if calls >= minUnansweredCallbacks && time.Since(called) >= callTimeout &&
+		acceptance.LastStream.Before(called) && !m.isBehindNAT() {
 		all = append(all, problem.TCPBlocked.New(at, transport.Port()))
 	}
 	// Only members with the same epoch can exchange packets with this node.
@@ -101,7 +103,8 @@ func (m *Monitor) networkProblems() []problem.Problem {
 	}
 	if isBlocked {
 		found := problem.UDPOutBlocked
-		if own := m.config.Roster.Get(m.config.Name); own != nil && !hasCommonAddressFamily(own, m.config.Members.Peers()) {
+		if own := m.config.Roster.Get(m.config.Name); own != nil &&
+			!hasCommonAddressFamily(own, m.config.Members.Peers()) {
 			found = problem.NoCommonAddressFamily
 		}
 		all = append(all, found.New(transport.Port()))
@@ -109,13 +112,16 @@ func (m *Monitor) networkProblems() []problem.Problem {
 	return all
 }
 
-// hasCommonAddressFamily reports whether own has an address family, IPv4 or IPv6, in common with any of the other nodes.
+// hasCommonAddressFamily reports whether own has an address family, IPv4 or IPv6, in common with any of the other
+// nodes.
 func hasCommonAddressFamily(own *guard.Peer, others []*guard.Peer) bool {
 	families := make(map[bool]bool)
 	for _, at := range own.Record.Endpoints {
 		families[at.Addr().Is4()] = true
 	}
 	return slices.ContainsFunc(others, func(other *guard.Peer) bool {
-		return slices.ContainsFunc(other.Record.Endpoints, func(at netip.AddrPort) bool { return families[at.Addr().Is4()] })
+		return slices.ContainsFunc(other.Record.Endpoints, func(at netip.AddrPort) bool {
+			return families[at.Addr().Is4()]
+		})
 	})
 }

@@ -52,7 +52,8 @@ func (m *Monitor) ShutOut() *ShutOut {
 	if s := validityError(m.OwnCredential(), m.config.Now()); s != nil {
 		return s
 	}
-	if by := m.replacement.currentHolder(standing.LastAccepted); by != nil && m.config.Trust.CheckListed(by.Credential) == nil {
+	if by := m.replacement.currentHolder(standing.LastAccepted); by != nil &&
+		m.config.Trust.CheckListed(by.Credential) == nil {
 		return &ShutOut{
 			problem.NameReissued.New(by.Name, minuteText(issuedAt(by.Credential)), by.Record.Endpoints[0]), ErrReplaced,
 		}
@@ -82,7 +83,8 @@ func RevocationError(about []*epochs.VerifiedRevocation, own *pki.Credential, re
 		return nil
 	}
 	revocation := slices.MaxFunc(all, func(a, b *epochs.VerifiedRevocation) int {
-		return cmp.Or(a.IssuedBefore.Compare(b.IssuedBefore), a.IssuedAt.Compare(b.IssuedAt)) // a ban has the latest cutoff time
+		// A ban has the latest cutoff time.
+		return cmp.Or(a.IssuedBefore.Compare(b.IssuedBefore), a.IssuedAt.Compare(b.IssuedAt))
 	})
 	done, found := "revoked", problem.Evicted
 	switch revocation.Verb {
@@ -92,7 +94,8 @@ func RevocationError(about []*epochs.VerifiedRevocation, own *pki.Credential, re
 		done, found = "banned", problem.Banned
 	}
 	return &ShutOut{
-		found.New(done, revocation.Keeper, minuteText(revocation.IssuedAt), printableReason(revocation.Reason), reenrollHint(own), revocation.Name),
+		found.New(done, revocation.Keeper, minuteText(revocation.IssuedAt),
+			printableReason(revocation.Reason), reenrollHint(own), revocation.Name),
 		pki.ErrRevoked,
 	}
 }

@@ -55,7 +55,8 @@ func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) 
 		}
 	}
 	for _, identity := range records.Identities {
-		if identity.EndedBy != m.config.Trust.ListMark() || !identity.FirstSeenAt().After(marked) || !slices.Contains(own, identity.Signer) {
+		if identity.EndedBy != m.config.Trust.ListMark() ||
+			!identity.FirstSeenAt().After(marked) || !slices.Contains(own, identity.Signer) {
 			continue
 		}
 		isRepeated := slices.ContainsFunc(records.Identities, func(other firstseen.Identity) bool {
@@ -72,7 +73,8 @@ func (m *Monitor) endedInvitations(records firstseen.Records, marked time.Time) 
 // nodes are valid again.
 func (m *Monitor) endedEvictions(records firstseen.Records) (names []string) {
 	for i, revocation := range records.Revocations {
-		if revocation.EndedBy != m.config.Trust.ListMark() || revocation.Keeper != m.config.Name || revocation.Kind != pki.KindNode || records.IsRepetition(i) {
+		if revocation.EndedBy != m.config.Trust.ListMark() || revocation.Keeper != m.config.Name ||
+			revocation.Kind != pki.KindNode || records.IsRepetition(i) {
 			continue
 		}
 		isBack := slices.ContainsFunc(records.Identities, func(node firstseen.Identity) bool {
@@ -83,7 +85,8 @@ func (m *Monitor) endedEvictions(records firstseen.Records) (names []string) {
 			return err == nil && revocation.RevokesIdentity(&node, issuedAt(c)) &&
 				m.config.Trust.CheckIssuance(c.Issuance()) == nil
 		})
-		if name := "the eviction of " + string(revocation.Name); isBack && revocation.Verb != wire.VerbUnban && !slices.Contains(names, name) {
+		if name := "the eviction of " + string(revocation.Name); isBack &&
+			revocation.Verb != wire.VerbUnban && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

@@ -33,7 +33,8 @@ type Checker struct {
 func NewChecker(members *List, filter *guard.Filter, probeInterval time.Duration) *Checker {
 	return &Checker{
 		config: &members.config, members: members, filter: filter, probeInterval: probeInterval,
-		refutation: refutation{answerRate: slots.NewRateLimit[pki.Name](1, suspicionAnswerInterval)}, wake: make(chan struct{}, 1),
+		refutation: refutation{answerRate: slots.NewRateLimit[pki.Name](1, suspicionAnswerInterval)},
+		wake:       make(chan struct{}, 1),
 	}
 }
 

@@ -129,7 +129,9 @@ func (s *suspects) nextReminder(name pki.Name) (guard.Message, bool) {
 func (s *suspects) listSuspects() []pki.Name {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.byName, func(_ pki.Name, entry *suspicion) bool { return time.Since(entry.startedAt) >= suspicionLifetime })
+	maps.DeleteFunc(s.byName, func(_ pki.Name, entry *suspicion) bool {
+		return time.Since(entry.startedAt) >= suspicionLifetime
+	})
 	return slices.Collect(maps.Keys(s.byName))
 }
 

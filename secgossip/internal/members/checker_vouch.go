@@ -37,7 +37,8 @@ func (c *Checker) ReceiveVouch(from *guard.Peer, _ wire.PacketType, payload []by
 		v.Step, v.Peer = wire.VouchProof, from.Origin().Node
 	}
 	if to != nil && to.Name != c.config.Name {
-		_ = c.members.transport.Send(to, wire.PacketVouch, v.Append(nil)) // loss is tolerable, because memberlist asks several relays
+		// Loss is tolerable, because memberlist asks several relays.
+		_ = c.members.transport.Send(to, wire.PacketVouch, v.Append(nil))
 	}
 	return nil
 }

@@ -123,8 +123,8 @@ func aheadOrBehind(offset time.Duration) string {
 	return "ahead of"
 }
 
-// IsPeerClockCorrect reports whether a member's clock is close to the cluster time. It also returns true if either time is
-// unknown. A keeper with a wrong clock starts no key rotation.
+// IsPeerClockCorrect reports whether a member's clock is close to the cluster time. It also returns true if either time
+// is unknown. A keeper with a wrong clock starts no key rotation.
 func (c *Clock) IsPeerClockCorrect(view ClockView, p *guard.Peer) bool {
 	ahead, read := c.OffsetOf(p)
 	return !read || !view.HasMajority() && !view.IsOff() || (ahead-view.Offset).Abs() <= pki.Tolerance

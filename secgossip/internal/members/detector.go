@@ -46,7 +46,8 @@ func (d *Detector) Start(ctx context.Context, members *List, isShutOut func() bo
 	s := d.settings
 	s.Name, s.Transport = string(d.config.Name), members.transport
 	s.Delegate, s.Alive, s.Events, s.Ping = d, d, d, members
-	s.DelegateProtocolMin, s.DelegateProtocolMax, s.DelegateProtocolVersion = delegateProtocol, delegateProtocol, delegateProtocol
+	s.DelegateProtocolMin, s.DelegateProtocolMax, s.DelegateProtocolVersion = delegateProtocol,
+		delegateProtocol, delegateProtocol
 	s.Logger = log.New(newLogWriter(d), "", 0)
 	d.list, err = memberlist.Create(s)
 	return err

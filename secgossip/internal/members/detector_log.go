@@ -38,7 +38,8 @@ func newLogWriter(d *Detector) *logWriter {
 // duplicateWarnings holds substrings of memberlist warnings that are logged at debug level only. Other
 // components log these conditions once and in more detail: blocked UDP, and nodes that are no longer members.
 var duplicateWarnings = []string{
-	"over TCP but UDP probes failed", transport.ErrNotMember.Error(), errAliveRejected.Error() + ": " + pki.ErrRevoked.Error(),
+	"over TCP but UDP probes failed", transport.ErrNotMember.Error(),
+	errAliveRejected.Error() + ": " + pki.ErrRevoked.Error(),
 }
 
 // virtualAddress matches the virtual address of a member in memberlist's log lines.
@@ -61,7 +62,8 @@ func (l *logWriter) Write(line []byte) (int, error) {
 	level := slog.LevelDebug
 	// Send errors are expected after the node has closed and while the cluster rejects it.
 	if l.ctx.Err() == nil && (strings.HasPrefix(text, "[WARN]") || strings.HasPrefix(text, "[ERR]")) &&
-		!slices.ContainsFunc(duplicateWarnings, func(said string) bool { return strings.Contains(text, said) }) && !l.isShutOut() {
+		!slices.ContainsFunc(duplicateWarnings, func(said string) bool { return strings.Contains(text, said) }) &&
+		!l.isShutOut() {
 		level = slog.LevelWarn
 	}
 	if _, after, ok := strings.Cut(text, "] memberlist: "); ok {

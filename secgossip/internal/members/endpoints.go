@@ -73,7 +73,8 @@ func (r *LocalRecord) privateEndpoints(named []netip.AddrPort) []netip.AddrPort 
 	}
 	own := r.listeningAddresses()
 	isOwn := func(at netip.AddrPort) bool {
-		return at.Addr().IsLoopback() || slices.ContainsFunc(own, func(endpoint netip.AddrPort) bool { return endpoint.Addr() == at.Addr() })
+		return at.Addr().IsLoopback() ||
+			slices.ContainsFunc(own, func(endpoint netip.AddrPort) bool { return endpoint.Addr() == at.Addr() })
 	}
 	first := slices.IndexFunc(own, func(at netip.AddrPort) bool { return at.Addr().IsPrivate() })
 	if first < 0 || slices.ContainsFunc(named, isOwn) {
@@ -107,7 +108,9 @@ func (r *LocalRecord) listeningAddresses() []netip.AddrPort {
 	}
 	all = all[:min(len(all), wire.MaxEndpoints)]
 	if r.config.IPv4First {
-		slices.SortStableFunc(all, func(a, b netip.AddrPort) int { return cmp.Compare(a.Addr().BitLen(), b.Addr().BitLen()) })
+		slices.SortStableFunc(all, func(a, b netip.AddrPort) int {
+			return cmp.Compare(a.Addr().BitLen(), b.Addr().BitLen())
+		})
 	}
 	return all
 }

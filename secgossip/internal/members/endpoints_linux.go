@@ -23,7 +23,8 @@ func unstableAddresses() map[netip.Addr]bool {
 			continue
 		}
 		const unstable = syscall.IFA_F_TEMPORARY | syscall.IFA_F_DEPRECATED | syscall.IFA_F_TENTATIVE | syscall.IFA_F_DADFAILED
-		if family, flags := m.Data[0], m.Data[2]; family != syscall.AF_INET6 || flags&unstable == 0 { // see rtnetlink(7)
+		// See rtnetlink(7).
+		if family, flags := m.Data[0], m.Data[2]; family != syscall.AF_INET6 || flags&unstable == 0 {
 			continue
 		}
 		attributes, err := syscall.ParseNetlinkRouteAttr(&m)

@@ -47,8 +47,8 @@ func (l *List) admitExpiredRecord(raw []byte, expired error) error {
 	return err
 }
 
-// retryUnverifiedRecordsLocked passes the unverified records to the roster again, which may accept them now, for example
-// after a clock correction. The accepted nodes become expected members.
+// retryUnverifiedRecordsLocked passes the unverified records to the roster again, which may accept them now, for
+// example after a clock correction. The accepted nodes become expected members.
 func (f *Finder) retryUnverifiedRecordsLocked() {
 	f.unverifiedRecords = slices.DeleteFunc(f.unverifiedRecords, func(raw []byte) bool {
 		p, err := f.config.Roster.Admit(raw, f.config.Now())

@@ -195,7 +195,9 @@ func shortenJoinError(at netip.AddrPort, err error) error {
 		err = many.Errors[0]
 	}
 	text := err.Error()
-	for _, again := range []string{fmt.Sprintf("failed to join %s: ", withoutZone(at)), fmt.Sprintf("dial tcp %s: ", at), "dial tcp: "} {
+	for _, again := range []string{
+		fmt.Sprintf("failed to join %s: ", withoutZone(at)), fmt.Sprintf("dial tcp %s: ", at), "dial tcp: ",
+	} {
 		text = strings.TrimPrefix(text, again)
 	}
 	if strings.Contains(text, at.String()) {

@@ -89,7 +89,8 @@ func NewLocalRecord(config LocalRecordConfig) *LocalRecord {
 func (r *LocalRecord) Open(port uint16) error {
 	r.config.Bind = netip.AddrPortFrom(r.config.Bind.Addr(), port)
 	if !r.setEndpoints(r.advertisedEndpoints()) {
-		return errors.New("this host has no address in the family of --bind: bind to an address of this host, or set --advertise")
+		return errors.New(
+			"this host has no address in the family of --bind: bind to an address of this host, or set --advertise")
 	}
 	if r.config.Bind.Addr().IsUnspecified() && r.Endpoint().Addr().IsLoopback() {
 		next := "connect it to a network"
@@ -175,8 +176,8 @@ func (r *LocalRecord) Overtake(above uint64) {
 // RequestNewBootNonce requests a record with a new boot nonce, because this host may have resumed from a snapshot.
 func (r *LocalRecord) RequestNewBootNonce() { pace.WakeLoop(r.resumeSignal) }
 
-// redrawBootNonce draws bytes 4 to 7 of the boot nonce again. The first four bytes stay, because they identify this run in
-// events and claims. The time is mixed in, because a snapshot also restores the random generator of the kernel.
+// redrawBootNonce draws bytes 4 to 7 of the boot nonce again. The first four bytes stay, because they identify this run
+// in events and claims. The time is mixed in, because a snapshot also restores the random generator of the kernel.
 func (r *LocalRecord) redrawBootNonce() {
 	var random [4]byte
 	rand.Read(random[:])
@@ -218,7 +219,8 @@ func (r *LocalRecord) SignLeaveMessage() ([]byte, error) {
 	r.mu.Lock()
 	last := r.record.Sequence
 	r.mu.Unlock()
-	return wire.SignLeaveMessage(r.config.SigningKey, r.config.Cluster, wire.LeaveMessage{Name: string(r.config.Name), Sequence: last})
+	return wire.SignLeaveMessage(r.config.SigningKey, r.config.Cluster,
+		wire.LeaveMessage{Name: string(r.config.Name), Sequence: last})
 }
 
 // IsLeaving reports whether Leave was called.

@@ -23,7 +23,8 @@ type peerCache struct {
 func (l *List) Peers() []*guard.Peer {
 	l.peers.mu.Lock()
 	defer l.peers.mu.Unlock()
-	if changes := l.states.changes.Load(); l.peers.version != changes { // read first, so that a concurrent change invalidates the cache
+	// Read first, so that a concurrent change invalidates the cache.
+	if changes := l.states.changes.Load(); l.peers.version != changes {
 		l.peers.peers, l.peers.version = nil, changes
 		for _, name := range slices.Sorted(slices.Values(l.states.liveNames())) {
 			if p := l.peer(name); p != nil {
@@ -86,13 +87,16 @@ func (l *List) OwnTags() map[string]string { return l.config.Tags.CurrentTags() 
 const targetsTimeout = 5 * time.Second
 
 // ErrChoosing is returned if tag filters take too long for a cluster of this size.
-var ErrChoosing = fmt.Errorf("selecting the target members took more than %v: use fewer or simpler tag filters", targetsTimeout)
+var ErrChoosing = fmt.Errorf("selecting the target members took more than %v: use fewer or simpler tag filters",
+	targetsTimeout)
 
 // Targets returns the sorted names of the live members that isFor selects. absent holds the selected members
 // that have failed or are away, followed by the other names in named that are not alive.
 //
 // If this node has never received all tags of a member that is down, the member counts as selected by each tag filter.
-func (l *List) Targets(named []string, isFor func(node string, tags map[string]string) bool) (live, absent []string, err error) {
+func (l *List) Targets(
+	named []string, isFor func(node string, tags map[string]string) bool,
+) (live, absent []string, err error) {
 	alive := make(map[string]bool)
 	begun := time.Now()
 	for _, m := range l.All() {

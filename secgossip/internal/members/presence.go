@@ -126,7 +126,8 @@ func (l *List) reportLongAbsence(p *guard.Peer) {
 	if state == StateVanished && l.states.markVanishingReported(string(p.Name)) {
 		l.queueMemberEvent("member-leave", StatusLeft, string(p.Name))
 	}
-	if status == StatusFailed && (state == StateAway || state == StateUnseen) && l.states.markFailureReported(string(p.Name)) {
+	if status == StatusFailed && (state == StateAway || state == StateUnseen) &&
+		l.states.markFailureReported(string(p.Name)) {
 		l.queueMemberEvent("member-failed", StatusFailed, string(p.Name))
 	}
 }

@@ -73,7 +73,10 @@ const (
 
 // NewFinder returns a Finder without saved members. Call LoadIssuers and Load to restore them.
 func NewFinder(members *List, trust Trust, reach func(address string) error) *Finder {
-	return &Finder{config: &members.config, members: members, trust: trust, reach: reach, attemptSlots: make(chan struct{}, maxConcurrentRejoins)}
+	return &Finder{
+		config: &members.config, members: members, trust: trust, reach: reach,
+		attemptSlots: make(chan struct{}, maxConcurrentRejoins),
+	}
 }
 
 // Run rejoins the cluster of an earlier run and then periodically tries absent nodes, until ctx ends. It
@@ -102,7 +105,8 @@ func (f *Finder) Run(ctx context.Context) {
 				former.RecordFailure()
 			}
 		case <-reconnect.C:
-			if omitted++; omitted < starvedRejoinIntervals && !f.isAlone() && f.members.transport.IsStarved(time.Now()) {
+			if omitted++; omitted < starvedRejoinIntervals &&
+				!f.isAlone() && f.members.transport.IsStarved(time.Now()) {
 				continue
 			}
 			omitted = 0
@@ -258,7 +262,8 @@ func (f *Finder) reachAny(addresses []netip.AddrPort) bool {
 
 // isLiveEndpoint reports whether endpoint belongs to this node or a live member.
 func (f *Finder) isLiveEndpoint(endpoint netip.AddrPort) bool {
-	return slices.Contains(f.config.LocalNode.Endpoints(), endpoint) || slices.ContainsFunc(f.members.Peers(), func(p *guard.Peer) bool {
-		return f.members.transport.PeerStatus(p).Endpoint == endpoint
-	})
+	return slices.Contains(f.config.LocalNode.Endpoints(), endpoint) ||
+		slices.ContainsFunc(f.members.Peers(), func(p *guard.Peer) bool {
+			return f.members.transport.PeerStatus(p).Endpoint == endpoint
+		})
 }

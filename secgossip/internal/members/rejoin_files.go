@@ -89,7 +89,8 @@ func (f *Finder) Save() {
 	files := f.config.Files
 	body, err := wire.BatchIssuers.Append(nil, f.trust.Issuers())
 	_ = files.Save(IssuersFile, body, err)
-	if count := f.trust.AcceptedCount(); count != f.savedAccepted && files.Save(AcceptedFile, f.trust.Accepted(false), nil) == nil {
+	if count := f.trust.AcceptedCount(); count != f.savedAccepted &&
+		files.Save(AcceptedFile, f.trust.Accepted(false), nil) == nil {
 		f.savedAccepted = count
 	}
 	if files.Folder.Path == "" || f.config.LocalNode.IsLeaving() {
@@ -117,8 +118,8 @@ func (f *Finder) Save() {
 	_ = files.Save(RecordsFile, body, err)
 }
 
-// RemoveSavedMembers removes the saved members, so that a node that has left does not rejoin automatically. The node must
-// already be leaving, so that no later Save writes the files again.
+// RemoveSavedMembers removes the saved members, so that a node that has left does not rejoin automatically. The node
+// must already be leaving, so that no later Save writes the files again.
 func (f *Finder) RemoveSavedMembers() error {
 	f.saveMu.Lock()
 	defer f.saveMu.Unlock()

@@ -122,7 +122,9 @@ func (s *TagStore) Load() error {
 	defer s.mu.Unlock()
 	tags := kept.applyOver(s.settings)
 	if err := CheckTags(tags); err != nil {
-		s.config.Logger.Warn("tags set by clients are dropped: together with the tags of the settings they exceed the limits", slog.Any("error", err))
+		s.config.Logger.Warn(
+			"tags set by clients are dropped: together with the tags of the settings they exceed the limits",
+			slog.Any("error", err))
 		return nil
 	}
 	s.changes = kept

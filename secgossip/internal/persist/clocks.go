@@ -105,7 +105,9 @@ func (c *Clocks) Load() error {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		// Saved member records may already have advanced the clocks.
-		c.times = Times{max(c.times.Event, kept.Event), max(c.times.Query, kept.Query), max(c.times.Member, kept.Member)}
+		c.times = Times{
+			max(c.times.Event, kept.Event), max(c.times.Query, kept.Query), max(c.times.Member, kept.Member),
+		}
 		return nil
 	})
 	c.isLoaded = err == nil // never overwrite the file of another cluster

@@ -14,7 +14,8 @@ var (
 
 	// ErrStale is returned if an event was issued before the journal began, so that it may be a duplicate.
 	// This happens if the journal is memory-only, or was lost or damaged.
-	ErrStale = errors.New("event was fired before this node began its journal, so it may be a duplicate; fire a new event")
+	ErrStale = errors.New(
+		"event was fired before this node began its journal, so it may be a duplicate; fire a new event")
 
 	// ErrPunctuation is returned if a member with an older protocol version would reject the name of an event
 	// or query.

@@ -99,7 +99,10 @@ var errJournalFull = fmt.Errorf("%w: event journal is full", ErrBusy)
 // memory only. If the file belongs to another cluster, OpenJournal returns pki.ErrForeign and leaves the file
 // unchanged.
 func OpenJournal(path string, cluster pki.ClusterID, now time.Time) (*Journal, error) {
-	j := &Journal{path: path, cluster: cluster, acceptedEvents: make(map[Key]int64), clock: newSteadyClock(now), onWrite: func(error) {}}
+	j := &Journal{
+		path: path, cluster: cluster, acceptedEvents: make(map[Key]int64),
+		clock: newSteadyClock(now), onWrite: func(error) {},
+	}
 	if path == "" {
 		j.markIncompleteLocked(now)
 		return j, nil
@@ -157,8 +160,8 @@ func (j *Journal) StartTime(now time.Time) time.Time {
 	return j.completeSince
 }
 
-// updateCompleteSinceLocked recomputes completeSince after a change of the host's clock. That time is never later than the
-// startup time, because the journal has all events of this run.
+// updateCompleteSinceLocked recomputes completeSince after a change of the host's clock. That time is never later than
+// the startup time, because the journal has all events of this run.
 func (j *Journal) updateCompleteSinceLocked(now time.Time) {
 	j.completeSince = j.loadedSince
 	if start := now.Add(-j.clock.elapsedTime()); j.isNew || j.loadedSince.After(start) {

@@ -44,7 +44,8 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 				damaged++
 			}
 			dropEarliestExpiring(j.acceptedEvents, maxJournalEvents)
-			isMostlyLive := total-2 <= 2*(len(j.acceptedEvents)+len(j.unindexedEvents)) && total <= maxJournalEvents // two entries are no events
+			// Two entries are no events.
+			isMostlyLive := total-2 <= 2*(len(j.acceptedEvents)+len(j.unindexedEvents)) && total <= maxJournalEvents
 			return damaged, damaged == 0 && len(entry) == 0 && isSinceCurrent && isMostlyLive, nil
 		}
 		if err != nil {
@@ -62,7 +63,8 @@ func (j *Journal) loadEntries(now time.Time) (damaged int, isReusable bool, err 
 			damaged++
 		case expires.Equal(neverExpires):
 			if key != j.ownerKey() {
-				return 0, false, fmt.Errorf("%s: %w: of cluster %x..., and this is %s; move the file away, or use the home that it belongs to",
+				return 0, false, fmt.Errorf(
+					"%s: %w: of cluster %x..., and this is %s; move the file away, or use the home that it belongs to",
 					j.path, pki.ErrForeign, entry[:8], j.cluster)
 			}
 			owned = true
@@ -111,8 +113,8 @@ func readEntry(in *bufio.Reader) ([]byte, error) {
 	return entry, err
 }
 
-// dropEarliestExpiring removes the entries that expire first, until the map is within the given limit. These entries can be replayed
-// for the shortest time.
+// dropEarliestExpiring removes the entries that expire first, until the map is within the given limit. These entries
+// can be replayed for the shortest time.
 func dropEarliestExpiring(all map[Key]int64, most int) {
 	if len(all) <= most {
 		return

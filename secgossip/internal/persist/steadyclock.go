@@ -22,7 +22,10 @@ type steadyClock struct {
 }
 
 func newSteadyClock(now time.Time) steadyClock {
-	return steadyClock{openedAt: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now.Round(0), periodStart: time.Now()} // Round(0) strips the monotonic reading
+	// Round(0) strips the monotonic reading
+	return steadyClock{
+		openedAt: time.Now(), suspendedAtOpen: suspend.Total(), wallAtOpen: now.Round(0), periodStart: time.Now(),
+	}
 }
 
 // elapsedTime returns the time since startup, including the time in which the host was suspended.

@@ -37,14 +37,16 @@ func NewWriteFailures(logger *slog.Logger) *WriteFailures {
 // KeyringFile is the name under which write errors of the keyring are recorded.
 const KeyringFile = "keyring"
 
-// RecordResult records the result of writing a file. A nil error clears an earlier failure. RecordResult logs a failure at most
-// once an hour, and logs when the file can be written again.
+// RecordResult records the result of writing a file. A nil error clears an earlier failure. RecordResult logs a failure
+// at most once an hour, and logs when the file can be written again.
 func (w *WriteFailures) RecordResult(file string, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	failure, recovery := "state file cannot be written: its old version stays, and the agent retries", "state file can be written again"
+	failure, recovery := "state file cannot be written: its old version stays, and the agent retries",
+		"state file can be written again"
 	if file == KeyringFile {
-		failure, recovery = "keyring cannot be written: this node keeps its current keys and retries", "keyring can be written again"
+		failure, recovery = "keyring cannot be written: this node keeps its current keys and retries",
+			"keyring can be written again"
 	}
 	f, hasFailed := w.files[file]
 	switch {

@@ -91,7 +91,10 @@ const (
 
 // New returns an Exchange without any reports.
 func New(config Config) *Exchange {
-	return &Exchange{config: config, remoteReports: make(map[pki.Name]*report), forwardRate: slots.NewRateLimit[pki.Name](1, minForwardInterval)}
+	return &Exchange{
+		config: config, remoteReports: make(map[pki.Name]*report),
+		forwardRate: slots.NewRateLimit[pki.Name](1, minForwardInterval),
+	}
 }
 
 // Report gossips the problems of this host if their keys have changed. keys identifies the problems, whose
@@ -161,7 +164,9 @@ func (e *Exchange) acceptReport(raw []byte) bool {
 		return false
 	}
 	now := time.Now()
-	e.remoteReports[name] = &report{boot: r.Boot, number: r.Number, receivedAt: now, list: problemsOfReport(r.HealthReport, now)}
+	e.remoteReports[name] = &report{
+		boot: r.Boot, number: r.Number, receivedAt: now, list: problemsOfReport(r.HealthReport, now),
+	}
 	return e.forwardRate.Allow(name, now)
 }
 
@@ -171,7 +176,8 @@ func problemsOfReport(r wire.HealthReport, now time.Time) (list []problem.Proble
 	for _, p := range r.Problems {
 		list = append(list, problem.Problem{
 			Code:  cmp.Or(p.Code, problem.CodeOfOlderText(p.Description)),
-			Nodes: nodes, What: p.Description, Next: p.NextStep, Severity: Severities[p.Severity-1], Kind: kindOf(p.Kind),
+			Nodes: nodes, What: p.Description, Next: p.NextStep,
+			Severity: Severities[p.Severity-1], Kind: kindOf(p.Kind),
 			Since: now.Add(-time.Duration(p.Seconds) * time.Second),
 		})
 	}

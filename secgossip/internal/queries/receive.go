@@ -136,7 +136,8 @@ func (x *Exchange) verifyQuery(raw []byte) (Query, error) {
 	}
 	if len(raw) > wire.MaxQueryRaw {
 		return Query{}, &refusal{
-			fmt.Sprintf("query is too large: %d bytes with signature and token, at most %d", len(raw), wire.MaxQueryRaw), persist.ErrTooLarge,
+			fmt.Sprintf("query is too large: %d bytes with signature and token, at most %d",
+				len(raw), wire.MaxQueryRaw), persist.ErrTooLarge,
 		}
 	}
 	// The deadline uses the monotonic clock, so that a change of the host's clock cannot keep a query open.
@@ -172,7 +173,9 @@ func (x *Exchange) handleQuery(raw []byte) {
 // than the new journal are rejected.
 func (x *Exchange) acceptQuery(raw []byte, query Query) error {
 	if query.Issued.Before(x.journal.StartTime(x.config.Now()).Add(-pki.Tolerance)) {
-		return &refusal{"query is older than the journal of this node, so it may be a replay; ask again", persist.ErrStale}
+		return &refusal{
+			"query is older than the journal of this node, so it may be a replay; ask again", persist.ErrStale,
+		}
 	}
 	h := &acceptedQuery{query: query, isForThisNode: query.For(string(x.config.Name), x.config.Members.OwnTags())}
 	if (h.isForThisNode || query.Relay > 0) && !x.trackQuery(h) {

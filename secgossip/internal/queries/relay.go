@@ -50,5 +50,6 @@ func (x *Exchange) relay(from *guard.Peer, raw []byte) {
 		return
 	}
 	x.counts.repliesRelayed.Add(1)
-	_ = x.transport.Send(origin, wire.PacketReplies, payload) // the replying node also sends it directly, and repeats it
+	// The replying node also sends it directly, and repeats it.
+	_ = x.transport.Send(origin, wire.PacketReplies, payload)
 }

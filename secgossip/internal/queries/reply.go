@@ -57,7 +57,10 @@ func (x *Exchange) acknowledgeAndDeliver(h *acceptedQuery) {
 // The error is ErrNoQuery or persist.ErrTooLarge.
 func (x *Exchange) Answer(id ID, payload []byte) error {
 	if len(payload) > reply.MaxPayload {
-		return &refusal{fmt.Sprintf("answer is too large: %d bytes, at most %d", len(payload), reply.MaxPayload), persist.ErrTooLarge}
+		return &refusal{
+			fmt.Sprintf("answer is too large: %d bytes, at most %d", len(payload), reply.MaxPayload),
+			persist.ErrTooLarge,
+		}
 	}
 	return x.sendFinalReply(id, reply.Answer, payload)
 }
@@ -229,7 +232,8 @@ func (x *Exchange) offerReply(origin *guard.Peer, out *outgoingReply) {
 	x.mu.Lock()
 	out.offeredDigest = digest
 	x.mu.Unlock()
-	_ = x.transport.Send(origin, wire.PacketOffer, wire.Offer{Digest: digest, Size: len(out.raw)}.Append(nil)) // the offer is repeated
+	// The offer is repeated.
+	_ = x.transport.Send(origin, wire.PacketOffer, wire.Offer{Digest: digest, Size: len(out.raw)}.Append(nil))
 }
 
 // OfferedReply returns the reply with this digest that this node has offered to an origin, or nil.
@@ -273,7 +277,8 @@ func (x *Exchange) sendByStream(h *acceptedQuery, out *outgoingReply) {
 			return
 		}
 		x.offerReply(origin, out)
-		x.logger.Debug("cannot send a reply by stream", slog.String("node", string(origin.Name)), slog.Any("error", err))
+		x.logger.Debug("cannot send a reply by stream",
+			slog.String("node", string(origin.Name)), slog.Any("error", err))
 	})
 }
 
@@ -282,7 +287,9 @@ func (x *Exchange) markConfirmed(id ID, kind reply.Kind) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if h := x.acceptedQueries[id]; h != nil {
-		h.unconfirmedReplies = slices.DeleteFunc(h.unconfirmedReplies, func(out *outgoingReply) bool { return out.kind == kind })
+		h.unconfirmedReplies = slices.DeleteFunc(h.unconfirmedReplies, func(out *outgoingReply) bool {
+			return out.kind == kind
+		})
 	}
 }
 

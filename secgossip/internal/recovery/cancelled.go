@@ -38,7 +38,8 @@ func (p *planner) findCancellations() {
 		isReadmitted := false
 		for _, n := range p.nodes {
 			if n.isRevokedBy(&r) && (n.isStaying || p.returnsByItself(n)) {
-				cancellation.Kind, cancellation.Name, cancellation.IsKeeper, isReadmitted = n.Kind, n.Name, n.isKeeper(), true
+				cancellation.Kind, cancellation.Name, cancellation.IsKeeper, isReadmitted = n.Kind,
+					n.Name, n.isKeeper(), true
 				p.noteUndecided(n)
 			}
 		}

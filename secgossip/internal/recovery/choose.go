@@ -43,7 +43,8 @@ func (p *planner) chooseNodes() error {
 		n.isStaying = n.eviction == nil || canReturn && !(p.IsCorrection && n.isRevokedSinceList(p.records))
 	}
 	if !own.isStaying {
-		return fmt.Errorf("%w: keeper %s has evicted this host, so it would not stay", ErrNoRecords, own.eviction.Keeper)
+		return fmt.Errorf("%w: keeper %s has evicted this host, so it would not stay",
+			ErrNoRecords, own.eviction.Keeper)
 	}
 	return nil
 }
@@ -113,7 +114,8 @@ func (p *planner) findNamed(text string, members map[pki.Name]*node) (*node, err
 			return n, nil
 		}
 		found = append(found, n)
-		choices = append(choices, fmt.Sprintf("%s=%s (known here since %s)", name, key[:16], formatTime(n.FirstSeenAt())))
+		choices = append(choices,
+			fmt.Sprintf("%s=%s (known here since %s)", name, key[:16], formatTime(n.FirstSeenAt())))
 	}
 	switch len(found) {
 	case 0:
@@ -121,15 +123,21 @@ func (p *planner) findNamed(text string, members map[pki.Name]*node) (*node, err
 	case 1:
 		return found[0], nil
 	}
-	return nil, fmt.Errorf("%w: %d nodes are called %s; name one of %s", ErrTheft, len(found), name, strings.Join(choices[:min(len(choices), 5)], ", "))
+	return nil, fmt.Errorf("%w: %d nodes are called %s; name one of %s",
+		ErrTheft, len(found), name, strings.Join(choices[:min(len(choices), 5)], ", "))
 }
 
-// addLocalNode adds the node of this host. Its identity comes from the home, so an attacker who has stolen a keeper cannot
-// have chosen it.
+// addLocalNode adds the node of this host. Its identity comes from the home, so an attacker who has stolen a keeper
+// cannot have chosen it.
 func (p *planner) addLocalNode(members map[pki.Name]*node) *node {
 	i := slices.IndexFunc(p.nodes, p.isLocalNode)
 	if i < 0 {
-		own := &node{Identity: firstseen.Identity{Kind: pki.KindNode, Name: p.LocalCredential.Name, Key: [32]byte(p.LocalCredential.SigningKey), End: p.LocalCredential.NotAfter}}
+		own := &node{
+			Identity: firstseen.Identity{
+				Kind: pki.KindNode, Name: p.LocalCredential.Name,
+				Key: [32]byte(p.LocalCredential.SigningKey), End: p.LocalCredential.NotAfter,
+			},
+		}
 		own.Milli = p.now.UnixMilli()
 		i, p.nodes = len(p.nodes), append(p.nodes, own)
 	}
@@ -150,7 +158,8 @@ func (p *planner) findEvictions(members map[pki.Name]*node) {
 			slices.ContainsFunc(issuers, func(issuer pki.Description) bool { return issuer.Name == keeper.Name })
 		isByRoot := revocation.Keeper != p.Name && p.trust.IsRootKey(revocation.Signer)
 		isOld := !revocation.FirstSeenAt().After(p.Since)
-		if !p.isRecordRelevant(revocation.EndedBy) || !isOld && (!isByMember && !isByRoot || p.records.IsRepetition(i)) {
+		if !p.isRecordRelevant(revocation.EndedBy) ||
+			!isOld && (!isByMember && !isByRoot || p.records.IsRepetition(i)) {
 			continue
 		}
 		if p.wasVoided(&revocation) {

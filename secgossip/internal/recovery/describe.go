@@ -22,9 +22,13 @@ func (p *planner) fillPlan() {
 	}
 	for _, identity := range p.records.Identities {
 		stays := identity.EndedBy == pki.ListMark{} && !p.EndsClients
-		isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool { return r.RevokesIdentity(&identity, identity.FirstSeenAt()) })
-		if identity.Kind == pki.KindClient && p.isRecordRelevant(identity.EndedBy) && identity.End.After(p.now) && !stays && !isEvicted {
-			p.Ended = append(p.Ended, Identity{Kind: identity.Kind, Name: identity.Name, Key: identity.Key, Since: identity.FirstSeenAt()})
+		isEvicted := slices.ContainsFunc(p.evictions, func(r firstseen.Revocation) bool {
+			return r.RevokesIdentity(&identity, identity.FirstSeenAt())
+		})
+		if identity.Kind == pki.KindClient && p.isRecordRelevant(identity.EndedBy) &&
+			identity.End.After(p.now) && !stays && !isEvicted {
+			p.Ended = append(p.Ended,
+				Identity{Kind: identity.Kind, Name: identity.Name, Key: identity.Key, Since: identity.FirstSeenAt()})
 		}
 	}
 	slices.SortFunc(p.Plan.Stay, func(a, b Identity) int { return cmp.Compare(a.Name, b.Name) })

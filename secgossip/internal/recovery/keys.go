@@ -12,21 +12,25 @@ import (
 	"github.com/secgossip/secgossip/secgossip/internal/wire"
 )
 
-// invalidateStolenNode adds the key of the stolen node to the ended keys and evicts the node. It also determines whether
-// the plan corrects an earlier list.
+// invalidateStolenNode adds the key of the stolen node to the ended keys and evicts the node. It also determines
+// whether the plan corrects an earlier list.
 func (p *planner) invalidateStolenNode() error {
 	stolen := p.findStolen()
 	issuers := slices.DeleteFunc(p.issuers(), func(key pki.Description) bool { return key.Name != p.Name })
 	if stolen == nil && len(issuers) == 0 {
 		return fmt.Errorf("%w: this host knows no node %s", ErrTheft, p.Name)
 	}
-	eviction := wire.Revocation{Subject: wire.Subject{Kind: wire.KindNode, Name: string(p.Name)}, Verb: wire.VerbEvict, IssuedBefore: p.now}
+	eviction := wire.Revocation{
+		Subject: wire.Subject{Kind: wire.KindNode, Name: string(p.Name)}, Verb: wire.VerbEvict, IssuedBefore: p.now,
+	}
 	if stolen != nil {
 		p.IsCorrection = p.trust.HasEnded(stolen.credential.SigningKey)
 		p.List.Ended = append(p.List.Ended, pki.KeyEntry(stolen.credential.SigningKey))
 		eviction.Key = stolen.Key
 	} else {
-		p.IsCorrection = !slices.ContainsFunc(issuers, func(key pki.Description) bool { return !p.trust.HasEnded(key.Key) })
+		p.IsCorrection = !slices.ContainsFunc(issuers, func(key pki.Description) bool {
+			return !p.trust.HasEnded(key.Key)
+		})
 	}
 	if p.IsCorrection {
 		p.listedAt = p.findFirstList(stolen)
@@ -55,13 +59,16 @@ func (p *planner) findFirstList(stolen *node) time.Time {
 // findStolen returns the stolen node, or nil. Several nodes may have its name, because an attacker who has stolen a
 // keeper can issue more nodes. The operator may also have set up a replacement.
 func (p *planner) findStolen() (stolen *node) {
-	isNameKept := slices.ContainsFunc(p.Theft.Stay, func(text string) bool { return strings.Split(text, "=")[0] == string(p.Name) })
+	isNameKept := slices.ContainsFunc(p.Theft.Stay, func(text string) bool {
+		return strings.Split(text, "=")[0] == string(p.Name)
+	})
 	for _, n := range p.nodes {
 		switch {
 		case n.Name != p.Name:
 		case stolen == nil, !n.FirstSeenAt().After(p.Since):
 			stolen = n
-		case p.Since.IsZero() && !isNameKept && p.trust.CheckListed(stolen.credential) != nil && p.trust.CheckListed(n.credential) == nil:
+		case p.Since.IsZero() && !isNameKept && p.trust.CheckListed(stolen.credential) != nil &&
+			p.trust.CheckListed(n.credential) == nil:
 			stolen = n
 		}
 	}
@@ -72,8 +79,8 @@ func (p *planner) issuers() []pki.Description {
 	return slices.DeleteFunc(p.trust.Authorities(), func(key pki.Description) bool { return key.Class != "issuer" })
 }
 
-// invalidateExcludedIssuers invalidates the issuing keys of all keepers that the plan excludes from the cluster. The new list
-// cancels the evictions of these keepers, so their keys would otherwise become valid again.
+// invalidateExcludedIssuers invalidates the issuing keys of all keepers that the plan excludes from the cluster. The
+// new list cancels the evictions of these keepers, so their keys would otherwise become valid again.
 func (p *planner) invalidateExcludedIssuers() {
 	issuers := p.issuers()
 	for _, key := range issuers {
@@ -88,7 +95,8 @@ func (p *planner) invalidateExcludedIssuers() {
 	// Hosts forget an issuing key that is unused for a year. Only the eviction of its keeper stops such a key.
 	for _, n := range p.nodes {
 		isKnown := slices.ContainsFunc(issuers, func(key pki.Description) bool { return key.Name == n.Name })
-		if n.eviction != nil && !n.isExcluded && n.wasKeeperAt(p.Since) && !n.isStaying && !isKnown && n.Name != p.Name {
+		if n.eviction != nil && !n.isExcluded && n.wasKeeperAt(p.Since) &&
+			!n.isStaying && !isKnown && n.Name != p.Name {
 			p.Evictions = append(p.Evictions, wire.Revocation{
 				Subject: wire.Subject{Kind: wire.KindNode, Name: string(n.Name), Key: n.Key}, Verb: wire.VerbEvict,
 				IssuedBefore: time.UnixMilli(min(n.eviction.IssuedBefore, p.now.UnixMilli())),

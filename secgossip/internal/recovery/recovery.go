@@ -102,7 +102,8 @@ func NewPlan(theft Theft, trust *pki.Trust, records firstseen.Records, now time.
 	case theft.Since.After(now):
 		return nil, fmt.Errorf("%w: %s is in the future", ErrTheft, formatTime(theft.Since))
 	case !theft.Since.IsZero() && theft.Since.Before(records.StartedAt):
-		return nil, fmt.Errorf("%w: this host has records only since %s", ErrNoRecords, formatTime(records.StartedAt.Add(time.Second)))
+		return nil, fmt.Errorf("%w: this host has records only since %s",
+			ErrNoRecords, formatTime(records.StartedAt.Add(time.Second)))
 	}
 	for _, identity := range records.Identities {
 		if credential, err := trust.ReadVerified(identity.Credential); err == nil {
@@ -121,8 +122,8 @@ func NewPlan(theft Theft, trust *pki.Trust, records firstseen.Records, now time.
 	return &p.Plan, nil
 }
 
-// isRecordRelevant reports whether a record is relevant for this plan. Records that the trust list of an earlier theft has
-// invalidated are not relevant.
+// isRecordRelevant reports whether a record is relevant for this plan. Records that the trust list of an earlier theft
+// has invalidated are not relevant.
 func (p *planner) isRecordRelevant(endedBy pki.ListMark) bool {
 	return endedBy == pki.ListMark{} || p.IsCorrection && endedBy == p.trust.ListMark()
 }

@@ -28,7 +28,9 @@ func (p *planner) findSafeValues() {
 		if !p.EndsClients || v.Mark != p.trust.ListMark() || !v.WasStoredAt(p.Since) {
 			continue
 		}
-		revokes := func(r firstseen.Revocation) bool { return p.isRecordRelevant(r.EndedBy) && r.RevokesClient(v.Client) }
+		revokes := func(r firstseen.Revocation) bool {
+			return p.isRecordRelevant(r.EndedBy) && r.RevokesClient(v.Client)
+		}
 		if slices.ContainsFunc(p.evictions, revokes) {
 			continue
 		}

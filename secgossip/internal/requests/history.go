@@ -25,7 +25,9 @@ const (
 
 // History fetches the requested events from a member's log and passes them to take, in the order in which the
 // member accepted them. It stops if take returns an error. The member must support wire.History.
-func (s *Service) History(ctx context.Context, from *guard.Peer, request wire.HistoryRequest, take func(items [][]byte, expired bool) error) error {
+func (s *Service) History(
+	ctx context.Context, from *guard.Peer, request wire.HistoryRequest, take func(items [][]byte, expired bool) error,
+) error {
 	body, err := request.Append(nil)
 	if err != nil {
 		return err

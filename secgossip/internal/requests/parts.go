@@ -143,7 +143,9 @@ func (p *partialPayload) missingFrom(first int) (wanted uint16) {
 
 // receiveParts stores the requested parts from number first, until all have arrived or a wait times out. It
 // returns the delay of the first new part, and whether any new part arrived.
-func (p *partialPayload) receiveParts(ctx context.Context, coming <-chan wire.Part, first int, within time.Duration) (took time.Duration, came bool, err error) {
+func (p *partialPayload) receiveParts(
+	ctx context.Context, coming <-chan wire.Part, first int, within time.Duration,
+) (took time.Duration, came bool, err error) {
 	asked := time.Now()
 	for wait := within; p.missingFrom(first) != 0; wait = nextPartTimeout {
 		part, err := nextPart(ctx, coming, wait)

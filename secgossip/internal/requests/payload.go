@@ -74,7 +74,9 @@ func (s *Service) Pull(ctx context.Context, from *guard.Peer, digest [32]byte, s
 }
 
 // pullByStream fetches a payload over a stream. It calls dialled when the stream is open.
-func (s *Service) pullByStream(ctx context.Context, from *guard.Peer, digest [32]byte, size int, dialled func()) (payload []byte, err error) {
+func (s *Service) pullByStream(
+	ctx context.Context, from *guard.Peer, digest [32]byte, size int, dialled func(),
+) (payload []byte, err error) {
 	err = s.config.Transport.WithStream(ctx, from, wire.PurposePayload, payloadTimeout, func(conn net.Conn) error {
 		dialled()
 		if err := wire.WriteFrame(conn, wire.FramePayloadRequest, digest[:]); err != nil {

@@ -58,7 +58,10 @@ type Source interface {
 type Transport interface {
 	// WithStream opens a stream to a member for one purpose, calls do, and closes the stream. The whole call takes
 	// at most limit.
-	WithStream(ctx context.Context, member *guard.Peer, purpose wire.Purpose, limit time.Duration, do func(conn net.Conn) error) error
+	WithStream(
+		ctx context.Context, member *guard.Peer, purpose wire.Purpose,
+		limit time.Duration, do func(conn net.Conn) error,
+	) error
 	HandleStreams(serve transport.StreamHandler, purpose wire.Purpose)
 
 	Send(to *guard.Peer, kind wire.PacketType, payload []byte) error

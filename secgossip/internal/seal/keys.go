@@ -49,7 +49,9 @@ type Party struct {
 
 // newHeaderCipher derives the cipher for the headers of datagrams to receiver in an epoch. Each node has its
 // own header key, so other nodes drop such a datagram at the header.
-func newHeaderCipher(secret EpochSecret, cluster [32]byte, epoch uint64, receiver [32]byte) (headerCipher cipher.Block, err error) {
+func newHeaderCipher(
+	secret EpochSecret, cluster [32]byte, epoch uint64, receiver [32]byte,
+) (headerCipher cipher.Block, err error) {
 	runAndErase(func() { headerCipher, err = deriveHeaderCipher(secret, cluster, epoch, receiver) })
 	return headerCipher, err
 }

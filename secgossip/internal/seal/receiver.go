@@ -23,7 +23,9 @@ type Receiver struct {
 
 // NewReceiver returns the receiver for datagrams from peer to self. shared, secret, cluster and epoch must be
 // the same as for the peer's Sender.
-func NewReceiver(shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64, self, peer Party) (*Receiver, error) {
+func NewReceiver(
+	shared []byte, secret EpochSecret, cluster [32]byte, epoch uint64, self, peer Party,
+) (*Receiver, error) {
 	r := &Receiver{cluster: cluster, epoch: epoch, localParty: self, peer: peer}
 	var err error
 	if r.chain, r.hint, err = newChain(shared, secret, cluster, epoch, peer, self); err != nil {

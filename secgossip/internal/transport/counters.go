@@ -29,7 +29,8 @@ const (
 )
 
 var counterNames = [counterCount]string{
-	"packets_sent", "packets_received", "checks_received", "packets_unsent", "packets_overflow", "packets_carried", "packets_dropped", "packets_forwarded", "drop_forged",
+	"packets_sent", "packets_received", "checks_received", "packets_unsent", "packets_overflow",
+	"packets_carried", "packets_dropped", "packets_forwarded", "drop_forged",
 	"streams_opened", "streams_accepted", "streams_refused", "strangers_dropped", "knocks_untimely",
 }
 

@@ -32,7 +32,8 @@ func (t *Transport) serveEnrollee(raw *slots.Conn, serve EnrollHandler) {
 	}
 	if err != nil {
 		t.countUnauthenticated(false)
-		t.logger.Debug("cannot serve enrolling host", slog.String("source", raw.RemoteAddr().String()), slog.Any("error", err))
+		t.logger.Debug("cannot serve enrolling host",
+			slog.String("source", raw.RemoteAddr().String()), slog.Any("error", err))
 		return
 	}
 	conn.Close() // the exchange is complete, so an error does not matter

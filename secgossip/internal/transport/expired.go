@@ -73,7 +73,8 @@ func (t *Transport) serveExpiredNode(conn *tls.Conn, peer pki.Identity) {
 		err = serveRenewal(conn, t.certificates.renewExpired)
 	}
 	if err != nil {
-		t.logger.Debug("cannot renew the expired certificate of a node", slog.String("node", string(peer.Name)), slog.Any("error", err))
+		t.logger.Debug("cannot renew the expired certificate of a node",
+			slog.String("node", string(peer.Name)), slog.Any("error", err))
 		return
 	}
 	conn.Close() // the exchange is complete, so an error does not matter
@@ -100,7 +101,8 @@ func (t *Transport) serveRevokedIssuer(conn *tls.Conn, peer pki.Identity, refusa
 		}
 	}
 	if err != nil {
-		t.logger.Debug("cannot renew a certificate from a revoked keeper", slog.String("node", string(peer.Name)), slog.Any("error", err))
+		t.logger.Debug("cannot renew a certificate from a revoked keeper",
+			slog.String("node", string(peer.Name)), slog.Any("error", err))
 		return
 	}
 	conn.Close() // the exchange is complete, so an error does not matter

@@ -81,14 +81,16 @@ func (t *Transport) CanDial(peer *guard.Peer) bool {
 }
 
 func (t *Transport) supportsForwarding(p *session) bool {
-	return versionOf(t.config.Party.Boot).HasFeature(wire.Forwarding) && p.peer.Load().Record.Version().HasFeature(wire.Forwarding)
+	return versionOf(t.config.Party.Boot).HasFeature(wire.Forwarding) &&
+		p.peer.Load().Record.Version().HasFeature(wire.Forwarding)
 }
 
 // forward seals a packet for a peer and asks other members to forward it. It returns false if the packet
 // cannot be forwarded or no forwarder is available.
 func (t *Transport) forward(p *session, packet wire.FallbackPacket) bool {
 	sender := p.primarySender.Load()
-	if sender == nil || packet.Type == wire.PacketForward || len(packet.Payload) > wire.MaxForwardedPayload || !t.supportsForwarding(p) {
+	if sender == nil || packet.Type == wire.PacketForward ||
+		len(packet.Payload) > wire.MaxForwardedPayload || !t.supportsForwarding(p) {
 		return false
 	}
 	forwarders := t.pickForwarders(p)
@@ -118,7 +120,9 @@ func (t *Transport) pickForwarders(p *session) (all []*session) {
 	for _, other := range t.usedPaths.pathsInUse(now) {
 		switch {
 		case other == p || !other.isDirect() || !t.supportsForwarding(other) || slices.Contains(all, other):
-		case slices.ContainsFunc(other.peer.Load().Record.Endpoints, func(at netip.AddrPort) bool { return !at.Addr().IsPrivate() }):
+		case slices.ContainsFunc(other.peer.Load().Record.Endpoints, func(at netip.AddrPort) bool {
+			return !at.Addr().IsPrivate()
+		}):
 			public = append(public, other)
 		default:
 			private = append(private, other)
@@ -191,7 +195,8 @@ func (t *Transport) openForwarded(by *guard.Peer, datagram []byte) error {
 // that, because this direction may have a direct path.
 func (t *Transport) confirmForwarded(p *session) {
 	now := int64(t.now().Sub(t.startTime))
-	if before := p.lastForwardAck.Load(); before != 0 && time.Duration(now-before) < keepaliveInterval || !p.lastForwardAck.CompareAndSwap(before, now) {
+	if before := p.lastForwardAck.Load(); before != 0 && time.Duration(now-before) < keepaliveInterval ||
+		!p.lastForwardAck.CompareAndSwap(before, now) {
 		return
 	}
 	alive := wire.Response{Time: t.config.Now()} // the zero token matches no challenge

@@ -85,7 +85,9 @@ func (t *Transport) registerOwnHandlers() {
 		wire.PacketSighting:      t.handleSighting,
 		wire.PacketReverse:       t.handleReverse,
 	} {
-		t.HandlePackets(func(from *guard.Peer, _ wire.PacketType, payload []byte) error { return handle(from, payload) }, kind)
+		t.HandlePackets(func(from *guard.Peer, _ wire.PacketType, payload []byte) error {
+			return handle(from, payload)
+		}, kind)
 	}
 }
 

@@ -151,7 +151,9 @@ func (p *path) isChallengeDue(now time.Time, starved bool) (due bool, checked ti
 }
 
 // nextChallenge returns the next challenge and its destination. It rotates through the peer's endpoints.
-func (p *path) nextChallenge(now time.Time, token [8]byte, endpoints []netip.AddrPort) (wire.Challenge, netip.AddrPort) {
+func (p *path) nextChallenge(
+	now time.Time, token [8]byte, endpoints []netip.AddrPort,
+) (wire.Challenge, netip.AddrPort) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at := endpoints[p.attempts%len(endpoints)]

@@ -52,7 +52,8 @@ func (s *session) isPortOpen() bool {
 // startPortCheck starts the port check of a peer, unless this run of the peer was checked before.
 func (t *Transport) startPortCheck(peer *guard.Peer) {
 	p := t.sessions.get(peer.Name)
-	if p == nil || peer.Record.IsLeaving || !peer.Record.Version().HasFeature(wire.PortCheck) || p.port.isChecked.Swap(true) {
+	if p == nil || peer.Record.IsLeaving ||
+		!peer.Record.Version().HasFeature(wire.PortCheck) || p.port.isChecked.Swap(true) {
 		return
 	}
 	t.startBackground(func() {
@@ -80,7 +81,8 @@ func (t *Transport) checkPort(p *session, at netip.AddrPort) {
 	p.port.recordAccepted()
 	defer interruptOnDone(ctx, conn)()
 	target := wire.PortCheckTarget(string(p.peer.Load().Name))
-	_, _ = conn.Write(wire.NewPreamble(t.config.Keys.PreambleMAC, t.config.Trust.Cluster(), target, t.config.Now(), [8]byte{}).Append(nil))
+	_, _ = conn.Write(wire.NewPreamble(t.config.Keys.PreambleMAC,
+		t.config.Trust.Cluster(), target, t.config.Now(), [8]byte{}).Append(nil))
 }
 
 // HasCrashed reports whether the host of a member has refused connections, and the member has been silent since then.

@@ -28,7 +28,8 @@ func (t *Transport) newPreamble(want pki.Name, endpoint netip.AddrPort, clock *c
 	}
 	var random [8]byte
 	rand.Read(random[:])
-	return wire.NewPreamble(t.config.Keys.PreambleMAC, t.config.Trust.Cluster(), target, now, t.tagPreamble(uint64(now.UnixMilli()), random))
+	return wire.NewPreamble(t.config.Keys.PreambleMAC, t.config.Trust.Cluster(),
+		target, now, t.tagPreamble(uint64(now.UnixMilli()), random))
 }
 
 // preambleTargets returns the targets for which this node accepts a preamble: its name, the local address of

@@ -203,7 +203,8 @@ func (t *Transport) testEndpoints(from *guard.Peer, question wire.Probe) {
 			for range 2 { // twice, in case a datagram is lost
 				for _, full := range []bool{false, true} {
 					echo := wire.Echo{Token: question.Token, Endpoint: uint8(i), IsFullSize: full}
-					_ = t.sealAndWrite(p, sender, at, wire.PacketEcho, echo.Append(nil)) // a missing echo is a valid result
+					// A missing echo is a valid result.
+					_ = t.sealAndWrite(p, sender, at, wire.PacketEcho, echo.Append(nil))
 				}
 			}
 		}
@@ -243,9 +244,11 @@ func (t *Transport) dialBack(ctx context.Context, name pki.Name, at netip.AddrPo
 		return wire.DialSucceeded
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return wire.DialRefused
-	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EADDRNOTAVAIL), errors.Is(err, syscall.EAFNOSUPPORT):
+	case errors.Is(err, syscall.ENETUNREACH),
+		errors.Is(err, syscall.EADDRNOTAVAIL), errors.Is(err, syscall.EAFNOSUPPORT):
 		return wire.NotDialled
-	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &late) && late.Timeout(), errors.Is(err, syscall.EHOSTUNREACH):
+	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &late) &&
+		late.Timeout(), errors.Is(err, syscall.EHOSTUNREACH):
 		return wire.DialTimedOut
 	}
 	return wire.DialWrongPeer

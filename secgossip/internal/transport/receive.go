@@ -75,7 +75,9 @@ func (t *Transport) recordReceived(p *session, kind wire.PacketType) {
 // false.
 func (t *Transport) Deliver(from *guard.Peer, messages []guard.Message) bool {
 	select {
-	case t.packetCh <- &memberlist.Packet{Buf: guard.EncodePacket(messages), From: net.UDPAddrFromAddrPort(from.VirtualAddr), Timestamp: t.now()}:
+	case t.packetCh <- &memberlist.Packet{
+		Buf: guard.EncodePacket(messages), From: net.UDPAddrFromAddrPort(from.VirtualAddr), Timestamp: t.now(),
+	}:
 		return true
 	default:
 		t.counters.add(packetsOverflow)

@@ -70,7 +70,8 @@ func (t *Transport) sendRefusalProof(conn *tls.Conn, peer pki.Identity, hello wi
 		err = waitForPeerClose(conn)
 	}
 	if err != nil {
-		t.logger.Debug("cannot send the proof of a refusal", slog.String("node", string(peer.Name)), slog.Any("error", err))
+		t.logger.Debug("cannot send the proof of a refusal",
+			slog.String("node", string(peer.Name)), slog.Any("error", err))
 	}
 }
 
@@ -90,7 +91,8 @@ func (t *Transport) refuseBusy(conn *tls.Conn, peer pki.Identity) {
 		err = waitForPeerClose(conn)
 	}
 	if err != nil {
-		t.logger.Debug("cannot notify a member that it has too many streams", slog.String("node", string(peer.Name)), slog.Any("error", err))
+		t.logger.Debug("cannot notify a member that it has too many streams",
+			slog.String("node", string(peer.Name)), slog.Any("error", err))
 	}
 }
 
@@ -114,8 +116,9 @@ func (t *Transport) sendRevocation(conn *tls.Conn, peer pki.Identity) {
 
 // errRejected is returned if a member closes the stream after it has seen this node's certificate. Members of
 // version 1.0 send no reason, so the text lists the possible causes.
-var errRejected = errors.New("it closed the connection when it saw this node's certificate: this node may have been evicted, " +
-	"its name may have been issued to another host, or one of the two clocks is wrong")
+var errRejected = errors.New(
+	"it closed the connection when it saw this node's certificate: this node may have been evicted, " +
+		"its name may have been issued to another host, or one of the two clocks is wrong")
 
 // handleRejection handles the error of a failed hello exchange, and returns an error for the operator. If the
 // member has refused this node, handleRejection records the refusal and stores the proof.
@@ -152,5 +155,6 @@ func (t *Transport) sendsRefusalProofs(member pki.Name) bool {
 // isRecordReplaced reports whether the roster has rejected a peer's record because a newer node has the same
 // name and another key.
 func isRecordReplaced(err error, held *guard.Peer, peer pki.Identity) bool {
-	return errors.Is(err, guard.ErrStale) && held != nil && held.Name == peer.Name && !held.Credential.SigningKey.Equal(peer.Key)
+	return errors.Is(err, guard.ErrStale) && held != nil &&
+		held.Name == peer.Name && !held.Credential.SigningKey.Equal(peer.Key)
 }

@@ -39,7 +39,8 @@ func (t *Transport) logRejectedTraffic() {
 			if now[name] <= before[name] { // the counters of other listeners may have been reset
 				continue
 			}
-			if more := now[name] - before[name]; name != dropCounterName(seal.DropSender) || more > maxQuietSenderDrops {
+			if more := now[name] - before[name]; name != dropCounterName(seal.DropSender) ||
+				more > maxQuietSenderDrops {
 				moved = append(moved, slog.Uint64(name, more))
 			}
 		}

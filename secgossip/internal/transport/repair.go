@@ -19,7 +19,8 @@ const maxPiggybackBytes = 32 << 10
 // Repair opens a stream on which this node and a member exchange the events that either side lacks. It takes
 // at most streamTimeout.
 func (t *Transport) Repair(ctx context.Context, with *guard.Peer) error {
-	return t.WithStream(ctx, with, wire.PurposeRepair, streamTimeout, func(net.Conn) error { return nil }) // the sync does all the work
+	// the sync does all the work
+	return t.WithStream(ctx, with, wire.PurposeRepair, streamTimeout, func(net.Conn) error { return nil })
 }
 
 // sendSummary sends and returns the event summary of this node. It does nothing if the purpose includes no

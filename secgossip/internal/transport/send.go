@@ -166,7 +166,9 @@ func (t *Transport) sendDatagram(p *session, kind wire.PacketType, payload []byt
 
 // sendToOtherEndpoints tries the other endpoints of a peer after the write to first has failed. For example, this
 // host may have no route for that address family. If all writes fail, it returns err.
-func (t *Transport) sendToOtherEndpoints(p *session, sender *seal.Sender, first netip.AddrPort, kind wire.PacketType, payload []byte, err error) error {
+func (t *Transport) sendToOtherEndpoints(
+	p *session, sender *seal.Sender, first netip.AddrPort, kind wire.PacketType, payload []byte, err error,
+) error {
 	for _, at := range t.sessions.udpEndpoints(p) {
 		if at != first && t.sealAndWrite(p, sender, at, kind, payload) == nil {
 			p.moveEndpoint(at)
@@ -176,7 +178,9 @@ func (t *Transport) sendToOtherEndpoints(p *session, sender *seal.Sender, first 
 	return err
 }
 
-func (t *Transport) sealAndWrite(p *session, sender *seal.Sender, to netip.AddrPort, kind wire.PacketType, payload []byte) error {
+func (t *Transport) sealAndWrite(
+	p *session, sender *seal.Sender, to netip.AddrPort, kind wire.PacketType, payload []byte,
+) error {
 	datagram, err := sender.Seal(make([]byte, 0, wire.MaxDatagram), kind, payload)
 	if err != nil {
 		return err

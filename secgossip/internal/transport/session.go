@@ -15,12 +15,14 @@ import (
 // session holds the traffic keys and the routes for one run of one peer. A run lasts from the start of an
 // agent to its exit.
 type session struct {
-	peer               atomic.Pointer[guard.Peer]
-	epoch              atomic.Uint64                  // epoch that the peer last used for sealing
-	primarySender      atomic.Pointer[seal.Sender]    // nil if there is no primary epoch yet
-	source             atomic.Pointer[netip.AddrPort] // source address of the last authenticated datagram
-	arrival            atomic.Pointer[arrival]        // source and local address of the last authenticated datagram; nil: the kernel chooses the local address
-	endpoint           atomic.Pointer[netip.AddrPort] // preferred destination: the last confirmed endpoint or new source
+	peer          atomic.Pointer[guard.Peer]
+	epoch         atomic.Uint64                  // epoch that the peer last used for sealing
+	primarySender atomic.Pointer[seal.Sender]    // nil if there is no primary epoch yet
+	source        atomic.Pointer[netip.AddrPort] // source address of the last authenticated datagram
+	// source and local address of the last authenticated datagram; nil: the kernel chooses the local address
+	arrival atomic.Pointer[arrival]
+	// preferred destination: the last confirmed endpoint or new source
+	endpoint           atomic.Pointer[netip.AddrPort]
 	reportedState      atomic.Pointer[timedState]     // epoch state that the peer has reported; nil: none yet
 	clock              atomic.Pointer[clockReading]   // latest reading of the peer's clock; nil: none yet
 	reassignedEndpoint atomic.Pointer[netip.AddrPort] // endpoint where another host may have answered; nil: none
@@ -31,9 +33,10 @@ type session struct {
 	fallback           fallback
 	port               portState
 
-	forwarder       atomic.Pointer[forwarder] // member that last forwarded a packet from the peer; nil: none
-	lastForwardAck  atomic.Int64              // time of the last confirmForwarded, in ns since Transport.startTime; 0: never
-	lastDialFailure atomic.Int64              // in ns since Transport.startTime; 0: the last dial succeeded
+	forwarder atomic.Pointer[forwarder] // member that last forwarded a packet from the peer; nil: none
+	// time of the last confirmForwarded, in ns since Transport.startTime; 0: never
+	lastForwardAck  atomic.Int64
+	lastDialFailure atomic.Int64 // in ns since Transport.startTime; 0: the last dial succeeded
 
 	connects        atomic.Uint32     // number of TCP connections that this node has opened to the peer
 	isReversing     atomic.Bool       // this node is dialling the peer at the peer's request
@@ -96,7 +99,8 @@ func (s *session) recordState(state State) {
 
 // isNewerThan reports whether s is a later state of a node than before. Epoch numbers only increase.
 func (s State) isNewerThan(before State) bool {
-	return cmp.Or(cmp.Compare(s.PrimaryEpoch, before.PrimaryEpoch), cmp.Compare(s.HighestEpoch, before.HighestEpoch), cmp.Compare(s.LowestEpoch, before.LowestEpoch), cmp.Compare(s.SealedCount, before.SealedCount)) > 0
+	return cmp.Or(cmp.Compare(s.PrimaryEpoch, before.PrimaryEpoch), cmp.Compare(s.HighestEpoch, before.HighestEpoch),
+		cmp.Compare(s.LowestEpoch, before.LowestEpoch), cmp.Compare(s.SealedCount, before.SealedCount)) > 0
 }
 
 // updateRecord stores a newer record of the peer. If the record lists other endpoints, the peer has moved.
@@ -176,7 +180,8 @@ func (s *sessions) isRemote(at netip.AddrPort) bool {
 	if slices.Contains(self.Record.Endpoints, at) {
 		return false
 	}
-	return !at.Addr().IsLoopback() || self.Record.Endpoints[0].Addr().IsLoopback() // a record never mixes loopback and other addresses
+	// A record never mixes loopback and other addresses.
+	return !at.Addr().IsLoopback() || self.Record.Endpoints[0].Addr().IsLoopback()
 }
 
 // recordDialSuccess makes a dialled endpoint the preferred endpoint, unless a path check has confirmed the
@@ -192,7 +197,9 @@ func (s *sessions) endpoints(peer *guard.Peer) []netip.AddrPort {
 	if p := s.get(peer.Name); p != nil {
 		return s.endpointsOf(p)
 	}
-	return slices.DeleteFunc(slices.Clone(peer.Record.Endpoints), func(at netip.AddrPort) bool { return !s.isRemote(at) })
+	return slices.DeleteFunc(slices.Clone(peer.Record.Endpoints), func(at netip.AddrPort) bool {
+		return !s.isRemote(at)
+	})
 }
 
 // dialOrder returns the endpoints of a peer in the order for the next dial. The most likely endpoint is

@@ -169,7 +169,8 @@ func (s *sessions) setEpochs(primary uint64, held map[uint64]seal.EpochSecret) (
 
 // deriveKeysLocked derives the sender and the receiver for one peer in one epoch.
 func (s *sessions) deriveKeysLocked(p *session, number uint64) {
-	sender, err := seal.NewSender(p.sharedSecret, s.epochs[number], s.config.Trust.Cluster(), number, s.config.Party, p.party)
+	sender, err := seal.NewSender(p.sharedSecret, s.epochs[number],
+		s.config.Trust.Cluster(), number, s.config.Party, p.party)
 	if err != nil {
 		s.warnKeyFailureLocked(p.peer.Load().Name, err)
 		return
@@ -185,7 +186,8 @@ func (s *sessions) addReceiverLocked(p *session, number uint64) bool {
 	if p.isCutOff.Load() {
 		return true
 	}
-	receiver, err := seal.NewReceiver(p.sharedSecret, s.epochs[number], s.config.Trust.Cluster(), number, s.config.Party, p.party)
+	receiver, err := seal.NewReceiver(p.sharedSecret, s.epochs[number],
+		s.config.Trust.Cluster(), number, s.config.Party, p.party)
 	if err == nil {
 		err = s.inbox.AddPeer(receiver, p)
 	}
@@ -257,7 +259,8 @@ const keyWarningInterval = time.Hour
 
 func (s *sessions) warnKeyFailureLocked(name pki.Name, err error) {
 	if s.warningRate.Allow(name, time.Now()) {
-		s.config.Logger.Warn("cannot derive traffic keys for peer", slog.String("node", string(name)), slog.Any("error", err))
+		s.config.Logger.Warn("cannot derive traffic keys for peer",
+			slog.String("node", string(name)), slog.Any("error", err))
 	}
 }
 

@@ -57,6 +57,7 @@ func (s *Store) archiveLocked(v *Value) {
 		}
 	}
 	if err != nil {
-		s.files.Folder.Logger.Warn("cannot archive an unset value", slog.String("value", v.Name), slog.Any("error", err))
+		s.files.Folder.Logger.Warn("cannot archive an unset value",
+			slog.String("value", v.Name), slog.Any("error", err))
 	}
 }

@@ -19,7 +19,8 @@ import (
 const MaxNamesWithText = 64
 
 // ErrFull is returned if a client sets a new name while MaxNamesWithText names have a value.
-var ErrFull = fmt.Errorf("%d names have a value, which is the limit: remove a value with `secgossip unset NAME`", MaxNamesWithText)
+var ErrFull = fmt.Errorf("%d names have a value, which is the limit: remove a value with `secgossip unset NAME`",
+	MaxNamesWithText)
 
 // Store holds the latest value of each name. Hosts that have received the same values store the same values,
 // regardless of the order of arrival. It is safe for concurrent use.
@@ -137,8 +138,8 @@ func (s *Store) merge(items [][]byte, now time.Time) (result mergeResult) {
 	return result
 }
 
-// addOwnValue stores a value that this keeper has signed, and writes it to disk. It changes nothing if the write fails, or
-// if the stored value of the name is not older. It returns the value that was stored before the call.
+// addOwnValue stores a value that this keeper has signed, and writes it to disk. It changes nothing if the write fails,
+// or if the stored value of the name is not older. It returns the value that was stored before the call.
 func (s *Store) addOwnValue(v *Value) (former *Value, isStored bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -176,14 +177,15 @@ func putValue(byName map[string]*Value, v *Value) (removed *Value) {
 		return nil
 	}
 	oldest := slices.MinFunc(sortByName(byName), func(a, b *Value) int {
-		return cmp.Or(cmp.Compare(min(len(a.Text), 1), min(len(b.Text), 1)), compareValues(a.SignedValue, b.SignedValue))
+		return cmp.Or(cmp.Compare(min(len(a.Text), 1), min(len(b.Text), 1)),
+			compareValues(a.SignedValue, b.SignedValue))
 	})
 	delete(byName, oldest.Name)
 	return oldest
 }
 
-// removeInvalidated removes the values that a trust list has invalidated. An attacker who has stolen a keeper may have set
-// them.
+// removeInvalidated removes the values that a trust list has invalidated. An attacker who has stolen a keeper may have
+// set them.
 func (s *Store) removeInvalidated() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

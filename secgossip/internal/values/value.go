@@ -77,13 +77,16 @@ func verifyOrStrand(trust *pki.Trust, raw, credential []byte, now time.Time) (*V
 }
 
 // verifySignature checks that the credential belongs to a keeper and that this keeper signed the value.
-func verifySignature(trust *pki.Trust, signed wire.SignedValue, credential []byte, keeper *pki.Credential) (*Value, error) {
+func verifySignature(
+	trust *pki.Trust, signed wire.SignedValue, credential []byte, keeper *pki.Credential,
+) (*Value, error) {
 	if keeper.Kind != pki.KindNode || !keeper.HasRole(pki.RoleKeeper) || string(keeper.Name) != signed.Keeper {
 		return nil, errors.New("the signer of the value is not a keeper")
 	}
 	// Both names reach logs and the environment of handlers.
 	_, err := pki.ParseName(signed.Client)
-	if err := errors.Join(err, rpcauth.CheckEventName(signed.Name), signed.Verify(keeper.SigningKey, trust.Cluster())); err != nil {
+	if err := errors.Join(err, rpcauth.CheckEventName(signed.Name),
+		signed.Verify(keeper.SigningKey, trust.Cluster())); err != nil {
 		return nil, err
 	}
 	return &Value{signed, bytes.Clone(credential), keeper}, nil
@@ -102,10 +105,11 @@ func (v *Value) isKeeperRevoked(trust *pki.Trust) bool {
 	return errors.Is(trust.CheckIssuance(v.keeper.Issuance()), pki.ErrRevoked)
 }
 
-// isInvalidatedByTrustList reports whether a trust list has invalidated the client or the keeper of the value. A stolen keeper can
-// name any client, so both are checked.
+// isInvalidatedByTrustList reports whether a trust list has invalidated the client or the keeper of the value. A stolen
+// keeper can name any client, so both are checked.
 func (v *Value) isInvalidatedByTrustList(trust *pki.Trust) bool {
-	_, err := trust.CheckList(pki.KindClient, pki.Name(v.Client), v.ClientKey[:], v.TokenSigner, rpcauth.TokenMark(v.Token))
+	_, err := trust.CheckList(pki.KindClient, pki.Name(v.Client),
+		v.ClientKey[:], v.TokenSigner, rpcauth.TokenMark(v.Token))
 	return err != nil || trust.CheckListed(v.keeper) != nil
 }
 
@@ -122,7 +126,8 @@ func compareValues(a, b wire.SignedValue) int {
 		a.IssuedAt.Compare(b.IssuedAt), bytes.Compare(b.Digest[:], a.Digest[:]))
 }
 
-// EncodeItems returns values in the form in which hosts send them: each signed value, followed by its keeper's credential.
+// EncodeItems returns values in the form in which hosts send them: each signed value, followed by its keeper's
+// credential.
 func EncodeItems(values ...*Value) (items [][]byte) {
 	for _, v := range values {
 		items = append(items, v.Raw, v.credential)

@@ -32,7 +32,8 @@ func ParseAck(body []byte) (Ack, error) {
 		LowestEpoch: binary.BigEndian.Uint64(body), HighestEpoch: binary.BigEndian.Uint64(body[8:]),
 		PrimaryEpoch: binary.BigEndian.Uint64(body[16:]), SealedCount: binary.BigEndian.Uint64(body[24:]),
 	}
-	if a.PrimaryEpoch > a.HighestEpoch || a.PrimaryEpoch > 0 && a.PrimaryEpoch < a.LowestEpoch || a.LowestEpoch > a.HighestEpoch {
+	if a.PrimaryEpoch > a.HighestEpoch ||
+		a.PrimaryEpoch > 0 && a.PrimaryEpoch < a.LowestEpoch || a.LowestEpoch > a.HighestEpoch {
 		return Ack{}, errors.New("ack: primary epoch is outside the stored epochs")
 	}
 	return a, nil

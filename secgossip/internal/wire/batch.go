@@ -22,11 +22,15 @@ var (
 	// BatchIssuers is the body of FrameIssuers: issuers' certificates in DER.
 	BatchIssuers = Batch{"issuers", 0, MaxIssuers, MaxIssuer, MaxIssuers * (LengthSize + MaxIssuer)}
 	// BatchStatements is the body of FrameEpochs: signed epoch statements, each followed by a credential.
-	BatchStatements = Batch{"epoch statements", 0, MaxStatements, MaxEpochStatement, MaxStatements * (LengthSize + MaxEpochStatement)}
+	BatchStatements = Batch{
+		"epoch statements", 0, MaxStatements, MaxEpochStatement, MaxStatements * (LengthSize + MaxEpochStatement),
+	}
 	// BatchRevocations is the payload of PacketRevocations: signed revocations, each followed by a credential.
 	BatchRevocations = Batch{"revocations", 1, MaxPacketItems, MaxRevocation, MaxPayload}
 	// BatchAllRevocations is the body of FrameRevocations: signed revocations, each followed by a credential.
-	BatchAllRevocations = Batch{"revocations", 0, 2 * MaxRevocations, MaxRevocation, 2 * MaxRevocations * (LengthSize + MaxRevocation)}
+	BatchAllRevocations = Batch{
+		"revocations", 0, 2 * MaxRevocations, MaxRevocation, 2 * MaxRevocations * (LengthSize + MaxRevocation),
+	}
 	// BatchQueries is the payload of PacketQueries: signed queries.
 	BatchQueries = Batch{"queries", 1, MaxPacketItems, MaxQueryRaw, MaxPayload}
 	// BatchReplies is the payload of PacketReplies and PacketRelay: signed replies.

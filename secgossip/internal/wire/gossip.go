@@ -29,7 +29,8 @@ func (g Gossip) Append(dst []byte) ([]byte, error) {
 		return dst, errNoPacket
 	}
 	if g.Size() > MaxPayload || len(g.Evidence) > MaxPacketItems {
-		return dst, fmt.Errorf("gossip: %d bytes with %d pieces of evidence: %w", g.Size(), len(g.Evidence), ErrTooLarge)
+		return dst, fmt.Errorf("gossip: %d bytes with %d pieces of evidence: %w",
+			g.Size(), len(g.Evidence), ErrTooLarge)
 	}
 	out := append(dst, byte(len(g.Evidence)))
 	for _, evidence := range g.Evidence {

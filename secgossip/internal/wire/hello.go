@@ -74,7 +74,8 @@ func (h Hello) Append(dst []byte) ([]byte, error) {
 		return dst, fmt.Errorf("hello: %w", err)
 	}
 	raw, err := cose.Marshal(helloBody{
-		Purpose: uint8(h.Purpose), Record: h.Record, Roster: h.Roster, HighestEpoch: h.HighestEpoch, PrimaryEpoch: h.PrimaryEpoch,
+		Purpose: uint8(h.Purpose), Record: h.Record, Roster: h.Roster,
+		HighestEpoch: h.HighestEpoch, PrimaryEpoch: h.PrimaryEpoch,
 		Millis: uint64(h.Time.UnixMilli()),
 	})
 	if err != nil {
@@ -94,7 +95,8 @@ func ParseHello(body []byte) (Hello, error) {
 		return Hello{}, fmt.Errorf("hello: %w", err)
 	}
 	h := Hello{
-		Purpose: Purpose(b.Purpose), Record: b.Record, Roster: b.Roster, HighestEpoch: b.HighestEpoch, PrimaryEpoch: b.PrimaryEpoch,
+		Purpose: Purpose(b.Purpose), Record: b.Record, Roster: b.Roster,
+		HighestEpoch: b.HighestEpoch, PrimaryEpoch: b.PrimaryEpoch,
 		Time: fromMillis(b.Millis),
 	}
 	if err := h.checkHello(); err != nil {

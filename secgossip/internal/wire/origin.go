@@ -51,7 +51,8 @@ type OriginEvent struct {
 // SignOrigin returns event with a prefix that contains position and the origin's signature.
 func SignOrigin(key crypto.Signer, cluster [32]byte, position OriginSequence, event []byte) ([]byte, error) {
 	if position.Sequence == 0 || len(event) == 0 || len(event) > MaxEventRaw {
-		return nil, fmt.Errorf("origin signature of event %d with %d bytes: out of range", position.Sequence, len(event))
+		return nil, fmt.Errorf("origin signature of event %d with %d bytes: out of range",
+			position.Sequence, len(event))
 	}
 	signature, err := cose.SignBare(key, originLabel, cluster, position.toBeSigned(event))
 	if err != nil {
@@ -68,7 +69,9 @@ func ParseOriginEvent(raw []byte) (OriginEvent, error) {
 	if len(raw) > MaxOriginEvent {
 		return OriginEvent{}, fmt.Errorf("origin event: %w", ErrTooLarge)
 	}
-	m := OriginEvent{Event: raw[OriginSignatureSize:], Signature: [ed25519.SignatureSize]byte(raw[16:OriginSignatureSize])}
+	m := OriginEvent{
+		Event: raw[OriginSignatureSize:], Signature: [ed25519.SignatureSize]byte(raw[16:OriginSignatureSize]),
+	}
 	copy(m.Node[:], raw)
 	m.RunID, m.Sequence = binary.BigEndian.Uint32(raw[8:]), binary.BigEndian.Uint32(raw[12:])
 	if m.Sequence == 0 {

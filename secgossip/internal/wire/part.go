@@ -19,7 +19,8 @@ var errParts = errors.New("parts: the request is empty or out of range")
 
 // Append appends the payload of a PacketPartsRequest.
 func (r PartsRequest) Append(dst []byte) []byte {
-	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(append(dst, r.Digest[:]...), r.FirstPart), r.Bitmap)
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(append(dst, r.Digest[:]...), r.FirstPart),
+		r.Bitmap)
 }
 
 // ParsePartsRequest reads the payload of a PacketPartsRequest.

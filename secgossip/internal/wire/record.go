@@ -71,7 +71,10 @@ func ParseRecord(raw []byte) (SignedRecord, error) {
 	if err != nil {
 		return SignedRecord{}, fmt.Errorf("node record: %w", err)
 	}
-	r := Record{Name: body.Name, Sequence: body.Sequence, Boot: body.Boot, Credential: body.Credential, IsLeaving: body.IsLeaving}
+	r := Record{
+		Name: body.Name, Sequence: body.Sequence, Boot: body.Boot,
+		Credential: body.Credential, IsLeaving: body.IsLeaving,
+	}
 	for _, packed := range body.Endpoints {
 		endpoint, err := parseEndpoint(packed)
 		if err != nil {
@@ -86,7 +89,9 @@ func ParseRecord(raw []byte) (SignedRecord, error) {
 }
 
 func (r Record) body() recordBody {
-	body := recordBody{Name: r.Name, Sequence: r.Sequence, Boot: r.Boot, Credential: r.Credential, IsLeaving: r.IsLeaving}
+	body := recordBody{
+		Name: r.Name, Sequence: r.Sequence, Boot: r.Boot, Credential: r.Credential, IsLeaving: r.IsLeaving,
+	}
 	for _, endpoint := range r.Endpoints {
 		body.Endpoints = append(body.Endpoints, appendEndpoint(nil, endpoint))
 	}

@@ -188,7 +188,8 @@ func parseNamedRevocation(raw []byte) (NamedRevocation, error) {
 // checkRevocations validates the revocation fields of a statement. Named revocations require a digest, and
 // must be sorted by subject without duplicates.
 func (s Statement) checkRevocations() error {
-	if (len(s.NamedRevocations) > 0 || s.RevocationsDigest != [RevocationsDigestSize]byte{}) && s.Action != ActionInstall {
+	if (len(s.NamedRevocations) > 0 || s.RevocationsDigest != [RevocationsDigestSize]byte{}) &&
+		s.Action != ActionInstall {
 		return errors.New("only an install statement may contain revocations")
 	}
 	if len(s.NamedRevocations) > MaxNamedRevocations {

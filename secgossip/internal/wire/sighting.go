@@ -6,8 +6,8 @@ import (
 	"net/netip"
 )
 
-// A Sighting reports a stream in the name of the receiver that came from an address outside the receiver's record. It is
-// the payload of a PacketSighting. Protocol 5.15.
+// A Sighting reports a stream in the name of the receiver that came from an address outside the receiver's record. It
+// is the payload of a PacketSighting. Protocol 5.15.
 type Sighting struct {
 	Millis uint64     // Millis of the stream's preamble
 	Random [8]byte    // Random of the stream's preamble

@@ -9,8 +9,8 @@ import (
 )
 
 // A Summary is a version vector that lists which events its sender has from each origin. It covers the
-// origins whose key hints lie between FirstOrigin and LastOrigin. If such an origin has no entry, the sender has none of its
-// events. Protocol 5.8.
+// origins whose key hints lie between FirstOrigin and LastOrigin. If such an origin has no entry, the sender has none
+// of its events. Protocol 5.8.
 type Summary struct {
 	FirstOrigin, LastOrigin [8]byte
 	Entries                 []SummaryEntry // sorted by origin; at most MaxSummaryEntries in a packet

@@ -73,7 +73,8 @@ func ParseValue(raw []byte) (SignedValue, error) {
 		return SignedValue{}, fmt.Errorf("value: %w", err)
 	}
 	return SignedValue{Value{
-		Name: body.Name, Text: body.Text, Number: body.Number, ID: body.ID, Time: time.UnixMilli(int64(body.Time)).UTC(),
+		Name: body.Name, Text: body.Text, Number: body.Number,
+		ID: body.ID, Time: time.UnixMilli(int64(body.Time)).UTC(),
 		Client: body.Client, ClientKey: body.ClientKey, Token: body.Token,
 		TokenBegin: time.Unix(int64(body.TokenBegin), 0).UTC(), TokenSigner: body.TokenSigner,
 		Keeper: body.Keeper, IssuedAt: time.UnixMilli(int64(body.IssuedAt)).UTC(),
@@ -83,7 +84,8 @@ func ParseValue(raw []byte) (SignedValue, error) {
 func (v Value) toBody() valueBody {
 	return valueBody{
 		Name: v.Name, Text: v.Text, Number: v.Number, ID: v.ID, Time: uint64(v.Time.UnixMilli()),
-		Client: v.Client, ClientKey: v.ClientKey, Token: v.Token, TokenBegin: uint64(v.TokenBegin.Unix()), TokenSigner: v.TokenSigner,
+		Client: v.Client, ClientKey: v.ClientKey, Token: v.Token,
+		TokenBegin: uint64(v.TokenBegin.Unix()), TokenSigner: v.TokenSigner,
 		Keeper: v.Keeper, IssuedAt: uint64(v.IssuedAt.UnixMilli()),
 	}
 }
@@ -95,7 +97,8 @@ func (b valueBody) checkFields() error {
 		return fmt.Errorf("a name of %d bytes, want 1 to %d", len(b.Name), MaxEventName)
 	case len(b.Text) > MaxValueText:
 		return fmt.Errorf("a text of %d bytes, want at most %d", len(b.Text), MaxValueText)
-	case min(b.Number, b.Time, b.IssuedAt) == 0 || max(b.Number, b.Time, b.IssuedAt) > maxMillis || b.TokenBegin > maxUnixSeconds:
+	case min(b.Number, b.Time, b.IssuedAt) == 0 ||
+		max(b.Number, b.Time, b.IssuedAt) > maxMillis || b.TokenBegin > maxUnixSeconds:
 		return errors.New("number or time out of range")
 	}
 	return errors.Join(checkNameLength(b.Client), checkNameLength(b.Keeper))

@@ -68,7 +68,9 @@ func ParseVouch(payload []byte) (v Vouch, err error) {
 var errVouch = errors.New("vouch: invalid step or length")
 
 // SignVouch returns the signature by which a subject proves to an asker that the subject is alive.
-func SignVouch(key crypto.Signer, cluster [32]byte, asker [8]byte, nonce [NonceSize]byte) (signature [ed25519.SignatureSize]byte, err error) {
+func SignVouch(
+	key crypto.Signer, cluster [32]byte, asker [8]byte, nonce [NonceSize]byte,
+) (signature [ed25519.SignatureSize]byte, err error) {
 	raw, err := cose.SignBare(key, vouchLabel, cluster, append(asker[:], nonce[:]...))
 	if err != nil {
 		return signature, fmt.Errorf("signing a vouch: %w", err)

@@ -35,7 +35,8 @@ type Bundle struct {
 const redactedText = "(left out)"
 
 // publicSettings are the settings whose values are never secret.
-var publicSettings = strings.Fields(`bind advertise rpc-addr metrics-addr join retry-join discover mdns-iface retry-interval retry-max
+var publicSettings = strings.Fields(
+	`bind advertise rpc-addr metrics-addr join retry-join discover mdns-iface retry-interval retry-max
 	profile log-level log-format handler-writable handler-network handler-user handler-groups handler-home
 	agent-user local-group rotate-every handler-timeout handler-sandbox leave-on-terminate
 	skip-leave-on-interrupt rejoin replay signed-reports-only reconnect-timeout tombstone-timeout state-dir keyring`)
@@ -58,8 +59,8 @@ func (b *Bundle) AddHome(at homedir.Home) {
 	}
 }
 
-// topLevelKeyPattern matches the first line of a top-level setting. The following lines belong to that setting until the
-// next match.
+// topLevelKeyPattern matches the first line of a top-level setting. The following lines belong to that setting until
+// the next match.
 var topLevelKeyPattern = pattern.New(`^["']?([A-Za-z0-9_-]+)["']?\s*:(.*)$`)
 
 // providerArguments matches an exec: provider and its arguments, which may be secret.
@@ -101,7 +102,9 @@ const minSecretLength = 5
 // Hide marks the words of text as secret. Encode removes them from the whole bundle. Hide skips words shorter than
 // minSecretLength, and absolute paths of existing files.
 func (b *Bundle) Hide(text string) {
-	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \t\"'`=,;:[]{}()<>|&\\", r) }) {
+	for _, word := range strings.FieldsFunc(text, func(r rune) bool {
+		return strings.ContainsRune(" \t\"'`=,;:[]{}()<>|&\\", r)
+	}) {
 		if len(word) < minSecretLength || slices.Contains(b.secrets, word) {
 			continue
 		}
@@ -116,7 +119,8 @@ func (b *Bundle) Hide(text string) {
 const maxFiles = 500
 
 func (b *Bundle) addFiles(dir string) {
-	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error { // errors become entries of the list
+	// errors become entries of the list
+	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if len(b.Files) >= maxFiles {
 			return fs.SkipAll
 		}
@@ -146,7 +150,8 @@ func (b *Bundle) AddLog(text string) {
 }
 
 // secretPattern matches tokens, invitations and private keys, which are redacted wherever they appear.
-var secretPattern = pattern.New(`(sgt_|sgi_|AGE-SECRET-KEY-)[A-Za-z0-9_-]+|-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]*(-----END [A-Z ]*-----)?`)
+var secretPattern = pattern.New(
+	`(sgt_|sgi_|AGE-SECRET-KEY-)[A-Za-z0-9_-]+|-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]*(-----END [A-Z ]*-----)?`)
 
 // Encode returns the bundle as JSON, without the secrets.
 func (b *Bundle) Encode() ([]byte, error) {

@@ -47,7 +47,8 @@ func CheckHost(ctx context.Context, at homedir.Home, now time.Time) (found, note
 		check string
 		err   error
 	}{
-		{Settings, all.Settings}, {Home, all.Home}, {Limits, all.Limits}, {Addresses, all.Addresses}, {Handlers, all.Handlers},
+		{Settings, all.Settings}, {Home, all.Home}, {Limits, all.Limits},
+		{Addresses, all.Addresses}, {Handlers, all.Handlers},
 	} {
 		for _, err := range splitErrors(part.err) {
 			h.findings = append(h.findings, h.explainFinding(part.check, err))

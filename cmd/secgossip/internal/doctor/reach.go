@@ -12,9 +12,10 @@ import (
 
 // ProbeReport is one member's report on whether it can reach the examined host and the other members.
 type ProbeReport struct {
-	Node      string            `json:"node"`
-	Problem   string            `json:"problem,omitempty"`   // reason why the member could not probe
-	SeenFrom  string            `json:"seen_from,omitempty"` // source address of the host's UDP packets, as the member sees it
+	Node    string `json:"node"`
+	Problem string `json:"problem,omitempty"` // reason why the member could not probe
+	// source address of the host's UDP packets, as the member sees it
+	SeenFrom  string            `json:"seen_from,omitempty"`
 	Endpoints []EndpointResult  `json:"endpoints,omitempty"`
 	Ways      map[string]string `json:"ways"` // route to each other member: udp, stream or none
 }

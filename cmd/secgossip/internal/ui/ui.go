@@ -78,7 +78,8 @@ func (p *Page) URL(listener net.Listener) string {
 // Serve serves the page until ctx ends. Call URL first, because it generates the key.
 func (p *Page) Serve(ctx context.Context, listener net.Listener) error {
 	server := &http.Server{
-		Handler: p.handler(listener.Addr().String()), ReadTimeout: requestTime, WriteTimeout: actionTime, IdleTimeout: time.Minute,
+		Handler: p.handler(listener.Addr().String()), ReadTimeout: requestTime,
+		WriteTimeout: actionTime, IdleTimeout: time.Minute,
 		MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
@@ -111,7 +112,8 @@ const keyHeader = "Secgossip-Key"
 func requireKey(key string, inner http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !isEqualSecret(r.Header.Get(keyHeader), key) {
-			http.Error(w, "open the page by the address that secgossip ui has printed, with its key", http.StatusForbidden)
+			http.Error(w, "open the page by the address that secgossip ui has printed, with its key",
+				http.StatusForbidden)
 			return
 		}
 		inner(w, r)
