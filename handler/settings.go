@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/secgossip/secgossip/handler/internal/sandbox"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/runs/action"
 )
 
@@ -215,9 +216,12 @@ func quarterOfHostMemory(least uint64) uint64 {
 func (s Settings) Check() error {
 	s = s.withDefaults()
 	var problems []error
-	within := func(what string, ok bool, value, least, most any) {
+	note := func(key, format string, args ...any) {
+		problems = append(problems, problem.InSetting(key, fmt.Errorf("%s %s", key, fmt.Sprintf(format, args...))))
+	}
+	within := func(key string, ok bool, value, least, most any) {
 		if !ok {
-			problems = append(problems, fmt.Errorf("%s %v: from %v to %v", what, value, least, most))
+			note(key, "%v: from %v to %v", value, least, most)
 		}
 	}
 	if s.Timeout < 0 {
@@ -232,10 +236,10 @@ func (s Settings) Check() error {
 	within("file-size", s.FileSize >= sandbox.MinFileSize && s.FileSize <= maxFileSize, s.FileSize, "1KiB", "64GiB")
 	within("scratch-size", s.ScratchSize >= sandbox.MinScratchSize && s.ScratchSize <= maxMemory, s.ScratchSize, "1MiB", "64GiB")
 	if s.Input != InputSerf && s.Input != InputJSON {
-		problems = append(problems, fmt.Errorf("input %q: it is %q or %q", s.Input, InputSerf, InputJSON))
+		note("input", "%q: it is %q or %q", s.Input, InputSerf, InputJSON)
 	}
 	if s.Sandbox != Strict && s.Sandbox != Reduced {
-		problems = append(problems, fmt.Errorf("sandbox %q: it is %q or %q", s.Sandbox, Strict, Reduced))
+		note("sandbox", "%q: it is %q or %q", s.Sandbox, Strict, Reduced)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Actions)) {
 		if err := action.CheckName(name); err != nil {

@@ -174,7 +174,7 @@ func (e *env) examineCluster(ctx context.Context, at homedir.Home, view *doctorV
 	if health.Members["alive"] > 1 { // the members have compared their clocks
 		view.Notes = slices.DeleteFunc(view.Notes, func(f doctor.Finding) bool { return f.Check == doctor.Clock })
 	}
-	view.Notes = append(view.Notes, doctor.SandboxNotes(health.sandbox)...)
+	view.Notes = append(view.Notes, health.sandboxNotes...)
 	view.Reach = s.askReachability(ctx)
 	for _, f := range doctor.CheckReachability(view.Reach) {
 		view.Findings, view.hasOnlySilentNodes = append(view.Findings, f), false

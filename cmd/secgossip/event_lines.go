@@ -12,6 +12,7 @@ import (
 
 	"github.com/secgossip/secgossip/client"
 	"github.com/secgossip/secgossip/internal/parse/textfile"
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 )
@@ -147,7 +148,7 @@ func (e *env) fireLines(ctx context.Context, s *session, req rpcauth.EventReques
 				over = true
 			}
 			first = cmp.Or(first, err)
-			fmt.Fprintf(e.stderr, "secgossip: error: line %d: %s\n", view.Line, safeLines(view.Error))
+			fmt.Fprintf(e.stderr, problem.ErrorLabel+"line %d: %s\n", view.Line, safeLines(view.Error))
 		}
 		if e.json || event.Err == nil {
 			if err := e.printRecord(view, func() string { return fmt.Sprintf("%d %s", view.Line, view.EventID) }); err != nil {

@@ -33,12 +33,12 @@ type healthView struct {
 	VanishedNodes []string `json:"vanished,omitempty"` // temporary hosts that are no longer expected
 
 	evictedNames []string
-	crashedCount int               // failed members whose hosts are reachable
-	release      string            // version of the agent's program; empty for older agents
-	isStopping   bool              // the agent is leaving the cluster or has left
-	isKeyExposed bool              // the epoch in use is from before a trust list
-	isAlone      bool              // no other member's clock was available for comparison
-	sandbox      map[string]string // the "sandbox" section of `info`
+	crashedCount int              // failed members whose hosts are reachable
+	release      string           // version of the agent's program; empty for older agents
+	isStopping   bool             // the agent is leaving the cluster or has left
+	isKeyExposed bool             // the epoch in use is from before a trust list
+	isAlone      bool             // no other member's clock was available for comparison
+	sandboxNotes []doctor.Finding // layers that some handler lacks
 }
 
 // healthAnswers holds the RPC responses from which a healthView is built.
@@ -116,9 +116,9 @@ func healthOf(a healthAnswers, now time.Time) healthView {
 		Epoch:   epochs.PrimaryEpoch, AgeSeconds: epochs.AgeSeconds, Keeper: epochs.Keeper,
 		SilentNodes: []string{}, BehindNodes: []string{}, Flapping: []string{}, ClockOffsetS: int64(offset.Seconds()), Warnings: []doctor.Finding{},
 		Advice: []doctor.Finding{}, HeldBack: []doctor.Finding{},
-		release: figure("agent", "release"),
-		isAlone: figure("clock", "compared") == "0",
-		sandbox: a.info.GetSections()["sandbox"].GetValues(),
+		release:      figure("agent", "release"),
+		isAlone:      figure("clock", "compared") == "0",
+		sandboxNotes: sandboxNotes(a.info),
 	}
 	v.crashedCount, _ = strconv.Atoi(figure("gossip", "crashed")) // 0 for an older agent
 	v.isKeyExposed = figure("keys", "exposed") != ""

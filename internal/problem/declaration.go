@@ -7,7 +7,8 @@ import (
 )
 
 // Declaration describes one kind of problem. In its texts and commands, {1} stands for the first argument of New, {2}
-// for the second argument, and so on.
+// for the second argument, and so on. Write a Fix with [Do] or [Run]. The text of a fix also has a bare {} in the
+// place of each command.
 type Declaration struct {
 	Code     string // name for scripts and alerts, with a row in docs/troubleshooting.md; never change it
 	Severity Severity

@@ -1,8 +1,9 @@
 package problem
 
-import (
-	"errors"
-)
+import "errors"
+
+// ErrorLabel begins the line with which a command reports its error. Log writers give such a line the level ERROR.
+const ErrorLabel = "secgossip: error: "
 
 // LabeledHintOf returns the fix that err carries, or "" if err has none. A command that must run on another host
 // begins with a label such as "keeper: ".
@@ -18,18 +19,46 @@ func LabeledHintOf(err error) string {
 // returns err. Public packages call it, because no shell can run a command with a label. Problem.Step still returns the
 // labels.
 func RemoveHostLabels(err error) error {
-	switch e := err.(type) {
-	case *Problem:
-		e.labeledNext, e.Next = e.Step(), e.Hint()
-		RemoveHostLabels(e.Err)
-	case interface{ Unwrap() error }:
-		RemoveHostLabels(e.Unwrap())
-	case interface{ Unwrap() []error }:
-		for _, part := range e.Unwrap() {
-			RemoveHostLabels(part)
+	for _, part := range flatten(err) {
+		if p, ok := part.(*Problem); ok {
+			p.labeledNext, p.Next = p.Step(), p.Hint()
 		}
 	}
 	return err
+}
+
+// flatten returns err and all errors that it wraps, in the order in which errors.As visits them.
+func flatten(err error) []error {
+	if err == nil {
+		return nil
+	}
+	all := append([]error{err}, flatten(errors.Unwrap(err))...)
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, part := range joined.Unwrap() {
+			all = append(all, flatten(part)...)
+		}
+	}
+	return all
+}
+
+// InSetting returns err with the key of the setting that caused it. The text of err does not change.
+func InSetting(key string, err error) error { return &settingError{err, key} }
+
+type settingError struct {
+	error
+	key string
+}
+
+func (e *settingError) Unwrap() error { return e.error }
+
+// FindSetting returns the key that InSetting has recorded for one line of the text of err, or "".
+func FindSetting(err error, line string) string {
+	for _, part := range flatten(err) {
+		if marked, ok := part.(*settingError); ok && marked.Error() == line {
+			return marked.key
+		}
+	}
+	return ""
 }
 
 // Find returns the first Problem with a code that err wraps, or nil.

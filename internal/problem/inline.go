@@ -1,7 +1,6 @@
 package problem
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 )
@@ -11,6 +10,17 @@ type InlineFix struct {
 	Lead string // joins the description and Text
 	Text string // the fix as it appears in the error
 	Hint string // the fix with its commands in backquotes
+}
+
+// fixLead joins a description and its fix.
+const fixLead = "; fix: "
+
+// JoinFix returns a description with its fix as one text. The fix may be empty.
+func JoinFix(description, fix string) string {
+	if fix == "" {
+		return description
+	}
+	return description + fixLead + fix
 }
 
 // RunLead joins a description and a fix that begins with a command.
@@ -48,21 +58,15 @@ func Split(err error) (description string, fix InlineFix) {
 
 // FindFix returns the first inline fix of err that appears in text, which is a part of the text of err.
 func FindFix(err error, text string) InlineFix {
-	if inline, ok := err.(*inlineError); ok && strings.Contains(text, inline.fix.Lead+inline.fix.Text) {
-		return inline.fix
-	}
-	if simple, ok := err.(interface{ FixCommand() string }); ok && strings.Contains(text, fixLead+simple.FixCommand()) {
-		return InlineFix{fixLead, simple.FixCommand(), "`" + simple.FixCommand() + "`"}
-	}
-	parts := []error{errors.Unwrap(err)}
-	if joined, ok := err.(interface{ Unwrap() []error }); ok {
-		parts = joined.Unwrap()
-	}
-	for _, part := range parts {
-		if part == nil {
-			continue
+	for _, part := range flatten(err) {
+		var fix InlineFix
+		switch part := part.(type) {
+		case *inlineError:
+			fix = part.fix
+		case interface{ FixCommand() string }:
+			fix = InlineFix{fixLead, part.FixCommand(), "`" + part.FixCommand() + "`"}
 		}
-		if fix := FindFix(part, text); fix.Text != "" {
+		if fix.Text != "" && strings.Contains(text, fix.Lead+fix.Text) {
 			return fix
 		}
 	}

@@ -41,15 +41,9 @@ func IsOlderError(text string, d *Declaration) bool {
 	return phrase != "" && strings.Contains(text, phrase)
 }
 
-// fixLead joins a description and its fix. All releases send the detail of a sandbox layer in this format.
-const fixLead = "; fix: "
-
-// JoinFix returns a description with its fix as one text.
-func JoinFix(description, fix string) string { return description + fixLead + fix }
-
-// ParseMissingLayer reads an entry of the section "sandbox" of an agent's info. ok is false for an enforced layer.
-func ParseMissingLayer(entry string) (cause, fix string, ok bool) {
+// ParseOlderLayer reads an entry of the section "sandbox" of an older agent's info. ok is false for an enforced layer.
+func ParseOlderLayer(entry string) (cause, fix string, ok bool) {
 	detail, ok := strings.CutPrefix(entry, "enforced: false (")
-	cause, fix, _ = strings.Cut(strings.TrimSuffix(detail, ")"), fixLead)
+	cause, fix, _ = strings.Cut(strings.TrimSuffix(detail, ")"), "; fix: ")
 	return cause, fix, ok
 }

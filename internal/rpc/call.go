@@ -20,6 +20,13 @@ func CallWithTimeout[Request, Response any](ctx context.Context, limit time.Dura
 	return call(ctx, request)
 }
 
+// These log messages are part of the protocol, because clients convert them to the words of Serf. Never change them.
+const (
+	LogMemberEvent = "member event"
+	LogUserEvent   = "user event"
+	LogQuery       = "query"
+)
+
 // ErrorText returns the text of err for the user. For an error from the agent, it omits the RPC code, and keeps
 // the words that callers have added.
 func ErrorText(err error) string {

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/rpc"
 )
 
 // ConvertLogLine converts a line of the agent's log to Serf's format. Member changes, events and queries get Serf's
@@ -66,7 +68,7 @@ func cutField(line string) (key, value, written, after string, ok bool) {
 
 func serfMessage(message string, fields map[string]string, rest []string) string {
 	switch message {
-	case "member event":
+	case rpc.LogMemberEvent:
 		change, known := strings.CutPrefix(fields["event"], "member-")
 		if !known || change == "" {
 			break
@@ -76,9 +78,9 @@ func serfMessage(message string, fields map[string]string, rest []string) string
 			text += " " + host
 		}
 		return text
-	case "user event":
+	case rpc.LogUserEvent:
 		return "agent: Received event: user-event: " + fields["event"]
-	case "query":
+	case rpc.LogQuery:
 		return "agent: Received event: query: " + fields["query"]
 	}
 	return strings.Join(append([]string{"agent: " + message}, rest...), " ")

@@ -5,7 +5,7 @@ groups:
   # Every agent lists the problems of the whole cluster, so each code has one alert, whichever hosts have it.
   # Agents of earlier releases have no codes, and count by kind.
   - alert: SecgossipProblem
-    expr: max by (job, code) (secgossip_problems_by_code) > 0 or max by (job, kind) (secgossip_problems unless on (job, instance) secgossip_problems_by_code) > 0
+    expr: max by (job, kind, code) (secgossip_problems_by_code) > 0 or max by (job, kind) (secgossip_problems unless on (job, instance) secgossip_problems_by_code) > 0
     for: 2m
     labels: {severity: warning}
     annotations:

@@ -855,7 +855,9 @@ func (*GetInfoRequest) Descriptor() ([]byte, []int) {
 type GetInfoResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The sections, by name.
-	Sections      map[string]*InfoSection `protobuf:"bytes,1,rep,name=sections,proto3" json:"sections,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Sections map[string]*InfoSection `protobuf:"bytes,1,rep,name=sections,proto3" json:"sections,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The sandbox layers that are not enforced, for each handler in turn. Empty in older agents.
+	MissingLayers []*Layer `protobuf:"bytes,2,rep,name=missing_layers,json=missingLayers,proto3" json:"missing_layers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -893,6 +895,13 @@ func (*GetInfoResponse) Descriptor() ([]byte, []int) {
 func (x *GetInfoResponse) GetSections() map[string]*InfoSection {
 	if x != nil {
 		return x.Sections
+	}
+	return nil
+}
+
+func (x *GetInfoResponse) GetMissingLayers() []*Layer {
+	if x != nil {
+		return x.MissingLayers
 	}
 	return nil
 }
@@ -3128,7 +3137,11 @@ type Layer struct {
 	// Whether the layer is enforced. That depends on the host and the settings.
 	Enforced bool `protobuf:"varint,2,opt,name=enforced,proto3" json:"enforced,omitempty"`
 	// How the layer is enforced, or why it is not.
-	Detail        string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	Detail string `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
+	// The part of detail that explains why the layer is not enforced. Empty in older agents.
+	Cause string `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The part of detail that explains how to enforce the layer, if there is a way.
+	Fix           string `protobuf:"bytes,5,opt,name=fix,proto3" json:"fix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3180,6 +3193,20 @@ func (x *Layer) GetEnforced() bool {
 func (x *Layer) GetDetail() string {
 	if x != nil {
 		return x.Detail
+	}
+	return ""
+}
+
+func (x *Layer) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Layer) GetFix() string {
+	if x != nil {
+		return x.Fix
 	}
 	return ""
 }
@@ -7559,9 +7586,10 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x10\n" +
-	"\x0eGetInfoRequest\"\xb2\x01\n" +
+	"\x0eGetInfoRequest\"\xee\x01\n" +
 	"\x0fGetInfoResponse\x12G\n" +
-	"\bsections\x18\x01 \x03(\v2+.secgossip.v1.GetInfoResponse.SectionsEntryR\bsections\x1aV\n" +
+	"\bsections\x18\x01 \x03(\v2+.secgossip.v1.GetInfoResponse.SectionsEntryR\bsections\x12:\n" +
+	"\x0emissing_layers\x18\x02 \x03(\v2\x13.secgossip.v1.LayerR\rmissingLayers\x1aV\n" +
 	"\rSectionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
 	"\x05value\x18\x02 \x01(\v2\x19.secgossip.v1.InfoSectionR\x05value:\x028\x01\"\x87\x01\n" +
@@ -7727,11 +7755,13 @@ const file_secgossip_v1_agent_proto_rawDesc = "" +
 	"\blast_run\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\alastRun\x12\x1a\n" +
 	"\bdegraded\x18\r \x01(\tR\bdegraded\x12\x19\n" +
 	"\bby_spare\x18\x0e \x01(\x04R\abySpare\x12\x1b\n" +
-	"\twaits_for\x18\x0f \x03(\rR\bwaitsFor\"O\n" +
+	"\twaits_for\x18\x0f \x03(\rR\bwaitsFor\"w\n" +
 	"\x05Layer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\benforced\x18\x02 \x01(\bR\benforced\x12\x16\n" +
-	"\x06detail\x18\x03 \x01(\tR\x06detail\"\x87\x01\n" +
+	"\x06detail\x18\x03 \x01(\tR\x06detail\x12\x14\n" +
+	"\x05cause\x18\x04 \x01(\tR\x05cause\x12\x10\n" +
+	"\x03fix\x18\x05 \x01(\tR\x03fix\"\x87\x01\n" +
 	"\x0fListRunsRequest\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\x1d\n" +
 	"\ahandler\x18\x02 \x01(\rH\x00R\ahandler\x88\x01\x01\x12\x14\n" +
@@ -8249,151 +8279,152 @@ var file_secgossip_v1_agent_proto_depIdxs = []int32{
 	54,  // 9: secgossip.v1.Member.coordinate:type_name -> secgossip.v1.Coordinate
 	116, // 10: secgossip.v1.Member.since:type_name -> google.protobuf.Timestamp
 	109, // 11: secgossip.v1.GetInfoResponse.sections:type_name -> secgossip.v1.GetInfoResponse.SectionsEntry
-	110, // 12: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
-	16,  // 13: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
-	116, // 14: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
-	17,  // 15: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
-	18,  // 16: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
-	62,  // 17: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
-	77,  // 18: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
-	116, // 19: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
-	116, // 20: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
-	10,  // 21: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
-	0,   // 22: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
-	23,  // 23: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
-	24,  // 24: secgossip.v1.RotateKeysResponse.summary:type_name -> secgossip.v1.RotationSummary
-	37,  // 25: secgossip.v1.ListKeysResponse.epochs:type_name -> secgossip.v1.Epoch
-	27,  // 26: secgossip.v1.ListKeysResponse.nodes:type_name -> secgossip.v1.NodeEpoch
-	36,  // 27: secgossip.v1.RevokeResponse.revocations:type_name -> secgossip.v1.Revocation
-	84,  // 28: secgossip.v1.RevokeResponse.closed_invitations:type_name -> secgossip.v1.OpenInvitation
-	29,  // 29: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
-	32,  // 30: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
-	32,  // 31: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
-	116, // 32: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
-	36,  // 33: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
-	35,  // 34: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
-	116, // 35: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
-	116, // 36: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
-	116, // 37: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
-	116, // 38: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
-	41,  // 39: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
-	40,  // 40: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
-	42,  // 41: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
-	116, // 42: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
-	45,  // 43: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
-	116, // 44: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
-	54,  // 45: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
-	54,  // 46: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
-	52,  // 47: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
-	53,  // 48: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
-	111, // 49: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
-	59,  // 50: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
-	60,  // 51: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
-	61,  // 52: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
-	60,  // 53: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
-	116, // 54: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
-	67,  // 55: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
-	112, // 56: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
-	113, // 57: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
-	76,  // 58: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
-	84,  // 59: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
-	84,  // 60: secgossip.v1.ListInvitationsResponse.closed:type_name -> secgossip.v1.OpenInvitation
-	116, // 61: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
-	91,  // 62: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
-	116, // 63: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
-	114, // 64: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
-	115, // 65: secgossip.v1.FetchTrustResponse.keepers:type_name -> secgossip.v1.FetchTrustResponse.KeepersEntry
-	100, // 66: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
-	100, // 67: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
-	100, // 68: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
-	100, // 69: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
-	100, // 70: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
-	101, // 71: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
-	116, // 72: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
-	116, // 73: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
-	40,  // 74: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
-	104, // 75: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
-	102, // 76: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
-	103, // 77: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
-	116, // 78: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
-	116, // 79: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
-	116, // 80: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
-	13,  // 81: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
-	1,   // 82: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
-	3,   // 83: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
-	6,   // 84: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
-	11,  // 85: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
-	89,  // 86: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
-	14,  // 87: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
-	19,  // 88: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
-	21,  // 89: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
-	25,  // 90: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
-	28,  // 91: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
-	30,  // 92: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
-	33,  // 93: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
-	38,  // 94: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
-	43,  // 95: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
-	46,  // 96: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
-	48,  // 97: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
-	50,  // 98: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
-	55,  // 99: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
-	57,  // 100: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
-	63,  // 101: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
-	65,  // 102: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
-	68,  // 103: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
-	70,  // 104: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
-	72,  // 105: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
-	74,  // 106: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
-	78,  // 107: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
-	80,  // 108: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
-	82,  // 109: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
-	85,  // 110: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
-	87,  // 111: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
-	92,  // 112: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
-	94,  // 113: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
-	96,  // 114: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
-	98,  // 115: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
-	105, // 116: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
-	2,   // 117: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
-	4,   // 118: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
-	7,   // 119: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
-	12,  // 120: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
-	90,  // 121: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
-	15,  // 122: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
-	20,  // 123: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
-	22,  // 124: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
-	26,  // 125: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
-	29,  // 126: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
-	31,  // 127: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
-	34,  // 128: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
-	39,  // 129: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
-	44,  // 130: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
-	47,  // 131: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
-	49,  // 132: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
-	51,  // 133: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
-	56,  // 134: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
-	58,  // 135: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
-	64,  // 136: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
-	66,  // 137: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
-	69,  // 138: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
-	71,  // 139: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
-	73,  // 140: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
-	75,  // 141: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
-	79,  // 142: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
-	81,  // 143: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
-	83,  // 144: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
-	86,  // 145: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
-	88,  // 146: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
-	93,  // 147: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
-	95,  // 148: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
-	97,  // 149: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
-	99,  // 150: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
-	106, // 151: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
-	117, // [117:152] is the sub-list for method output_type
-	82,  // [82:117] is the sub-list for method input_type
-	82,  // [82:82] is the sub-list for extension type_name
-	82,  // [82:82] is the sub-list for extension extendee
-	0,   // [0:82] is the sub-list for field type_name
+	42,  // 12: secgossip.v1.GetInfoResponse.missing_layers:type_name -> secgossip.v1.Layer
+	110, // 13: secgossip.v1.InfoSection.values:type_name -> secgossip.v1.InfoSection.ValuesEntry
+	16,  // 14: secgossip.v1.StreamEventsResponse.records:type_name -> secgossip.v1.EventRecord
+	116, // 15: secgossip.v1.EventRecord.seen:type_name -> google.protobuf.Timestamp
+	17,  // 16: secgossip.v1.EventRecord.user:type_name -> secgossip.v1.UserEvent
+	18,  // 17: secgossip.v1.EventRecord.member:type_name -> secgossip.v1.MemberEvent
+	62,  // 18: secgossip.v1.EventRecord.query:type_name -> secgossip.v1.Query
+	77,  // 19: secgossip.v1.EventRecord.epoch:type_name -> secgossip.v1.EpochEvent
+	116, // 20: secgossip.v1.UserEvent.issued:type_name -> google.protobuf.Timestamp
+	116, // 21: secgossip.v1.UserEvent.expires:type_name -> google.protobuf.Timestamp
+	10,  // 22: secgossip.v1.MemberEvent.members:type_name -> secgossip.v1.Member
+	0,   // 23: secgossip.v1.RotateKeysRequest.step:type_name -> secgossip.v1.RotationStep
+	23,  // 24: secgossip.v1.RotateKeysResponse.progress:type_name -> secgossip.v1.RotationProgress
+	24,  // 25: secgossip.v1.RotateKeysResponse.summary:type_name -> secgossip.v1.RotationSummary
+	37,  // 26: secgossip.v1.ListKeysResponse.epochs:type_name -> secgossip.v1.Epoch
+	27,  // 27: secgossip.v1.ListKeysResponse.nodes:type_name -> secgossip.v1.NodeEpoch
+	36,  // 28: secgossip.v1.RevokeResponse.revocations:type_name -> secgossip.v1.Revocation
+	84,  // 29: secgossip.v1.RevokeResponse.closed_invitations:type_name -> secgossip.v1.OpenInvitation
+	29,  // 30: secgossip.v1.RevokeNameResponse.done:type_name -> secgossip.v1.RevokeResponse
+	32,  // 31: secgossip.v1.RevokeNameResponse.invited:type_name -> secgossip.v1.Enrollment
+	32,  // 32: secgossip.v1.RevokeNameResponse.unrecorded:type_name -> secgossip.v1.Enrollment
+	116, // 33: secgossip.v1.Enrollment.since:type_name -> google.protobuf.Timestamp
+	36,  // 34: secgossip.v1.ListRevocationsResponse.revocations:type_name -> secgossip.v1.Revocation
+	35,  // 35: secgossip.v1.ListRevocationsResponse.trust_list:type_name -> secgossip.v1.TrustList
+	116, // 36: secgossip.v1.TrustList.since:type_name -> google.protobuf.Timestamp
+	116, // 37: secgossip.v1.Revocation.before:type_name -> google.protobuf.Timestamp
+	116, // 38: secgossip.v1.Revocation.issued:type_name -> google.protobuf.Timestamp
+	116, // 39: secgossip.v1.Epoch.created:type_name -> google.protobuf.Timestamp
+	41,  // 40: secgossip.v1.ListHandlersResponse.handlers:type_name -> secgossip.v1.Handler
+	40,  // 41: secgossip.v1.ListHandlersResponse.unused_files:type_name -> secgossip.v1.UnusedFile
+	42,  // 42: secgossip.v1.Handler.layers:type_name -> secgossip.v1.Layer
+	116, // 43: secgossip.v1.Handler.last_run:type_name -> google.protobuf.Timestamp
+	45,  // 44: secgossip.v1.ListRunsResponse.runs:type_name -> secgossip.v1.Run
+	116, // 45: secgossip.v1.Run.begin:type_name -> google.protobuf.Timestamp
+	54,  // 46: secgossip.v1.EstimateRoundTripResponse.from_coordinate:type_name -> secgossip.v1.Coordinate
+	54,  // 47: secgossip.v1.EstimateRoundTripResponse.to_coordinate:type_name -> secgossip.v1.Coordinate
+	52,  // 48: secgossip.v1.ProbeMembersResponse.probes:type_name -> secgossip.v1.MemberProbe
+	53,  // 49: secgossip.v1.MemberProbe.endpoints:type_name -> secgossip.v1.ProbedEndpoint
+	111, // 50: secgossip.v1.MemberProbe.ways:type_name -> secgossip.v1.MemberProbe.WaysEntry
+	59,  // 51: secgossip.v1.AskQueryResponse.start:type_name -> secgossip.v1.QueryStart
+	60,  // 52: secgossip.v1.AskQueryResponse.replies:type_name -> secgossip.v1.QueryReply
+	61,  // 53: secgossip.v1.AskQueryResponse.summary:type_name -> secgossip.v1.QuerySummary
+	60,  // 54: secgossip.v1.QuerySummary.unanswered:type_name -> secgossip.v1.QueryReply
+	116, // 55: secgossip.v1.Query.deadline:type_name -> google.protobuf.Timestamp
+	67,  // 56: secgossip.v1.JoinResponse.failures:type_name -> secgossip.v1.JoinFailure
+	112, // 57: secgossip.v1.UpdateTagsRequest.set:type_name -> secgossip.v1.UpdateTagsRequest.SetEntry
+	113, // 58: secgossip.v1.UpdateTagsResponse.tags:type_name -> secgossip.v1.UpdateTagsResponse.TagsEntry
+	76,  // 59: secgossip.v1.FollowEventResponse.summary:type_name -> secgossip.v1.FollowSummary
+	84,  // 60: secgossip.v1.ListInvitationsResponse.invitations:type_name -> secgossip.v1.OpenInvitation
+	84,  // 61: secgossip.v1.ListInvitationsResponse.closed:type_name -> secgossip.v1.OpenInvitation
+	116, // 62: secgossip.v1.OpenInvitation.ends:type_name -> google.protobuf.Timestamp
+	91,  // 63: secgossip.v1.ListProblemsResponse.problems:type_name -> secgossip.v1.Problem
+	116, // 64: secgossip.v1.Problem.since:type_name -> google.protobuf.Timestamp
+	114, // 65: secgossip.v1.Problem.commands:type_name -> secgossip.v1.Problem.CommandsEntry
+	115, // 66: secgossip.v1.FetchTrustResponse.keepers:type_name -> secgossip.v1.FetchTrustResponse.KeepersEntry
+	100, // 67: secgossip.v1.TakeTrustListResponse.values:type_name -> secgossip.v1.Value
+	100, // 68: secgossip.v1.SetValueResponse.value:type_name -> secgossip.v1.Value
+	100, // 69: secgossip.v1.SetValueResponse.former:type_name -> secgossip.v1.Value
+	100, // 70: secgossip.v1.ListValuesResponse.values:type_name -> secgossip.v1.Value
+	100, // 71: secgossip.v1.ListValuesResponse.stranded:type_name -> secgossip.v1.Value
+	101, // 72: secgossip.v1.ListValuesResponse.progress:type_name -> secgossip.v1.ValueProgress
+	116, // 73: secgossip.v1.Value.time:type_name -> google.protobuf.Timestamp
+	116, // 74: secgossip.v1.ValueProgress.next_run:type_name -> google.protobuf.Timestamp
+	40,  // 75: secgossip.v1.ValueProgress.unused_files:type_name -> secgossip.v1.UnusedFile
+	104, // 76: secgossip.v1.ValueProgress.rollout:type_name -> secgossip.v1.RolloutFacts
+	102, // 77: secgossip.v1.ValueProgress.runs:type_name -> secgossip.v1.RunOutput
+	103, // 78: secgossip.v1.ValueProgress.history:type_name -> secgossip.v1.PastRun
+	116, // 79: secgossip.v1.RunOutput.begin:type_name -> google.protobuf.Timestamp
+	116, // 80: secgossip.v1.PastRun.begin:type_name -> google.protobuf.Timestamp
+	116, // 81: secgossip.v1.PastRun.end:type_name -> google.protobuf.Timestamp
+	13,  // 82: secgossip.v1.GetInfoResponse.SectionsEntry.value:type_name -> secgossip.v1.InfoSection
+	1,   // 83: secgossip.v1.AgentService.FireEvent:input_type -> secgossip.v1.FireEventRequest
+	3,   // 84: secgossip.v1.AgentService.FireEvents:input_type -> secgossip.v1.FireEventsRequest
+	6,   // 85: secgossip.v1.AgentService.ListMembers:input_type -> secgossip.v1.ListMembersRequest
+	11,  // 86: secgossip.v1.AgentService.GetInfo:input_type -> secgossip.v1.GetInfoRequest
+	89,  // 87: secgossip.v1.AgentService.ListProblems:input_type -> secgossip.v1.ListProblemsRequest
+	14,  // 88: secgossip.v1.AgentService.StreamEvents:input_type -> secgossip.v1.StreamEventsRequest
+	19,  // 89: secgossip.v1.AgentService.Leave:input_type -> secgossip.v1.LeaveRequest
+	21,  // 90: secgossip.v1.AgentService.RotateKeys:input_type -> secgossip.v1.RotateKeysRequest
+	25,  // 91: secgossip.v1.AgentService.ListKeys:input_type -> secgossip.v1.ListKeysRequest
+	28,  // 92: secgossip.v1.AgentService.Revoke:input_type -> secgossip.v1.RevokeRequest
+	30,  // 93: secgossip.v1.AgentService.RevokeName:input_type -> secgossip.v1.RevokeNameRequest
+	33,  // 94: secgossip.v1.AgentService.ListRevocations:input_type -> secgossip.v1.ListRevocationsRequest
+	38,  // 95: secgossip.v1.AgentService.ListHandlers:input_type -> secgossip.v1.ListHandlersRequest
+	43,  // 96: secgossip.v1.AgentService.ListRuns:input_type -> secgossip.v1.ListRunsRequest
+	46,  // 97: secgossip.v1.AgentService.Reload:input_type -> secgossip.v1.ReloadRequest
+	48,  // 98: secgossip.v1.AgentService.EstimateRoundTrip:input_type -> secgossip.v1.EstimateRoundTripRequest
+	50,  // 99: secgossip.v1.AgentService.ProbeMembers:input_type -> secgossip.v1.ProbeMembersRequest
+	55,  // 100: secgossip.v1.AgentService.PrepareQuery:input_type -> secgossip.v1.PrepareQueryRequest
+	57,  // 101: secgossip.v1.AgentService.AskQuery:input_type -> secgossip.v1.AskQueryRequest
+	63,  // 102: secgossip.v1.AgentService.RespondQuery:input_type -> secgossip.v1.RespondQueryRequest
+	65,  // 103: secgossip.v1.AgentService.Join:input_type -> secgossip.v1.JoinRequest
+	68,  // 104: secgossip.v1.AgentService.UpdateTags:input_type -> secgossip.v1.UpdateTagsRequest
+	70,  // 105: secgossip.v1.AgentService.ForceLeave:input_type -> secgossip.v1.ForceLeaveRequest
+	72,  // 106: secgossip.v1.AgentService.StreamLogs:input_type -> secgossip.v1.StreamLogsRequest
+	74,  // 107: secgossip.v1.AgentService.FollowEvent:input_type -> secgossip.v1.FollowEventRequest
+	78,  // 108: secgossip.v1.AgentService.PrepareEvent:input_type -> secgossip.v1.PrepareEventRequest
+	80,  // 109: secgossip.v1.AgentService.Invite:input_type -> secgossip.v1.InviteRequest
+	82,  // 110: secgossip.v1.AgentService.ListInvitations:input_type -> secgossip.v1.ListInvitationsRequest
+	85,  // 111: secgossip.v1.AgentService.RenewClient:input_type -> secgossip.v1.RenewClientRequest
+	87,  // 112: secgossip.v1.AgentService.ReplaceRoot:input_type -> secgossip.v1.ReplaceRootRequest
+	92,  // 113: secgossip.v1.AgentService.FetchTrust:input_type -> secgossip.v1.FetchTrustRequest
+	94,  // 114: secgossip.v1.AgentService.TakeTrustList:input_type -> secgossip.v1.TakeTrustListRequest
+	96,  // 115: secgossip.v1.AgentService.SetValue:input_type -> secgossip.v1.SetValueRequest
+	98,  // 116: secgossip.v1.AgentService.ListValues:input_type -> secgossip.v1.ListValuesRequest
+	105, // 117: secgossip.v1.AgentService.FollowChanges:input_type -> secgossip.v1.FollowChangesRequest
+	2,   // 118: secgossip.v1.AgentService.FireEvent:output_type -> secgossip.v1.FireEventResponse
+	4,   // 119: secgossip.v1.AgentService.FireEvents:output_type -> secgossip.v1.FireEventsResponse
+	7,   // 120: secgossip.v1.AgentService.ListMembers:output_type -> secgossip.v1.ListMembersResponse
+	12,  // 121: secgossip.v1.AgentService.GetInfo:output_type -> secgossip.v1.GetInfoResponse
+	90,  // 122: secgossip.v1.AgentService.ListProblems:output_type -> secgossip.v1.ListProblemsResponse
+	15,  // 123: secgossip.v1.AgentService.StreamEvents:output_type -> secgossip.v1.StreamEventsResponse
+	20,  // 124: secgossip.v1.AgentService.Leave:output_type -> secgossip.v1.LeaveResponse
+	22,  // 125: secgossip.v1.AgentService.RotateKeys:output_type -> secgossip.v1.RotateKeysResponse
+	26,  // 126: secgossip.v1.AgentService.ListKeys:output_type -> secgossip.v1.ListKeysResponse
+	29,  // 127: secgossip.v1.AgentService.Revoke:output_type -> secgossip.v1.RevokeResponse
+	31,  // 128: secgossip.v1.AgentService.RevokeName:output_type -> secgossip.v1.RevokeNameResponse
+	34,  // 129: secgossip.v1.AgentService.ListRevocations:output_type -> secgossip.v1.ListRevocationsResponse
+	39,  // 130: secgossip.v1.AgentService.ListHandlers:output_type -> secgossip.v1.ListHandlersResponse
+	44,  // 131: secgossip.v1.AgentService.ListRuns:output_type -> secgossip.v1.ListRunsResponse
+	47,  // 132: secgossip.v1.AgentService.Reload:output_type -> secgossip.v1.ReloadResponse
+	49,  // 133: secgossip.v1.AgentService.EstimateRoundTrip:output_type -> secgossip.v1.EstimateRoundTripResponse
+	51,  // 134: secgossip.v1.AgentService.ProbeMembers:output_type -> secgossip.v1.ProbeMembersResponse
+	56,  // 135: secgossip.v1.AgentService.PrepareQuery:output_type -> secgossip.v1.PrepareQueryResponse
+	58,  // 136: secgossip.v1.AgentService.AskQuery:output_type -> secgossip.v1.AskQueryResponse
+	64,  // 137: secgossip.v1.AgentService.RespondQuery:output_type -> secgossip.v1.RespondQueryResponse
+	66,  // 138: secgossip.v1.AgentService.Join:output_type -> secgossip.v1.JoinResponse
+	69,  // 139: secgossip.v1.AgentService.UpdateTags:output_type -> secgossip.v1.UpdateTagsResponse
+	71,  // 140: secgossip.v1.AgentService.ForceLeave:output_type -> secgossip.v1.ForceLeaveResponse
+	73,  // 141: secgossip.v1.AgentService.StreamLogs:output_type -> secgossip.v1.StreamLogsResponse
+	75,  // 142: secgossip.v1.AgentService.FollowEvent:output_type -> secgossip.v1.FollowEventResponse
+	79,  // 143: secgossip.v1.AgentService.PrepareEvent:output_type -> secgossip.v1.PrepareEventResponse
+	81,  // 144: secgossip.v1.AgentService.Invite:output_type -> secgossip.v1.InviteResponse
+	83,  // 145: secgossip.v1.AgentService.ListInvitations:output_type -> secgossip.v1.ListInvitationsResponse
+	86,  // 146: secgossip.v1.AgentService.RenewClient:output_type -> secgossip.v1.RenewClientResponse
+	88,  // 147: secgossip.v1.AgentService.ReplaceRoot:output_type -> secgossip.v1.ReplaceRootResponse
+	93,  // 148: secgossip.v1.AgentService.FetchTrust:output_type -> secgossip.v1.FetchTrustResponse
+	95,  // 149: secgossip.v1.AgentService.TakeTrustList:output_type -> secgossip.v1.TakeTrustListResponse
+	97,  // 150: secgossip.v1.AgentService.SetValue:output_type -> secgossip.v1.SetValueResponse
+	99,  // 151: secgossip.v1.AgentService.ListValues:output_type -> secgossip.v1.ListValuesResponse
+	106, // 152: secgossip.v1.AgentService.FollowChanges:output_type -> secgossip.v1.FollowChangesResponse
+	118, // [118:153] is the sub-list for method output_type
+	83,  // [83:118] is the sub-list for method input_type
+	83,  // [83:83] is the sub-list for extension type_name
+	83,  // [83:83] is the sub-list for extension extendee
+	0,   // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_secgossip_v1_agent_proto_init() }

@@ -30,16 +30,18 @@ const (
 // could not break it. breaches maps a layer to the forbidden operations that succeeded in the self-test.
 func (c *Confinement) layers(breaches map[string][]string) []Layer {
 	var list []Layer
-	add := func(name string, there bool, yes, no string) {
+	addWithFix := func(name string, there bool, yes, cause, fix string) {
 		switch could := breaches[name]; {
-		case !there:
-			list = append(list, Layer{name, false, no})
-		case len(could) > 0:
-			list = append(list, Layer{name, false, "in the self-test it could " + strings.Join(could, ", ")})
-		default:
-			list = append(list, Layer{name, true, yes})
+		case there && len(could) == 0:
+			list = append(list, Layer{Name: name, Enforced: true, Detail: yes})
+			return
+		case there:
+			cause, fix = "in the self-test it could "+strings.Join(could, ", "), ""
 		}
+		list = append(list, Layer{Name: name, Detail: problem.JoinFix(cause, fix), Cause: cause, Fix: fix})
 	}
+	add := func(name string, there bool, yes, cause string) { addWithFix(name, there, yes, cause, "") }
+	noNamespaces, namespacesFix := c.explainMissingNamespaces()
 	add(layerUser, c.account.isOtherUser, "another user than the agent's",
 		"the agent's own user, because the agent is not root")
 	add(layerPrivileges, true, "no new privileges, no capabilities", "")
@@ -47,14 +49,16 @@ func (c *Confinement) layers(breaches map[string][]string) []Layer {
 		"left as it is, because the agent lacks CAP_SETPCAP")
 	add(layerDescriptors, true, "none of the agent's", "")
 	add(layerLimits, true, "time, CPU time, memory, file size, open files", "")
-	add(layerProcesses, c.countsOwnProcesses() || c.newGroup != nil, c.describeProcessLayer(), c.explainMissingProcessLimit())
-	add(layerFiles, c.landlock > 0 || c.isolation != noIsolation, c.describeFileLayer(), fmt.Sprintf("there is no Landlock, and %s", c.explainMissingNamespaces()))
+	addWithFix(layerProcesses, c.countsOwnProcesses() || c.newGroup != nil, c.describeProcessLayer(),
+		c.explainMissingProcessLimit(), "Delegate=pids memory in the agent's unit")
+	addWithFix(layerFiles, c.landlock > 0 || c.isolation != noIsolation, c.describeFileLayer(),
+		"there is no Landlock, and "+noNamespaces, namespacesFix)
 	add(layerSignals, c.confinesSignals(), "none to the outside, nor abstract sockets",
 		fmt.Sprintf("Landlock ABI %d, at least %d is needed here", c.landlock, confine.SignalABI))
 	add(layerCalls, c.filterCalls, "calls that affect other processes, the host or kernel internals are refused",
 		"seccomp filters are missing, or there is none for this architecture")
 	add(layerNetwork, !c.permissions.Network && (c.filterCalls || c.isolation != noIsolation), "none but Unix sockets", c.explainNetworkAccess())
-	add(layerNamespaces, c.hasPIDNamespace(), c.describeNamespaceLayer(), c.explainMissingNamespaces())
+	addWithFix(layerNamespaces, c.hasPIDNamespace(), c.describeNamespaceLayer(), noNamespaces, namespacesFix)
 	add(layerLifetime, c.hasPIDNamespace() || c.newGroup != nil, c.describeLifetimeLayer(),
 		"a process with a session of its own outlives its run: there is no process namespace and no cgroup")
 	add(layerScratch, c.isolation != noIsolation, fmt.Sprintf("%d MiB", c.permissions.Scratch>>20), "not limited: there is no mount namespace")
@@ -99,17 +103,16 @@ func (c *Confinement) describeNamespaceLayer() string {
 	return what
 }
 
-func (c *Confinement) explainMissingNamespaces() string {
+func (c *Confinement) explainMissingNamespaces() (cause, fix string) {
 	if c.isolation != noIsolation {
-		return problem.JoinFix(
-			"all but one of its processes: parts of /proc are hidden here, and then the kernel allows no other",
-			"CAP_SYS_ADMIN for the agent")
+		return "all but one of its processes: parts of /proc are hidden here, and then the kernel allows no other",
+			"CAP_SYS_ADMIN for the agent"
 	}
-	fix := "user namespaces for the agent's user"
+	fix = "user namespaces for the agent's user"
 	if c.agentUID == 0 {
 		fix = "CAP_SYS_ADMIN for the agent"
 	}
-	return problem.JoinFix("this host or container gives the agent none: "+c.isolationProblem, fix)
+	return "this host or container gives the agent none: " + c.isolationProblem, fix
 }
 
 // describeProcessLayer names the process limit and the mechanism that enforces it.
@@ -125,8 +128,7 @@ func (c *Confinement) explainMissingProcessLimit() string {
 	if c.isolation.hasUserNamespace() {
 		what = "before Linux 5.14"
 	}
-	return problem.JoinFix("not limited: "+what+" the kernel counts what the same user has elsewhere on the host too",
-		"Delegate=pids memory in the agent's unit")
+	return "not limited: " + what + " the kernel counts what the same user has elsewhere on the host too"
 }
 
 // missingLayers describes the required layers that are not enforced. A layer is optional if an ordinary user cannot

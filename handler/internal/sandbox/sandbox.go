@@ -137,6 +137,8 @@ type Layer struct {
 	Name     string
 	Enforced bool
 	Detail   string
+	// Cause and Fix are the two parts of Detail if a handler lacks the layer. Fix may be empty.
+	Cause, Fix string
 }
 
 // Path is the PATH of all programs. It is fixed, so that the agent's environment cannot influence which

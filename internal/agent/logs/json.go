@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Values of the log-format setting.
@@ -68,7 +70,7 @@ func attributePairs(line string) (all []string) {
 		return all
 	}
 	level, line := "INFO", strings.TrimPrefix(line, "==> ")
-	if message, ok := strings.CutPrefix(line, "secgossip: error: "); ok {
+	if message, ok := strings.CutPrefix(line, problem.ErrorLabel); ok {
 		level, line = "ERROR", message
 	}
 	return []string{"time", time.Now().Format(time.RFC3339Nano), "level", level, "msg", line}

@@ -27,12 +27,12 @@ const (
 	Counter Kind = "counter" // only increases until the agent restarts
 )
 
-// Metric is a Prometheus metric with at most one label.
+// Metric is a Prometheus metric.
 type Metric struct {
 	Name, Help string
 	Kind       Kind
-	// Label is the name of the label, or empty for a single value. Peers must not be able to influence the
-	// number of label values.
+	// Label is the name of the label, or empty for a single value. Commas separate several names, and their values in
+	// the keys of Values. Peers must not be able to influence the number of label values.
 	Label  string
 	Values map[string]float64 // keyed by label value; the key is "" if there is no label
 }
@@ -59,7 +59,11 @@ func Append(dst []byte, all []Metric) []byte {
 		for _, label := range slices.Sorted(maps.Keys(m.Values)) {
 			out.WriteString(m.Name)
 			if m.Label != "" {
-				fmt.Fprintf(out, "{%s=%q}", m.Label, label)
+				pairs := strings.Split(m.Label, ",")
+				for i, value := range strings.SplitN(label, ",", len(pairs)) {
+					pairs[i] += "=" + strconv.Quote(value)
+				}
+				fmt.Fprintf(out, "{%s}", strings.Join(pairs, ","))
 			}
 			fmt.Fprintf(out, " %s\n", strconv.FormatFloat(m.Values[label], 'g', -1, 64))
 		}

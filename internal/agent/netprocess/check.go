@@ -49,7 +49,8 @@ func CheckAddresses(at homedir.Home, chosen settings.Settings) error {
 		switch {
 		case err == nil, isPortInUse(err) && isOwnAgentListening(at, one.addr):
 		case isAddressMissing(err):
-			problems = append(problems, fmt.Errorf("%s: address %s is not on this host now%.0w", one.flag, one.addr.Addr(), err))
+			err = fmt.Errorf("%s: address %s is not on this host now%.0w", one.flag, one.addr.Addr(), err)
+			problems = append(problems, problem.InSetting(one.flag, err))
 		case isPortInUse(err):
 			taken := portInUseError(one.flag, one.addr)
 			pid := ports.Listener(one.addr.String())
@@ -67,7 +68,7 @@ func CheckAddresses(at homedir.Home, chosen settings.Settings) error {
 		case errors.Is(err, fs.ErrPermission):
 			problems = append(problems, portDeniedError(one.flag, one.addr, err))
 		default:
-			problems = append(problems, fmt.Errorf("%s: %w", one.flag, err))
+			problems = append(problems, problem.InSetting(one.flag, fmt.Errorf("%s: %w", one.flag, err)))
 		}
 	}
 	if chosen.Metrics.Network == "unix" {

@@ -54,7 +54,7 @@ const metricsAddrSetting = "metrics-addr"
 
 func explainMetricsError(err error) error {
 	return &homedir.Problem{
-		Err:  fmt.Errorf("metrics-addr: %w", err),
+		Err:  problem.InSetting(metricsAddrSetting, fmt.Errorf("%s: %w", metricsAddrSetting, err)),
 		Next: "name another address or socket by --metrics-addr",
 	}
 }
@@ -118,11 +118,12 @@ func (p *process) collectMetrics() []metrics.Metric {
 	for _, kind := range secgossip.ProblemKinds {
 		problems[string(kind)] = 0
 	}
-	problemsByCode := map[string]float64{problem.Unknown.Code: 0} // the metric exists without problems, too
+	problemsByCode := map[string]float64{"unknown,other": 0} // the metric exists without problems, too
 	for _, found := range p.node.ListProblems() {
 		if found.Severity != problem.Advice && found.Code != problem.TemporaryNoAnswer.Code { // these need no operator
 			problems[string(found.Kind)]++
-			problemsByCode[problem.DeclarationOf(found.Code).Code]++ // other hosts cannot add label values
+			// Other hosts cannot add label values, because only known codes and kinds count.
+			problemsByCode[problem.DeclarationOf(found.Code).Code+","+string(found.Kind)]++
 		}
 	}
 	ends := map[string]float64{"node": float64(f.Until.Unix())}
@@ -142,7 +143,7 @@ func (p *process) collectMetrics() []metrics.Metric {
 		{Name: "secgossip_problems", Help: "Problems that need an operator, by kind, on all hosts of the cluster: see secgossip status.", Kind: metrics.Gauge, Label: "kind", Values: problems},
 		{
 			Name: "secgossip_problems_by_code", Help: "Problems that need an operator, by code, on all hosts.",
-			Kind: metrics.Gauge, Label: "code", Values: problemsByCode,
+			Kind: metrics.Gauge, Label: "code,kind", Values: problemsByCode,
 		},
 		metrics.NewSingle("secgossip_epoch", "Number of the epoch in use.", metrics.Gauge, float64(f.Epoch)),
 		metrics.NewSingle("secgossip_epoch_age_seconds", "Age of the epoch in use.", metrics.Gauge, f.Age.Seconds()),

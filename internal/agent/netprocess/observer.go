@@ -12,6 +12,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/audit"
 	"github.com/secgossip/secgossip/internal/agent/link"
 	"github.com/secgossip/secgossip/internal/agent/service"
+	"github.com/secgossip/secgossip/internal/rpc"
 	"github.com/secgossip/secgossip/rpcauth"
 	"github.com/secgossip/secgossip/secgossip"
 )
@@ -51,7 +52,7 @@ func (o *observer) stopCoalescing() {
 
 // MemberEvent implements secgossip.Observer.
 func (o *observer) MemberEvent(kind string, m secgossip.Member) {
-	o.logger.Info("member event", "event", kind, "node", m.Name, "address", m.Endpoint.String())
+	o.logger.Info(rpc.LogMemberEvent, "event", kind, "node", m.Name, "address", m.Endpoint.String())
 	if kind == string(handler.KindMemberEvict) || kind == string(handler.KindMemberQuarantine) {
 		o.audits.addRecord(audit.Record{Action: kind, Name: m.Name})
 	}
@@ -100,7 +101,7 @@ func (o *observer) UserEvent(e secgossip.Event) {
 		log = log.With("count", len(all)) // a signed batch; the logged ID belongs to its first event
 	}
 	by := caller{e.Principal, hex.EncodeToString(e.TokenID[:])}
-	log.Info("user event", "event", e.Name, "event_id", hex.EncodeToString(e.ID[:]), "principal", by.name, "token", by.token)
+	log.Info(rpc.LogUserEvent, "event", e.Name, "event_id", hex.EncodeToString(e.ID[:]), "principal", by.name, "token", by.token)
 	o.audits.auditEventOrQuery("event", by, e.Name, e.ID, len(all), e.Origin)
 	last := all[len(all)-1]
 	o.runner.latestEvents.note(last.Name, last.LTime, last.Payload)
@@ -144,7 +145,7 @@ func (o *observer) Query(q secgossip.Query) {
 	}
 	by := caller{q.Principal, hex.EncodeToString(q.TokenID[:])}
 	o.audits.auditEventOrQuery("query", by, q.Name, q.ID, 1, q.Origin)
-	o.logger.Info("query", "query", q.Name, "event_id", hex.EncodeToString(q.ID[:]), "principal", by.name, "token", by.token)
+	o.logger.Info(rpc.LogQuery, "query", q.Name, "event_id", hex.EncodeToString(q.ID[:]), "principal", by.name, "token", by.token)
 	o.hub.PublishQuery(o.nowFunc(), q)
 	o.logDeliveryError(o.runner.sendQuery(q))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/secgossip/secgossip/internal/agent/settings"
 	"github.com/secgossip/secgossip/internal/host/accounts"
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // Account is the Unix user and group of the network process.
@@ -37,7 +38,7 @@ func chooseAccount(at homedir.Home, chosen settings.Settings) (Account, error) {
 		if name != "" {
 			uid, _, err := lookUpUser(name)
 			if err != nil {
-				return Account{}, fmt.Errorf("agent-user: %w", err)
+				return Account{}, problem.InSetting("agent-user", fmt.Errorf("agent-user: %w", err))
 			}
 			if uid != euid {
 				return Account{}, fmt.Errorf("agent-user %q: only an agent that is started as root can become another user", name)
@@ -54,7 +55,7 @@ func chooseAccount(at homedir.Home, chosen settings.Settings) (Account, error) {
 		}
 	}
 	if who.uid, who.gid, err = lookUpUser(name); err != nil {
-		return Account{}, fmt.Errorf("agent-user: %w", err)
+		return Account{}, problem.InSetting("agent-user", fmt.Errorf("agent-user: %w", err))
 	}
 	if who.uid == 0 || who.gid == 0 {
 		return Account{}, fmt.Errorf("agent-user %q is root or in root's group: the network process must be unprivileged", name)

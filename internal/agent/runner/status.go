@@ -89,6 +89,7 @@ func encodeLayers(layers []handler.Layer) (out []*secgossipv1.Layer) {
 	for _, layer := range layers {
 		out = append(out, &secgossipv1.Layer{
 			Name: link.TruncateText(layer.Name, link.MaxName), Enforced: layer.Enforced, Detail: link.TruncateText(layer.Detail, maxDetail),
+			Cause: link.TruncateText(layer.Cause, maxDetail), Fix: link.TruncateText(layer.Fix, maxDetail),
 		})
 	}
 	return out

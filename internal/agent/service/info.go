@@ -36,16 +36,19 @@ func (s *service) GetInfo(context.Context, *secgossipv1.GetInfoRequest) (*secgos
 		sections[name] = values
 	}
 	sections["gossip"]["events_coalesced"] = fmt.Sprint(s.CoalescedCount())
+	out := &secgossipv1.GetInfoResponse{Sections: make(map[string]*secgossipv1.InfoSection)}
 	status, _ := s.Runner.Status() // after an error, the previous status
 	for _, reported := range status.Handlers {
 		h := reported.Record
 		for _, layer := range h.GetLayers() {
 			sections["sandbox"][fmt.Sprintf("%d %s", h.GetNumber(), layer.GetName())] = fmt.Sprintf("enforced: %t (%s)", layer.GetEnforced(), layer.GetDetail())
+			if !layer.GetEnforced() {
+				out.MissingLayers = append(out.MissingLayers, layer)
+			}
 		}
 		sections["event_handlers"][fmt.Sprintf("%d %s", h.GetNumber(), reported.Spec)] =
 			fmt.Sprintf("%d runs, %d failures, %d waiting, %d dropped%s", h.GetRuns(), h.GetFailures(), h.GetWaiting(), h.GetDropped(), degradedText(h))
 	}
-	out := &secgossipv1.GetInfoResponse{Sections: make(map[string]*secgossipv1.InfoSection)}
 	for name, values := range sections {
 		out.Sections[name] = &secgossipv1.InfoSection{Values: values}
 	}

@@ -143,13 +143,8 @@ func (d *decoder) scalarText(node *yaml.Node) string {
 	return text
 }
 
-// locationOf returns the prefix for errors about a node.
-func (d *decoder) locationOf(node *yaml.Node) string {
-	if d.path == "" {
-		return ""
-	}
-	return fmt.Sprintf("%s: line %d: ", d.path, node.Line)
-}
+// locationOf returns the file and line of a node.
+func (d *decoder) locationOf(node *yaml.Node) location { return location{d.path, node.Line} }
 
 // decodeMapping decodes a mapping whose keys are in a table of settings. wanted describes the expected content for
 // errors.

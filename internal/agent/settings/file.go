@@ -123,7 +123,7 @@ func (m mistake) String() string {
 	if m.line == 0 {
 		return m.description
 	}
-	return fmt.Sprintf("line %d: %s", m.line, m.description)
+	return fmt.Sprintf(lineFormat, m.line) + m.description
 }
 
 // maxMistakes limits the mistakes that an error lists. More would not fit on a screen, and a boot script can

@@ -57,7 +57,7 @@ func (s *Settings) parseHandlers(entries Values, note noteFunc) {
 		if name != "" {
 			label = strconv.Quote(name)
 		}
-		noteWithLabel := func(place string, err error) {
+		noteWithLabel := func(place location, err error) {
 			if err != nil {
 				isValid = false
 				note(place, fmt.Errorf("%s: %w", label, err))
@@ -97,8 +97,7 @@ func (s *Settings) parseHandler(v Values, note noteFunc) handler.Spec {
 	}
 	if err := spec.Settings.Check(); err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
-			key, _, _ := strings.Cut(line, " ")
-			note(v.locationOf(key), problem.FindFix(err, line).AttachTo(errors.New(line)))
+			note(v.locationOf(problem.FindSetting(err, line)), problem.FindFix(err, line).AttachTo(errors.New(line)))
 		}
 	}
 	return spec
@@ -150,13 +149,14 @@ func (v Values) CheckFilters() error {
 	var problems []error
 	for i, entry := range v.itemsOf("handlers") {
 		place, filters := entry.items.locationOf("on"), entry.items.itemsOf("on")
-		label := fmt.Sprintf("%shandlers: number %d: on", place, i+1)
-		if place != "" && len(filters) == 0 {
-			problems = append(problems, fmt.Errorf(`%s: the list is empty; name the events, or write "*" for all`, label))
+		label := fmt.Sprintf("handlers: number %d: on: ", i+1)
+		if place.file != "" && len(filters) == 0 {
+			problems = append(problems, place.newError(label+`the list is empty; name the events, or write "*" for all`))
 		}
 		for _, filter := range filters.split(scalar.SplitWords) {
 			if kind, isCut := strings.CutSuffix(filter.text, ":"); isCut && !strings.Contains(kind, ":") {
-				problems = append(problems, fmt.Errorf("%s: %q has no name after the colon; write %s for all names", label, filter.text, kind))
+				text := fmt.Sprintf("%q has no name after the colon; write %s for all names", filter.text, kind)
+				problems = append(problems, place.newError(label+text))
 			}
 		}
 	}

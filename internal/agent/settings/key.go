@@ -32,10 +32,10 @@ type field struct {
 }
 
 // noteFunc records a problem with its file and line. It ignores a nil error.
-type noteFunc func(place string, err error)
+type noteFunc func(place location, err error)
 
 // ignoreProblem is the noteFunc for callers that need only the valid settings.
-func ignoreProblem(string, error) {}
+func ignoreProblem(location, error) {}
 
 // Kind is the form that a setting has in a file or on the command line.
 type Kind int

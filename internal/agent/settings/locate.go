@@ -1,13 +1,36 @@
 package settings
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/secgossip/secgossip/handler"
 	"github.com/secgossip/secgossip/internal/parse/scalar"
+	"github.com/secgossip/secgossip/internal/problem"
 )
+
+// lineFormat precedes each error about a line. StripValueFromError derives its pattern from it.
+const lineFormat = "line %v: "
+
+// location is a line of a settings file. The file is empty for a flag.
+type location struct {
+	file string
+	line int
+}
+
+// String returns the prefix for errors about the line.
+func (l location) String() string {
+	if l.file == "" {
+		return ""
+	}
+	return l.file + ": " + fmt.Sprintf(lineFormat, l.line)
+}
+
+// newError returns an error about the line.
+func (l location) newError(text string) error { return &locatedError{nil, l.String() + text, l.file} }
 
 // AddFileAndLine adds file and line to the problems that other packages have found with the settings, such as a
 // missing program or user. Each line of err is one problem. The result wraps err, and is nil if err is nil.
@@ -18,27 +41,26 @@ func (s Settings) AddFileAndLine(err error) error {
 	places := s.locationsByQuotedValue()
 	lines := strings.Split(err.Error(), "\n")
 	for i, line := range lines {
-		key, _, _ := strings.Cut(line, ": ")
-		prefix := s.values.locationOf(key)
-		if _, rest, isQuoted := strings.Cut(line, `"`); prefix == "" && isQuoted {
+		place := s.values.locationOf(problem.FindSetting(err, line))
+		if _, rest, isQuoted := strings.Cut(line, `"`); place.file == "" && isQuoted {
 			quoted, _ := strconv.QuotedPrefix(`"` + rest) // empty if the quote does not end
-			prefix = places[quoted]
+			place = places[quoted]
 		}
-		lines[i] = prefix + line
+		lines[i] = place.String() + line
 	}
-	return &locatedError{err, strings.Join(lines, "\n")}
+	return &locatedError{err: err, text: strings.Join(lines, "\n")}
 }
 
-// locationsByQuotedValue returns the error prefix for each quoted handler, user and path. A value that occurs at
-// several locations has no prefix.
-func (s Settings) locationsByQuotedValue() map[string]string {
-	places := make(map[string]string)
-	add := func(value, prefix string) {
+// locationsByQuotedValue returns the location of each quoted handler, user and path. A value that occurs at several
+// locations has the zero location.
+func (s Settings) locationsByQuotedValue() map[string]location {
+	places := make(map[string]location)
+	add := func(value string, place location) {
 		quoted := strconv.Quote(value)
-		if known, ok := places[quoted]; ok && known != prefix {
-			prefix = ""
+		if known, ok := places[quoted]; ok && known != place {
+			place = location{}
 		}
-		places[quoted] = prefix
+		places[quoted] = place
 	}
 	addItems := func(v Values, keys ...string) {
 		for _, key := range keys {
@@ -63,16 +85,15 @@ func (s Settings) locationsByQuotedValue() map[string]string {
 	return places
 }
 
-// FindFileOfError returns the settings file that caused an error message. It looks for a file name, a program or a path in the
-// message. It returns "" if it finds no file, for example because a flag set the value.
-func (s Settings) FindFileOfError(problem string) string {
-	if file, _, ok := strings.Cut(problem, ": line "); ok && !strings.ContainsRune(file, '\n') {
-		return file
+// FindFileOfError returns the settings file that caused err. For an error of another package, it looks for a program,
+// a path or an address of the settings in the message. It returns "" if it finds no file, as for a flag.
+func (s Settings) FindFileOfError(err error) string {
+	if located, ok := errors.AsType[*locatedError](err); ok && located.file != "" {
+		return located.file
 	}
 	for _, item := range slices.Concat(s.values.programItems(), s.values.itemsOf("handler-writable"), s.values.itemsOf("advertise")) {
-		if text := strings.TrimSpace(item.text); text != "" && strings.Contains(problem, text) {
-			file, _, _ := strings.Cut(item.place, ": line ")
-			return file
+		if text := strings.TrimSpace(item.text); text != "" && strings.Contains(err.Error(), text) {
+			return item.place.file
 		}
 	}
 	return ""
@@ -90,6 +111,7 @@ func (v Values) programItems() (items Values) {
 type locatedError struct {
 	err  error
 	text string
+	file string // the first file that the text names; empty if unknown
 }
 
 func (e *locatedError) Error() string { return e.text }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/secgossip/secgossip/internal/identity/homedir"
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 func TestSettingsFileOfAHomeIsFoundByAnySpelling(t *testing.T) {
@@ -138,14 +139,17 @@ func TestProblemsOfTheHostGetFileAndLine(t *testing.T) {
 	requireNoError(t, err)
 	s, err := values.Parse()
 	requireNoError(t, err)
-	for problem, want := range map[string]string{
-		"bind: address is missing": "line 1: ", `handler "user:x=/b": missing`: "line 4: ", `handler "*=/c": missing`: "line 6: ",
+	for text, want := range map[string]string{
+		"address is missing": "line 1: ", `handler "user:x=/b": missing`: "line 4: ", `handler "*=/c": missing`: "line 6: ",
 		`writable path "/w" is missing`: "line 7: ", `user "twice" is missing`: "", "no key": "",
 	} {
-		cause := errors.New(problem)
+		cause := errors.New(text)
+		if text == "address is missing" {
+			cause = problem.InSetting("bind", cause)
+		}
 		err := s.AddFileAndLine(cause)
-		if got := strings.TrimPrefix(err.Error(), at.Config()+": "); got != want+problem || !errors.Is(err, cause) {
-			t.Errorf("got %q, want %q and the same cause", got, want+problem)
+		if got := strings.TrimPrefix(err.Error(), at.Config()+": "); got != want+text || !errors.Is(err, cause) {
+			t.Errorf("got %q, want %q and the same cause", got, want+text)
 		}
 	}
 }

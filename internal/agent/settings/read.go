@@ -2,6 +2,7 @@ package settings
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -148,16 +149,16 @@ func (f *Files) merge(all []file) (Values, error) {
 	var merged Values
 	said := make(map[string]bool)
 	var mistakes []string
-	hasSerfKey := false
+	hasSerfKey, firstFile := false, ""
 	for _, one := range all {
 		values, err := decodeFile(one.path, one.content)
 		if err != nil {
-			err = fmt.Errorf("%s: %w", one.path, err)
+			err = &locatedError{err, one.path + ": " + err.Error(), one.path}
 			partial, isPartial := errors.AsType[*Mistakes](err)
 			if !isPartial {
 				return nil, err
 			}
-			hasSerfKey = hasSerfKey || partial.hasSerfKey
+			hasSerfKey, firstFile = hasSerfKey || partial.hasSerfKey, cmp.Or(firstFile, one.path)
 			if len(mistakes) < maxMistakes {
 				mistakes = append(mistakes, err.Error())
 			}
@@ -169,7 +170,8 @@ func (f *Files) merge(all []file) (Values, error) {
 		said[one.key] = !onlyCommentsPattern().Match(one.content)
 	}
 	if len(mistakes) > 0 {
-		hinted := &problem.Problem{Err: &Mistakes{text: strings.Join(mistakes, "\n")}}
+		text := strings.Join(mistakes, "\n")
+		hinted := &problem.Problem{Err: &locatedError{&Mistakes{text: text}, text, firstFile}}
 		if hasSerfKey {
 			hinted.Next = "`secgossip import-serf FILE` translates settings of Serf"
 		}

@@ -21,9 +21,9 @@ type Values []Value
 type Value struct {
 	key   string // name of a setting, a tag or an action; empty for other items
 	text  string
-	place string // "FILE: line N: " for error messages; empty for a flag
-	file  string // path of the settings file; empty for a flag and for an item
-	items Values // a setting with a single value has one item
+	place location // zero for a flag
+	file  string   // path of the settings file; empty for a flag and for an item
+	items Values   // a setting with a single value has one item
 }
 
 // Add returns v with further texts for a key, as a flag gives them.
@@ -66,7 +66,7 @@ func (v Values) itemsOf(key string) (items Values) {
 func (v Values) Text(key string) string { return scalar.Trim(v.itemsOf(key).lastValue().text) }
 
 // locationOf returns the file and line at which a key was last set.
-func (v Values) locationOf(key string) (place string) {
+func (v Values) locationOf(key string) (place location) {
 	for _, value := range v {
 		if value.key == key {
 			place = value.place
@@ -88,12 +88,12 @@ func (v Values) lastValue() Value {
 func (v Values) Parse() (Settings, error) {
 	s := Settings{values: v}
 	var problems []error
-	noteAt := func(place string, err error) {
+	noteAt := func(place location, err error) {
 		if err == nil {
 			return
 		}
 		for line := range strings.SplitSeq(err.Error(), "\n") {
-			problems = append(problems, problem.FindFix(err, line).AttachTo(errors.New(place+line)))
+			problems = append(problems, problem.FindFix(err, line).AttachTo(place.newError(line)))
 		}
 	}
 	note := func(key string, err error) { noteAt(v.locationOf(key), err) }
@@ -118,7 +118,7 @@ func (v Values) Parse() (Settings, error) {
 // parseKeys stores the values in the fields of keys. It records each problem with the name of its key.
 func (v Values) parseKeys(keys []key, note noteFunc) {
 	for _, k := range keys {
-		k.parse(v.itemsOf(k.name), func(place string, err error) {
+		k.parse(v.itemsOf(k.name), func(place location, err error) {
 			if err != nil && !strings.HasPrefix(err.Error(), k.name+" ") {
 				err = fmt.Errorf("%s: %w", k.name, err)
 			}

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -55,7 +56,7 @@ func (w *Watcher) Inspect() Inspection {
 
 // lineAndKeyPattern matches an error message about a settings file, from its line number to the first character that can
 // begin a value.
-var lineAndKeyPattern = pattern.New("line [0-9]+: [^\"`';:]*")
+var lineAndKeyPattern = pattern.New(fmt.Sprintf(lineFormat, "[0-9]+") + "[^\"`';:]*")
 
 // StripValueFromError shortens an error message about a settings file to its file, line and key. It returns a message without
 // a line number unchanged.

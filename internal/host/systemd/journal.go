@@ -3,6 +3,8 @@ package systemd
 import (
 	"bytes"
 	"io"
+
+	"github.com/secgossip/secgossip/internal/problem"
 )
 
 // The syslog(3) priorities that an agent uses.
@@ -37,7 +39,7 @@ func (j journal) Write(b []byte) (int, error) {
 // priorityOf returns the priority of a log/slog line in text or JSON format, a banner line or a command's
 // error line. It returns 0 for other lines.
 func priorityOf(line []byte) byte {
-	if bytes.HasPrefix(line, []byte("secgossip: error: ")) {
+	if bytes.HasPrefix(line, []byte(problem.ErrorLabel)) {
 		return priorityError
 	}
 	if bytes.HasPrefix(line, []byte("==>")) {

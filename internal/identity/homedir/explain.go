@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/secgossip/secgossip/internal/problem"
 	"github.com/secgossip/secgossip/internal/shell"
 	"github.com/secgossip/secgossip/keyring"
 	"github.com/secgossip/secgossip/pki"
@@ -19,14 +20,13 @@ import (
 // Hints for errors about missing or unusable files. Each hint is one sentence, with a command if there is
 // one.
 const (
-	enrollNodeHint    = "enroll this host again: `keeper: secgossip invite NAME` on a keeper, then `secgossip enroll` here once this home is moved away"
-	reissueKeeperHint = "issue this keeper again on the host with the root key: `root: secgossip pki issue node NAME --role keeper --out DIR`"
-	enrollClientHint  = "make a client: `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
-	mixedHomeHint     = "this home was put together from several: copy one whole home here"
+	enrollClientHint = "make a client: `keeper: secgossip invite --client NAME --grant GRANT` on a keeper, then `secgossip --home DIR enroll` here"
+	mixedHomeHint    = "this home was put together from several: copy one whole home here"
 )
 
-// recreateHint returns a hint on how to obtain the named file again.
-func (h Home) recreateHint(name string) string {
+// recreateHint returns a hint on how to obtain the named file again. If node is empty, the commands have
+// placeholders.
+func (h Home) recreateHint(name, node string) string {
 	switch {
 	case strings.HasPrefix(name, "client/"), h.HasClientAlone():
 		return enrollClientHint
@@ -34,23 +34,54 @@ func (h Home) recreateHint(name string) string {
 		return "restore ca/ from its backup, by `secgossip restore --root FILE` once the damaged one is moved away: nothing else brings the root back"
 	}
 	if h.HasRoot() || homeFileExists(h.filePath(fileIssuerCert)) {
-		return reissueKeeperHint
+		return problem.Do("issue this keeper again on the host with the root key: {}",
+			problem.OnRoot("secgossip pki issue node {1} --role keeper --out {2}"),
+		).Format(cmp.Or(node, "NAME"), cmp.Or(node, "DIR"))
 	}
-	return enrollNodeHint
+	return problem.Do("enroll this host again: {} on a keeper, then {} here once this home is moved away",
+		problem.OnKeeper("secgossip invite {1}"), problem.Here("secgossip enroll")).Format(cmp.Or(node, "NAME"))
 }
 
 // explainFileError adds a hint to an error about the named file. err must already contain the path.
 func (h Home) explainFileError(name string, err error) error {
-	var next string
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return h.missingFileError(name)
+	case errors.Is(err, keyring.ErrLockedMemory):
+		return err // the error already names the limit to raise
+	}
+	failed := &fileError{err, h, name}
+	return &Problem{Err: failed, Next: failed.hintFor("")}
+}
+
+// HintForNode is like problem.LabeledHintOf, but the commands for a file of a home name node instead of a placeholder.
+func HintForNode(err error, node string) string {
+	hint := problem.LabeledHintOf(err)
+	if failed, ok := errors.AsType[*fileError](err); ok && hint == failed.hintFor("") { // a wrapper's hint stays
+		return failed.hintFor(node)
+	}
+	return hint
+}
+
+// fileError is an error about the named file of a home.
+type fileError struct {
+	error
+	home Home
+	name string
+}
+
+func (e *fileError) Unwrap() error { return e.error }
+
+// hintFor returns the hint for the error. node is empty if the name of the home's node is unknown.
+func (e *fileError) hintFor(node string) (next string) {
+	h, name, err := e.home, e.name, e.error
+	switch {
 	case errors.Is(err, pki.ErrExpired):
-		next = h.recreateHint(name) + "; if the date here is wrong, set the clock"
+		next = h.recreateHint(name, node) + "; if the date here is wrong, set the clock"
 	case errors.Is(err, pki.ErrNotYetValid):
 		next = "set the clock of this host"
 	case errors.Is(err, pki.ErrRevoked):
-		next = h.recreateHint(name)
+		next = h.recreateHint(name, node)
 	case errors.Is(err, pki.ErrForeign), errors.Is(err, pki.ErrUnknownSigner), errors.Is(err, pki.ErrMismatch),
 		errors.Is(err, keyring.ErrWrongKey):
 		next = mixedHomeHint
@@ -62,19 +93,17 @@ func (h Home) explainFileError(name string, err error) error {
 			next = "run this as the user the home belongs to"
 		}
 		next = cmp.Or(h.OwnerHint(), next)
-	case errors.Is(err, keyring.ErrLockedMemory):
-		return err // the error already names the limit to raise
 	case errors.As(err, new(syscall.Errno)): // an I/O error; the file may be intact
 		next = "try again; if the error persists, check the disk"
 		if runtime.GOOS == "linux" {
 			next += " and the limit of open files: `dmesg | tail`, `ulimit -n`"
 		}
 	case strings.HasPrefix(name, "ca/"):
-		next = h.recreateHint(name)
+		next = h.recreateHint(name, node)
 	default:
-		next = "restore it from a backup of this host, or " + h.recreateHint(name)
+		next = "restore it from a backup of this host, or " + h.recreateHint(name, node)
 	}
-	return &Problem{Err: err, Next: next}
+	return next
 }
 
 // explainIdentityError is like explainFileError, but also adds the path. Use it for errors from pki and
@@ -146,11 +175,11 @@ func (h Home) missingFileError(name string) *Problem {
 	case strings.HasPrefix(name, "client/") && !homeFileExists(h.filePath("client")):
 		p.Next = enrollClientHint
 	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")) && (h.DefaultStateDir().hasState() || h.HasRoot() || !homeFileExists(h.filePath("client"))):
-		p.Next = "the folder node/ of this node is gone: put it back, or " + h.recreateHint(name)
+		p.Next = "the folder node/ of this node is gone: put it back, or " + h.recreateHint(name, "")
 	case strings.HasPrefix(name, "node/") && !homeFileExists(h.filePath("node")):
 		p.Next = "this is the home of a client, which calls agents and runs none. For a node, `keeper: secgossip invite NAME` on a keeper, then `secgossip --home DIR enroll` here"
 	default:
-		p.Next = "a part is missing: copy the whole home here again, or " + h.recreateHint(name)
+		p.Next = "a part is missing: copy the whole home here again, or " + h.recreateHint(name, "")
 	}
 	return p
 }

@@ -20,6 +20,7 @@ var allowedSearches = map[string][]string{
 	// Texts of libraries, of the kernel, of protocols and of the user.
 	"cmd/secgossip/client.go":                    {"remote error: tls:"},
 	"handler/internal/sandbox/proc_linux.go":     {" shared:", " master:"},
+	"internal/host/systemd/journal.go":           {" level="},
 	"internal/parse/scalar/time.go":              {" ago"},
 	"rpcauth/caller.go":                          {"Bearer "},
 	"secgossip/internal/members/detector_log.go": {"] memberlist: "},
@@ -32,12 +33,10 @@ var allowedSearches = map[string][]string{
 	"internal/agent/settings/values.go":        {"HasPrefix"},
 	"internal/problem/inline.go":               {"Replace"},
 	"internal/rpc/call.go":                     {"Replace"},
-	"secgossip/internal/values/request.go":     {"TrimSuffix"},
-	// The name of the program, and the place of a setting.
-	"internal/agent/logs/json.go":       {"secgossip: error: "},
-	"internal/agent/settings/locate.go": {": line "},
-	"internal/problem/hint.go":          {"secgossip "},
-	"internal/serf/logline.go":          {"secgossip agent"},
+	"internal/agent/settings/locate.go":        {"Contains"},
+	// The name of the program.
+	"internal/problem/hint.go": {"secgossip "},
+	"internal/serf/logline.go": {"secgossip agent"},
 }
 
 var (
@@ -58,13 +57,16 @@ var (
 
 func TestCodeThatReadsSentencesIsFound(t *testing.T) {
 	for expression, want := range map[string]int{
-		`strings.Contains(err.Error(), word)`: 1,
-		`strings.HasPrefix(text, "is alive")`: 1,
-		`pattern.MatchString(p.GetWhat())`:    1,
-		`p.Reason == "is alive"`:              1,
-		`"it burns; fix: water"`:              1,
-		`strings.Split(err.Error(), "\n")`:    0,
-		`strings.Cut(address, ":")`:           0,
+		`strings.Contains(err.Error(), word)`:           1,
+		`strings.HasPrefix(text, "is alive")`:           1,
+		`pattern.MatchString(p.GetWhat())`:              1,
+		`p.Reason == "is alive"`:                        1,
+		`"it burns; fix: water"`:                        1,
+		`bytes.HasPrefix(line, []byte("error: "))`:      1,
+		`strings.NewReplacer("invite NAME", name)`:      1,
+		`func() { switch text { case "user event": } }`: 1,
+		`strings.Split(err.Error(), "\n")`:              0,
+		`strings.Cut(address, ":")`:                     0,
 	} {
 		code := []byte("package a\nvar _ = " + expression)
 		tree, err := readTree(fstest.MapFS{".gitignore": {}, "a/a.go": {Data: code}})
@@ -106,13 +108,18 @@ func findSearch(node ast.Node) (sought string, ok bool) {
 	case *ast.BinaryExpr:
 		text, _ := literalOf(node.Y)
 		return text, (node.Op == token.EQL || node.Op == token.NEQ) && isMessage(node.X) && wordPattern.MatchString(text)
+	case *ast.CaseClause:
+		return findWords(node.List, 1)
 	case *ast.CallExpr:
 		name := nameOf(node.Fun)
+		if name == "NewReplacer" {
+			return findWords(node.Args, 2)
+		}
 		if len(node.Args) == 0 || !searchPattern.MatchString(name) {
 			return "", false
 		}
 		if len(node.Args) > 1 {
-			if text, isLiteral := literalOf(node.Args[1]); isLiteral {
+			if text, isLiteral := literalOf(withoutConversion(node.Args[1])); isLiteral {
 				isLayout := text == "\n" || text == "`" || strings.HasPrefix(text, "/") // "/" begins a procedure
 				return text, wordPattern.MatchString(text) || isMessage(node.Args[0]) && !isLayout
 			}
@@ -120,6 +127,26 @@ func findSearch(node ast.Node) (sought string, ok bool) {
 		return name, isMessage(node.Args[0])
 	}
 	return "", false
+}
+
+// findWords returns the first literal with words among the expressions at the indexes 0, step, 2*step and so on.
+func findWords(list []ast.Expr, step int) (sought string, ok bool) {
+	for i := 0; i < len(list); i += step {
+		if text, _ := literalOf(list[i]); wordPattern.MatchString(text) {
+			return text, true
+		}
+	}
+	return "", false
+}
+
+// withoutConversion returns x for []byte(x), and any other expression unchanged.
+func withoutConversion(expression ast.Expr) ast.Expr {
+	if call, ok := expression.(*ast.CallExpr); ok {
+		if _, isSlice := call.Fun.(*ast.ArrayType); isSlice {
+			return call.Args[0]
+		}
+	}
+	return expression
 }
 
 func isMessage(expression ast.Expr) bool {

@@ -2,6 +2,7 @@ package values
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
@@ -30,8 +31,17 @@ func (x *Exchange) IsKeeper() bool {
 // compares its values with other hosts, because another keeper may have accepted a value, or this keeper may have
 // been restored. It syncs again before it returns, so that the value survives the loss of this host.
 func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result, error) {
+	result, reason := x.accept(ctx, req)
+	if reason != nil {
+		return Result{}, fmt.Errorf("%w: %w", reason, ErrNotSet)
+	}
+	return result, nil
+}
+
+// accept is like Accept, but its error is only the reason for the refusal.
+func (x *Exchange) accept(ctx context.Context, req *rpcauth.ValueChange) (Result, error) {
 	if err := x.config.Rotator.AwaitTrustList(ctx, req.Token); err != nil {
-		return Result{}, fmt.Errorf("%w: %w", err, ErrNotSet)
+		return Result{}, err
 	}
 	wait := acceptWait
 	if !x.IsCurrent() && !x.config.Store.isEmpty() {
@@ -41,7 +51,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	x.renewSignatures()
 	// The sync takes seconds, and a keeper that was off learns of evictions in it.
 	if err := req.Token.CheckRevoked(x.config.Trust); err != nil {
-		return Result{}, fmt.Errorf("client %q was %w: %w", req.Token.Subject, err, ErrNotSet)
+		return Result{}, fmt.Errorf("client %q was %w", req.Token.Subject, err)
 	}
 	now, stored := x.config.Clock.Cluster(), x.config.Store.getLatest(req.Name)
 	if stored != nil && stored.ID == req.ID {
@@ -49,7 +59,7 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 	}
 	// The client's clock may be ahead of this clock, and the Lamport time ahead of the client's clock.
 	if req.Number > uint64(now.Add(2*pki.Tolerance).UnixMilli()) && (stored == nil || req.Number > stored.Number+1) {
-		return Result{}, fmt.Errorf("the number of the request is too high: %w", ErrNotSet)
+		return Result{}, errors.New("the number of the request is too high")
 	}
 	v, err := x.signValue(wire.Value{
 		Name: req.Name, Text: req.Text, Number: req.Number, ID: req.ID, Time: now,
@@ -57,14 +67,14 @@ func (x *Exchange) Accept(ctx context.Context, req *rpcauth.ValueChange) (Result
 		Token: req.Token.ID, TokenBegin: req.Token.NotBefore, TokenSigner: req.Token.Signer(),
 	}, now)
 	if err != nil {
-		return Result{}, fmt.Errorf("%w: %w", err, ErrNotSet)
+		return Result{}, err
 	}
 	if stored != nil && stored.Number >= v.Number { // the id decides only between keepers that cannot reach each other
 		return Result{CurrentValue: stored}, nil
 	}
 	former, isStored, err := x.config.Store.addOwnValue(v)
 	if err != nil {
-		return Result{}, fmt.Errorf("%w: %w", err, ErrNotSet)
+		return Result{}, err
 	}
 	if !isStored {
 		return Result{CurrentValue: former, IsAccepted: former.ID == req.ID}, nil

@@ -140,10 +140,10 @@ func (x *Exchange) serveRequest(conn net.Conn, request []byte) error {
 	var result Result
 	req, err := x.verifier().VerifyValue(request, x.config.Clock.Cluster())
 	if err == nil {
-		result, err = x.Accept(x.ctx, req)
+		result, err = x.accept(x.ctx, req)
 	}
 	if err != nil {
-		text := strings.TrimSuffix(err.Error(), ": "+ErrNotSet.Error())
+		text := err.Error()
 		text = strings.ToValidUTF8(text[:min(len(text), wire.MaxRefusalText)], "")
 		body, err := wire.Refusal{Code: wire.RefusedBusy, Text: text}.Append(nil)
 		if err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -65,7 +64,7 @@ func (h *host) explainFinding(check string, err error) Finding {
 		return NewFinding(check, *found)
 	}
 	what, fix := problem.Split(err)
-	h.faultyFile = h.settings.FindFileOfError(err.Error())
+	h.faultyFile = h.settings.FindFileOfError(err)
 	if folder := h.homeDir.Handlers(); h.faultyFile == "" && check == Handlers && strings.Contains(what, folder+"/") {
 		h.faultyFile = folder // no settings file names a program in the folder of handlers
 	}
@@ -78,18 +77,10 @@ func (h *host) explainFinding(check string, err error) Finding {
 		f.NextStep = r.hint(h)
 	}
 	if f.NextStep == "" {
-		own := []string{fix.Hint, h.fillNodeName(problem.LabeledHintOf(err))}
+		own := []string{fix.Hint, homedir.HintForNode(err, h.node)}
 		f.NextStep = strings.Join(slices.DeleteFunc(own, func(text string) bool { return text == "" }), "; ")
 	}
 	return f
-}
-
-// fillNodeName replaces the placeholders in a hint with the name of this host's node.
-func (h *host) fillNodeName(next string) string {
-	if h.node == "" {
-		return next
-	}
-	return strings.NewReplacer("secgossip invite NAME", "secgossip invite "+h.node, "--out DIR", "--out "+h.node, "DIR/node", h.node+"/node").Replace(next)
 }
 
 func setClockHint(*host) string {
@@ -213,22 +204,4 @@ func ClusterFinding(reported Finding) Finding {
 		Code: reported.Code, Check: Cluster, Cause: cmp.Or(reported.Cause, problem.UnknownError.Cause),
 		Description: strings.TrimSuffix(reported.Description, ": "+reported.Cause), NextStep: reported.NextStep,
 	}
-}
-
-// SandboxNotes returns a note for each sandbox layer that some handler lacks. layers is the "sandbox" section
-// of the agent's statistics.
-func SandboxNotes(layers map[string]string) (notes []Finding) {
-	said := make(map[string]bool)
-	for _, key := range slices.Sorted(maps.Keys(layers)) {
-		cause, fix, missing := problem.ParseMissingLayer(layers[key])
-		_, layer, _ := strings.Cut(key, " ") // the key is "HANDLER-NUMBER LAYER"
-		if !missing || said[layer] {
-			continue
-		}
-		said[layer] = true
-		note := problem.SandboxReduced.New(layer, cause)
-		note.Next = cmp.Or(fix, note.Next)
-		notes = append(notes, NewFinding(Handlers, note))
-	}
-	return notes
 }

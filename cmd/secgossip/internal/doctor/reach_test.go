@@ -40,12 +40,3 @@ func TestProbeResultsIdentifyTheNetworkFault(t *testing.T) {
 		}
 	}
 }
-
-func TestMissingLayersAreNamedOnce(t *testing.T) {
-	notes := SandboxNotes(map[string]string{
-		"0 files": "enforced: true (Landlock)", "0 processes": "enforced: false (no cgroup; fix: Delegate=pids)", "1 processes": "enforced: false (no cgroup; fix: Delegate=pids)",
-	})
-	if len(notes) != 1 || notes[0].Cause != "no cgroup" || notes[0].NextStep != "Delegate=pids" {
-		t.Errorf("got %+v", notes)
-	}
-}
