@@ -59,20 +59,34 @@ func (x *Exchange) Set(ctx context.Context, request []byte, client ed25519.Publi
 	return x.askKeepers(ctx, request, req)
 }
 
-// askKeepers returns the answer of the first live keeper that serves a request.
+// askKeepers returns the answer of the first live keeper that serves a request. If that keeper has a later value,
+// askKeepers also waits for the keepers that already have the request. The client may sign again only if all refuse.
 func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.ValueChange) (Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var answers []Result
-	outcome, reasons := ErrNotSet, []string{}
-	tryInTurn(ctx, x.liveKeepers(), func(ctx context.Context, keeper *guard.Peer) bool {
-		result, isSent, err := x.askKeeper(ctx, keeper, request, req)
+	outcome, reasons, awaited := ErrNotSet, []string{}, 0
+	reserveAnswer := func() bool {
 		mu.Lock()
 		defer mu.Unlock()
+		if len(answers) == 0 {
+			awaited++
+		}
+		return len(answers) == 0
+	}
+	tryInTurn(ctx, x.liveKeepers(), func(ctx context.Context, keeper *guard.Peer) bool {
+		result, isSent, err := x.askKeeper(ctx, keeper, request, req, reserveAnswer)
+		mu.Lock()
+		defer mu.Unlock()
+		if isSent {
+			awaited--
+		}
 		if err == nil {
-			answers = append(answers, result)
-			return true
+			if answers = append(answers, result); result.IsAccepted {
+				outcome = ErrUnconfirmed // counts only if an earlier answer has a later value
+			}
+			return result.IsAccepted || awaited == 0
 		}
 		if refusal, ok := errors.AsType[wire.Refusal](err); ok && refusal.Text != "" {
 			err = errors.New(refusal.Text)
@@ -80,14 +94,14 @@ func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.
 			outcome = ErrUnconfirmed
 		}
 		reasons = append(reasons, fmt.Sprintf("keeper %s: %v", keeper.Name, err))
-		return false
+		return len(answers) > 0 && awaited == 0
 	})
 	switch {
 	case len(answers) > 0 && (answers[0].IsAccepted || outcome == ErrNotSet):
 		return answers[0], nil
 	case len(answers) > 0:
 		// The client would sign again, and so undo a rollback of the value that a silent keeper may have accepted.
-		return Result{}, fmt.Errorf("%s; another client has set a later value; %w", strings.Join(reasons, "; "), outcome)
+		reasons = append(reasons, "another client has set a later value")
 	case len(reasons) == 0:
 		return Result{}, fmt.Errorf("no keeper that stores values is alive: %w", ErrNotSet)
 	}
@@ -95,9 +109,9 @@ func (x *Exchange) askKeepers(ctx context.Context, request []byte, req *rpcauth.
 }
 
 // askKeeper sends a request to a keeper and verifies the answer: the former value, if the request replaced one, and
-// the present value. isSent reports whether the keeper may have received the request.
+// the present value. It sends the request only if maySend returns true, and isSent reports that.
 func (x *Exchange) askKeeper(
-	ctx context.Context, keeper *guard.Peer, request []byte, req *rpcauth.ValueChange,
+	ctx context.Context, keeper *guard.Peer, request []byte, req *rpcauth.ValueChange, maySend func() bool,
 ) (result Result, isSent bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -106,7 +120,9 @@ func (x *Exchange) askKeeper(
 	var items [][]byte
 	err = x.config.Transport.WithStream(ctx, keeper, wire.PurposeValues, requestTimeout, func(conn net.Conn) error {
 		opening.Stop()
-		isSent = true
+		if isSent = maySend(); !isSent {
+			return errors.New("not asked")
+		}
 		err := wire.WriteFrame(conn, wire.FrameValueRequest, request)
 		if err == nil {
 			items, err = readValues(conn)
