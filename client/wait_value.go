@@ -90,7 +90,7 @@ func (c *Client) awaitHosts(ctx context.Context, value *secgossipv1.Value, deadl
 		return hosts, cmp.Or(err, ErrValueReplaced)
 	case err != nil:
 		return nil, err
-	case len(w.hosts) == 0 || len(w.Pending()) > 0 || hasOldFailure:
+	case len(w.hosts) == 0 || len(w.Pending()) > 0 || hasOldFailure || w.lacksHost():
 		return c.Progress(ctx, value) // the report of a held answer has no details
 	}
 	return slices.SortedFunc(maps.Values(w.hosts), compareProgress), nil
@@ -102,6 +102,7 @@ type valueWait struct {
 	value        *secgossipv1.Value
 	hosts        map[string]HostProgress
 	firstFailure time.Time // when a host first reported a state that may still change
+	formerHosts  []string  // hosts that were absent at some time
 }
 
 // isBusy reports whether the state of the host will change soon.
@@ -145,6 +146,19 @@ func (w *valueWait) NoteChange(ctx context.Context, c await.Change) error {
 	if err != nil {
 		return err
 	}
+	return w.applyChange(c, listed)
+}
+
+// lacksHost reports whether an absent host has lost its entry. The host has left, or the agent has yet to report its
+// return.
+func (w *valueWait) lacksHost() bool {
+	return slices.ContainsFunc(w.formerHosts, func(name string) bool { return w.hosts[name].Node == "" })
+}
+
+// applyChange updates the hosts. The list may be newer than the change.
+func (w *valueWait) applyChange(c await.Change, listed *secgossipv1.ListValuesResponse) error {
+	w.formerHosts = slices.Compact(slices.Sorted(slices.Values(
+		slices.Concat(w.formerHosts, c.Absent, listed.GetAbsentNodes()))))
 	maps.DeleteFunc(w.hosts, func(_ string, h HostProgress) bool { return h.State == StateOff })
 	for _, name := range c.Absent {
 		delete(w.hosts, name)
