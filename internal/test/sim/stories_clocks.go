@@ -72,3 +72,22 @@ func (s *step) interruptValueWithClockAhead() {
 		s.recoverCluster()
 	}
 }
+
+// setAfterClocksWereAhead replaces a value that has a number from the future. The link is so slow that the agent asks
+// both keepers.
+func (s *step) setAfterClocksWereAhead() {
+	t := plainTraits(3, 2)
+	t.roundTrip = time.Second
+	s.foundCluster(t)
+	p := s.beginPeriod(wrongClock, nil)
+	setClocks(s.allMachines(), 49*time.Hour)
+	time.Sleep(detectionTime)
+	s.changeValue(s.admin, s.members[0], s.values[0], "wait")
+	setClocks(s.allMachines(), 0)
+	p.endPeriod()
+	time.Sleep(detectionTime)
+	if r := s.changeValue(s.admin, s.members[2], s.values[0], "set"); r.code != 0 {
+		s.failf("set works without faults", "got %v", r)
+	}
+	s.recoverCluster()
+}

@@ -20,6 +20,7 @@ var stories = map[string]func(*step){
 	"start-with-clock-ahead": (*step).startWithClockAhead,
 	"value-with-clock-ahead": (*step).interruptValueWithClockAhead,
 	"power-cut-in-first-run": (*step).cutPowerInFirstRun,
+	"set-with-two-keepers":   (*step).setAfterClocksWereAhead,
 	"replaced-event":         (*step).replaceEvent,
 
 	"five-weeks-isolated":     (*step).isolateForFiveWeeks,
@@ -49,4 +50,4 @@ var stories = map[string]func(*step){
 }
 
 // fixedSeeds lists the seeds of the fixed suite. Each of them has failed at some time.
-const fixedSeeds = "5-9,11,12,19,20,22,23,39,47,50,57,59,94,113,2017,3016,3022,3042"
+const fixedSeeds = "5-9,11,12,19,20,22,23,39,47,50,57,59,94,113,2017,3016,3022,3042,3068"
