@@ -132,7 +132,7 @@ func (view *theftView) showSummary(w io.Writer) {
 			view.Name, nodes)
 	}
 	if view.ClientsEnded && !view.DryRun {
-		fmt.Fprintln(w, "All open invitations ended. `secgossip invite` creates new ones.")
+		fmt.Fprintln(w, "All open invitations ended. `secgossip invite NAME` creates a new one.")
 	}
 	if i := slices.IndexFunc(view.KeptNodes, func(identity recoveryIdentityView) bool {
 		return identity.Name == view.Name
